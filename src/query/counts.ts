@@ -1,6 +1,7 @@
 /** Arithmetic on span counts and rollup rows. */
 import { getBucketUpperBoundNs } from '../common/duration-buckets.ts';
 import type { DurationHistogram } from '../common/duration-histogram.ts';
+import { limits } from '../common/limits.ts';
 import { nsPerUsNumber } from '../common/units.ts';
 import type { Rollup } from '../store/blocks/rollups.ts';
 
@@ -17,6 +18,14 @@ export function addToBucket(buckets: number[], bucket: number, count: number): v
   while (buckets.length <= bucket) buckets.push(0);
   buckets[bucket] = (buckets[bucket] as number) + count;
 }
+
+export function addToCount<Key>(counts: Map<Key, number>, key: Key, count: number): void {
+  counts.set(key, (counts.get(key) ?? 0) + count);
+}
+
+/** Returns the maximum number of series or groups in a response with the given number of time steps. */
+export const computeMaxSeries = (stepCount: number): number =>
+  Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / stepCount));
 
 export function sumCounts(counts: ArrayLike<number>): number {
   let sum = 0;

@@ -90,7 +90,10 @@ export interface TraceIdPage {
 export interface PackSource {
   /** Returns the range of the pack that holds an entry, as the same object for all its entries. Null if there is none. */
   readonly find: (index: LogIndex) => EntryRange | null;
-  /** Resolves with null if the entry must be read as an entry, for example because its pack has deleted traces. See `OpenPackOptions` for `arena`. */
+  /**
+   * Resolves with null if the caller must use `LogBlockSource.read` instead, for example because the pack has deleted
+   * traces. See `OpenPackOptions` for `arena`.
+   */
   readonly open: (index: LogIndex, arena?: Arena) => Promise<Pack | null>;
 }
 

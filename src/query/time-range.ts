@@ -55,14 +55,14 @@ export function withLookback({ fromNs, toNs }: TimeRangeNs): TimeRangeNs {
   return { fromNs: fromNs > lookbackNs ? fromNs - lookbackNs : 0n, toNs };
 }
 
-/** Reports a search that timed out in its lookback as incomplete at the start of the requested range. */
+/** Clamps the progress of a search that `withLookback` extended to the start of the requested range. */
 export const clampProgress = (searchedToNs: bigint | null, { fromNs }: TimeRangeNs): bigint | null =>
   searchedToNs !== null && searchedToNs < fromNs ? fromNs : searchedToNs;
 
 /** A log record is assumed to be at most this much older than the start of its span (rule S6 in docs/protocol.md). */
 export const recordSkewNs = 60_000n * nsPerMs;
 
-/** Returns the times of the log records that can belong to spans that start in `time`. A record can be of any later time. */
+/** Returns the time range of the log records whose spans can start in the given range. It has no upper bound. */
 export const toRecordTimeRange = ({ fromNs }: TimeRangeNs): TimeRangeNs => ({
   fromNs: fromNs > recordSkewNs ? fromNs - recordSkewNs : 0n,
   toNs: allTime.toNs,

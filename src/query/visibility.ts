@@ -18,7 +18,7 @@ import type { BlockScope } from '../store/blocks/scope-table.ts';
 import type { SeriesLabels } from '../store/blocks/series-labels.ts';
 import type { Rollup, Rollups } from '../store/blocks/rollups.ts';
 import { isLongService } from './language/long-service.ts';
-import type { SpanCondition, TraceCondition } from './language/query.ts';
+import { type SpanCondition, type TraceCondition, matchName } from './language/query.ts';
 
 /**
  * Invalid UTF-8 decodes to this character. Different names can then look alike, so a name that contains it is never
@@ -43,7 +43,7 @@ export class Visibility {
   readonly contents: TraceContents;
   readonly #tenants: TenantScope;
   readonly #services: ServiceSet;
-  /** The exceptions to `all`. Empty for any other scope. */
+  /** The tenants that are hidden although `#tenants` is `all`. Empty otherwise. */
   readonly #hiddenTenants: readonly string[];
 
   private constructor(
@@ -74,10 +74,7 @@ export class Visibility {
     return Visibility.all.narrow(services);
   }
 
-  /**
-   * Returns the intersection of this visibility and `services`. If `services` is null, returns this visibility
-   * unchanged.
-   */
+  /** Returns the intersection of this visibility and `services`. Null selects all services. */
   narrow(services: Iterable<string> | null): Visibility {
     if (services === null) return this;
     const names = [...services].filter((name) => this.#allowsName(name) && !name.includes(replacementCharacter));
@@ -199,7 +196,7 @@ const onlyDefaultTenant: ReadonlySet<string> = new Set([defaultTenant]);
 
 const matchAnyService = (names: ReadonlySet<string>): SpanCondition => ({
   kind: 'or',
-  operands: Array.from(names, (text) => ({ kind: 'service', test: { kind: 'equals', text } })),
+  operands: Array.from(names, (text) => matchName('service', text)),
 });
 
 /** Filters lazily, because a row is valid only until the next one is read. The result can be iterated repeatedly. */

@@ -2,7 +2,7 @@
  * `GET /api/v1/usual`: the baseline latency of each operation, against which a call can be judged slow (docs/http.md).
  */
 import type { FastifyInstance } from 'fastify';
-import { computeQuantileNs } from '../../common/duration-histogram.ts';
+import { summarizeDurations } from '../../common/duration-histogram.ts';
 import type { OperationBaseline } from '../../common/api-types.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
@@ -30,9 +30,7 @@ export async function baselineRoutes(
 
 const withQuantiles = ({ fineDurations, ...calls }: OperationBaseline) => ({
   ...calls,
-  longestNs: fineDurations.longestNs,
-  p50Ns: computeQuantileNs(fineDurations, 0.5),
-  p95Ns: computeQuantileNs(fineDurations, 0.95),
+  ...summarizeDurations(fineDurations),
   fineDurations,
 });
 

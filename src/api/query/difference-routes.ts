@@ -12,18 +12,17 @@ import {
   buildDurationCondition,
   withOperand,
 } from '../../query/language/query-rewrites.ts';
-import { formatQuery } from '../../query/language/format-query.ts';
+import { formatQuery, formatSpanQuery } from '../../query/language/format-query.ts';
 import { isErrorIndicator } from '../../query/language/error-indicators.ts';
-import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import { type SpanCondition, type TraceCondition, listConjuncts, combineOperands } from '../../query/language/query.ts';
 import { buildSlowCallCondition } from '../../query/aggregate/baselines.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
-import { type RequestedRange, resolveRange } from './time-range.ts';
+import { resolveRange, toRangeMs } from './time-range.ts';
 import { createRouter, type QueryParameters, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
-import { nsPerMs } from '../../common/units.ts';
 
 const noBaselineMessage =
   'all traces are selected, so there is no baseline to compare with: set one of the parameters q, over, upTo, slow, failed or against';
@@ -53,13 +52,14 @@ export async function findDifferences(
 ): Promise<TraceComparison> {
   const { traces, lastMs } = query.q;
   const time = resolveRange(query, nowMs, lastMs);
-  const { slow: isSlow, failed: isFailed } = query;
+  const { slow: isSlow, failed: isFailed, alike: shouldMatchOperations, against: baselineQuery } = query;
   const durationCondition = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
-  const slowCondition = isSlow ? await buildSlowCondition(statistics, traces, time, consistency) : null;
-  const selection = conjoin(
-    [durationCondition, slowCondition, isFailed ? failedCondition : null].filter((condition) => condition !== null),
+  const baselines = isSlow ? await statistics.computeBaselines(consistency, toRangeMs(time), traces) : null;
+  const slowCondition = baselines && buildSlowCallCondition(baselines.result.operations);
+  const selectors = [durationCondition, slowCondition, isFailed ? failedCondition : null].filter(
+    (item) => item !== null,
   );
-  const { alike: shouldMatchOperations, against: baselineQuery } = query;
+  const selection = selectors.length === 0 ? null : combineOperands('and', selectors);
   const selectedCondition = selection === null ? traces : narrowQuery(traces, selection);
   // Compare failed calls with successful calls of the same kind, because properties that both groups share explain
   // nothing.
@@ -70,12 +70,8 @@ export async function findDifferences(
       : baselineQuery.traces;
   // Conditions from the query itself are not worth reporting as differences.
   const isInQuery = baselineQuery === null ? createQueryMembershipTest(traces) : (): boolean => false;
-  const {
-    inside: selectedSample,
-    outside: baselineSample,
-    differences,
-    ...freshness
-  } = await searches.findDifferences(
+  // `inside` refers to the selected traces, and `outside` to the baseline.
+  const { inside, outside, differences, ...freshness } = await searches.findDifferences(
     {
       inside: selectedCondition,
       outside: baselineCondition,
@@ -90,22 +86,19 @@ export async function findDifferences(
   return {
     freshness,
     query: formatQuery({ traces: selectedCondition, lastMs }),
-    inside: selectedSample.traces,
-    outside: baselineSample.traces,
+    inside: inside.traces,
+    outside: outside.traces,
     differences: differences.map(({ condition, also: coOccurringConditions, calls, ...counts }) => ({
-      condition: condition && formatSpanCondition(condition),
+      condition: condition && formatSpanQuery(condition),
       ...counts,
-      also: coOccurringConditions.map(formatSpanCondition),
+      also: coOccurringConditions.map(formatSpanQuery),
       only: condition && formatQueryWith({ kind: 'some', spans: condition }),
       without: condition && formatQueryWith({ kind: 'none', spans: condition }),
       ...(calls === null ? {} : { calls }),
     })),
-    sampled: !(selectedSample.isComplete && baselineSample.isComplete),
+    sampled: !(inside.isComplete && outside.isComplete),
   };
 }
-
-const formatSpanCondition = (spans: SpanCondition): string =>
-  formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
 
 /** Returns a predicate that is true for the conditions that `query` already contains. */
 function createQueryMembershipTest(query: TraceCondition): (condition: SpanCondition) => boolean {
@@ -113,7 +106,7 @@ function createQueryMembershipTest(query: TraceCondition): (condition: SpanCondi
   const toKey = (condition: SpanCondition): string =>
     condition.kind === 'attribute' && condition.test.kind === 'equals'
       ? JSON.stringify([condition.key, condition.test.text])
-      : formatSpanCondition(condition);
+      : formatSpanQuery(condition);
   const addSpanCondition = (condition: SpanCondition): void => {
     if (condition.kind === 'and') for (const operand of condition.operands) addSpanCondition(operand);
     else keys.add(toKey(condition));
@@ -123,23 +116,7 @@ function createQueryMembershipTest(query: TraceCondition): (condition: SpanCondi
     else if (traces.kind === 'some') addSpanCondition(traces.spans);
   };
   addTraceCondition(query);
-  return (condition) =>
-    (condition.kind === 'and' ? condition.operands : [condition]).every((operand) => keys.has(toKey(operand)));
-}
-
-/** Returns null, which matches every span, if there are no conditions. */
-const conjoin = (conditions: readonly SpanCondition[]): SpanCondition | null =>
-  conditions.length < 2 ? (conditions[0] ?? null) : { kind: 'and', operands: conditions };
-
-/** Returns a condition for the slowest calls of each operation that the query covers. */
-async function buildSlowCondition(
-  statistics: Pick<TraceReadApi['statistics'], 'computeBaselines'>,
-  traces: TraceCondition,
-  { fromNs, toNs }: RequestedRange,
-  consistency: Consistency | null,
-): Promise<SpanCondition> {
-  const time = { fromMs: Number(fromNs / nsPerMs), toMs: Number(toNs / nsPerMs) };
-  return buildSlowCallCondition((await statistics.computeBaselines(consistency, time, traces)).result.operations);
+  return (condition) => listConjuncts(condition).every((operand) => keys.has(toKey(operand)));
 }
 
 /**

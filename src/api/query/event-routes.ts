@@ -59,12 +59,8 @@ export async function eventRoutes(
       };
       return streamUpdates(reply, subscriber, readPage, { clock, intervalMs: limits.eventEveryMs });
     }
-    const { events: batch, lastIndex } = await longPollEvents(
-      subscriber,
-      filter,
-      clock.monotonicMs() + timeoutMs,
-      clock,
-    );
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const { events: batch, lastIndex } = await longPollEvents(subscriber, filter, deadlineMs, clock);
     if (isStopping()) void reply.headers(connectionCloseHeader);
     void reply
       .type(eventBatchContentType)

@@ -1,7 +1,7 @@
 /**
  * Reads all pages of a trace lookup in sequence, for protocols that have no pagination. Log records appear as events of
- * their spans. A record can be on a later page than its span, so the records of a trace with several pages are read in a
- * separate pass.
+ * their spans. A record can be on a later page than its span, so the records of a trace with several pages are read in
+ * a separate pass.
  */
 import { ArchiveFileError, deduplicateFaults, describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
@@ -118,9 +118,15 @@ export class FullTraceReader {
 
   /** A message that explains what is missing from the trace, or null if it is complete. */
   get gapMessage(): string | null {
-    if (this.isArchiveUnavailable) return describeArchiveGap(this.skippedFiles);
-    if (this.lacksRecords) return recordGapMessage;
-    return this.hasExpired ? expiryMessage : null;
+    return this.#describeGaps()[0] ?? null;
+  }
+
+  #describeGaps(): string[] {
+    return [
+      ...(this.isArchiveUnavailable ? [describeArchiveGap(this.skippedFiles)] : []),
+      ...(this.lacksRecords ? [recordGapMessage] : []),
+      ...(this.hasExpired ? [expiryMessage] : []),
+    ];
   }
 
   get freshness(): Freshness {
@@ -150,15 +156,11 @@ export class FullTraceReader {
     }
   }
 
-  /** Like `readPages`, but reports each gap in the attribute `key` of the next span. */
+  /** Like `readPages`, but reports each gap once, in the attribute `key` of the first span of a page. */
   async *readPagesWithWarnings(key: string): AsyncGenerator<Uint8Array, void, void> {
     const reportedWarnings: string[] = [];
     for await (const page of this.readPages()) {
-      const warnings = [
-        ...(this.isArchiveUnavailable ? [describeArchiveGap(this.skippedFiles)] : []),
-        ...(this.lacksRecords ? [recordGapMessage] : []),
-        ...(this.hasExpired ? [expiryMessage] : []),
-      ].filter((warning) => !reportedWarnings.includes(warning));
+      const warnings = this.#describeGaps().filter((warning) => !reportedWarnings.includes(warning));
       const markedPage =
         warnings.length === 0 ? null : await this.#reads.executor.run(addSpanWarnings(page, key, warnings));
       if (markedPage !== null) reportedWarnings.push(...warnings);
@@ -202,13 +204,10 @@ export async function* openTraces(
  * Opens the traces that a search has found. A stale read suffices, because this node has just found them. An unreadable
  * archive file does not fail the whole list.
  */
-export const openFoundTraces = (
+export function openFoundTraces(
   reads: TraceSource,
   { traces }: { readonly traces: readonly { readonly traceId: string }[] },
-): AsyncGenerator<OpenedTrace, void, void> =>
-  openTraces(
-    reads,
-    traces.map(({ traceId }) => traceId),
-    'stale',
-    'open',
-  );
+): AsyncGenerator<OpenedTrace, void, void> {
+  const ids = traces.map(({ traceId }) => traceId);
+  return openTraces(reads, ids, 'stale', 'open');
+}

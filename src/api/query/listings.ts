@@ -7,7 +7,8 @@ import { limits } from '../../common/limits.ts';
 import { dayMs, hourMs, nsPerMs } from '../../common/units.ts';
 import { isIpAddress } from '../../otlp/address-keys.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { SpanCondition } from '../../query/language/query.ts';
+import { mergeByKey } from '../../query/aggregate/merge.ts';
+import { type SpanCondition, matchName, matchAttribute } from '../../query/language/query.ts';
 import { search } from '../../query/search/search.ts';
 import {
   addressGrouping,
@@ -70,9 +71,7 @@ export class ListingService {
     return attributes.map(({ name }) => name);
   }
 
-  /**
-   * Returns the most frequent values of an attribute, for one service or all. They are sampled if there are many spans.
-   */
+  /** Returns the most frequent values of an attribute in a sample of one service's spans, or of all spans. */
   async listValues(key: string, service: string | null): Promise<string[]> {
     const request = { key, service, prefix: '', limit: maxValues };
     const { values } = await this.#readAllTime((fromMs, toMs) =>
@@ -94,13 +93,8 @@ export class ListingService {
     );
     await this.#searches.withSearchView(limits.searchStreamMs, null, async (options) => {
       for (const address of new Set(addresses).difference(names)) {
-        const spans: SpanCondition = {
-          kind: 'and',
-          operands: [
-            { kind: 'service', test: { kind: 'equals', text: service } },
-            { kind: 'attribute', key, test: { kind: 'equals', text: address, isString: true } },
-          ],
-        };
+        const isPeer = matchAttribute(key, { kind: 'equals', text: address, isString: true });
+        const spans: SpanCondition = { kind: 'and', operands: [matchName('service', service), isPeer] };
         const matches = search({ traces: { kind: 'some', spans }, time: allTime, limit: 1, after: null }, options);
         for await (const _ of matches) names.add(address);
         if (this.#clock.monotonicMs() >= options.deadlineMs) {
@@ -119,39 +113,31 @@ export class ListingService {
     const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
     if (time.fromNs >= time.toNs) return [];
     const { result } = await this.#statistics.readServiceMap(null, time, { at: null, hops: 1 });
-    const { sample, summarisedFrom: coveredFromMs, more } = result;
-    this.#markPartial(
-      ...findPartialReasons({
-        summarisedFrom: coveredFromMs,
-        ...(more && { more }),
-        sample: { blocks: sample.spans, of: sample.of },
-      }),
-    );
+    const { spans: sampledSpanCount, of } = result.sample;
+    this.#markPartial(...findPartialReasons({ ...result, sample: { blocks: sampledSpanCount, of } }));
     const nodes = new Map(result.nodes.map((node) => [node.name, node]));
     // These APIs show a broker as one service, regardless of its queue names.
     const getDisplayName = (name: string): string => nodes.get(name)?.system ?? name;
-    const dependenciesByPair = new Map<string, Dependency>();
-    for (const { from, to, calls, errors } of result.edges) {
-      if ([from, to].some((name) => !dependencyNodeKinds.has(nodes.get(name)?.kind ?? ''))) continue;
-      const [parent, child] = [getDisplayName(from), getDisplayName(to)];
-      const key = JSON.stringify([parent, child]);
-      const previousTotals = dependenciesByPair.get(key) ?? { parent, child, calls: 0, errors: 0 };
-      dependenciesByPair.set(key, {
-        parent,
-        child,
-        calls: previousTotals.calls + calls,
-        errors: previousTotals.errors + errors,
-      });
-    }
-    return [...dependenciesByPair.values()];
+    const dependencies = result.edges
+      .filter(({ from, to }) => [from, to].every((name) => dependencyNodeKinds.has(nodes.get(name)?.kind ?? '')))
+      .map(({ from, to, calls, errors }) => ({
+        parent: getDisplayName(from),
+        child: getDisplayName(to),
+        calls,
+        errors,
+      }));
+    return mergeByKey(
+      dependencies,
+      ({ parent, child }) => JSON.stringify([parent, child]),
+      (a, b) => ({ ...a, calls: a.calls + b.calls, errors: a.errors + b.errors }),
+    );
   }
 
   async #readSeries(grouping: Grouping): Promise<readonly CallSeries[]> {
-    return (
-      await this.#readAllTime((fromMs, toMs) =>
-        this.#statistics.computeCallRates(null, createSingleStep(fromMs, toMs), grouping),
-      )
-    ).series;
+    const { series } = await this.#readAllTime((fromMs, toMs) =>
+      this.#statistics.computeCallRates(null, createSingleStep(fromMs, toMs), grouping),
+    );
+    return series;
   }
 
   /** Reads the statistics for all time. If that times out, falls back to the last day. */

@@ -38,8 +38,7 @@ export const getRepeatedParameter = (query: RawParameters, name: string): string
 export function getIntegerParameter(query: RawParameters, name: string): number | null {
   const text = getStringParameter(query, name);
   if (text === null) return null;
-  if (/^-?\d{1,15}$/.test(text)) return Number(text);
-  if (/^\d{16}$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+  if (/^(?:-?\d{1,15}|\d{16})$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
   throw badRequest(`${name} must be an integer, got ${quote(text)}`);
 }
 

@@ -120,15 +120,8 @@ const toRankedTrace = (summary: RankedSummary): RankedTrace => ({
   ...(summary.isArchived === true ? { archived: true } : {}),
 });
 
-export function toTraceOverview({
-  traceId,
-  startNs,
-  durationNs,
-  root,
-  spans,
-  errors,
-  services,
-}: TraceSummary): TraceOverview {
+export function toTraceOverview(summary: TraceSummary): TraceOverview {
+  const { traceId, startNs, durationNs, root, spans, errors, services } = summary;
   return {
     traceId,
     startNs: String(startNs),

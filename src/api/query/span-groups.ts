@@ -2,10 +2,11 @@
  * Computes the response of `GET /api/v1/groups`: spans grouped by a field or an attribute, with a query for the spans
  * of each group.
  */
-import { computeQuantileNs } from '../../common/duration-histogram.ts';
+import { summarizeDurations } from '../../common/duration-histogram.ts';
 import type { GroupStatistics, GroupsResponse } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { toMoreFlag } from '../../query/aggregate/merge.ts';
+import { computeMaxSeries } from '../../query/counts.ts';
 import { hasOnlySpanConditions, narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import {
@@ -16,12 +17,11 @@ import {
 } from '../../query/language/group-key.ts';
 import {
   type GroupRequest,
-  computeMaxGroups,
   GroupAggregator,
   type SpanGroupsResult,
   type SpanSeries,
 } from '../../query/aggregate/grouped-spans.ts';
-import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import { type SpanCondition, type TraceCondition, listConjuncts } from '../../query/language/query.ts';
 import { TraceSpanFeeder } from '../../query/aggregate/span-histogram.ts';
 import { sampleTraces } from '../../query/search/trace-sample.ts';
 import type { Consistency, AggregationResult } from '../../service/consistency.ts';
@@ -43,14 +43,16 @@ export async function findGroups(
   const durationCondition = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
   const traces = durationCondition === null ? parsedQuery.traces : narrowQuery(parsedQuery.traces, durationCondition);
   const steps = resolveSteps(query, resolveRange(query, nowMs, parsedQuery.lastMs));
-  const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxGroups(steps.count)) };
+  const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxSeries(steps.count)) };
   const { result, ...freshness } = hasOnlySpanConditions(traces)
     ? await reads.statistics.groupSpans(consistency, groupRequest, traces)
     : await groupSampledTraces(reads, groupRequest, traces, consistency);
   const { groups, others: otherGroups, without: missingKeyGroup, ...rest } = result;
-  const toGroup = (series: SpanSeries, condition: SpanCondition | null): GroupStatistics => ({
+  const toGroup = ({ fineDurations, ...counts }: SpanSeries, condition: SpanCondition | null): GroupStatistics => ({
     query: condition === null ? null : formatGroupQuery(traces, condition),
-    ...withQuantiles(series),
+    ...counts,
+    ...summarizeDurations(fineDurations),
+    fineDurations,
   });
   const values = groups.map(({ value }) => value);
   return {
@@ -92,24 +94,14 @@ async function groupSampledTraces(
   return { result: { ...groups, counted, summarisedFrom: null, ...toMoreFlag(hasMore) }, ...freshness };
 }
 
-const withQuantiles = ({ fineDurations, ...series }: SpanSeries): Omit<GroupStatistics, 'query'> => ({
-  ...series,
-  longestNs: fineDurations.longestNs,
-  p50Ns: computeQuantileNs(fineDurations, 0.5),
-  p95Ns: computeQuantileNs(fineDurations, 0.95),
-  fineDurations,
-});
-
 /**
  * Returns the query narrowed to one group, or null if it is too long. Users read it, so redundant parentheses are
  * avoided.
  */
 function formatGroupQuery(traces: TraceCondition, group: SpanCondition): string | null {
-  const flattenAnd = (spans: SpanCondition): readonly SpanCondition[] =>
-    spans.kind === 'and' ? spans.operands : [spans];
   const groupCondition: TraceCondition =
     traces.kind === 'some'
-      ? { kind: 'some', spans: { kind: 'and', operands: [...flattenAnd(traces.spans), ...flattenAnd(group)] } }
+      ? { kind: 'some', spans: { kind: 'and', operands: [traces.spans, group].flatMap(listConjuncts) } }
       : narrowQuery(traces, group);
   const text = formatQuery({ traces: groupCondition, lastMs: null });
   return text.length > limits.queryCharactersMax ? null : text;

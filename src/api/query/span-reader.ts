@@ -22,17 +22,17 @@ export interface DecodedSpans {
   readonly isTruncated: boolean;
 }
 
-interface Options {
+interface SpanReaderOptions {
   readonly clock: Clock;
   readonly executor: Pick<Executor, 'run'>;
 }
 
 /** Creates the readers of a server, which share one semaphore. */
 export class SpanReaderFactory {
-  readonly #options: Options;
+  readonly #options: SpanReaderOptions;
   readonly #semaphore: Semaphore;
 
-  constructor(options: Options) {
+  constructor(options: SpanReaderOptions) {
     this.#options = options;
     this.#semaphore = createLargeLookupSemaphore(options.clock);
   }
@@ -44,13 +44,13 @@ export class SpanReaderFactory {
 }
 
 export class TraceSpanReader {
-  readonly #options: Options;
+  readonly #options: SpanReaderOptions;
   readonly #semaphore: Semaphore;
   readonly #tenants: PermitOwner;
   #releasePermit: (() => void) | null = null;
   #isReleased = false;
 
-  constructor(options: Options, semaphore: Semaphore, tenants: PermitOwner) {
+  constructor(options: SpanReaderOptions, semaphore: Semaphore, tenants: PermitOwner) {
     this.#options = options;
     this.#tenants = tenants;
     this.#semaphore = semaphore;
@@ -67,8 +67,7 @@ export class TraceSpanReader {
       bytes += page.length;
       await this.#options.executor.run(appendSpans(page, spans, seenKeys));
       if (bytes > limits.largeLookupBytes) {
-        // Release the lookup's permit first, so that other lookups are not blocked while this reader waits for its own
-        // permit.
+        // Release the lookup's permit first, so that other lookups can proceed while this reader waits for its own.
         trace.release();
         await this.acquirePermit();
       }

@@ -8,8 +8,8 @@ import { concatBytes, encodeBytesField, makeTag, wireTypes } from '../../otlp/wi
 const [stringField, arrayField, elementField] = [1, 5, 1];
 
 /**
- * Appends `warnings` to the array attribute `key` of the first span in a TracesData message. Returns null if there is no
- * span. Yields periodically.
+ * Appends `warnings` to the array attribute `key` of the first span in a TracesData message. Returns null if there is
+ * no span. Yields periodically.
  */
 export function* addSpanWarnings(
   traces: Uint8Array,

@@ -2,7 +2,7 @@
  * The routes for listings and statistics: services, operations, attributes, the service map, and span counts over time.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { mergeDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
+import { mergeDurations, summarizeDurations } from '../../common/duration-histogram.ts';
 import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import {
   addressGrouping,
@@ -14,7 +14,6 @@ import {
   createSingleServiceGrouping,
 } from '../../query/aggregate/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
-import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { AggregationResult } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
@@ -22,10 +21,9 @@ import { ndjsonContentType, sendPartialResults } from '../http/streaming.ts';
 import { computeSampleAccuracy } from './sample-accuracy.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
 import { findGroups } from './span-groups.ts';
-import { type RequestedRange, resolveRange, resolveSteps } from './time-range.ts';
+import { resolveRange, resolveSteps, toRangeMs } from './time-range.ts';
 import { createRouter, type Route, type RouteInput } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
-import { nsPerMs } from '../../common/units.ts';
 
 export async function statisticsRoutes(
   server: FastifyInstance,
@@ -50,7 +48,6 @@ export async function statisticsRoutes(
       send(reply, await read(store.getScopedReadApi(input.principal).statistics, input), formatElement),
     );
 
-  const formatSeries = (series: unknown): object => withQuantiles(series as CallSeries);
   serveStatistics(
     routes.listServices,
     (statistics, { query, nowMs }) => {
@@ -83,13 +80,8 @@ export async function statisticsRoutes(
     return statistics.listAttributeValues(query.consistency, toRangeMs(resolveRange(query, nowMs)), request);
   });
   serveStatistics(routes.suggestConditions, (statistics, { query, nowMs }) => {
-    const { limit } = query;
-    return statistics.suggestConditions(
-      query.consistency,
-      toRangeMs(resolveRange(query, nowMs)),
-      query.text ?? '',
-      limit,
-    );
+    const time = toRangeMs(resolveRange(query, nowMs));
+    return statistics.suggestConditions(query.consistency, time, query.text ?? '', query.limit);
   });
   serveStatistics(routes.getServiceMap, (statistics, { query, nowMs }) => {
     if (!query.addresses) return statistics.findUnaddressedCalls(query.consistency, resolveRange(query, nowMs));
@@ -115,14 +107,10 @@ export async function statisticsRoutes(
         async (onPartial) => (await statistics.computeHistogram(consistency, steps, traces, onPartial)).result,
       );
     }
-    const {
-      histogram,
-      sample,
-      steps: effectiveSteps,
-      ...freshness
-    } = await searches.computeHistogram(traces, steps, consistency);
-    void reply.headers(buildFreshnessHeaders(store.id, freshness));
-    const { fromMs, stepMs } = effectiveSteps;
+    const { histogram, sample, ...result } = await searches.computeHistogram(traces, steps, consistency);
+    void reply.headers(buildFreshnessHeaders(store.id, result));
+    // A sample may use longer steps than requested.
+    const { fromMs, stepMs } = result.steps;
     if (sample.isComplete) return { fromMs, stepMs, ...histogram, counted: 'all' as const, searchedTo: null };
     const spanCount = sumCounts(histogram.counts);
     const counted = await computeSampleAccuracy(statistics, { traces, steps, spanCount }, consistency);
@@ -133,15 +121,10 @@ export async function statisticsRoutes(
 /** Converts a list element to its form in the response. */
 type ElementFormatter = (element: unknown) => unknown;
 
-/** Adds the latency quantiles over the whole time range. */
-function withQuantiles(series: CallSeries): object {
-  const mergedDurations = mergeDurations(series.fineDurations);
-  return {
-    ...series,
-    longestNs: mergedDurations.longestNs,
-    p50Ns: computeQuantileNs(mergedDurations, 0.5),
-    p95Ns: computeQuantileNs(mergedDurations, 0.95),
-  };
+/** Adds the latency quantiles over the whole time range to a `CallSeries`. */
+function formatSeries(element: unknown): object {
+  const series = element as CallSeries;
+  return { ...series, ...summarizeDurations(mergeDurations(series.fineDurations)) };
 }
 
 /** Serializes a response, and yields after each list element. */
@@ -161,8 +144,3 @@ function* serializeJson(body: object, formatElement: ElementFormatter): Generato
   }
   return `{${fields.join(',')}}`;
 }
-
-const toRangeMs = ({ fromNs, toNs }: RequestedRange): TimeRangeMs => ({
-  fromMs: Number(fromNs / nsPerMs),
-  toMs: Number(toNs / nsPerMs),
-});

@@ -8,12 +8,16 @@ import {
   createDefaultSteps,
 } from '../../query/scan/time-steps.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
+import type { TimeRangeMs, TimeRangeNs } from '../../query/time-range.ts';
 
 /** Nanoseconds since the Unix epoch, with `fromNs < toNs`. */
-export interface RequestedRange {
-  readonly fromNs: bigint;
-  readonly toNs: bigint;
-}
+export type RequestedRange = TimeRangeNs;
+
+/** Rounds both ends down. */
+export const toRangeMs = ({ fromNs, toNs }: RequestedRange): TimeRangeMs => ({
+  fromMs: Number(fromNs / nsPerMs),
+  toMs: Number(toNs / nsPerMs),
+});
 
 /** Maximum number of steps in a response: one day at one-minute resolution. */
 export const maxSteps = 1_440;
@@ -132,7 +136,10 @@ function fitStep(stepMs: number | null, range: RequestedRange): number {
 export const parseStep = (step: unknown, range: RequestedRange): number =>
   fitStep(step === undefined ? null : parseStepLength(step), range);
 
-/** Divides a range into steps. A gateway aligns the steps of its cells with `stepsFrom`. Throws `bad-request`. */
+/**
+ * Divides a range into steps. `stepsFrom` is the start of the first step, which a gateway sets so that all of its cells
+ * use the same steps. Throws `bad-request`.
+ */
 export function resolveSteps(
   { step, stepsFrom: firstNs }: { readonly step: number | null; readonly stepsFrom: bigint | null },
   range: RequestedRange,

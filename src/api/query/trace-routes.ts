@@ -1,8 +1,7 @@
 /**
  * `GET /api/v1/traces/:traceId`: returns one trace, with the requested consistency or the default of the cluster's
  * mode. The response reports which consistency was used. A large trace is split into pages, and each page but the last
- * links to the next (rule D4 in docs/protocol.md). The response also reports if part of the trace has expired (rule
- * D3).
+ * links to the next. The response also reports if part of the trace has expired (rules D3 and D4 in docs/protocol.md).
  *
  * `GET /api/v1/traces/:traceId/logs` returns the trace's log records in the same way.
  */

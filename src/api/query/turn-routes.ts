@@ -73,14 +73,9 @@ async function* serializePage(
     // The trace has expired since the search.
     if (trace === null) continue;
     const decoded = await reader.read(trace);
+    const isIncomplete = decoded.isTruncated || trace.gapMessage !== null;
     yield separator;
-    yield* json.toChunks(
-      serializeTurn(
-        summary,
-        { ...decoded, isTruncated: decoded.isTruncated || trace.gapMessage !== null },
-        conversation,
-      ),
-    );
+    yield* json.toChunks(serializeTurn(summary, { ...decoded, isTruncated: isIncomplete }, conversation));
     separator = ',';
     totalBytes += decoded.bytes;
     if (totalBytes >= maxReadBytes) break;

@@ -3,7 +3,13 @@ import type { FastifyReply } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { NodeId } from '../../raft/types.ts';
-import { type RankedSummary, search, type SearchOptions, type SearchRequest } from '../../query/search/search.ts';
+import {
+  type RankedSummary,
+  search,
+  type SearchOptions,
+  type SearchRequest,
+  drainSearch,
+} from '../../query/search/search.ts';
 import type { Freshness } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
@@ -24,13 +30,9 @@ export async function searchUnpaged(
 ): Promise<UnpagedSearchResult> {
   const result = await searches.withSearchView(limits.searchStreamMs, null, async (view) => {
     const request = { ...criteria, limit: Math.min(limit, limits.searchResultsMax), after: null };
-    const results = search(request, { ...view, visit });
     const traces: RankedSummary[] = [];
-    for (;;) {
-      const step = await results.next();
-      if (step.done === true) return { traces, isTruncated: step.value.isTruncated };
-      traces.push(step.value);
-    }
+    const { isTruncated } = await drainSearch(search(request, { ...view, visit }), (trace) => traces.push(trace));
+    return { traces, isTruncated };
   });
   if (result.isTruncated && result.traces.length === 0)
     throw new QuorateError(

@@ -19,7 +19,7 @@ export async function usageRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.getUsage, async ({ query, nowMs, principal }, reply) => {
-    const { by } = query;
+    const { by, deferTotals: shouldDeferTotals } = query;
     const { traces, lastMs } = query.q;
     const calls = toCallSelection(traces);
     if (calls === null)
@@ -28,13 +28,7 @@ export async function usageRoutes(
       );
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const { searches } = store.getScopedReadApi(principal);
-    const request = {
-      calls,
-      steps,
-      by,
-      estimateCost: prices.computeCost.bind(prices),
-      shouldDeferTotals: query.deferTotals,
-    };
+    const request = { calls, steps, by, estimateCost: prices.computeCost.bind(prices), shouldDeferTotals };
     const { usage, overTime, searchedToNs, hasMore, deferredTraces, ...freshness } = await searches.aggregateUsage(
       request,
       query.consistency,

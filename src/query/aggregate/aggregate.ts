@@ -1,7 +1,8 @@
 /**
  * Runs an aggregation over the spans that meet a condition, using the cheapest source that can produce the result:
  *
- * - Rollups, if labels and duration buckets decide the condition. Only partial minutes and unlabeled spans are scanned.
+ * - Rollups, if labels and duration buckets decide the condition. Only partially covered minutes and unlabeled spans
+ *   (those whose service name is too long for the index) are scanned.
  * - A full scan, if it costs no more than scanning `countedSpansMax` unpacked spans.
  * - A sample otherwise.
  *
@@ -43,10 +44,7 @@ import { ScannedRollups } from './scanned-rollups.ts';
 export interface Aggregator<Result> {
   /** The number of spans added so far. */
   readonly spanCount: number;
-  /**
-   * Whether the result omits details. A result from rollups that omits details is replaced by a full scan where
-   * possible.
-   */
+  /** Whether the result omits something. If a result from rollups does, a full scan replaces it where possible. */
   hasMore?: boolean;
   /**
    * Implemented by an aggregator that selects spans by their labels alone. Such an aggregator receives all rollups, and
@@ -193,8 +191,9 @@ export async function addRollups(
 }
 
 /**
- * Minutes that lie only partly in the time range are scanned, as in `addRollups`. Otherwise the bound would include
- * spans outside the range, and would depend on how this node has divided its index into windows.
+ * Returns an upper bound on the number of resent spans that `addRollups` has counted. Minutes that lie only partly in
+ * the time range are scanned here too. Otherwise the bound would include spans outside the range, and would depend on
+ * how this node has divided its index into windows.
  */
 function countResentInRollups(
   view: ReadView,
@@ -235,13 +234,6 @@ function countResentInRollups(
   });
 }
 
-const createDistinctScan = (scan: SpanScan, aggregator: Aggregator<unknown>): DistinctScan =>
-  new DistinctScan(
-    scan,
-    (scope, bytes, fields) => aggregator.addSpan?.(scope, bytes, fields),
-    aggregator.batchVisitor ?? null,
-  );
-
 /** Scans the newest blocks first, so that the newest steps are complete if the scan times out. */
 async function scanAll<Result extends object>(
   { clock }: ReadView,
@@ -251,7 +243,7 @@ async function scanAll<Result extends object>(
   onProgress?: (partial: Aggregated<Result>) => void,
 ): Promise<Aggregated<Result>> {
   const groups = groupBlocks(candidates.toSorted((a, b) => Number(b.boundNs - a.boundNs)));
-  const distinctScan = createDistinctScan(scan, aggregator);
+  const distinctScan = new DistinctScan(scan, aggregator);
   const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
   let nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
   let scannedGroupCount = 0;
@@ -272,9 +264,8 @@ async function scanAll<Result extends object>(
   }
   // The deduplicator has dropped the resent spans, unless it overflowed or their first copy is in another cell.
   const mayCountTwice = ({ block, original }: ResentSpans): boolean => distinctScan.isFull || block === original;
-  const resentCount = await countResentByScan(scan, groups.slice(0, scannedGroupCount).flat(), {
-    filter: mayCountTwice,
-  });
+  const scannedBlocks = groups.slice(0, scannedGroupCount).flat();
+  const resentCount = await countResentByScan(scan, scannedBlocks, { filter: mayCountTwice });
   return { ...buildPartialResult(), counted: toCountBounds(aggregator.spanCount, resentCount) };
 }
 
@@ -290,7 +281,7 @@ async function scanSample<Result extends object>(
   aggregator: Aggregator<Result>,
 ): Promise<Aggregated<Result>> {
   const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
-  const distinctScan = createDistinctScan(scan, aggregator);
+  const distinctScan = new DistinctScan(scan, aggregator);
   let sampledFraction = 0;
   let estimatedResult = aggregator.result(1);
   const isPastDeadline = (): boolean => sampledFraction > 0 && clock.monotonicMs() >= deadlineMs;

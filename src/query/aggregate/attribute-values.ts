@@ -1,13 +1,14 @@
 /** Lists the names and values of attributes. Names come from the index where possible, and values from a sample. */
 import { limits } from '../../common/limits.ts';
 import { type AttributeRanges, getResourceAttributes, getScopeAttributes } from '../../otlp/span-fields.ts';
-import { makeTag, WireReader, wireTypes } from '../../otlp/wire.ts';
+import { keyTag } from '../../otlp/span-tags.ts';
+import { WireReader } from '../../otlp/wire.ts';
 import { highCardinalityFlag } from '../../store/blocks/block-summary.ts';
 import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
 import { toDataView } from '../../store/record.ts';
-import { hasBytesAt, decodeUtf8Range } from '../filter/string-predicates.ts';
+import { hasBytesAt, decodeUtf8Range, decodeUtf8 } from '../filter/string-predicates.ts';
 import type { ReadView, RollupWindow } from '../read-view.ts';
 import type { StoredSpan } from '../scan/block-spans.ts';
 import { computeCompleteFromMs } from '../scan/rollups.ts';
@@ -38,17 +39,13 @@ export interface ValueCount {
   readonly lastMs: number;
 }
 
-/**
- * The values of the attribute on a resource and scope, which apply to all of their spans, and the number of those
- * spans.
- */
+/** The values of the attribute on a resource and scope, and the number of spans that inherit them. */
 interface ScopeValues {
   readonly values: ReadonlySet<string>;
   spanCount: number;
 }
 
 const noValues: readonly string[] = [];
-const keyTag = makeTag(1, wireTypes.bytes);
 
 export interface AttributeValueRequest {
   readonly key: string;
@@ -213,9 +210,6 @@ class AttributeNameCollector {
   }
 }
 
-/** The order in which value types are listed. */
-const typeOrder: readonly string[] = Object.keys(valueTypes);
-
 function toTypeNames(types: number): string[] {
   return Object.entries(valueTypes).flatMap(([name, bit]) => ((types & bit) === 0 ? [] : [name]));
 }
@@ -254,10 +248,7 @@ export function mergeAttributeNames(results: readonly AttributeNameList[]): Attr
   const attributes = mergeByKey(
     results.flatMap((result) => result.attributes),
     ({ name }) => name,
-    (a, b) => ({
-      ...a,
-      types: [...new Set([...a.types, ...b.types])].toSorted((x, y) => typeOrder.indexOf(x) - typeOrder.indexOf(y)),
-    }),
+    (a, b) => ({ ...a, types: Object.keys(valueTypes).filter((type) => [...a.types, ...b.types].includes(type)) }),
   ).toSorted(byName);
   const sampledResults = results.filter((result) => 'sample' in result);
   const summarizedResults = results.filter((result) => 'summarisedFrom' in result);
@@ -293,14 +284,14 @@ function collectNames(
     const type = getCanonicalType(bytes, attributeStart, attributeEnd);
     if (type === 0) {
       const { key, types } = canonicalizeAttribute(bytes, attributeStart, attributeEnd);
-      collector.add(decodeUtf8Range(key, 0, key.length), types);
-    } else
-      collector.add(
-        decodeUtf8Range(bytes, attributeStart + 2, attributeStart + 2 + (bytes[attributeStart + 1] as number)),
-        type,
-      );
+      collector.add(decodeUtf8(key), types);
+    } else collector.add(readCanonicalKey(bytes, attributeStart), type);
   }
 }
+
+/** Returns the key of the canonical KeyValue message at `start`, which begins with one tag byte and one length byte. */
+export const readCanonicalKey = (bytes: Uint8Array, start: number): string =>
+  decodeUtf8Range(bytes, start + 2, start + 2 + (bytes[start + 1] as number));
 
 /** Returns the value in a canonical KeyValue message as the string that a query would use for it. */
 export function formatCanonicalValue(type: number, message: Uint8Array): string {

@@ -16,9 +16,9 @@ import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.t
 import { toDurationHistogram, sumCounts } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
-import { formatQuery } from '../language/format-query.ts';
+import { formatSpanQuery } from '../language/format-query.ts';
 import { spanKinds } from '../language/keywords.ts';
-import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
+import { everySpan, type SpanCondition, type TraceCondition, matchName } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { computeCompleteFromMs } from '../scan/rollups.ts';
 import { type TimeRangeMs, toTimeRangeNs } from '../time-range.ts';
@@ -55,19 +55,10 @@ export async function computeBaselines(
     toMs: Math.ceil(time.toMs / minuteMs) * minuteMs,
   };
   const request = { condition: everySpan, time: toTimeRangeNs(range) };
-  const { operations, all, hasMore, counted, uncountedWindows } = await aggregate(
-    view,
-    request,
-    () => new BaselineAggregator(query),
-  );
-  return {
-    ...range,
-    operations,
-    all,
-    counted,
-    summarisedFrom: computeCompleteFromMs(uncountedWindows),
-    ...toMoreFlag(hasMore),
-  };
+  const result = await aggregate(view, request, () => new BaselineAggregator(query));
+  const { operations, all, hasMore, counted } = result;
+  const summarisedFrom = computeCompleteFromMs(result.uncountedWindows);
+  return { ...range, operations, all, counted, summarisedFrom, ...toMoreFlag(hasMore) };
 }
 
 /** Merges the baselines of several cells. All results must cover the same time range. */
@@ -75,11 +66,7 @@ export function mergeBaselines(results: readonly BaselinesResult[]): Omit<Baseli
   const mergedOperations = mergeByKey(
     results.flatMap(({ operations }) => operations),
     toOperationKey,
-    (a, b) => ({
-      ...a,
-      calls: a.calls + b.calls,
-      fineDurations: mergeDurations([a.fineDurations, b.fineDurations]),
-    }),
+    (a, b) => ({ ...a, calls: a.calls + b.calls, fineDurations: mergeDurations([a.fineDurations, b.fineDurations]) }),
   );
   const operations = selectBusiest(mergedOperations);
   const all = mergeDurations(results.map((result) => result.all));
@@ -109,9 +96,7 @@ class BaselineAggregator implements Aggregator<Baselines> {
   }
 
   matchesLabels(labels: RollupLabels | null): boolean {
-    return (
-      labels === null || this.#pruner.evaluate(labels.isOverflow ? { ...labels, isTruncated: true } : labels) !== false
-    );
+    return labels === null || this.#pruner.evaluate(labels) !== false;
   }
 
   beginRollups({ labels }: Rollups): Iterable<void> {
@@ -156,12 +141,8 @@ class BaselineAggregator implements Aggregator<Baselines> {
   }
 }
 
-const toOperationKey = ({
-  service,
-  name,
-  kind,
-  to,
-}: Pick<OperationBaseline, 'service' | 'name' | 'kind' | 'to'>): string => [service, name, kind, to].join('\0');
+const toOperationKey = ({ service, name, kind, to }: Omit<OperationBaseline, 'calls' | 'fineDurations'>): string =>
+  [service, name, kind, to].join('\0');
 
 /** Returns the operations to list, in descending order of call count. */
 const selectBusiest = (operations: readonly OperationBaseline[]): OperationBaseline[] =>
@@ -195,36 +176,29 @@ export function buildSlowCallCondition(operations: readonly OperationBaseline[])
   });
   for (const { baselines, addressConditions } of groups) {
     const [{ service, name, kind }] = baselines as [OperationBaseline, ...OperationBaseline[]];
-    const durations = new HistogramAccumulator();
-    for (const { fineDurations } of baselines) durations.add(fineDurations);
+    const durations = mergeDurations(baselines.map(({ fineDurations }) => fineDurations));
     const thresholdNs = computeQuantileNs(durations, slowQuantile);
     if (thresholdNs === null || sumCounts(durations.counts) < minCalls || durations.longestNs <= thresholdNs) continue;
     const condition: SpanCondition = {
       kind: 'and',
       operands: [
-        { kind: 'service', test: { kind: 'equals', text: service } },
-        { kind: 'operation', test: { kind: 'equals', text: name } },
+        matchName('service', service),
+        matchName('operation', name),
         { kind: 'span-kind', value: spanKinds.findIndex((kindName) => kindName === kind) },
         ...addressConditions,
         { kind: 'duration', operator: '>', ns: BigInt(thresholdNs) },
       ],
     };
-    queryLength += formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }).length;
+    queryLength += formatSpanQuery(condition).length;
     if (queryLength > limits.suggestedQueryCharactersMax) break;
     slowCallConditions.push(condition);
   }
   return { kind: 'or', operands: slowCallConditions };
 }
 
-/**
- * Distinguishes calls to `address` from those to the other `addresses`. An empty address selects all remaining calls.
- */
+/** Distinguishes calls to `address` from those to the other `addresses`. An empty address selects the remainder. */
 function buildAddressConditions(address: string, addresses: readonly string[]): readonly SpanCondition[] {
-  const matchAddress = (text: string): SpanCondition => ({ kind: 'to', test: { kind: 'equals', text } });
   if (addresses.length === 1) return [];
-  return address === ''
-    ? addresses.flatMap((otherAddress) =>
-        otherAddress === '' ? [] : [{ kind: 'not', operands: matchAddress(otherAddress) }],
-      )
-    : [matchAddress(address)];
+  if (address !== '') return [matchName('to', address)];
+  return addresses.filter((other) => other !== '').map((other) => ({ kind: 'not', operands: matchName('to', other) }));
 }

@@ -11,13 +11,13 @@ import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
 import { canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
-import { statusCode } from '../../otlp/constants.ts';
+import { statusCode, spanKind } from '../../otlp/constants.ts';
 import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
 import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
-import { addToBucket, toDurationHistogram, countRollupSpans, sumCounts } from '../counts.ts';
+import { addToBucket, toDurationHistogram, countRollupSpans, sumCounts, computeMaxSeries } from '../counts.ts';
 import { isLongService } from '../language/long-service.ts';
 import { spanKinds } from '../language/keywords.ts';
-import { everySpan, type SpanCondition } from '../language/query.ts';
+import { everySpan, matchName } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
@@ -32,8 +32,6 @@ import {
 } from './merge.ts';
 import { toCountBounds, getMaxDuplicates } from './resent-spans.ts';
 
-const serverKind = 2;
-const consumerKind = 5;
 const rowsPerYield = 256;
 
 const formatKind = (kind: number): string => spanKinds[kind] ?? 'unknown';
@@ -82,42 +80,38 @@ export interface SeriesIdentity {
 export const serviceGrouping: Grouping = { by: 'service', service: null, getSeries: getServiceSeries };
 
 function getServiceSeries({ service, kind, isRoot }: SeriesLabels): SeriesIdentity {
-  return { name: service, isCall: kind === serverKind || kind === consumerKind || isRoot };
+  return { name: service, isCall: kind === spanKind.server || kind === spanKind.consumer || isRoot };
+}
+
+/** Returns a grouping that covers only the spans of one service. */
+function groupWithinService(service: string, by: Grouping['by'], getSeries: Grouping['getSeries']): Grouping {
+  return { by, service, getSeries: (labels) => (labels.service === service ? getSeries(labels) : null) };
 }
 
 /** One series per operation and span kind of a service. Every span counts as a call. */
-export const createOperationGrouping = (service: string): Grouping => ({
-  by: 'operation',
-  service,
-  getSeries: (labels) =>
-    labels.service === service ? { name: labels.operation, kind: formatKind(labels.kind), isCall: true } : null,
-});
+export const createOperationGrouping = (service: string): Grouping =>
+  groupWithinService(service, 'operation', ({ operation: name, kind }) => ({
+    name,
+    kind: formatKind(kind),
+    isCall: true,
+  }));
 
-/**
- * Like `createOperationGrouping`, but also split by the called address where the operation's name does not identify it.
- */
-export const createCallGrouping = (service: string): Grouping => ({
-  by: 'call',
-  service,
-  getSeries: ({ service: spanService, operation: name, kind, to }) =>
-    spanService === service
-      ? { name, kind: formatKind(kind), to: getDistinguishingAddress(name, to), isCall: true }
-      : null,
-});
+/** Like `createOperationGrouping`, but also splits by called address, unless the operation's name identifies it. */
+export const createCallGrouping = (service: string): Grouping =>
+  groupWithinService(service, 'call', ({ operation: name, kind, to }) => ({
+    name,
+    kind: formatKind(kind),
+    to: getDistinguishingAddress(name, to),
+    isCall: true,
+  }));
 
 /** The single series that `serviceGrouping` would produce for this service. */
-export const createSingleServiceGrouping = (service: string): Grouping => ({
-  by: 'service',
-  service,
-  getSeries: (labels) => (labels.service === service ? getServiceSeries(labels) : null),
-});
+export const createSingleServiceGrouping = (service: string): Grouping =>
+  groupWithinService(service, 'service', getServiceSeries);
 
 /** One series per `service.version` of a service. Every span counts as a call. */
-export const createVersionGrouping = (service: string): Grouping => ({
-  by: 'version',
-  service,
-  getSeries: (labels) => (labels.service === service ? { name: labels.version, isCall: true } : null),
-});
+export const createVersionGrouping = (service: string): Grouping =>
+  groupWithinService(service, 'version', ({ version }) => ({ name: version, isCall: true }));
 
 /**
  * For each service, one series per address that it called or consumed messages from, and one for the calls that it
@@ -127,7 +121,7 @@ export const addressGrouping: Grouping = {
   by: 'address',
   service: null,
   getSeries: ({ service, kind, to }) =>
-    kind === serverKind || canHavePeerAddress(kind)
+    kind === spanKind.server || canHavePeerAddress(kind)
       ? { name: service, kind: formatKind(kind), to, isCall: true }
       : { name: service, kind: 'internal', to: '', isCall: false },
 };
@@ -160,8 +154,7 @@ interface CallSeriesList {
 
 export function countCalls(view: ReadView, steps: TimeSteps, grouping: Grouping): Promise<Aggregated<CallSeriesList>> {
   const { service } = grouping;
-  const condition: SpanCondition =
-    service === null ? everySpan : { kind: 'service', test: { kind: 'equals', text: service } };
+  const condition = service === null ? everySpan : matchName('service', service);
   return aggregate(view, { condition, time: steps.time, steps }, () => new CallRateAggregator(steps, grouping));
 }
 
@@ -179,11 +172,7 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
   constructor(steps: TimeSteps, grouping: Grouping) {
     this.#steps = steps;
     this.#grouping = grouping;
-    const { statisticsSeriesMax, statisticsCellsMax } = limits;
-    this.#maxSeries =
-      steps.count === 1
-        ? limits.listedSeriesMax
-        : Math.min(statisticsSeriesMax, Math.ceil(statisticsCellsMax / steps.count));
+    this.#maxSeries = steps.count === 1 ? limits.listedSeriesMax : computeMaxSeries(steps.count);
     // Spans are unlabeled only if their service name is too long for the index. They cannot belong to this service, so
     // no scan is needed.
     if (grouping.service !== null && !isLongService(grouping.service)) this.addUnlabeled = () => undefined;
@@ -239,14 +228,15 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
   /** Returns null if spans with these labels do not count. */
   #getBatchSeries(labels: RollupLabels, seriesByKey: Map<string, BatchSeries>): BatchSeries | null {
     const identity = this.#grouping.getSeries(labels);
-    if (identity !== null && this.#hasUnknownName(labels)) this.hasMore = true;
-    else if (identity !== null) {
-      const key = `${identity.kind}\0${identity.to}\0${identity.name}`;
-      const entry = seriesByKey.get(key) ?? { identity, callCount: 0, accumulator: null };
-      seriesByKey.set(key, entry);
-      return identity.isCall ? entry : null;
+    if (identity === null) return null;
+    if (this.#hasUnknownName(labels)) {
+      this.hasMore = true;
+      return null;
     }
-    return null;
+    const key = toSeriesKey(identity);
+    const entry = seriesByKey.get(key) ?? { identity, callCount: 0, accumulator: null };
+    seriesByKey.set(key, entry);
+    return identity.isCall ? entry : null;
   }
 
   /** The overflow series has a service, but no operation, version or address. */
@@ -261,14 +251,8 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
       this.hasMore = true;
       return null;
     }
-    const fillSteps = <Value>(createValue: () => Value): Value[] =>
-      Array.from({ length: this.#steps.count }, createValue);
-    const series: SeriesAccumulator = {
-      ...names,
-      calls: fillSteps(() => 0),
-      errors: fillSteps(() => 0),
-      fineDurations: fillSteps(() => null),
-    };
+    const fillSteps = <Value>(value: Value): Value[] => Array.from({ length: this.#steps.count }, () => value);
+    const series = { ...names, calls: fillSteps(0), errors: fillSteps(0), fineDurations: fillSteps(null) };
     this.#series.set(key, series);
     return series;
   }
@@ -310,12 +294,10 @@ export function mergeRates(results: readonly CellRates[]): CellRates {
       }),
     }),
   );
+  const callCount = sumCounts(series.map(({ calls }) => sumCounts(calls)));
   return {
     series: sortByCalls(series),
-    counted: toCountBounds(
-      sumCounts(series.map(({ calls }) => sumCounts(calls))),
-      sumCounts(results.map(getMaxDuplicates)),
-    ),
+    counted: toCountBounds(callCount, sumCounts(results.map(getMaxDuplicates))),
     summarisedFrom: mergeSummarisedFrom(results),
     ...mergeMoreFlags(results),
   };

@@ -7,19 +7,22 @@ import type { SpanScan } from '../scan/span-scan.ts';
 import { copySpan, type SpanSlice, type SpanVisitor } from '../scan/span-slice.ts';
 import { SpanDeduplicator } from './span-deduplicator.ts';
 
+interface SpanSink {
+  readonly addSpan?: SpanVisitor;
+  readonly batchVisitor?: BatchVisitor | null;
+}
+
 export class DistinctScan {
   readonly #scan: SpanScan;
-  readonly #addSpan: SpanVisitor;
-  readonly #batchVisitor: BatchVisitor | null;
+  readonly #aggregator: SpanSink;
   readonly #deduplicator = new SpanDeduplicator(limits.countedSpansToldApart);
 
-  constructor(scan: SpanScan, addSpan: SpanVisitor, batchVisitor: BatchVisitor | null) {
+  constructor(scan: SpanScan, aggregator: SpanSink) {
     this.#scan = scan;
-    this.#addSpan = addSpan;
-    this.#batchVisitor = batchVisitor;
+    this.#aggregator = aggregator;
   }
 
-  /** Whether some duplicates may have been passed on. */
+  /** Whether the deduplicator has reached its capacity, so that the aggregator may have received duplicates. */
   get isFull(): boolean {
     return this.#deduplicator.isFull;
   }
@@ -28,7 +31,7 @@ export class DistinctScan {
   async visit(blocks: readonly CandidateBlock[]): Promise<void> {
     const deduplicator = this.#deduplicator;
     const addIfNew: SpanVisitor = (scope, bytes, fields) => {
-      if (deduplicator.isNew(scope, bytes, fields)) this.#addSpan(scope, bytes, fields);
+      if (deduplicator.isNew(scope, bytes, fields)) this.#aggregator.addSpan?.(scope, bytes, fields);
     };
     /** Possible duplicates of batched spans, keyed by the block that must be read to compare their content. */
     const deferredSpans = new Map<CandidateBlock, SpanSlice[]>();
@@ -38,7 +41,8 @@ export class DistinctScan {
       else if (deferredSpans.has(unreadBlock)) deferredSpans.get(unreadBlock)?.push(copySpan(scope, bytes, fields));
       else deferredSpans.set(unreadBlock, [copySpan(scope, bytes, fields)]);
     };
-    await this.#scan.visit(blocks, visitSpan, { batchVisitor: this.#batchVisitor, spanKeys: deduplicator });
+    const { batchVisitor = null } = this.#aggregator;
+    await this.#scan.visit(blocks, visitSpan, { batchVisitor, spanKeys: deduplicator });
     const fields = new SpanFields();
     for (const [block, spans] of deferredSpans) {
       await this.#scan.visit([block], (...span) => deduplicator.addContent(block, ...span));

@@ -94,10 +94,7 @@ class AttributeValueReader implements GroupValueReader {
     this.#collectedValues.clear();
     this.#collectingMatcher.matches(bytes, attributes);
     const spanValues = [...this.#collectedValues];
-    if (spanValues.length > 0)
-      return (scopeValues ?? noValues).length === 0
-        ? spanValues
-        : [...new Set([...spanValues, ...(scopeValues ?? noValues)])];
+    if (spanValues.length > 0) return scopeValues === null ? spanValues : [...new Set([...spanValues, ...scopeValues])];
     return scopeValues ?? (this.#existenceMatcher.matches(bytes, attributes) ? noValues : null);
   }
 

@@ -2,6 +2,7 @@
  * Groups the spans that match a query by a field or an attribute, and reports the counts, errors and durations of each
  * group.
  */
+import { fineBucketCount, toFineBucket } from '../../common/duration-buckets.ts';
 import {
   type DurationHistogram,
   HistogramAccumulator,
@@ -10,13 +11,13 @@ import {
   toSingleValueHistogram,
 } from '../../common/duration-histogram.ts';
 import type { CountAccuracy } from '../../common/api-types.ts';
-import { limits } from '../../common/limits.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
 import { type SpanFields, statusTag } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
-import { toDurationHistogram, countRollupSpans, sumCounts } from '../counts.ts';
+import { toDurationHistogram, countRollupSpans, sumCounts, computeMaxSeries, addToCount } from '../counts.ts';
+import { replacementCharacter } from '../filter/summary-predicates.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { GroupKey } from '../language/group-key.ts';
 import type { TraceCondition } from '../language/query.ts';
@@ -41,7 +42,6 @@ import {
   mergeSummarisedFrom,
   type RollupCoverage,
 } from './merge.ts';
-import { DurationCounter } from './duration-counter.ts';
 import { labelProjection } from './scanned-rollups.ts';
 import { hasAttribute } from '../language/record-condition.ts';
 
@@ -78,10 +78,6 @@ export interface GroupRequest {
 /** Beyond this many distinct values, the smallest groups are folded into `others`. */
 const maxDistinctValues = 20_000;
 
-/** Returns the maximum number of groups in a response with the given number of steps. */
-export const computeMaxGroups = (stepCount: number): number =>
-  Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / stepCount));
-
 export interface SpanGroupsResult extends RollupCoverage, Omit<SpanGroups, 'hasMore'> {
   readonly counted: CountAccuracy;
 }
@@ -108,6 +104,39 @@ interface SpanBatch {
   readonly spanCount: number;
 }
 
+/** All zeros, except between a counter's first `add` and its `finish`. */
+const bucketCounts = new Uint32Array(fineBucketCount);
+
+/**
+ * Builds the histogram of many durations by counting them in a dense array, which is faster than merging each one.
+ * Counters share that array, so a counter must be finished before another is used.
+ */
+class DurationCounter {
+  #firstBucket = fineBucketCount;
+  #lastBucket = -1;
+  #longestNs = 0;
+
+  add(durationNs: number): void {
+    const bucket = toFineBucket(durationNs);
+    bucketCounts[bucket] = (bucketCounts[bucket] as number) + 1;
+    this.#firstBucket = Math.min(this.#firstBucket, bucket);
+    this.#lastBucket = Math.max(this.#lastBucket, bucket);
+    if (durationNs > this.#longestNs) this.#longestNs = durationNs;
+  }
+
+  finish(): DurationHistogram {
+    const buckets: number[] = [];
+    const counts: number[] = [];
+    for (let bucket = this.#firstBucket; bucket <= this.#lastBucket; bucket += 1) {
+      if (bucketCounts[bucket] === 0) continue;
+      buckets.push(bucket);
+      counts.push(bucketCounts[bucket] as number);
+      bucketCounts[bucket] = 0;
+    }
+    return { longestNs: this.#longestNs, buckets, counts };
+  }
+}
+
 /** Accumulates the counts of one group. The steps are stored sparsely, because most groups have few spans. */
 class SeriesAccumulator {
   spanCount = 0;
@@ -116,36 +145,34 @@ class SeriesAccumulator {
   readonly #durations = new HistogramAccumulator();
 
   add({ step, durations, isError, spanCount }: SpanBatch): void {
-    this.spanCount += spanCount;
-    increment(this.#calls, step, spanCount);
-    if (isError) increment(this.#errors, step, spanCount);
+    this.#addToStep(step, spanCount, isError);
     this.#durations.add(durations);
   }
 
-  /** Returns the number of spans that start in one of the steps. The others are ignored. */
+  #addToStep(step: number, spanCount: number, isError: boolean): void {
+    this.spanCount += spanCount;
+    addToCount(this.#calls, step, spanCount);
+    if (isError) addToCount(this.#errors, step, spanCount);
+  }
+
+  /** Adds the spans that start in one of the steps, and returns their number. */
   addTimes(times: SpanTimes, steps: TimeSteps, isError: boolean): number {
     const countBefore = this.spanCount;
     const durations = new DurationCounter();
     // Consecutive spans usually start in the same step.
     let [runStep, runLength] = [-1, 0];
-    const endRun = (): void => {
-      if (runLength === 0) return;
-      this.spanCount += runLength;
-      increment(this.#calls, runStep, runLength);
-      if (isError) increment(this.#errors, runStep, runLength);
-    };
     for (let span = 0; span < times.length; span += 1) {
       const step = findStepIndex(steps, times.getStartMs(span));
       if (step < 0) continue;
       if (step !== runStep) {
-        endRun();
+        if (runLength > 0) this.#addToStep(runStep, runLength, isError);
         runStep = step;
         runLength = 0;
       }
       runLength += 1;
       durations.add(times.getDurationNs(span));
     }
-    endRun();
+    if (runLength > 0) this.#addToStep(runStep, runLength, isError);
     this.#durations.add(durations.finish());
     return this.spanCount - countBefore;
   }
@@ -153,8 +180,8 @@ class SeriesAccumulator {
   merge(other: SeriesAccumulator): void {
     this.spanCount += other.spanCount;
     this.#durations.add(other.#durations);
-    for (const [step, spanCount] of other.#calls) increment(this.#calls, step, spanCount);
-    for (const [step, spanCount] of other.#errors) increment(this.#errors, step, spanCount);
+    for (const [step, spanCount] of other.#calls) addToCount(this.#calls, step, spanCount);
+    for (const [step, spanCount] of other.#errors) addToCount(this.#errors, step, spanCount);
   }
 
   toSeries(stepCount: number, scale: number): SpanSeries {
@@ -166,10 +193,6 @@ class SeriesAccumulator {
   }
 }
 
-function increment(counts: Map<number, number>, step: number, spanCount: number): void {
-  counts.set(step, (counts.get(step) ?? 0) + spanCount);
-}
-
 function hasSpanInSteps(times: SpanTimes, steps: TimeSteps): boolean {
   for (let span = 0; span < times.length; span += 1) if (findStepIndex(steps, times.getStartMs(span)) >= 0) return true;
   return false;
@@ -178,13 +201,8 @@ function hasSpanInSteps(times: SpanTimes, steps: TimeSteps): boolean {
 export class GroupAggregator implements Aggregator<SpanGroups> {
   readonly #request: GroupRequest;
   readonly #reader: GroupValueReader;
-  /** Spans with one value, by that value. */
-  readonly #singleValueGroups = new Map<string, SeriesAccumulator>();
-  /** Spans with several values, by the set of values. */
-  readonly #multiValueGroups = new Map<
-    string,
-    { readonly values: readonly string[]; readonly sum: SeriesAccumulator }
-  >();
+  /** One entry per distinct set of values. A span usually has one value, but an array can give it several. */
+  readonly #valueSets = new Map<string, { readonly values: readonly string[]; readonly sum: SeriesAccumulator }>();
   readonly #otherSpans = new SeriesAccumulator();
   readonly #spansWithoutAttribute = new SeriesAccumulator();
   readonly batchVisitor: BatchVisitor;
@@ -238,73 +256,42 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
     if (values === null) return this.#spansWithoutAttribute;
     const [value] = values;
     if (value === undefined) return this.#otherSpans;
-    if (this.#singleValueGroups.size + this.#multiValueGroups.size >= maxDistinctValues) this.#evictSmallGroups();
-    if (values.length === 1) {
-      let singleValueGroup = this.#singleValueGroups.get(value);
-      if (singleValueGroup === undefined)
-        this.#singleValueGroups.set(value, (singleValueGroup = new SeriesAccumulator()));
-      return singleValueGroup;
-    }
-    const sortedValues = values.toSorted();
-    const id = JSON.stringify(sortedValues);
-    let multiValueGroup = this.#multiValueGroups.get(id);
-    if (multiValueGroup === undefined)
-      this.#multiValueGroups.set(id, (multiValueGroup = { values: sortedValues, sum: new SeriesAccumulator() }));
-    return multiValueGroup.sum;
+    if (this.#valueSets.size >= maxDistinctValues) this.#evictSmallGroups();
+    // No value contains the replacement character (see group-values.ts), so it can separate them.
+    const key = values.length === 1 ? value : values.toSorted().join(replacementCharacter);
+    let entry = this.#valueSets.get(key);
+    if (entry === undefined) this.#valueSets.set(key, (entry = { values, sum: new SeriesAccumulator() }));
+    return entry.sum;
   }
 
   /** Folds the smaller half of the groups into `others`. */
   #evictSmallGroups(): void {
     this.hasMore = true;
-    const groups = [
-      ...Array.from(this.#singleValueGroups, ([id, sum]) => ({ sum, evict: () => this.#singleValueGroups.delete(id) })),
-      ...Array.from(this.#multiValueGroups, ([id, { sum }]) => ({
-        sum,
-        evict: () => this.#multiValueGroups.delete(id),
-      })),
-    ].toSorted((a, b) => a.sum.spanCount - b.sum.spanCount);
-    for (const { sum, evict } of groups.slice(0, maxDistinctValues / 2)) {
+    const entries = [...this.#valueSets].toSorted(([, a], [, b]) => a.sum.spanCount - b.sum.spanCount);
+    for (const [key, { sum }] of entries.slice(0, maxDistinctValues / 2)) {
       this.#otherSpans.merge(sum);
-      evict();
+      this.#valueSets.delete(key);
     }
   }
 
-  /** Returns the totals per value. A span with several values counts toward each of them. */
-  #sumByValue(): ReadonlyMap<string, SeriesAccumulator> {
-    const sums = new Map(this.#singleValueGroups);
-    const clonedValues = new Set<string>();
-    for (const { values, sum } of this.#multiValueGroups.values())
-      for (const value of values) {
-        if (!clonedValues.has(value)) {
-          const singleValueGroup = sums.get(value);
-          sums.set(value, new SeriesAccumulator());
-          if (singleValueGroup !== undefined) sums.get(value)?.merge(singleValueGroup);
-          clonedValues.add(value);
-        }
-        sums.get(value)?.merge(sum);
-      }
-    return sums;
-  }
-
+  /** A span with several values counts toward each of them, and toward `others` only if none of them is listed. */
   result(scale: number): SpanGroups {
     const { steps, limit } = this.#request;
-    const sums = this.#sumByValue();
-    const listedGroups = [...sums]
-      .toSorted(
-        ([valueA, { spanCount: spansA }], [valueB, { spanCount: spansB }]) =>
-          spansB - spansA || (valueA < valueB ? -1 : 1),
-      )
-      .slice(0, limit);
-    const listedValues = new Set(listedGroups.map(([value]) => value));
+    const spanCounts = new Map<string, number>();
+    for (const { values, sum } of this.#valueSets.values())
+      for (const value of values) addToCount(spanCounts, value, sum.spanCount);
+    const largest = [...spanCounts].toSorted(([a, countA], [b, countB]) => countB - countA || compareStrings(a, b));
+    const listedGroups = new Map(largest.slice(0, limit).map(([value]) => [value, new SeriesAccumulator()]));
     const others = new SeriesAccumulator();
     others.merge(this.#otherSpans);
-    for (const [value, sum] of this.#singleValueGroups) if (!listedValues.has(value)) others.merge(sum);
-    for (const { values, sum } of this.#multiValueGroups.values())
-      if (!values.some((value) => listedValues.has(value))) others.merge(sum);
+    for (const { values, sum } of this.#valueSets.values()) {
+      for (const value of values) listedGroups.get(value)?.merge(sum);
+      if (!values.some((value) => listedGroups.has(value))) others.merge(sum);
+    }
     const toOptionalSeries = (sum: SeriesAccumulator): SpanSeries | null =>
       sum.spanCount === 0 ? null : sum.toSeries(steps.count, scale);
     return {
-      groups: listedGroups.map(([value, sum]) => ({ value, ...sum.toSeries(steps.count, scale) })),
+      groups: Array.from(listedGroups, ([value, sum]) => ({ value, ...sum.toSeries(steps.count, scale) })),
       others: toOptionalSeries(others),
       without: toOptionalSeries(this.#spansWithoutAttribute),
       hasMore: this.hasMore,
@@ -338,7 +325,7 @@ export function mergeGroups(results: readonly SpanGroupsResult[], limit: number)
     .toSorted((a, b) => b.spans - a.spans || compareStrings(a.group.value, b.group.value))
     .map(({ group }) => group);
   // A cell that truncated its list may have unlisted spans of a value that another cell lists.
-  const isTruncated = results.some(({ groups }) => groups.length >= computeMaxGroups(groups[0]?.calls.length ?? 1));
+  const isTruncated = results.some(({ groups }) => groups.length >= computeMaxSeries(groups[0]?.calls.length ?? 1));
   return {
     groups: mergedGroups.slice(0, limit),
     others: sumSeries([...mergedGroups.slice(limit), ...results.flatMap(({ others }) => others ?? [])]),

@@ -86,11 +86,8 @@ export function mergeCountAccuracy(results: readonly CellCount[]): CountAccuracy
     const spanCount = sumCounts(counts);
     const bounds =
       typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: spanCount, atMost: spanCount };
-    return {
-      spans: spanCount,
-      share: typeof counted === 'object' && 'share' in counted ? counted.share : 1,
-      ...bounds,
-    };
+    const share = typeof counted === 'object' && 'share' in counted ? counted.share : 1;
+    return { spans: spanCount, share, ...bounds };
   });
   const spanCount = sumCounts(cells.map((cell) => cell.spans));
   const sampledFractions = cells.map(({ share }) => share);

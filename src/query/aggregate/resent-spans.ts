@@ -41,11 +41,7 @@ export async function countResent<Window extends Pick<ViewWindow, 'resentSpans'>
   const blocks = [...windows].flatMap((window) =>
     Array.from(
       Map.groupBy(window.resentSpans.filter(filter), ({ block }) => block),
-      ([block, exports]) => ({
-        window,
-        block,
-        spans: sumCounts(exports.map(({ spans }) => spans)),
-      }),
+      ([block, exports]) => ({ window, block, spans: sumCounts(exports.map(({ spans }) => spans)) }),
     ),
   );
   let sum = 0;
@@ -61,11 +57,8 @@ export function countResentByScan(
   options: ResentOptions,
 ): Promise<number> {
   const byWindow = Map.groupBy(blocks, ({ window }) => window);
-  return countResent(
-    byWindow.keys(),
-    (window, block) => countScannedSpans(scan, byWindow.get(window) ?? [], block),
-    options,
-  );
+  const countMatches: BlockSpanCounter = (window, block) => countScannedSpans(scan, byWindow.get(window) ?? [], block);
+  return countResent(byWindow.keys(), countMatches, options);
 }
 
 /** Counts the spans that a scan finds in one block of a window. */

@@ -1,7 +1,4 @@
-/**
- * Builds rollups from scanned spans: for partially covered minutes, and for blocks whose rollups have not been computed
- * yet.
- */
+/** Builds rollups from scanned spans, for partially covered minutes and for spans that are unlabeled in the index. */
 import { nsPerMinute, nsPerUsNumber } from '../../common/units.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { addressKeys } from '../../otlp/address-keys.ts';
@@ -18,7 +15,7 @@ import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { toFineBucket, type RollupLabels, type Rollup, type Rollups } from '../../store/blocks/rollups.ts';
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
 import type { SpanProjection } from '../../store/packs/span-classes.ts';
-import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { decodeUtf8Range, decodeUtf8 } from '../filter/string-predicates.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import { toTenantLabel } from '../../store/blocks/series-labels.ts';
 
@@ -130,4 +127,4 @@ export class ScannedRollups implements Rollups {
 
 /** Returns null if the string is too long to be stored as a label. */
 const decodeLabel = (bytes: Uint8Array, maxBytes = maxNameBytes): string | null =>
-  bytes.length > maxBytes ? null : decodeUtf8Range(bytes, 0, bytes.length);
+  bytes.length > maxBytes ? null : decodeUtf8(bytes);

@@ -35,7 +35,7 @@ export class SpanDeduplicator implements SpanKeyRecorder {
     return this.#spanKeys.size + this.#otherSpans.size >= this.#capacity;
   }
 
-  /** `fields` must already have been read from the span in `bytes`, and `findUnreadBlock` must be null for it. */
+  /** Records a span, and returns false if it is a copy. `findUnreadBlock` must have returned null for the span. */
   isNew(scope: BlockScope, bytes: Uint8Array, fields: SpanFields): boolean {
     const key = computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset);
     const id = this.#spanKeys.find(getHighWord(key), key | 0);

@@ -3,7 +3,7 @@ import { toCoarseBucket } from '../../common/duration-buckets.ts';
 import type { CountAccuracy } from '../../common/api-types.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
-import { SpanFields, statusTag } from '../../otlp/span-fields.ts';
+import { type SpanFields, statusTag } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { getDurationBucket } from '../../store/blocks/summarizer.ts';
@@ -12,7 +12,7 @@ import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.t
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import type { SpanVisitor, SpanSlice } from '../scan/span-slice.ts';
+import { type SpanVisitor, type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import type { BatchVisitor } from '../scan/pack-scan.ts';
 import type { Sample } from '../scan/sample.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
@@ -99,12 +99,8 @@ export function computeSpanHistogram(
   steps: TimeSteps,
   onProgress?: (partial: SpanHistogram) => void,
 ): Promise<SpanHistogram> {
-  return aggregate(
-    view,
-    { condition: getPrimarySpanCondition(query), time: steps.time, steps },
-    () => new HistogramAggregator(steps),
-    onProgress,
-  );
+  const request = { condition: getPrimarySpanCondition(query), time: steps.time, steps };
+  return aggregate(view, request, () => new HistogramAggregator(steps), onProgress);
 }
 
 export function mergeSpanHistograms(results: readonly HistogramResult[]): Omit<HistogramResult, 'fromMs' | 'stepMs'> {
@@ -122,8 +118,6 @@ export function mergeSpanHistograms(results: readonly HistogramResult[]): Omit<H
   };
 }
 
-const spansPerYield = 64;
-
 /**
  * Passes the spans of whole traces to an aggregator if they meet the primary span condition and start in the time
  * range.
@@ -132,7 +126,6 @@ export class TraceSpanFeeder {
   readonly #matcher: SpanMatcher;
   readonly #time: TimeRangeNs;
   readonly #aggregator: { readonly addSpan: SpanVisitor };
-  readonly #fields = new SpanFields();
 
   /** Throws a PatternError if the query has an invalid or oversized pattern. */
   constructor(query: TraceCondition, time: TimeRangeNs, aggregator: { readonly addSpan: SpanVisitor }) {
@@ -141,17 +134,14 @@ export class TraceSpanFeeder {
     this.#aggregator = aggregator;
   }
 
-  *add(spans: readonly SpanSlice[]): Generator<void, void, void> {
-    const fields = this.#fields;
+  add(spans: readonly SpanSlice[]): Generator<void, void, void> {
     const { fromNs, toNs } = this.#time;
-    for (const [index, { scope, bytes, start, end }] of spans.entries()) {
-      if (index % spansPerYield === 0) yield;
-      // A placeholder is not a span.
-      if (isRecordScope(scope)) continue;
-      fields.read(bytes, start, end);
+    return visitEachSpan(spans, (scope, bytes, fields) => {
+      // Skip placeholders, which only hold the log records of missing spans.
+      if (isRecordScope(scope)) return;
       const { startNs } = fields;
       if (startNs >= fromNs && startNs <= toNs && this.#matcher.forScope(scope).matches(bytes, fields))
         this.#aggregator.addSpan(scope, bytes, fields);
-    }
+    });
   }
 }

@@ -5,14 +5,13 @@
 import type { AttributeRanges } from '../../otlp/span-fields.ts';
 import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { SeriesLabels } from '../../store/blocks/series-labels.ts';
-import { decodeUtf8Range } from '../filter/string-predicates.ts';
-import { formatQuery } from '../language/format-query.ts';
-import type { SpanCondition } from '../language/query.ts';
+import { formatSpanQuery } from '../language/format-query.ts';
+import { type SpanCondition, matchName, matchAttribute } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import type { BlockSpans, Sample } from '../scan/sample.ts';
 import { readLabels, sampleListing } from '../scan/summaries.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { formatCanonicalValue, visitAttributes } from './attribute-values.ts';
+import { formatCanonicalValue, readCanonicalKey, visitAttributes } from './attribute-values.ts';
 import { mergeByKey, mergeMoreFlags, mergeOptionalSamples, type MoreFlag, toMoreFlag } from './merge.ts';
 
 export interface SuggestedCondition {
@@ -91,7 +90,7 @@ class SuggestionCollector {
     for (const [index, label] of labels.entries()) {
       if (index % labelsPerYield === 0) yield;
       const { service, operation, isTruncated } = label;
-      this.#addCandidate(`s${service}`, service, () => ({ kind: 'service', test: { kind: 'equals', text: service } }));
+      this.#addCandidate(`s${service}`, service, () => matchName('service', service));
       this.#addCandidate(`o${operation}`, operation, () => ({
         kind: 'operation',
         test: { kind: isTruncated ? 'prefix' : 'equals', text: operation },
@@ -110,18 +109,13 @@ class SuggestionCollector {
       const type = getCanonicalType(bytes, attributeStart, attributeEnd);
       // Skip values that are not in canonical form, such as long strings.
       if (type === 0) continue;
-      const keyEnd = attributeStart + 2 + (bytes[attributeStart + 1] as number);
       const text = formatCanonicalValue(type, bytes.subarray(attributeStart, attributeEnd));
       if (!text.toLowerCase().startsWith(this.#term)) continue;
-      const key = decodeUtf8Range(bytes, attributeStart + 2, keyEnd);
+      const key = readCanonicalKey(bytes, attributeStart);
       // `addNames` already covers services.
       if (key === 'service.name') continue;
       const isString = type === valueTypes.text;
-      this.#addCandidate(`a${type}${key}=${text}`, text, () => ({
-        kind: 'attribute',
-        key,
-        test: { kind: 'equals', text, isString },
-      }));
+      this.#addCandidate(`a${type}${key}=${text}`, text, () => matchAttribute(key, { kind: 'equals', text, isString }));
     }
   }
 
@@ -143,17 +137,12 @@ class SuggestionCollector {
     return this.#candidates.size > limit || this.#candidates.size >= maxCandidates;
   }
 
-  /**
-   * Returns the closest matches first. Among equally close ones, services precede operations, which precede attributes.
-   */
+  /** Returns the closest matches first. Ties are ordered by kind: services, operations, then attributes. */
   getTopSuggestions(limit: number): SuggestedCondition[] {
     const getKindRank = ({ condition }: Candidate): number => kindOrder.indexOf(condition.kind);
     return [...this.#candidates.values()]
       .toSorted((a, b) => a.rank - b.rank || getKindRank(a) - getKindRank(b) || b.count - a.count)
       .slice(0, limit)
-      .map(({ condition, rank }) => ({
-        condition: formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }),
-        isExact: rank === 0,
-      }));
+      .map(({ condition, rank }) => ({ condition: formatSpanQuery(condition), isExact: rank === 0 }));
   }
 }

@@ -18,7 +18,7 @@ import { everySpan, type SpanCondition, type TraceCondition } from '../language/
 import type { SpanVisitor, SpanSlice } from '../scan/span-slice.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
-import { search, type SearchOptions } from '../search/search.ts';
+import { search, type SearchOptions, drainSearch } from '../search/search.ts';
 import { clampProgress, type TimeRangeNs, withLookback } from '../time-range.ts';
 import { decodeShortFields } from '../traceql/span-decoder.ts';
 import {
@@ -36,9 +36,7 @@ export const usageKeys = ['model', 'tool', 'agent', 'user', 'conversation', 'tra
 export type UsageKey = (typeof usageKeys)[number];
 
 export interface AgentUsage extends AccumulatedUsage {
-  /**
-   * All calls that started after this time, in ns since the Unix epoch, were counted. Null if the result is complete.
-   */
+  /** All calls that started after this time were counted. Null if the result is complete. */
   readonly searchedToNs: bigint | null;
   /** Present if `shouldDeferTotals` is set: the IDs of the traces whose agent-level totals were omitted. */
   readonly deferredTraces?: readonly string[];
@@ -106,9 +104,7 @@ export async function computeAgentUsage(request: UsageRequest, options: SearchOp
   return { ...accumulator.result(), searchedToNs, ...(shouldDeferTotals && { deferredTraces: [...deferredTraceIds] }) };
 }
 
-/**
- * Adds a model call to the accumulator if one of its spans meets the condition and `shouldCount` returns true for it.
- */
+/** Adds each model call to the accumulator, if one of its spans meets the condition and `shouldCount` accepts it. */
 export class ModelCallCounter {
   readonly #request: UsageRequest;
   readonly #accumulator: UsageAccumulator;
@@ -198,9 +194,8 @@ const requiresTraceKeyword = (query: TraceCondition): boolean =>
 /** Resolves with the time after which all matching traces were visited, or with null if none remain. */
 async function visitTraces(traces: TraceCondition, time: TimeRangeNs, options: SearchOptions): Promise<bigint | null> {
   const searchTime = requiresTraceKeyword(traces) ? withLookback(time) : time;
-  const results = search({ traces, time: searchTime, limit: Infinity, after: null }, options);
-  for (;;) {
-    const step = await results.next();
-    if (step.done === true) return clampProgress(step.value.searchedToNs, time);
-  }
+  const { searchedToNs } = await drainSearch(
+    search({ traces, time: searchTime, limit: Infinity, after: null }, options),
+  );
+  return clampProgress(searchedToNs, time);
 }

@@ -3,7 +3,7 @@
  * which, and the rollups give each sampled span its weight. The sample does not depend on the exact time range, so it
  * is cached.
  */
-import { fromPowerOfTwoBuckets, mergeDurations, scaleHistogram } from '../../common/duration-histogram.ts';
+import { fromPowerOfTwoBuckets, mergeDurations } from '../../common/duration-histogram.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type { MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
@@ -11,7 +11,7 @@ import { nsPerMinute } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { OpenBlock } from '../scan/block-cache.ts';
 import { addRollups } from '../aggregate/aggregate.ts';
-import { addCounts, mergeByKey } from '../aggregate/merge.ts';
+import { mergeByKey } from '../aggregate/merge.ts';
 import { sumCounts } from '../counts.ts';
 import { everySpan } from '../language/query.ts';
 import type { ReadView, ScanPlatform } from '../read-view.ts';
@@ -25,7 +25,7 @@ import {
 import { createDefaultSteps } from '../scan/time-steps.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
-import { type CallGraph, CallGraphBuilder } from './call-graph.ts';
+import { type CallGraph, CallGraphBuilder, addCallMetrics, scaleCallMetrics } from './call-graph.ts';
 import { SampledSpans, SpanWeights } from './span-weights.ts';
 
 export interface SampledCallGraph extends CallGraph {
@@ -60,12 +60,8 @@ export class CallGraphSampler {
         fromNs: time.fromNs - (time.fromNs % nsPerMinute),
         toNs: time.toNs - (time.toNs % nsPerMinute) + nsPerMinute - 1n,
       };
-      await addRollups(
-        view,
-        windows,
-        { condition: everySpan, time: wholeMinutes, steps: createDefaultSteps(time) },
-        weights,
-      );
+      const request = { condition: everySpan, time: wholeMinutes, steps: createDefaultSteps(time) };
+      await addRollups(view, windows, request, weights);
       const totalSpanCount = Math.round(weights.spanCount);
       return {
         ...builder.result(weights),
@@ -77,11 +73,8 @@ export class CallGraphSampler {
     const sample = new CallGraphSample(view.visibility, time);
     return sample.extend(blocks, view, shouldStop, async (builder, sampledSpans) => {
       if (sample.visitedBlockCount < blocks.length) return applyWeights(builder, sampledSpans);
-      return {
-        ...builder.result(),
-        sample: { spans: builder.spanCount, of: builder.spanCount },
-        firstMs: builder.firstMs,
-      };
+      const { spanCount, firstMs } = builder;
+      return { ...builder.result(), sample: { spans: spanCount, of: spanCount }, firstMs };
     });
   }
 
@@ -160,7 +153,8 @@ export function estimateColocationProbability(spanCounts: readonly (readonly num
 /**
  * Merges the call graphs of several cells. A cell finds a call between two services only if it has the spans of both,
  * so those counts are divided by `colocationProbability` and marked as estimates (`about`). Calls to databases and
- * message brokers need only one span, and are not scaled. Backends are then estimates too, and only their ratios count.
+ * message brokers need only one span, and are not scaled. If traces can span cells, `backends` are marked as estimates
+ * but not scaled, because only their ratios are used.
  */
 export function mergeCallGraphs(results: readonly SampledCallGraph[], colocationProbability: number): SampledCallGraph {
   const nodes = mergeByKey(
@@ -172,25 +166,10 @@ export function mergeCallGraphs(results: readonly SampledCallGraph[], colocation
   const edges = mergeByKey(
     results.flatMap((result) => result.edges.map(withFineDurations)),
     ({ from, to }) => `${from}\0${to}`,
-    (a, b) => ({
-      ...a,
-      ...b,
-      calls: a.calls + b.calls,
-      errors: a.errors + b.errors,
-      durations: addCounts(a.durations, b.durations),
-      fineDurations: mergeDurations([a.fineDurations, b.fineDurations]),
-    }),
+    (a, b) => ({ ...a, ...b, ...addCallMetrics(a, b) }),
   ).map((edge) => {
     const scale = services.has(edge.from) && services.has(edge.to) ? 1 / colocationProbability : 1;
-    const applyScale = (count: number): number => Math.round(count * scale);
-    return {
-      ...edge,
-      calls: applyScale(edge.calls),
-      errors: applyScale(edge.errors),
-      durations: edge.durations.map(applyScale),
-      fineDurations: scaleHistogram(edge.fineDurations, scale),
-      ...(scale === 1 ? {} : { about: true as const }),
-    };
+    return { ...edge, ...scaleCallMetrics(edge, scale), ...(scale === 1 ? {} : { about: true as const }) };
   });
   const firstTimesMs = results.flatMap(({ firstMs }) => firstMs ?? []);
   // Cells before version 0.9.0 report no backends.

@@ -106,7 +106,7 @@ async function scanSegments(
   for (const [segmentIndex, segment] of segments.entries()) {
     for await (const part of readSegment(segment, view, arena)) {
       await executor.run(part instanceof Pack ? builder.addPack(part, segment) : builder.add(part, 'all'));
-      // A pack takes about as long as a segment of full blocks.
+      // Give up if the scan is behind schedule. All segments take about equally long, whether or not they are packed.
       const allowedFraction = Math.max(warmUpFraction, (segmentIndex + 1) / segments.length);
       if (clock.monotonicMs() - startMs > allowedFraction * (deadlineMs - startMs)) return null;
     }
@@ -122,10 +122,7 @@ async function scanSegments(
   return { ...builder.result(), sample: { spans: spanCount, of: spanCount }, firstMs };
 }
 
-/**
- * Yields the segment's pack, which is valid until the arena's next use. If it cannot be read directly, yields its
- * blocks.
- */
+/** Yields the segment's pack, which is valid until the arena's next use, or its blocks if no pack can be read. */
 async function* readSegment(
   { source, pack: range, first, last }: Segment,
   { codec }: ReadView,

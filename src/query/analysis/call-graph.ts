@@ -1,16 +1,23 @@
 /**
- * Joins spans with their parents, to derive the calls that no index covers: calls between services, and to databases and
- * message brokers, whose caller records no address, and the services that handled the calls to each address. The totals
- * of each address come from rollups instead (service-map-builder.ts).
+ * Joins spans with their parents, to derive the two parts of the service map that the index does not cover:
+ *
+ * - Edges: calls to services, databases and message brokers for which the caller records no address.
+ * - Backends: the services that handled the calls to each address. The total for an address comes from rollups instead
+ *   (service-map-builder.ts).
  */
 import { toCoarseBucket } from '../../common/duration-buckets.ts';
-import { HistogramAccumulator, scaleHistogram, toSingleValueHistogram } from '../../common/duration-histogram.ts';
+import {
+  HistogramAccumulator,
+  scaleHistogram,
+  toSingleValueHistogram,
+  mergeDurations,
+} from '../../common/duration-histogram.ts';
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { spanIdBytes, spanKind, statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
-import { type AttributeRanges, kindTag, readServiceName, SpanFields, statusTag } from '../../otlp/span-fields.ts';
+import { type AttributeRanges, kindTag, SpanFields, statusTag } from '../../otlp/span-fields.ts';
 import { asIndex } from '../../raft/types.ts';
 import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import { computeFingerprintAt, type Fingerprint } from '../../store/blocks/fingerprint.ts';
@@ -21,13 +28,14 @@ import type { Pack } from '../../store/packs/pack.ts';
 import { PackedBlock, type RowRange } from '../../store/packs/packed-block.ts';
 import { noClass, SpanClasses, type SpanProjection } from '../../store/packs/span-classes.ts';
 import { toDataView } from '../../store/record.ts';
+import { addCounts } from '../aggregate/merge.ts';
 import { addToBucket } from '../counts.ts';
-import { hasBytesAt, decodeUtf8Range } from '../filter/string-predicates.ts';
+import { hasBytesAt, decodeUtf8Range, decodeUtf8, decodeServiceName } from '../filter/string-predicates.ts';
 import { spanKinds } from '../language/keywords.ts';
 import type { OpenBlock } from '../scan/block-cache.ts';
 import type { BlockRole } from '../scan/block-runs.ts';
 import { type StoredSpan, visitSelectedTraces } from '../scan/block-spans.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
+import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
 import { type JoinRole, type JoinVisitor, SpanJoin } from './span-join.ts';
@@ -35,6 +43,25 @@ import type { SampledSeries, SampledSpans, SpanWeights } from './span-weights.ts
 import { readTenant } from '../../otlp/provenance.ts';
 
 export type CallMetrics = Pick<MapEdge, 'about' | 'calls' | 'errors' | 'durations' | 'fineDurations'>;
+
+export const addCallMetrics = (a: CallMetrics, b: CallMetrics): CallMetrics => ({
+  ...((a.about ?? b.about) && { about: true }),
+  calls: a.calls + b.calls,
+  errors: a.errors + b.errors,
+  durations: addCounts(a.durations, b.durations),
+  fineDurations: mergeDurations([a.fineDurations, b.fineDurations]),
+});
+
+/** Multiplies all counts by `scale`, and rounds them. */
+export const scaleCallMetrics = (
+  { calls, errors, durations, fineDurations }: CallMetrics,
+  scale: number,
+): CallMetrics => ({
+  calls: Math.round(calls * scale),
+  errors: Math.round(errors * scale),
+  durations: durations.map((count) => Math.round(count * scale)),
+  fineDurations: scaleHistogram(fineDurations, scale),
+});
 
 /** The service or system that handled a call to an address. */
 export interface Callee {
@@ -84,7 +111,6 @@ interface CallGroup {
   readonly durations: HistogramAccumulator;
 }
 
-const spansPerYield = 64;
 const rowsPerYield = 1_024;
 /**
  * A sample includes every fourth trace of its blocks. Including all traces of fewer blocks would leave more parents
@@ -104,7 +130,7 @@ const roleProjection: SpanProjection = {
 export interface CallGraphOptions {
   /** Records the spans of a sample, which `SpanWeights` needs. Packs must then be added block by block. */
   readonly sampledSpans?: SampledSpans;
-  /** Returns the first segment at which `join` may treat a trace as complete. By default, every trace is. */
+  /** Returns the last log segment that has spans of a trace. By default, `join` treats every trace as complete. */
   readonly getLastSegment?: (trace: Fingerprint) => number;
 }
 
@@ -149,14 +175,10 @@ export class CallGraphBuilder {
 
   /** Adds and joins the spans of a whole trace. */
   *addTrace(spans: readonly SpanSlice[]): Generator<void, void, void> {
-    const fields = new SpanFields();
-    for (const [index, { scope, bytes, start, end }] of spans.entries()) {
-      if (index % spansPerYield === 0) yield;
-      // A placeholder is not a span.
-      if (isRecordScope(scope)) continue;
-      fields.read(bytes, start, end);
-      this.#addSpan({ bytes, fields, scope }, true);
-    }
+    yield* visitEachSpan(spans, (scope, bytes, fields) => {
+      // Skip placeholders, which only hold the log records of missing spans.
+      if (!isRecordScope(scope)) this.#addSpan({ bytes, fields, scope }, true);
+    });
     yield* this.join();
   }
 
@@ -173,7 +195,7 @@ export class CallGraphBuilder {
     return isCounted;
   }
 
-  /** Adds the blocks in `range` from the columns of their pack. Only verbatim spans are assembled. */
+  /** Adds a range of blocks from the columns of their pack. Only spans that the pack stores verbatim are assembled. */
   *addPack(pack: Pack, { first, last }: EntryRange): Generator<void, void, void> {
     const addRows = this.#createRowAdder(pack);
     for (let index = first, rowCount = 0; index <= last; index = asIndex(index + 1)) {
@@ -252,7 +274,7 @@ export class CallGraphBuilder {
   #getRole({ scope, bytes, fields }: StoredSpan): SpanRole {
     let source = this.#sources.get(scope);
     if (source === undefined) {
-      source = { tenant: readTenant(scope), service: decodeUtf8(readServiceName(scope.resourceBytes)) };
+      source = { tenant: readTenant(scope), service: decodeServiceName(scope) };
       this.#sources.set(scope, source);
     }
     const { tenant, service } = source;
@@ -263,7 +285,7 @@ export class CallGraphBuilder {
     const broker = isOutgoing ? readSystemName(bytes, attributes, systemKeys.messaging) : null;
     const isError = statusCode === statusCodes.error;
     const series = this.#sampledSpans?.getSeries(service, bytes, fields) ?? null;
-    // Spans with different roles are never copies, and neither are the spans of different tenants.
+    // The join treats only spans with the same role as resent copies, so the key includes the tenant.
     const key = JSON.stringify([tenant, service, kind, isError, address, database, broker, series?.id]);
     const knownRole = this.#rolesByKey.get(key);
     if (knownRole !== undefined) return knownRole;
@@ -358,8 +380,6 @@ export class CallGraphBuilder {
   }
 }
 
-const decodeUtf8 = (bytes: Uint8Array): string => decodeUtf8Range(bytes, 0, bytes.length);
-
 const toWords = (ns: bigint): readonly [number, number] => [Number(ns >> 32n), Number(ns & 0xffff_ffffn)];
 
 /** Sums the calls that have equal keys. */
@@ -396,12 +416,8 @@ function sumGroups(groups: readonly CallGroup[]): CallMetrics {
       if (isError) errors += count;
     }
   }
-  return {
-    calls: Math.round(calls),
-    errors: Math.round(errors),
-    durations: coarseDurations.map(Math.round),
-    fineDurations: scaleHistogram(fineDurations, 1),
-  };
+  // Round only the sums, because weights are fractional.
+  return scaleCallMetrics({ calls, errors, durations: coarseDurations, fineDurations }, 1);
 }
 
 /** Returns the names of the nodes within `hops` edges of `center`. */

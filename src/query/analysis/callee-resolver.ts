@@ -5,13 +5,14 @@
  * needed only for time ranges that are too large for call-graph-scan.ts.
  */
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
-import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
+import { spanKind, spanIdBytes } from '../../otlp/constants.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
+import { decodeServiceName } from '../filter/string-predicates.ts';
 import type { SpanCondition } from '../language/query.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
+import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import { search, type SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
@@ -34,9 +35,7 @@ const samplePrefixDurationsNs = [nsPerMinute, 10n * nsPerMinute];
 /** The callee's spans arrive slightly later than the caller's. */
 const lateSpanGraceNs = 2n * nsPerMinute;
 const maxCacheEntries = 10_000;
-const spansPerYield = 64;
-/** The span kinds server and consumer. */
-const calleeKinds: ReadonlySet<number> = new Set([2, 5]);
+const calleeKinds: ReadonlySet<number> = new Set([spanKind.server, spanKind.consumer]);
 
 export class CalleeResolver {
   readonly #clock: Pick<Clock, 'nowMs'>;
@@ -99,14 +98,10 @@ async function sampleCallees(
   const visit = function* (traceId: string, trace: readonly SpanSlice[]): Generator<void, void, void> {
     byTrace.set(traceId, yield* findCallees(trace, matcher));
   };
-  const results = search(
-    { traces: { kind: 'some', spans }, time, limit: minSampledCalls, after: null },
-    { ...options, visit },
-  );
-  const callees: Callee[] = [];
-  for (let step = await results.next(); step.done !== true; step = await results.next())
-    callees.push(...(byTrace.get(step.value.traceId) ?? []));
-  return callees;
+  const request = { traces: { kind: 'some', spans }, time, limit: minSampledCalls, after: null } as const;
+  const traceIds: string[] = [];
+  for await (const { traceId } of search(request, { ...options, visit })) traceIds.push(traceId);
+  return traceIds.flatMap((traceId) => byTrace.get(traceId) ?? []);
 }
 
 interface TraceSpan {
@@ -117,32 +112,26 @@ interface TraceSpan {
 
 /** Returns the callee of each matching call in a trace. */
 function* findCallees(trace: readonly SpanSlice[], matcher: SpanMatcher): Generator<void, Callee[], void> {
-  const fields = new SpanFields();
   const services = new Map<BlockScope, string>();
   const calls: (TraceSpan & Omit<Callee, 'service'>)[] = [];
-  /**
-   * By parent ID. Some clients use one span ID for both sides of a call, so a server span is also a child of its own
-   * ID.
-   */
+  /** By parent ID. Both sides of a call can share a span ID, so a server span is also a child of its own ID. */
   const children = new Map<string, TraceSpan[]>();
   const addChild = (parentId: string, span: TraceSpan): void => {
     const spans = children.get(parentId);
     if (spans === undefined) children.set(parentId, [span]);
     else spans.push(span);
   };
-  for (const [index, { scope, bytes, start, end }] of trace.entries()) {
-    if (index % spansPerYield === 0) yield;
-    fields.read(bytes, start, end);
+  yield* visitEachSpan(trace, (scope, bytes, fields) => {
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind, attributes } = fields;
-    const service = services.get(scope) ?? Buffer.from(readServiceName(scope.resourceBytes)).toString();
+    const service = services.get(scope) ?? decodeServiceName(scope);
     services.set(scope, service);
-    const span = { id: bytes.toString('latin1', spanIdOffset, spanIdOffset + 8), service, kind };
+    const span = { id: bytes.toString('latin1', spanIdOffset, spanIdOffset + spanIdBytes), service, kind };
     addChild(bytes.toString('latin1', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength), span);
     if (calleeKinds.has(kind)) addChild(span.id, span);
-    if (!matcher.forScope(scope).matches(bytes, fields)) continue;
+    if (!matcher.forScope(scope).matches(bytes, fields)) return;
     const readSystem = (keys: readonly Uint8Array[]): string | null => readSystemName(bytes, attributes, keys);
     calls.push({ ...span, database: readSystem(systemKeys.database), broker: readSystem(systemKeys.messaging) });
-  }
+  });
   return calls.map(({ database, broker, ...call }) => ({
     service: findCalledService(call, children),
     database,

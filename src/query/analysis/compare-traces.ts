@@ -1,10 +1,10 @@
 /** Finds how one set of traces differs from another, from a sample of each. */
 import { limits } from '../../common/limits.ts';
-import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
-import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { decodeSpanName, decodeServiceName } from '../filter/string-predicates.ts';
 import { getPrimarySpanCondition, narrowQuery } from '../language/query-rewrites.ts';
-import type { SpanCondition, TraceCondition } from '../language/query.ts';
+import { type SpanCondition, type TraceCondition, matchName } from '../language/query.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
@@ -74,25 +74,14 @@ async function sampleStratified(
     const currentMs = options.clock.monotonicMs();
     return currentMs + Math.max(0, options.deadlineMs - currentMs) / remainingSampleCount;
   };
-  const sampleOutside = (
-    traces: TraceCondition,
-    maxTraces: number,
-    remainingSampleCount: number,
-  ): Promise<TraceSample> =>
-    sampleTraces(
-      {
-        traces,
-        time,
-        maxTraces,
-        visit(spans, traceId) {
-          // A trace can contain several of the operations.
-          if (seenTraceIds.has(traceId)) return [];
-          seenTraceIds.add(traceId);
-          return analyzer.add('outside', spans);
-        },
-      },
-      { ...options, deadlineMs: splitDeadline(remainingSampleCount) },
-    );
+  const visit = (spans: readonly SpanSlice[], traceId: string): Iterable<void> => {
+    // A trace can contain several of the operations.
+    if (seenTraceIds.has(traceId)) return [];
+    seenTraceIds.add(traceId);
+    return analyzer.add('outside', spans);
+  };
+  const sampleOutside = (traces: TraceCondition, maxTraces: number, remainingSampleCount: number) =>
+    sampleTraces({ traces, time, maxTraces, visit }, { ...options, deadlineMs: splitDeadline(remainingSampleCount) });
   const { counts } = operationCounter;
   for (const [index, { condition, traces }] of counts.entries())
     await sampleOutside(narrowQuery(outside, condition), outsidePerInside * traces, counts.length - index);
@@ -101,17 +90,16 @@ async function sampleStratified(
   const targetSize = outsidePerInside * insideSample.traces;
   const fillerSample =
     seenTraceIds.size < targetSize ? await sampleOutside(outside, targetSize - seenTraceIds.size, 1) : null;
-  return [
-    insideSample,
-    { traces: seenTraceIds.size, isComplete: seenTraceIds.size >= targetSize || fillerSample?.isComplete === true },
-  ];
+  // The control group counts as complete once it has its target size, even if more traces match.
+  const isComplete = seenTraceIds.size >= targetSize || fillerSample?.isComplete === true;
+  return [insideSample, { traces: seenTraceIds.size, isComplete }];
 }
 
 /** Counts traces by the operation of their first matching span. */
 class OperationCounter {
   readonly #matcher: SpanMatcher;
   readonly #fields = new SpanFields();
-  readonly #counts = new Map<string, { readonly condition: SpanCondition; traces: number }>();
+  readonly #counts = new Map<string, { readonly condition: SpanCondition; readonly traces: number }>();
 
   constructor(traces: TraceCondition) {
     this.#matcher = compileSpanCondition(getPrimarySpanCondition(traces));
@@ -127,30 +115,13 @@ class OperationCounter {
     for (const { scope, bytes, start, end } of spans) {
       fields.read(bytes, start, end);
       if (!this.#matcher.forScope(scope).matches(bytes, fields)) continue;
-      const service = readServiceName(scope.resourceBytes);
-      const { nameOffset, nameLength } = fields;
-      this.#count(
-        decodeUtf8Range(service, 0, service.length),
-        decodeUtf8Range(bytes, nameOffset, nameOffset + nameLength),
-      );
-      return;
+      return this.#count(decodeServiceName(scope), decodeSpanName(bytes, fields));
     }
   }
 
   #count(service: string, operation: string): void {
     const key = `${service}\0${operation}`;
-    const existing = this.#counts.get(key);
-    if (existing !== undefined) existing.traces += 1;
-    else
-      this.#counts.set(key, {
-        condition: {
-          kind: 'and',
-          operands: [
-            { kind: 'service', test: { kind: 'equals', text: service } },
-            { kind: 'operation', test: { kind: 'equals', text: operation } },
-          ],
-        },
-        traces: 1,
-      });
+    const operands = [matchName('service', service), matchName('operation', operation)];
+    this.#counts.set(key, { condition: { kind: 'and', operands }, traces: (this.#counts.get(key)?.traces ?? 0) + 1 });
   }
 }

@@ -7,13 +7,21 @@ import { mergeDurations } from '../../common/duration-histogram.ts';
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { CallSeries } from '../aggregate/call-rates.ts';
-import type { RollupCoverage } from '../aggregate/merge.ts';
+import { type RollupCoverage, mergeByKey } from '../aggregate/merge.ts';
 import { addToBucket, sumCounts } from '../counts.ts';
-import { formatQuery } from '../language/format-query.ts';
+import { formatSpanQuery } from '../language/format-query.ts';
 import { spanKinds } from '../language/keywords.ts';
-import type { SpanCondition } from '../language/query.ts';
+import { type SpanCondition, listConjuncts, matchName, combineOperands } from '../language/query.ts';
 import type { SampledCallGraph } from './call-graph-sampler.ts';
-import { type BackendCalls, type Callee, type CallGraph, findNearbyNodes } from './call-graph.ts';
+import {
+  type BackendCalls,
+  type Callee,
+  type CallGraph,
+  findNearbyNodes,
+  addCallMetrics,
+  scaleCallMetrics,
+  type CallMetrics,
+} from './call-graph.ts';
 
 export interface MapDependency {
   readonly series: CallSeries;
@@ -50,12 +58,9 @@ export function findDependencies(
   const byDependency = Map.groupBy(allBackends, ({ caller, kind, address }) => JSON.stringify([caller, kind, address]));
   return dependencies.map((series) => {
     const backends = byDependency.get(JSON.stringify([series.name, series.kind, series.to])) ?? [];
-    const address: SpanCondition = { kind: 'to', test: { kind: 'equals', text: series.to ?? '' } };
+    const address = matchName('to', series.to ?? '');
     if (byAddress.get(toAddressKey(series))?.length === 1) return { series, condition: address, backends };
-    const kind: SpanCondition = {
-      kind: 'span-kind',
-      value: spanKinds.findIndex((kindName) => kindName === series.kind),
-    };
+    const kind: SpanCondition = { kind: 'span-kind', value: spanKinds.findIndex((name) => name === series.kind) };
     return { series, condition: { kind: 'and', operands: [kind, address] }, backends };
   });
 }
@@ -65,10 +70,7 @@ export const buildDependencyCondition = ({ series, condition }: MapDependency): 
 
 const withService = (service: string, condition: SpanCondition): SpanCondition => ({
   kind: 'and',
-  operands: [
-    { kind: 'service', test: { kind: 'equals', text: service } },
-    ...(condition.kind === 'and' ? condition.operands : [condition]),
-  ],
+  operands: [matchName('service', service), ...listConjuncts(condition)],
 });
 
 interface PendingEdge extends Pick<MapEdge, 'from' | 'to'> {
@@ -106,7 +108,7 @@ export function buildServiceMap(
   const isNear = (name: string): boolean => nearbyNames?.has(name) ?? true;
   const nearbyNodes = [...nodes.values()].filter(({ name }) => isNear(name));
   const nearbyEdges = edges.filter(({ from, to }) => isNear(from) && isNear(to));
-  // Messages are handled by consumer spans, so they account for no server spans.
+  // `otherCalls` counts server spans. Edges from brokers end in consumer spans, so they must not be subtracted.
   const callEdges = edges.filter(({ from }) => nodes.get(from)?.kind !== 'messaging');
   const { statisticsSeriesMax: maxItems } = limits;
   return {
@@ -157,9 +159,7 @@ function createSystemNode(
   return { name, kind, ...(system === null ? {} : { system }) };
 }
 
-/**
- * Names the node for an address without a single service behind it. `localhost` is a different host for each caller.
- */
+/** Names the node of an address that is not a single service. `localhost` is a different host for each caller. */
 export const formatAddressNodeName = (caller: string, address: string): string =>
   isLoopback(address) ? `${address} of ${caller}` : address;
 
@@ -167,13 +167,9 @@ const isLoopback = (address: string): boolean =>
   /^(localhost|127\.[\d.]+|::1|\[::1\]|0\.0\.0\.0)(:\d+)?$/.test(address);
 
 function toEdge({ from, to, dependencies }: PendingEdge): MapEdge {
-  const [first, ...others] = dependencies as [ResolvedDependency, ...ResolvedDependency[]];
-  const condition: SpanCondition =
-    others.length === 0
-      ? first.condition
-      : { kind: 'or', operands: dependencies.map((dependency) => dependency.condition) };
-  const spans = withService(first.series.name, condition);
-  const query = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
+  const service = (dependencies[0] as ResolvedDependency).series.name;
+  const conditions = dependencies.map(({ condition }) => condition);
+  const query = formatSpanQuery(withService(service, combineOperands('or', conditions)));
   return {
     from,
     to,
@@ -182,9 +178,7 @@ function toEdge({ from, to, dependencies }: PendingEdge): MapEdge {
   };
 }
 
-type EdgeMetrics = Pick<MapEdge, 'calls' | 'errors' | 'durations' | 'fineDurations'>;
-
-function sumMetrics(series: readonly CallSeries[]): EdgeMetrics {
+function sumMetrics(series: readonly CallSeries[]): CallMetrics {
   const durations: number[] = [];
   for (const step of series.flatMap((item) => item.durations))
     for (const [bucket, count] of step.entries()) addToBucket(durations, bucket, count);
@@ -204,28 +198,13 @@ function createBackendEdges(dependency: MapDependency, from: string, to: string,
   const { series, backends } = dependency;
   const ownBackends = backends.filter(({ service }) => service === to);
   if (hasExactBackends(dependency))
-    return ownBackends.map(({ calls, errors, durations, fineDurations }) => ({
-      from,
-      to,
-      calls,
-      errors,
-      durations,
-      fineDurations,
-    }));
-  const { calls, errors, durations, fineDurations } = sumMetrics([series]);
-  const applyFraction = (count: number): number => Math.round(count * fraction);
+    return ownBackends.map((backend) => ({ from, to, ...scaleCallMetrics(backend, 1) }));
+  const totals = sumMetrics([series]);
+  const metrics = scaleCallMetrics(totals, fraction);
   const sampledErrors = countErrors(backends.filter(({ service }) => service !== null));
   const errorFraction = sampledErrors === 0 ? fraction : countErrors(ownBackends) / sampledErrors;
-  const edge: MapEdge = {
-    about: true,
-    from,
-    to,
-    calls: applyFraction(calls),
-    errors: Math.min(applyFraction(calls), Math.round(errors * errorFraction)),
-    durations: durations.map(applyFraction),
-    fineDurations: { ...fineDurations, counts: Array.from(fineDurations.counts, applyFraction) },
-  };
-  return [edge];
+  const errors = Math.min(metrics.calls, Math.round(totals.errors * errorFraction));
+  return [{ about: true, from, to, ...metrics, errors }];
 }
 
 const countErrors = (backends: readonly BackendCalls[]): number => sumCounts(backends.map(({ errors }) => errors));
@@ -233,22 +212,8 @@ const countErrors = (backends: readonly BackendCalls[]): number => sumCounts(bac
 /** Merges the edges between the same pair of nodes, and sorts them by descending calls. */
 function mergeEdges(unmergedEdges: readonly MapEdge[]): MapEdge[] {
   const toEdgeKey = ({ from, to }: MapEdge): string => JSON.stringify([from, to]);
-  const edges = [...Map.groupBy(unmergedEdges, toEdgeKey).values()].map((parallelEdges) => {
-    const [first, ...others] = parallelEdges as [MapEdge, ...MapEdge[]];
-    if (others.length === 0) return first;
-    const durations: number[] = [];
-    for (const edge of parallelEdges)
-      for (const [bucket, count] of edge.durations.entries()) addToBucket(durations, bucket, count);
-    return {
-      from: first.from,
-      to: first.to,
-      durations,
-      ...(parallelEdges.some(({ about }) => about === true) ? { about: true as const } : {}),
-      calls: sumCounts(parallelEdges.map(({ calls }) => calls)),
-      errors: sumCounts(parallelEdges.map(({ errors }) => errors)),
-      fineDurations: mergeDurations(parallelEdges.map(({ fineDurations }) => fineDurations)),
-    };
-  });
+  // A merged edge has no `query`, because that of either part would miss the other's spans.
+  const edges = mergeByKey(unmergedEdges, toEdgeKey, (a, b) => ({ from: a.from, to: a.to, ...addCallMetrics(a, b) }));
   return edges.toSorted((a, b) => b.calls - a.calls || (toEdgeKey(a) < toEdgeKey(b) ? -1 : 1));
 }
 

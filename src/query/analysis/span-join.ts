@@ -32,7 +32,7 @@ const wordsPerRow = 8;
 const noRow = -1;
 /** A sentinel in `#parents` for a row that is a duplicate or whose trace is incomplete. */
 const skippedRow = -2;
-/** A callee is looked for at most this many levels below a call, which bounds the work for deep or cyclic traces. */
+/** The maximum number of levels between a call and its callee, which bounds the work for deep or cyclic traces. */
 const maxCalleeDepth = 64;
 const rowsPerYield = 2_048;
 

@@ -6,6 +6,7 @@
  * Rates are compared within each operation, with a Cochran-Mantel-Haenszel test for clustered data. Each trace is one
  * observation, because its spans are not independent: all spans of a request share a pod and a tenant.
  */
+import { addToCount } from '../counts.ts';
 
 /** `inside` is the set of traces of interest, and `outside` is the control group. */
 export type Side = 'inside' | 'outside';
@@ -70,7 +71,7 @@ export class SpanRates {
     for (const [index, spans] of operations.entries()) {
       if (index % operationsPerYield === 0) yield;
       const { side, traceNumber, operation, family, count } = spans;
-      // Pooling keeps spans comparable if their names contain IDs.
+      // Pool the operations that only one side calls by family, so that names that contain IDs remain comparable.
       const key = calledBy.inside.has(operation) && calledBy.outside.has(operation) ? `o${operation}` : `f${family}`;
       const stratum = strataByKey.get(key) ?? createStratum();
       strataByKey.set(key, stratum);
@@ -103,7 +104,8 @@ export class SpanRates {
       const stratum = this.#strata.get(spans);
       if (stratum === undefined) continue;
       const hitsByTrace = hits.get(stratum) ?? new Map<number, number>();
-      hits.set(stratum, hitsByTrace.set(spans.traceNumber, (hitsByTrace.get(spans.traceNumber) ?? 0) + count));
+      hits.set(stratum, hitsByTrace);
+      addToCount(hitsByTrace, spans.traceNumber, count);
     }
     return hits;
   }

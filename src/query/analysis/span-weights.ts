@@ -7,7 +7,7 @@ import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
 import type { Aggregator } from '../aggregate/aggregate.ts';
-import { countRollupSpans } from '../counts.ts';
+import { countRollupSpans, addToCount } from '../counts.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { isLongService } from '../language/long-service.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -86,8 +86,8 @@ export class SpanWeights implements Aggregator<SpanWeights> {
     this.spanCount += spanCount;
     const group = labels === null ? undefined : this.#sampledSpans.findGroup(labels);
     const series = group?.series.get(labels?.operation ?? '');
-    if (series !== undefined && series.spanCount > 0) increment(this.#storedCounts, series, spanCount);
-    else if (group !== undefined) increment(this.#unsampledCounts, group, spanCount);
+    if (series !== undefined && series.spanCount > 0) addToCount(this.#storedCounts, series, spanCount);
+    else if (group !== undefined) addToCount(this.#unsampledCounts, group, spanCount);
   }
 
   addUnlabeled(row: Rollup): void {
@@ -119,8 +119,4 @@ export class SpanWeights implements Aggregator<SpanWeights> {
     const { series, stored } = rarest;
     return stored / series.spanCount + (this.#unsampledCounts.get(series.group) ?? 0) / series.group.spanCount;
   }
-}
-
-function increment<Key>(sums: Map<Key, number>, key: Key, spanCount: number): void {
-  sums.set(key, (sums.get(key) ?? 0) + spanCount);
 }

@@ -51,7 +51,10 @@ export const toCallSpan = <Source>(span: DecodedSpan, source: Source): CallSpan<
   metadata: readCallMetadata(span),
 });
 
-/** Skips long fields, except in a placeholder, whose metadata is in the same records as its messages. */
+/**
+ * Decodes a span without its long fields. The placeholder for a missing span is decoded completely, because its log
+ * records hold both the metadata and the messages.
+ */
 export const decodeCallMetadata = (slice: SpanSlice): DecodedSpan =>
   isRecordScope(slice.scope) ? decodeStoredSpan(slice) : decodeShortFields(slice);
 

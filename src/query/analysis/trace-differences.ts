@@ -16,10 +16,11 @@ import {
 import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { formatCanonicalValue, maxListedValueBytes } from '../aggregate/attribute-values.ts';
-import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { addToCount } from '../counts.ts';
+import { decodeUtf8 } from '../filter/string-predicates.ts';
 import { isErrorIndicator } from '../language/error-indicators.ts';
-import { formatQuery } from '../language/format-query.ts';
-import type { SpanCondition } from '../language/query.ts';
+import { formatSpanQuery } from '../language/format-query.ts';
+import { type SpanCondition, matchName } from '../language/query.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
 import { computeSignedLikelihoodRoot } from './likelihood-ratio.ts';
 import { type OperationSpans, type Side, SpanRates } from './span-rates.ts';
@@ -52,10 +53,7 @@ export interface RepeatedCallCounts {
 /** The number of traces on one side that have a feature. */
 interface SideCount {
   count: number;
-  /**
-   * The sequence number of the last trace counted. The two sides may be added concurrently, but each side is
-   * sequential.
-   */
+  /** The number of the last trace counted. The two sides may be added concurrently, but each side is sequential. */
   lastTraceNumber: number;
 }
 
@@ -148,7 +146,7 @@ export class DifferenceAnalyzer {
       if (index % spansPerYield === 0) yield;
       const fields = this.#fields;
       fields.read(bytes, start, end);
-      const { nameOffset, nameLength, spanIdOffset, parentSpanIdOffset, parentSpanIdLength } = fields;
+      const { nameOffset, nameLength, spanIdOffset, parentSpanIdOffset, parentSpanIdLength, durationNs } = fields;
       const readLatin1 = (rangeStart: number, length: number): string =>
         bytes.toString('latin1', rangeStart, rangeStart + length);
       const { service, keys } = this.#getScopeFeatures(scope);
@@ -182,15 +180,10 @@ export class DifferenceAnalyzer {
       if (fields.statusCode === statusCode.error) record(errorTag, operationSpans);
       if (name === null) continue;
       record(operationTag + operation);
-      callsByOperation.set(operation, (callsByOperation.get(operation) ?? 0) + 1);
+      addToCount(callsByOperation, operation, 1);
       if (fields.isRoot(bytes)) continue;
       parents.add(readLatin1(parentSpanIdOffset, parentSpanIdLength));
-      calls.push({
-        id: readLatin1(spanIdOffset, spanIdBytes),
-        operation,
-        operationSpans,
-        durationNs: fields.durationNs,
-      });
+      calls.push({ id: readLatin1(spanIdOffset, spanIdBytes), operation, operationSpans, durationNs });
     }
     this.#operationSpans.push(...spansByOperation.values());
     for (const [index, { id, operation, operationSpans, durationNs }] of calls.entries()) {
@@ -237,7 +230,7 @@ export class DifferenceAnalyzer {
       };
       this.#features.set(key, feature);
     }
-    if (operationSpans !== undefined) feature.hits.set(operationSpans, (feature.hits.get(operationSpans) ?? 0) + 1);
+    if (operationSpans !== undefined) addToCount(feature.hits, operationSpans, 1);
     const sideCount = feature[side];
     if (sideCount.lastTraceNumber === traceNumber) return false;
     sideCount.lastTraceNumber = traceNumber;
@@ -293,21 +286,14 @@ export class DifferenceAnalyzer {
       const shortestFeatures = conditionFeatures
         .toSorted((a, b) => a.key.length - b.key.length)
         .slice(0, 3 * maxEquivalentConditions);
-      const [condition = null, ...also] = shortestFeatures
+      const [condition = null, ...otherConditions] = shortestFeatures
         .map(({ key }) => toCondition(key))
         .filter((candidate) => candidate !== null)
         .toSorted((a, b) => computeDisplayRank(a) - computeDisplayRank(b));
       const [first] = commonFeatures;
       if ((condition === null && calls === null) || first === undefined) return [];
-      return [
-        {
-          condition,
-          also: also.slice(0, maxEquivalentConditions),
-          inside: first.inside,
-          outside: first.outside,
-          calls,
-        },
-      ];
+      const also = otherConditions.slice(0, maxEquivalentConditions);
+      return [{ condition, also, inside: first.inside, outside: first.outside, calls }];
     });
   }
 
@@ -344,10 +330,7 @@ function createThresholdFilter(): (feature: { readonly key: string; readonly isO
   };
 }
 
-/**
- * Returns the difference of the proportions minus its margin of error. The result is positive only if it is
- * significant.
- */
+/** Returns the difference of the proportions minus its margin of error, which is positive only if significant. */
 function computeScore(hits: Readonly<Record<Side, number>>, totals: Readonly<Record<Side, number>>): number {
   if (totals.inside < minTracesPerSide || totals.outside < minTracesPerSide) return 0;
   const pooledProportion = (hits.inside + hits.outside) / (totals.inside + totals.outside);
@@ -360,8 +343,7 @@ function computeScore(hits: Readonly<Record<Side, number>>, totals: Readonly<Rec
 
 /** Lower ranks are shown first: attributes, which are more informative than names, and then shorter conditions. */
 const computeDisplayRank = (condition: SpanCondition): number =>
-  (condition.kind === 'attribute' ? 0 : 1_000) +
-  formatQuery({ traces: { kind: 'some', spans: condition }, lastMs: null }).length;
+  (condition.kind === 'attribute' ? 0 : 1_000) + formatSpanQuery(condition).length;
 
 function* listAttributeFeatures(
   bytes: Uint8Array,
@@ -406,18 +388,12 @@ function toCondition(featureKey: string): SpanCondition | null {
   if (featureKey.startsWith(operationTag)) {
     const { service, to: address, name } = parseOperation(bytes);
     if (!isValidUtf8(service, address, name)) return null;
-    return {
-      kind: 'and',
-      operands: [
-        { kind: 'service', test: { kind: 'equals', text: service } },
-        { kind: 'operation', test: { kind: 'equals', text: name } },
-        ...(address === '' ? [] : [{ kind: 'to', test: { kind: 'equals', text: address } } as const]),
-      ],
-    };
+    const operands = [matchName('service', service), matchName('operation', name)];
+    return { kind: 'and', operands: address === '' ? operands : [...operands, matchName('to', address)] };
   }
   const type = featureKey.codePointAt(0) ?? 0;
   const { key } = canonicalizeAttribute(bytes, 0, bytes.length);
-  const [name, text] = [decodeUtf8Range(key, 0, key.length), formatCanonicalValue(type, bytes)];
+  const [name, text] = [decodeUtf8(key), formatCanonicalValue(type, bytes)];
   if (!isValidUtf8(name, text)) return null;
   return { kind: 'attribute', key: name, test: { kind: 'equals', text, isString: type === valueTypes.text } };
 }

@@ -6,7 +6,6 @@ import type { TurnOverview } from '../../common/api-types.ts';
 import { type AgentEvent, readAgentEvents } from '../../otlp/agents/agent-events.ts';
 import { type CallMetadata, readCallMetadata, readGenAiCall } from '../../otlp/agents/call.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
-import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
@@ -67,8 +66,9 @@ export class TurnCollector {
       for (const event of readAgentEvents(span.events)) events.push(event);
       const callSpan = toCallSpan(span, null);
       tree.push(callSpan);
-      const { metadata } = callSpan;
-      if (metadata !== null) agentCalls.push(toAgentCall(slice, span, metadata));
+      const { metadata, startNs } = callSpan;
+      if (metadata !== null)
+        agentCalls.push({ slice, metadata, startNs, error: hasFailed(span) ? describeFailure(span) : null });
       yield;
     }
     agentCalls.sort((a, b) => (a.startNs < b.startNs ? -1 : a.startNs > b.startNs ? 1 : 0));
@@ -114,13 +114,6 @@ export class TurnCollector {
   }
 }
 
-const toAgentCall = (slice: SpanSlice, span: DecodedSpan, metadata: CallMetadata): AgentCall => ({
-  slice,
-  metadata,
-  startNs: span.startTimeUnixNano,
-  error: hasFailed(span) ? describeFailure(span) : null,
-});
-
 /** Returns the last (`asked`) and first user message in the input of the earliest call that has any. */
 function* extractPrompts(
   agentCalls: readonly AgentCall[],
@@ -137,11 +130,11 @@ function* extractPrompts(
   return { asked: null, first: null };
 }
 
-/** The record of a prompt can be too long for `decodeCallMetadata`. */
+/** Whether the span may have a prompt's log record, which `decodeCallMetadata` would skip if it is long. */
 const mayHavePromptRecord = ({ bytes, start, end }: SpanSlice): boolean =>
   end - start <= maxPromptSpanBytes && bytes.subarray(start, end).includes('.user_prompt');
 
-/** Fills in what only the records of Codex or Claude Code report. */
+/** Fills in missing fields from agent events. Codex and Claude Code report these fields only in log records. */
 function completeFromEvents(turn: TurnOverview, events: readonly AgentEvent[]): TurnOverview {
   const sortedEvents = events.toSorted((a, b) => Number((a.endNs ?? 0n) - (b.endNs ?? 0n)));
   const [prompt = null] = sortedEvents.flatMap((event) => (event.kind === 'prompt' ? toExcerpt(event.text) : []));

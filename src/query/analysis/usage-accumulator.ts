@@ -1,6 +1,4 @@
-/**
- * Accumulates AI agent usage by group value and model, and per time step. Also merges the totals of several clusters.
- */
+/** Accumulates AI agent usage by group value, model and time step. Also merges the totals of several cells. */
 import type { ModelUsage, UsageTotals, UsageSeries } from '../../common/api-types.ts';
 import { maxGroupValueCharacters } from '../aggregate/group-values.ts';
 

@@ -93,9 +93,7 @@ function hasKey(attribute: WireReader, key: Uint8Array): boolean {
   return isKey;
 }
 
-/**
- * Returns the AnyValue of a KeyValue. Protobuf merges repeated occurrences, which is equivalent to concatenating them.
- */
+/** Returns the AnyValue of a KeyValue. Protobuf merges repeated occurrences, as if they were concatenated. */
 function readMergedValue(attribute: WireReader): WireReader {
   const parts = Array.from(iterateNestedMessages(attribute, valueTag), ({ bytes, offset, end }) =>
     bytes.subarray(offset, end),

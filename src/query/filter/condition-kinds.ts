@@ -1,6 +1,7 @@
 /**
  * Implements each kind of leaf condition in one place: how it is formatted, how it prunes blocks by their summaries,
- * and how it matches a stored span or the columns of a pack. format-query.ts, pruning.ts and span-matcher.ts handle the boolean operators.
+ * and how it matches a stored span or the columns of a pack. format-query.ts, pruning.ts and span-matcher.ts handle the
+ * boolean operators.
  */
 import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
@@ -47,19 +48,17 @@ interface ConditionHandler {
   readonly compileForSummary: (shards: Set<number>) => SummaryPredicate;
   readonly compileForSpan: () => ScopePredicate;
   readonly columnAccess: ColumnAccess;
-  /**
-   * The relative cost of testing a span: 0 compares a number, 1 compares a string, and 2 iterates over the attributes.
-   */
+  /** The relative cost of testing a span: 0 compares a number, 1 a string, and 2 iterates over the attributes. */
   readonly cost: 0 | 1 | 2;
   /** Bytes that every matching span contains, either itself or in its resource or scope, if any are known. */
   readonly requiredSubstring?: Buffer | null;
 }
 
-/** What a condition reads in a pack, besides the scope. pack-selector.ts tests it there. */
+/** The data that pack-selector.ts must read from a pack to test a condition, in addition to the scope. */
 export type ColumnAccess =
   | { readonly kind: 'scope' }
   | { readonly kind: 'row'; readonly field: 'times' | 'parent' | 'trace' }
-  /** The fields of the projection decide together. */
+  /** The result depends on the combination of the projection's fields. */
   | { readonly kind: 'projection'; readonly projection: SpanProjection }
   /** A span matches if one of its attributes with this key does. A null key selects all attributes. */
   | { readonly kind: 'attribute'; readonly key: string | null }
@@ -331,10 +330,7 @@ function findRequiredSubstring(test: ValueTest): Buffer | null {
   return matchesOnlyStrings ? keepIfSelective(Buffer.from(test.text)) : null;
 }
 
-/**
- * Compares the span's duration with high * 2^32 + low ns. The result is negative if the span is shorter, and 0 if
- * equal.
- */
+/** Compares the span's duration with high * 2^32 + low ns. The result is negative if shorter, and 0 if equal. */
 function compareDuration({ startHigh, startLow, endHigh, endLow }: SpanFields, high: number, low: number): number {
   const borrow = endLow < startLow ? 1 : 0;
   const durationHigh = endHigh - startHigh - borrow;

@@ -84,11 +84,8 @@ function compilePredicate({
   return function* (pack) {
     const candidates = yield* selectCandidates(pack);
     if (candidates === no || projection === undefined) return combineVerdicts(candidates, maybe, 'and');
-    return combineVerdicts(
-      candidates,
-      yield* testClasses(pack, { projection, candidates, readsScope: true }, passes),
-      'and',
-    );
+    const verdicts = yield* testClasses(pack, { projection, candidates, readsScope: true }, passes);
+    return combineVerdicts(candidates, verdicts, 'and');
   };
 }
 
@@ -107,8 +104,8 @@ function compileLeaf(condition: LeafCondition): PackSelector {
   return function* (pack) {
     const scopeMatchers: ScopeMatcher[] = [];
     for (const scope of pack.scopes) {
-      // Strip the marker: the extra test that `forScope` adds for log records applies to a whole condition, not to each
-      // leaf.
+      // Treat a scope of log records like any other: the extra test that `forScope` adds for records applies to a whole
+      // condition, not to each leaf.
       scopeMatchers.push(matcher.forScope(isRecordScope(scope) ? withoutRecordMarker(scope) : scope));
       if (scopeMatchers.length % testsPerYield === 0) yield;
     }
@@ -203,7 +200,7 @@ interface ClassOptions {
   readonly readsScope: boolean;
 }
 
-/** Tests one sample of each class of spans. */
+/** Groups the spans into classes with equal values in the projection, and tests one span of each class. */
 function* testClasses(
   pack: Pack,
   { projection, candidates, readsScope }: ClassOptions,

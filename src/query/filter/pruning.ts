@@ -155,9 +155,7 @@ function* scanRecordCandidates(
 /** A window's labels are only ever appended to, so their hashes stay valid. */
 const serviceHashCache = new WeakMap<WindowSummary['labels'], number[]>();
 
-/**
- * Returns the service hash of each label set. It is 0 (unknown) for null labels and for names that are not valid UTF-8.
- */
+/** Returns the service hash of each label set, or 0 (unknown) for null labels and for names with invalid UTF-8. */
 function getServiceHashes(labels: WindowSummary['labels']): readonly number[] {
   const hashes = serviceHashCache.get(labels) ?? [];
   serviceHashCache.set(labels, hashes);
@@ -175,10 +173,10 @@ function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicat
     case 'and':
     case 'or': {
       const operandBinders = condition.operands.map((operand) => compile(operand, shards));
-      const isAnd = condition.kind === 'and';
+      const shortCircuit = condition.kind === 'and' ? no : yes;
       return (names, filters) => {
         const predicates = operandBinders.map((operand) => operand(names, filters));
-        return isAnd ? combineAnd(predicates) : combineOr(predicates);
+        return combinePredicates(predicates, shortCircuit);
       };
     }
     case 'not': {
@@ -201,26 +199,15 @@ function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicat
   }
 }
 
-function combineAnd(predicates: readonly SeriesPredicate[]): SeriesPredicate {
+/** `shortCircuit` is the operand value that decides the result: `no` for `and`, and `yes` for `or`. */
+function combinePredicates(predicates: readonly SeriesPredicate[], shortCircuit: Ternary): SeriesPredicate {
   return (stats) => {
-    let lowestResult: Ternary = yes;
+    let combined = (yes - shortCircuit) as Ternary;
     for (const predicate of predicates) {
       const result = predicate(stats);
-      if (result === no) return no;
-      if (result < lowestResult) lowestResult = result;
+      if (result === shortCircuit) return result;
+      if (result === maybe) combined = maybe;
     }
-    return lowestResult;
-  };
-}
-
-function combineOr(predicates: readonly SeriesPredicate[]): SeriesPredicate {
-  return (stats) => {
-    let highestResult: Ternary = no;
-    for (const predicate of predicates) {
-      const result = predicate(stats);
-      if (result === yes) return yes;
-      if (result > highestResult) highestResult = result;
-    }
-    return highestResult;
+    return combined;
   };
 }

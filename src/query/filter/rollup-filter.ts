@@ -26,8 +26,7 @@ export class RollupFilter {
 
   constructor(pruner: Pick<Pruner, 'evaluate'>, { labels }: Pick<Rollups, 'labels'>) {
     this.#pruner = pruner;
-    // The overflow series can contain any operation name.
-    this.#labels = labels.map((series) => (series?.isOverflow === true ? { ...series, isTruncated: true } : series));
+    this.#labels = labels;
   }
 
   /** Returns null if no span of the row can match. */

@@ -22,9 +22,9 @@ export interface SpanMatcher {
    */
   readonly requiredSubstring: Buffer | null;
   /**
-   * Specializes the condition for the spans of one resource and scope. A scope of log records holds records or
-   * placeholders (see `RecordJoiner`). These match only if the content of a record contributes to the match, which is
-   * when a search can find them.
+   * Specializes the condition for the spans of one resource and scope. A scope of log records holds records, or
+   * placeholders for their missing spans (see `RecordJoiner`). A search finds these only through the content of a
+   * record, so they match only if that content contributes to the match.
    */
   forScope(scope: BlockScope): ScopeMatcher;
 }
@@ -100,14 +100,8 @@ function toScopeMatcher(result: boolean | ResidualPredicate): ScopeMatcher {
 }
 
 function decodeScope({ resourceBytes, scopeBytes }: BlockScope): ScopeFields {
-  const resource = getResourceAttributes(resourceBytes);
-  return {
-    resourceBytes,
-    scopeBytes,
-    service: readServiceName(resourceBytes),
-    resource,
-    scope: getScopeAttributes(scopeBytes),
-  };
+  const [resource, scope] = [getResourceAttributes(resourceBytes), getScopeAttributes(scopeBytes)];
+  return { resourceBytes, scopeBytes, service: readServiceName(resourceBytes, resource), resource, scope };
 }
 
 function compile(condition: SpanCondition): ScopePredicate {

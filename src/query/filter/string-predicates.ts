@@ -1,4 +1,6 @@
-/** Predicates on the stored UTF-8 bytes of a string. Only patterns need to decode it. */
+/** Tests and decodes the stored UTF-8 bytes of strings. Among the tests, only patterns need the decoded string. */
+import { readServiceName, type SpanFields } from '../../otlp/span-fields.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { compilePattern } from '../language/pattern.ts';
 import type { PatternTest, StringTest } from '../language/query.ts';
 
@@ -47,6 +49,13 @@ function containsBytes(substring: Buffer, bytes: Uint8Array, start: number, end:
 export function decodeUtf8Range(bytes: Uint8Array, start: number, end: number): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString();
 }
+
+export const decodeUtf8 = (bytes: Uint8Array): string => decodeUtf8Range(bytes, 0, bytes.length);
+
+export const decodeServiceName = ({ resourceBytes }: BlockScope): string => decodeUtf8(readServiceName(resourceBytes));
+
+export const decodeSpanName = (bytes: Uint8Array, { nameOffset, nameLength }: SpanFields): string =>
+  decodeUtf8Range(bytes, nameOffset, nameOffset + nameLength);
 
 /** Whether `bytes` contains `expected` at offset `start`. */
 export function hasBytesAt(expected: Uint8Array, bytes: Uint8Array, start: number): boolean {

@@ -185,11 +185,7 @@ function getNameFlags({ names, nameFlags, hasMoreNames }: SummarizedBlock, nameI
 
 function mayContain(
   { type, hash }: FilterProbe,
-  {
-    block: { shardBytes, salt },
-    filterOffset,
-    serviceHash,
-  }: Pick<SeriesStats, 'block' | 'filterOffset' | 'serviceHash'>,
+  { block, filterOffset, serviceHash }: Pick<SeriesStats, 'block' | 'filterOffset' | 'serviceHash'>,
   flags: number | null,
   filters: ReadonlyMap<number, Uint8Array>,
 ): boolean {
@@ -197,8 +193,8 @@ function mayContain(
   const shard = filters.get(getFilterShard(hash));
   if (shard === undefined) return true;
   // The value filter is keyed by service only for attributes with few distinct values in the block.
-  const isByService = flags !== null && (flags & highCardinalityFlag) === 0;
-  return new ValueFilter(shard, shardBytes, salt).mayContain(filterOffset, hash, isByService ? serviceHash : 0);
+  const keyHash = flags !== null && (flags & highCardinalityFlag) === 0 ? serviceHash : 0;
+  return new ValueFilter(shard, block.shardBytes, block.salt).mayContain(filterOffset, hash, keyHash);
 }
 
 const anyType = 0x7f;
@@ -222,9 +218,10 @@ function getMatchableTypes(test: ValueTest): number {
 /** Returns a probe for each typed value that equals `text`, hashed in its canonical encoding. */
 function buildProbes(key: string, { text, isString }: Extract<ValueTest, { kind: 'equals' }>): FilterProbe[] {
   const keyBytes = Buffer.from(key);
-  const toProbe = (type: number, value: Uint8Array): FilterProbe => {
-    return { type, hash: computeFilterHash(encodeCanonicalKeyValue(keyBytes, value)) };
-  };
+  const toProbe = (type: number, value: Uint8Array): FilterProbe => ({
+    type,
+    hash: computeFilterHash(encodeCanonicalKeyValue(keyBytes, value)),
+  });
   const probes = [toProbe(valueTypes.text, encodeCanonicalString(Buffer.from(text)))];
   if (isString) return probes;
   const integer = parseCanonicalInteger(text);

@@ -1,13 +1,13 @@
 /** Evaluates a query on a whole trace, and summarizes the trace: its services, duration and errors. */
 import { statusCode } from '../../otlp/constants.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
-import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from './span-matcher.ts';
-import { decodeUtf8Range } from './string-predicates.ts';
+import { decodeSpanName, decodeServiceName } from './string-predicates.ts';
 import { applyComparison } from './value-predicates.ts';
 
 /** A trace as it appears in search results. */
@@ -79,7 +79,7 @@ export class TraceMatcher {
   #spanCount = 0;
   #errorCount = 0;
   #interval: Interval | null = null;
-  /** Stands in for `#interval` if the trace has only log records. */
+  /** The interval of the placeholders for missing spans. It is used only if the trace has log records but no spans. */
   #placeholderInterval: Interval | null = null;
   #services = new Map<string, ServiceTotals>();
   #root: (RootSummary & { readonly startNs: bigint }) | null = null;
@@ -155,7 +155,7 @@ export class TraceMatcher {
     if (fields.isRoot(bytes) && (this.#root === null || startNs < this.#root.startNs))
       this.#root = {
         service,
-        name: decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength),
+        name: decodeSpanName(bytes, fields),
         durationNs: endNs > startNs && startNs !== 0n ? endNs - startNs : 0n,
         startNs,
       };
@@ -176,7 +176,7 @@ export class TraceMatcher {
     let cached = this.#scopes.get(scope);
     if (cached === undefined) {
       cached = {
-        service: Buffer.from(readServiceName(scope.resourceBytes)).toString(),
+        service: decodeServiceName(scope),
         matchers: [...this.#leaves.values()].map(({ matcher }) => matcher.forScope(scope)),
       };
       this.#scopes.set(scope, cached);

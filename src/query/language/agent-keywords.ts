@@ -4,34 +4,32 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { genAiKeys, callKindKeys } from '../../otlp/agents/genai-keys.ts';
-import type { SpanCondition, ValueTest } from './query.ts';
+import { type SpanCondition, type ValueTest, matchAttribute } from './query.ts';
+import { hasAttribute } from './record-condition.ts';
 
 export const agentKeywords = ['tool', 'model', 'agent', 'conversation'] as const;
 export type AgentKeyword = (typeof agentKeywords)[number];
 type KeywordTest = Exclude<ValueTest, { kind: 'compare' }>;
 
-const matchAttribute = (key: string, test: ValueTest): SpanCondition => ({ kind: 'attribute', key, test });
 const matchSpanType = (key: string, kind: string): SpanCondition =>
   matchAttribute(key, { kind: 'equals', text: kind, isString: true });
 
-/** Generic name attributes, which apply only if another attribute identifies the kind of span. */
+/** Traceloop uses one name attribute for all kinds of span, and records the kind in another. */
+const matchTraceloopEntity = (kind: 'tool' | 'agent', test: KeywordTest): SpanCondition => ({
+  kind: 'and',
+  operands: [matchSpanType('traceloop.span.kind', kind), matchAttribute('traceloop.entity.name', test)],
+});
+
+/** Tests of generic names, which apply only if another attribute identifies the kind of span. */
 const kindSpecificConditions: Readonly<Record<AgentKeyword, (test: KeywordTest) => readonly SpanCondition[]>> = {
   tool: (test) => [
-    {
-      kind: 'and',
-      operands: [matchSpanType('traceloop.span.kind', 'tool'), matchAttribute('traceloop.entity.name', test)],
-    },
+    matchTraceloopEntity('tool', test),
     // LangSmith puts the tool's name in the span name, which always exists.
     test.kind === 'exists'
       ? matchSpanType('langsmith.span.kind', 'tool')
       : { kind: 'and', operands: [matchSpanType('langsmith.span.kind', 'tool'), { kind: 'operation', test }] },
   ],
-  agent: (test) => [
-    {
-      kind: 'and',
-      operands: [matchSpanType('traceloop.span.kind', 'agent'), matchAttribute('traceloop.entity.name', test)],
-    },
-  ],
+  agent: (test) => [matchTraceloopEntity('agent', test)],
   model: () => [],
   conversation: () => [],
 };
@@ -57,9 +55,7 @@ export const usageReportCondition: SpanCondition = {
   kind: 'or',
   operands: [
     buildCallCondition('model'),
-    ...[...genAiKeys.read, ...genAiKeys.uncached, ...genAiKeys.written].map((key) =>
-      matchAttribute(key, { kind: 'exists' }),
-    ),
+    ...[...genAiKeys.read, ...genAiKeys.uncached, ...genAiKeys.written].map(hasAttribute),
   ],
 };
 

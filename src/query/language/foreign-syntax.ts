@@ -25,9 +25,7 @@ const lookalikeSymbols: ReadonlyMap<string, string> = new Map([
   ...['\u200b', '\u200c', '\u200d', '\u2060'].map((zeroWidth) => [zeroWidth, ''] as const),
 ]);
 
-/**
- * Returns the equivalent native query, undefined if no foreign syntax is recognized, or null if there is no equivalent.
- */
+/** Returns the equivalent native query, null if there is none, or undefined if no foreign syntax is recognized. */
 export function translateForeignQuery(text: string): string | null | undefined {
   // The closing quote is optional. Otherwise, an unterminated string would be rescanned from each escaped quote in it.
   const normalized = text.replaceAll(

@@ -1,4 +1,5 @@
 /** Formats a query AST as the shortest string that `parseQuery` maps back to it. */
+import { nsPerMs } from '../../common/units.ts';
 import { findAgentKeyword } from './agent-keywords.ts';
 import { getConditionHandler } from '../filter/condition-kinds.ts';
 import { formatAttributeTest, formatQueryDuration, formatValueTest } from './format-value.ts';
@@ -11,9 +12,13 @@ import type { Query, SpanCondition, TraceCondition } from './query.ts';
  */
 export function formatQuery({ traces, lastMs }: Query): string {
   const conditions = canOmitBraces(traces) ? formatGroup(traces.spans) : formatTraceCondition(traces, null);
-  const lastClause = lastMs === null ? '' : `last:${formatQueryDuration(BigInt(lastMs) * 1_000_000n)}`;
+  const lastClause = lastMs === null ? '' : `last:${formatQueryDuration(BigInt(lastMs) * nsPerMs)}`;
   return [conditions, lastClause].filter((text) => text !== '').join(' ');
 }
+
+/** Formats the query for the traces that have a span that meets the condition. */
+export const formatSpanQuery = (spans: SpanCondition): string =>
+  formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
 
 function canOmitBraces(traces: TraceCondition): traces is TraceCondition & { readonly kind: 'some' } {
   if (traces.kind !== 'some') return false;

@@ -1,6 +1,15 @@
 /** Translates TraceQL into the native query language, to suggest a query to users who come from Tempo. */
 import { formatQuery } from './format-query.ts';
-import type { SpanCondition, StringTest, TraceCondition, ValueTest } from './query.ts';
+import {
+  type SpanCondition,
+  type StringTest,
+  type TraceCondition,
+  type ValueTest,
+  matchName,
+  matchAttribute,
+  negateIf,
+  combineOperands,
+} from './query.ts';
 import { spanKinds, statuses } from './keywords.ts';
 import { parseTraceql } from '../traceql/parse.ts';
 import {
@@ -9,9 +18,10 @@ import {
   type Expression,
   type TraceqlField,
   type Stage,
+  isField,
 } from '../traceql/ast.ts';
 import { TraceqlError } from '../traceql/lexer.ts';
-import { negateIf } from '../traceql/translate.ts';
+import { hasAttribute } from './record-condition.ts';
 
 /** Returns undefined if the string is not TraceQL, and null if it is but has no native equivalent. */
 export function translateFromTraceql(text: string): string | null | undefined {
@@ -50,12 +60,10 @@ function translateFilter(filter: Expression): TraceCondition | null {
   const conjuncts = flattenAnd(filter);
   const traceLevelConditions = conjuncts.map(translateTraceField);
   const spans = conjuncts.filter((_, index) => traceLevelConditions[index] === null).map(translateExpression);
-  if (spans.includes(null)) return null;
+  if (!spans.every((condition) => condition !== null)) return null;
   const traces = traceLevelConditions.filter((condition) => condition !== null);
-  const [firstCondition] = spans;
-  if (firstCondition && spans.length === 1) traces.unshift({ kind: 'some', spans: firstCondition });
-  if (spans.length > 1) traces.unshift({ kind: 'some', spans: { kind: 'and', operands: spans as SpanCondition[] } });
-  return traces.length === 1 ? (traces[0] as TraceCondition) : { kind: 'and', operands: traces };
+  if (spans.length > 0) traces.unshift({ kind: 'some', spans: combineOperands('and', spans) });
+  return combineOperands('and', traces);
 }
 
 const flattenAnd = (expression: Expression): Expression[] =>
@@ -69,11 +77,8 @@ function translateTraceField(expression: Expression): TraceCondition | null {
     return { kind: 'duration', operator, ns: value };
   const kind = { rootServiceName: 'service', rootName: 'operation' }[field.name as string] as 'service' | undefined;
   if (kind === undefined || (operator !== '=' && operator !== '!=')) return null;
-  const nameCondition: SpanCondition = { kind, test: { kind: 'equals', text: String(value) } };
-  return {
-    kind: 'some',
-    spans: { kind: 'and', operands: [{ kind: 'root' }, negateIf(operator === '!=', nameCondition)] },
-  };
+  const nameCondition = negateIf(operator === '!=', matchName(kind, String(value)));
+  return { kind: 'some', spans: { kind: 'and', operands: [{ kind: 'root' }, nameCondition] } };
 }
 
 function translateExpression(expression: Expression): SpanCondition | null {
@@ -94,18 +99,16 @@ function translateExpression(expression: Expression): SpanCondition | null {
     case 'exists':
     case 'missing':
       return expression.operand.kind === 'attribute'
-        ? negateIf(expression.kind === 'missing', matchAttribute(expression.operand.name, { kind: 'exists' }))
+        ? negateIf(expression.kind === 'missing', hasAttribute(expression.operand.name))
         : null;
     case 'match': {
       const { operand, pattern, isNegated } = expression;
-      if (operand.kind !== 'attribute' && operand.kind !== 'intrinsic') return null;
+      if (!isField(operand)) return null;
       if (pattern.literals === null)
         return translateFieldTest(operand, { kind: 'pattern', pattern: anchorPattern(pattern.source) }, isNegated);
       const tests = [...pattern.literals].map((text) => translateFieldTest(operand, equalsString(text), false));
-      const [firstTest] = tests;
-      if (firstTest === undefined || tests.includes(null)) return null;
-      const anyValue: SpanCondition =
-        tests.length === 1 ? (firstTest as SpanCondition) : { kind: 'or', operands: tests as SpanCondition[] };
+      if (!tests.every((test) => test !== null)) return null;
+      const anyValue = combineOperands('or', tests);
       return isNegated && operand.kind === 'attribute' && !isServiceName(operand)
         ? matchOtherValue(operand.name, anyValue)
         : negateIf(isNegated, anyValue);
@@ -122,9 +125,7 @@ function translateComparison({ field, operator, value }: FieldComparison): SpanC
   const isNegated = operator === '!=';
   if (field.kind === 'intrinsic') {
     if (field.name === 'duration' && typeof value === 'bigint' && value >= 0n)
-      return isNegated
-        ? { kind: 'not', operands: { kind: 'duration', operator: '=', ns: value } }
-        : { kind: 'duration', operator, ns: value };
+      return negateIf(isNegated, { kind: 'duration', operator: isNegated ? '=' : operator, ns: value });
     if (field.name === 'nestedSetParent' && ((operator === '<' && value === 0n) || (operator === '=' && value === -1n)))
       return { kind: 'root' };
     if (!isEquality) return null;
@@ -150,14 +151,10 @@ function translateComparison({ field, operator, value }: FieldComparison): SpanC
 }
 
 const equalsString = (text: string): ValueTest => ({ kind: 'equals', text, isString: true });
-const matchAttribute = (key: string, test: ValueTest): SpanCondition => ({ kind: 'attribute', key, test });
-/**
- * Requires that the attribute exists and fails `condition`. In TraceQL, a missing attribute is neither equal nor
- * unequal.
- */
+/** Requires that the attribute exists and fails `condition`. In TraceQL, `!=` is false for a missing attribute. */
 const matchOtherValue = (key: string, condition: SpanCondition): SpanCondition => ({
   kind: 'and',
-  operands: [matchAttribute(key, { kind: 'exists' }), { kind: 'not', operands: condition }],
+  operands: [hasAttribute(key), { kind: 'not', operands: condition }],
 });
 const isServiceName = (field: TraceqlField): boolean =>
   field.kind === 'attribute' && field.name === 'service.name' && (field.level === 'resource' || field.level === '');

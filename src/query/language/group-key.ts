@@ -3,16 +3,17 @@
  * with several values, such as an array, belongs to the group of each.
  */
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
-import type { SpanCondition } from './query.ts';
+import { type SpanCondition, matchName, matchAttribute } from './query.ts';
 import { escapes, quoteQueryString, spanKinds, statuses } from './keywords.ts';
 import { parseCanonicalInteger, parseDecimal } from '../filter/value-predicates.ts';
+import { hasAttribute } from './record-condition.ts';
 
 const fieldConditions = {
-  service: (text) => ({ kind: 'service', test: { kind: 'equals', text } }),
+  service: (text) => matchName('service', text),
   // The index stores only a prefix of a long name.
   operation: (text) => ({ kind: 'operation', test: { kind: mayBeTruncated(text) ? 'prefix' : 'equals', text } }),
-  version: (text) => ({ kind: 'version', test: { kind: 'equals', text } }),
-  to: (text) => ({ kind: 'to', test: { kind: 'equals', text } }),
+  version: (text) => matchName('version', text),
+  to: (text) => matchName('to', text),
   kind: (text) => ({ kind: 'span-kind', value: spanKinds.findIndex((name) => name === text) }),
   status: (text) => ({ kind: 'status', value: statuses.findIndex((name) => name === text) }),
 } as const satisfies Readonly<Record<string, (text: string) => SpanCondition>>;
@@ -41,30 +42,17 @@ export const formatGroupKey = (key: GroupKey): string => ('field' in key ? key.f
 /** Matches the spans in the group with the value `text`. */
 export function buildGroupCondition(key: GroupKey, text: string): SpanCondition {
   if ('field' in key) return fieldConditions[key.field](text);
-  return {
-    kind: 'attribute',
-    key: key.attribute,
-    test: { kind: 'equals', text, isString: !isCanonicalNonString(text) },
-  };
+  return matchAttribute(key.attribute, { kind: 'equals', text, isString: !isCanonicalNonString(text) });
 }
 
 /** Matches spans that lack the attribute. Returns null for a field, because every span has all fields. */
 export const buildMissingKeyCondition = (key: GroupKey): SpanCondition | null =>
-  'field' in key
-    ? null
-    : { kind: 'not', operands: { kind: 'attribute', key: key.attribute, test: { kind: 'exists' } } };
+  'field' in key ? null : { kind: 'not', operands: hasAttribute(key.attribute) };
 
 /** Matches spans that have the key but are in none of the groups in `values`. */
 export function buildOtherGroupsCondition(key: GroupKey, values: readonly string[]): SpanCondition {
-  const existenceConditions: readonly SpanCondition[] =
-    'field' in key ? [] : [{ kind: 'attribute', key: key.attribute, test: { kind: 'exists' } }];
-  return {
-    kind: 'and',
-    operands: [
-      ...existenceConditions,
-      ...values.map((text) => ({ kind: 'not', operands: buildGroupCondition(key, text) }) as const),
-    ],
-  };
+  const exclusions = values.map((text): SpanCondition => ({ kind: 'not', operands: buildGroupCondition(key, text) }));
+  return { kind: 'and', operands: 'field' in key ? exclusions : [hasAttribute(key.attribute), ...exclusions] };
 }
 
 /** Truncation does not split a character, so a truncated name can be a few bytes shorter than the limit. */

@@ -7,7 +7,7 @@
  */
 import { findAgentKeyword } from './agent-keywords.ts';
 import { negateQuery } from './query-rewrites.ts';
-import type { SpanCondition, TraceCondition } from './query.ts';
+import { type SpanCondition, type TraceCondition, combineOperands } from './query.ts';
 
 /** Bounds `toAlternatives`, whose result can be exponential in the length of the query. */
 const maxAlternatives = 16;
@@ -30,12 +30,9 @@ export function applyImplicitGroups(condition: SpanCondition): TraceCondition | 
 function groupByScope(operands: readonly SpanCondition[]): TraceCondition {
   const spanScoped = operands.filter((operand) => !isTraceScoped(operand));
   const groups = operands.filter(isTraceScoped).map(toTraceCondition);
-  if (spanScoped.length > 0) groups.unshift({ kind: 'some', spans: toConjunction(spanScoped) });
-  return toConjunction(groups);
+  if (spanScoped.length > 0) groups.unshift({ kind: 'some', spans: combineOperands('and', spanScoped) });
+  return combineOperands('and', groups);
 }
-
-const toConjunction = <Condition>(operands: readonly Condition[]) =>
-  operands.length === 1 ? (operands[0] as Condition) : ({ kind: 'and', operands } as const);
 
 /**
  * Returns the disjunctive normal form, in which every subexpression with a single scope counts as one literal. Returns

@@ -1,4 +1,5 @@
 /** The keywords, units and escapes of the query language, and the aliases that users bring from other tools. */
+import { nsPerSecond } from '../../common/units.ts';
 
 /** Attributes with these names must be quoted, as in `"status"=5`. */
 export const fieldKeywords = [
@@ -48,7 +49,6 @@ export function resolveKeyAlias(key: string): string | null {
 export const spanKinds = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'] as const;
 export const statuses = ['unset', 'ok', 'error'] as const;
 
-const nsPerSecond = 1_000_000_000n;
 /** The nanoseconds in each unit, largest first. */
 export const durationUnits: ReadonlyMap<string, bigint> = new Map([
   ['w', 604_800n * nsPerSecond],

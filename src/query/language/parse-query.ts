@@ -29,7 +29,7 @@
 import { limits } from '../../common/limits.ts';
 import { formatQuery } from './format-query.ts';
 import { applyImplicitGroups } from './implicit-groups.ts';
-import type { Query, SpanCondition, TraceCondition } from './query.ts';
+import { type Query, type SpanCondition, type TraceCondition, combineOperands } from './query.ts';
 import { translateForeignQuery } from './foreign-syntax.ts';
 import type { QueryTerm } from './term-parser.ts';
 import { type QueryToken, tokenizeQuery } from './lexer.ts';
@@ -153,15 +153,12 @@ class QueryParser {
   #parseOperands<Condition>(parseOperand: () => Condition): Condition | Compound<Condition | Compound<Condition>> {
     const alternatives: (Condition | Compound<Condition>)[] = [];
     do {
-      const first = this.#isAt('or', ')', '}', 'end') ? this.#rejectMissingOperand() : parseOperand();
-      const operands = [first];
+      if (this.#isAt('or', ')', '}', 'end')) this.#rejectMissingOperand();
+      const operands: Condition[] = [];
       while (!this.#isAt('or', ')', '}', 'end')) operands.push(parseOperand());
-      alternatives.push(operands.length === 1 ? first : { kind: 'and', operands });
+      alternatives.push(combineOperands('and', operands));
     } while (this.#isAt('or') && this.#consume());
-    const [firstAlternative] = alternatives;
-    return firstAlternative !== undefined && alternatives.length === 1
-      ? firstAlternative
-      : { kind: 'or', operands: alternatives };
+    return combineOperands('or', alternatives);
   }
 
   readonly #parseTraceOperand = (): TraceCondition => {
@@ -293,9 +290,7 @@ class QueryParser {
     return text + this.#source.text.slice(copiedEnd);
   }
 
-  /**
-   * Returns the end of the parentheses that open at token `index` if they contain only span conditions, otherwise 0.
-   */
+  /** Returns the end of the parentheses that open at token `index`, or 0 unless they hold only span conditions. */
   #findSpanGroupEnd(index: number): number {
     let depth = 0;
     for (const { kind, end } of this.#tokens.slice(index)) {

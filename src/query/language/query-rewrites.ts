@@ -42,20 +42,14 @@ export interface OutcomeSplit {
 export function splitByOutcome(query: TraceCondition): OutcomeSplit | null {
   if (query.kind === 'and') {
     const primaryIndex = query.operands.findIndex((operand) => findPrimarySpanCondition(operand) !== null);
-    const primarySplit =
-      query.operands[primaryIndex] === undefined ? null : splitByOutcome(query.operands[primaryIndex]);
-    return (
-      primarySplit && {
-        ...primarySplit,
-        calls: { kind: 'and', operands: query.operands.with(primaryIndex, primarySplit.calls) },
-      }
-    );
+    const split = query.operands[primaryIndex] === undefined ? null : splitByOutcome(query.operands[primaryIndex]);
+    return split && { ...split, calls: { kind: 'and', operands: query.operands.with(primaryIndex, split.calls) } };
   }
   if (query.kind !== 'some') return null;
-  const [outcome, calls] = [true, false].map((selectsOutcome) =>
-    flattenAnd(query.spans).filter((operand) => selectsOutcome === isOutcome(operand)),
+  const { outcome, calls } = Object.groupBy(flattenAnd(query.spans), ({ kind }) =>
+    kind === 'status' || kind === 'duration' ? 'outcome' : 'calls',
   );
-  if (outcome === undefined || calls === undefined || outcome.length === 0 || calls.length === 0) return null;
+  if (outcome === undefined || calls === undefined) return null;
   return {
     outcome: { kind: 'and', operands: outcome },
     calls: { kind: 'some', spans: { kind: 'and', operands: calls } },
@@ -64,8 +58,6 @@ export function splitByOutcome(query: TraceCondition): OutcomeSplit | null {
 
 const flattenAnd = (spans: SpanCondition): readonly SpanCondition[] =>
   spans.kind === 'and' ? spans.operands.flatMap(flattenAnd) : [spans];
-
-const isOutcome = ({ kind }: SpanCondition): boolean => kind === 'status' || kind === 'duration';
 
 /** A range of span durations. Null leaves that end unbounded. */
 export interface DurationRangeNs {

@@ -12,9 +12,7 @@ export interface SourceRange {
   readonly end: number;
 }
 
-/**
- * An error inside the parser. `fixes` are complete queries to try instead, most likely first. They may have errors too.
- */
+/** A syntax error. `fixes` are complete queries to try instead, most likely first. They may have errors too. */
 export class ParseError extends Error {
   readonly range: SourceRange;
   readonly fixes: readonly string[];
@@ -39,9 +37,7 @@ export interface ValueToken extends SourceRange {
   readonly isQuoted: boolean;
 }
 
-/**
- * Pairs of opening and closing quote characters. Phone keyboards also open with a closing quote, or mix both styles.
- */
+/** Opening quotes and their closing quotes. Phone keyboards also open with a closing quote, or mix styles. */
 const alternativeQuotes = [
   ['\u201c\u201d\u201e\u201f\u2033\uff02\u00ab\u00bb', '\u201c\u201d\u201f\u2033\uff02\u00ab\u00bb"'],
   ['\u2018\u2019\u201a\u201b\u2032\uff07\u2039\u203a\u00b4', "\u2018\u2019\u201b\u2032\uff07\u2039\u203a\u00b4'"],

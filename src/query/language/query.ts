@@ -49,11 +49,28 @@ export type SpanCondition =
       readonly projection?: SpanProjection;
       /** If `passes` reads the span's events: selects the log records that can change its result. */
       readonly records?: SpanCondition | undefined;
-      /** Lets a placeholder meet `operands` through its resource and scope. See `includePlaceholders`. */
+      /**
+       * Lets a placeholder, which stands in for a missing span that has log records, meet `operands` through its
+       * resource and scope. See `includePlaceholders`.
+       */
       readonly includesPlaceholders?: true;
     };
 
 export const everySpan: SpanCondition = { kind: 'and', operands: [] };
+
+/** Matches the spans whose service, operation, version or called address (`to`) is exactly `text`. */
+export function matchName(kind: 'service' | 'operation' | 'version' | 'to', text: string): SpanCondition {
+  return { kind, test: { kind: 'equals', text } };
+}
+
+export const matchAttribute = (key: string, test: ValueTest): SpanCondition => ({ kind: 'attribute', key, test });
+
+export const negateIf = (isNegated: boolean, condition: SpanCondition): SpanCondition =>
+  isNegated ? { kind: 'not', operands: condition } : condition;
+
+/** Builds an `and` or `or` of span or trace conditions. A single operand is returned as it is. */
+export const combineOperands = <Condition>(kind: 'and' | 'or', operands: readonly Condition[]) =>
+  operands.length === 1 ? (operands[0] as Condition) : { kind, operands };
 
 export const listConjuncts = (spans: SpanCondition): readonly SpanCondition[] =>
   spans.kind === 'and' ? spans.operands : [spans];
@@ -67,7 +84,7 @@ export type LeafCondition =
    * are '' if absent.
    */
   | { readonly kind: 'version' | 'to'; readonly test: StringTest }
-  /** Tests what the node recorded about the export (otlp/provenance.ts). The writer is '' if there is none. */
+  /** Tests the tenant or the client that sent the span (otlp/provenance.ts). The writer is '' if there is none. */
   | { readonly kind: 'tenant' | 'writer'; readonly test: StringTest }
   /** The span belongs to one of these tenants. Unlike an `or`, it takes constant time. Only `Visibility` creates it. */
   | { readonly kind: 'tenant-set'; readonly tenants: ReadonlySet<string> }
@@ -106,9 +123,7 @@ export type StringTest =
 export interface PatternTest {
   readonly kind: 'pattern';
   readonly pattern: string;
-  /**
-   * Set by callers that must detect when a complex pattern was tested against only a prefix of a string (pattern.ts).
-   */
+  /** Lets the caller detect when a complex pattern was tested against only a prefix of a string (see pattern.ts). */
   readonly prefixLimit?: {
     /** Multiplies the default limit on the bytes that are tested. */
     readonly workFactor: number;

@@ -6,7 +6,7 @@ import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
 import { splitByTraceIds } from './trace-id-conditions.ts';
 
-/** Matches every record. `toRecordCondition` preserves it, whereas it returns null for `everySpan`. */
+/** Makes a read load every log record. `everySpan` would not, because `toRecordCondition` maps it to null. */
 export const everyRecord: SpanCondition = { kind: 'predicate', operands: everySpan, passes: () => true };
 
 export const hasAttribute = (key: string): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } });
@@ -32,18 +32,13 @@ export function toRecordCondition(
       case 'none':
         return listTests(operand.spans, isNegated !== (operand.kind === 'none'));
       case 'predicate':
-        if (operand.includesPlaceholders === true)
-          return ignoresScope
-            ? [everyRecord]
-            : [
-                { ...operand, operands: withoutPlaceholderTest(operand.operands) },
-                ...listTests(operand.operands, isNegated),
-              ];
-        return operand === everyRecord
-          ? [everyRecord]
-          : operand.records === undefined
-            ? []
-            : listTests(operand.records, false);
+        if (operand.includesPlaceholders === true) {
+          if (ignoresScope) return [everyRecord];
+          const { operands } = operand;
+          return [{ ...operand, operands: withoutPlaceholderTest(operands) }, ...listTests(operands, isNegated)];
+        }
+        if (operand === everyRecord) return [everyRecord];
+        return operand.records === undefined ? [] : listTests(operand.records, false);
       case 'attribute':
         return isNegated && !includesNegated ? [] : [operand];
       case 'text':

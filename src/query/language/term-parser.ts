@@ -3,10 +3,18 @@
  * except within quotes and patterns. parse-query.ts has the grammar and combines the terms.
  */
 import { findTypoCorrection, findNearestName } from '../../common/nearest-name.ts';
+import { nsPerMs, dayMs } from '../../common/units.ts';
 import { type Speaker, speakers } from '../../otlp/agents/message-search.ts';
 import { extractTraceId } from '../../otlp/trace-id.ts';
 import { buildAgentCondition, agentKeywords } from './agent-keywords.ts';
-import type { ComparisonOperator, SpanCondition, StringTest, TraceCondition, ValueTest } from './query.ts';
+import {
+  type ComparisonOperator,
+  type SpanCondition,
+  type StringTest,
+  type TraceCondition,
+  type ValueTest,
+  negateIf,
+} from './query.ts';
 import {
   ParseError,
   type QuerySource,
@@ -30,6 +38,7 @@ import {
   durationUnits,
   unitNamePrefixes,
 } from './keywords.ts';
+import { hasAttribute } from './record-condition.ts';
 
 export type QueryTerm = SourceRange &
   (
@@ -46,7 +55,7 @@ interface RawTerm extends SourceRange {
   readonly value: ValueToken;
 }
 
-const maxLookbackMs = 36_500 * 86_400_000;
+const maxLookbackMs = 36_500 * dayMs;
 
 /**
  * Keywords of other query languages: synonyms of `last:` here, and search options in `optionKeywords`. Errors never
@@ -100,18 +109,20 @@ export class TermParser {
     const { start, end, key, value } = rawTerm;
     const range = { start, end };
     const toSpanTerm = (condition: SpanCondition): QueryTerm => ({ ...range, kind: 'spans', condition, value });
+    const toFieldTerm = (condition: SpanCondition): QueryTerm =>
+      toSpanTerm(negateIf(this.#expectOperator(rawTerm, [':', '=', '!=']) === '!=', condition));
     if (key.isQuoted) return toSpanTerm(this.#parseAttribute(rawTerm));
     if (key.text === '') return toSpanTerm({ kind: 'duration', ...this.#parseDurationComparison(rawTerm) });
     // With any other operator, these keywords are attribute names.
-    const label = rawTerm.operator === ':' ? labelKeywords.get(key.text) : undefined;
-    if (label !== undefined) return toSpanTerm(buildLabelCondition(label, value));
-    if (key.text === 'text' && rawTerm.operator === ':')
-      return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm) });
-    if (/^said(\.|$)/.test(key.text) && rawTerm.operator === ':')
-      return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm), speaker: this.#parseSpeaker(key) });
-    const agentKeyword =
-      rawTerm.operator === ':' ? agentKeywords.find((candidate) => candidate === key.text) : undefined;
-    if (agentKeyword !== undefined) return toSpanTerm(buildAgentCondition(agentKeyword, toValueTest(value)));
+    if (rawTerm.operator === ':') {
+      const label = labelKeywords.get(key.text);
+      if (label !== undefined) return toSpanTerm(buildLabelCondition(label, value));
+      if (key.text === 'text') return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm) });
+      if (/^said(\.|$)/.test(key.text))
+        return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm), speaker: this.#parseSpeaker(key) });
+      const agentKeyword = agentKeywords.find((candidate) => candidate === key.text);
+      if (agentKeyword !== undefined) return toSpanTerm(buildAgentCondition(agentKeyword, toValueTest(value)));
+    }
     const field = fieldKeywords.find((candidate) => candidate === key.text);
     switch (field) {
       case 'trace': {
@@ -125,18 +136,14 @@ export class TermParser {
       case 'last':
         return { ...range, kind: 'last', ms: this.#parseLast(rawTerm) };
       case 'service':
-        return toSpanTerm(this.#applyEqualityOperator(rawTerm, { kind: 'service', test: toStringTest(value) }));
+        return toFieldTerm({ kind: 'service', test: toStringTest(value) });
       case 'operation':
       case 'name':
-        return toSpanTerm(this.#applyEqualityOperator(rawTerm, { kind: 'operation', test: toStringTest(value) }));
+        return toFieldTerm({ kind: 'operation', test: toStringTest(value) });
       case 'kind':
-        return toSpanTerm(
-          this.#applyEqualityOperator(rawTerm, { kind: 'span-kind', value: this.#parseEnum(rawTerm, spanKinds) }),
-        );
+        return toFieldTerm({ kind: 'span-kind', value: this.#parseEnum(rawTerm, spanKinds) });
       case 'status':
-        return toSpanTerm(
-          this.#applyEqualityOperator(rawTerm, { kind: 'status', value: this.#parseEnum(rawTerm, statuses) }),
-        );
+        return toFieldTerm({ kind: 'status', value: this.#parseEnum(rawTerm, statuses) });
       case undefined:
         return toSpanTerm(this.#parseAttributeOrAlias(rawTerm));
       default:
@@ -200,14 +207,8 @@ export class TermParser {
     if (fieldCondition?.kind === 'trace-id') return fieldCondition;
     const attributeCondition = this.#parseAttribute(rawTerm);
     if (fieldCondition === null) return attributeCondition;
-    const isAbsentCondition: SpanCondition = {
-      kind: 'not',
-      operands: { kind: 'attribute', key: key.text, test: { kind: 'exists' } },
-    };
-    return {
-      kind: 'or',
-      operands: [attributeCondition, { kind: 'and', operands: [isAbsentCondition, fieldCondition] }],
-    };
+    const lacksAttribute: SpanCondition = { kind: 'not', operands: hasAttribute(key.text) };
+    return { kind: 'or', operands: [attributeCondition, { kind: 'and', operands: [lacksAttribute, fieldCondition] }] };
   }
 
   #parseAlias(rawTerm: RawTerm): SpanCondition | null {
@@ -217,7 +218,7 @@ export class TermParser {
     if (text === 'error') {
       if (!/^!?=(true|false|yes|no|0|1)$/i.test(`${rawTerm.operator}${rawTerm.value.text}`)) return null;
       const isNegated = /^(false|no|0)$/i.test(rawTerm.value.text) !== (rawTerm.operator === '!=');
-      return isNegated ? { kind: 'not', operands: { kind: 'status', value: 2 } } : { kind: 'status', value: 2 };
+      return negateIf(isNegated, { kind: 'status', value: 2 });
     }
     try {
       const term = this.#parseTerm({ ...rawTerm, key: { ...rawTerm.key, text } });
@@ -316,10 +317,6 @@ export class TermParser {
     );
   }
 
-  #applyEqualityOperator(rawTerm: RawTerm, condition: SpanCondition): SpanCondition {
-    return this.#expectOperator(rawTerm, [':', '=', '!=']) === '!=' ? { kind: 'not', operands: condition } : condition;
-  }
-
   #parseEnum({ key, value }: RawTerm, allowed: readonly string[]): number {
     // Also accept the OTLP names, such as `SPAN_KIND_SERVER` and `STATUS_CODE_ERROR`.
     const word = value.text.toLowerCase().replace(/^(span_kind|status_code)_/, '');
@@ -414,7 +411,7 @@ export class TermParser {
 
   #parseLast(rawTerm: RawTerm): number {
     this.#expectOperator(rawTerm, [':', '=']);
-    const lastMs = Number(this.#parseDurationNs(rawTerm.value, 'h') / 1_000_000n);
+    const lastMs = Number(this.#parseDurationNs(rawTerm.value, 'h') / nsPerMs);
     if (lastMs > 0 && lastMs <= maxLookbackMs) return lastMs;
     throw new ParseError(rawTerm.value, '`last:` must be between 1ms and 36500d, for example `last:1h`.');
   }

@@ -19,7 +19,7 @@ import type { Visibility } from '../visibility.ts';
 const spansPerYield = 32;
 
 export interface BlockScanOptions {
-  /** Whether a block keeps its frames that have a match. */
+  /** Whether each block caches its decompressed frames that have a match, for a later read of the matching traces. */
   readonly retainsFrames?: boolean;
   readonly contents?: 'spans' | 'records';
   readonly visibility: Visibility;
@@ -57,7 +57,7 @@ export class BlockScan {
     return (this.#packScan ??= new PackScan(this.#condition, this.#matcher, this.#time, this.#allowsScope));
   }
 
-  /** Returns the blocks that are not in a pack without matches. */
+  /** Returns `blocks` without those that belong to a pack in which no span matches. */
   async dropUnmatchedPacks(
     blocks: readonly CandidateBlock[],
     executor: Pick<Executor, 'run'>,

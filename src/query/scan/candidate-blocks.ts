@@ -27,7 +27,8 @@ export async function findCandidateBlocks(
 ): Promise<CandidateBlock[]> {
   const summary = await window.summary();
   if (summary === null) return [];
-  // A condition that needs every shard, such as `*=value`, passes so many blocks that hardly any pack is ruled out.
+  // A condition that needs every filter shard, such as `*=value`, has so many false positives that it rules out hardly
+  // any pack, so the filters of a packed window are not worth reading.
   const isPacked = window.packs?.find(window.first) != null && window.packs.find(window.last) !== null;
   const skipsFilters = isPacked && pruner.filterShards.length === filterShardCount;
   const filterShards = skipsFilters ? [] : pruner.filterShards;
@@ -36,9 +37,8 @@ export async function findCandidateBlocks(
   if (shards.includes(null)) return [];
   const filters = new Map(filterShards.map((shard, position) => [shard, shards[position] as Uint8Array]));
   const candidates: CandidateBlock[] = [];
-  for (const { block, frameMask } of await executor.run(
-    pruner.findCandidates(summary, skipsFilters ? null : filters),
-  )) {
+  const candidateFrames = await executor.run(pruner.findCandidates(summary, skipsFilters ? null : filters));
+  for (const { block, frameMask } of candidateFrames) {
     const { index } = block;
     const boundNs = getStartUpperBound(block, time, pruner.contents);
     // The summary of a window in memory keeps growing after the view is opened.

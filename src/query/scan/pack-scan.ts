@@ -156,9 +156,7 @@ export class PackScan {
       yield* visitBatches(pack, classes, batchRows, batchVisitor);
   }
 
-  /**
-   * Skips the rows that cannot match, and collects those that go into batches. Returns `end` if no other row is left.
-   */
+  /** Returns the next row to assemble, or `end`. Skips rows that cannot match, and collects those for batches. */
   #findRowToAssemble(
     pack: Pack,
     block: CandidateBlock,
@@ -230,7 +228,8 @@ const maxNs = 2n ** 64n - 1n;
 /** The columns are more selective than a block's frame mask, so only the mask of a sample applies. */
 function listRowRanges(pack: Pack, { index, sampleMask }: CandidateBlock): RowRange[] {
   const block = PackedBlock.open(pack, index);
-  if (block === null || sampleMask === undefined) return block === null ? [] : [block.getRows()];
+  if (block === null) return [];
+  if (sampleMask === undefined) return [block.getRows()];
   const frames = Array.from({ length: block.frameCount }, (_, frame) => frame);
   return frames
     .filter((frame) => (sampleMask & (1 << (frame & 7))) !== 0)

@@ -24,9 +24,7 @@ export interface RecordOverlay {
 }
 
 /** The scan that finds the records. */
-export interface RecordSource {
-  readonly condition: SpanCondition;
-  readonly time: TimeRangeNs;
+interface RecordScan {
   readonly findCandidates: (window: CandidateBlock['window']) => Promise<CandidateBlock[]>;
   readonly visit: (blocks: readonly CandidateBlock[], visitRecord: SpanVisitor) => Promise<void>;
 }
@@ -37,10 +35,14 @@ const maxLookups = 2_000;
 const recordOverheadBytes = 400;
 
 /** Resolves with null if no record matches. Rejects with `unavailable` if there are too many. */
-export async function loadRecordOverlay(view: ReadView, source: RecordSource): Promise<RecordOverlay | null> {
+export async function loadRecordOverlay(
+  view: ReadView,
+  scan: RecordScan,
+  { condition, time }: { readonly condition: SpanCondition; readonly time: TimeRangeNs },
+): Promise<RecordOverlay | null> {
   const joiner = new RecordJoiner({ mergesExceptions: false });
   const traceIds = new Set<string>();
-  const keys = listAttributeKeys(source.condition);
+  const keys = listAttributeKeys(condition);
   let memoryBytes = 0;
   // The joiner retains the scope of each record, and needs only its tenant.
   const scopesByTenant = new Map<string, BlockScope>();
@@ -65,10 +67,10 @@ export async function loadRecordOverlay(view: ReadView, source: RecordSource): P
     if (traceIds.size <= maxLookups) traceIds.add(bytes.toString('hex', traceIdOffset, traceIdOffset + traceIdBytes));
   };
   const deadlineMs = view.clock.monotonicMs() + limits.searchStreamMs;
-  for (const window of view.windows(source.time, 'records')) {
+  for (const window of view.windows(time, 'records')) {
     if (view.clock.monotonicMs() >= deadlineMs)
       throw new QuorateError('unavailable', 'query timed out while reading log records: use a later start time');
-    await source.visit(await source.findCandidates(window), addRecord);
+    await scan.visit(await scan.findCandidates(window), addRecord);
   }
   if (joiner.isEmpty) return null;
   if (traceIds.size > maxLookups) return { joiner, affects: () => true };

@@ -43,13 +43,11 @@ export async function visitRollups(
     if (rollups === null) {
       const hasExpired = (await window.summary()) === null;
       if (!hasExpired) uncountedWindows.push(window);
-    } else if (
-      !(await runVisitor(
-        wholeHours !== null && hasPartialHours === true ? wholeHours.selectPartialHourRows(rollups) : rollups,
-        window,
-      ))
-    )
-      break;
+      continue;
+    }
+    const uncountedRows =
+      wholeHours !== null && hasPartialHours === true ? wholeHours.selectPartialHourRows(rollups) : rollups;
+    if (!(await runVisitor(uncountedRows, window))) break;
   }
   return uncountedWindows;
 }

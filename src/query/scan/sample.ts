@@ -31,8 +31,8 @@ export function computeBitReversedOrder(count: number, maxCount: number): number
 }
 
 /**
- * Visits up to `maxCount` items in bit-reversed order, until `shouldStop` returns true. Resolves with
- * the number of items visited.
+ * Visits up to `maxCount` items in bit-reversed order, until `shouldStop` returns true. Resolves with the number of
+ * items visited.
  */
 async function visitSpread<Item>(
   items: readonly Item[],
@@ -98,15 +98,14 @@ const maxSampledWindows = 64;
  * in its block that it represents. Resolves with the fraction of blocks that were sampled.
  */
 export async function sampleSpans(
-  {
-    condition,
-    time,
-    maxSpans,
-    maxSpansPerBlock = 32,
-  }: SpanSelection & { readonly maxSpans: number; readonly maxSpansPerBlock?: number },
+  request: Pick<SpanSelection, 'condition' | 'time'> & {
+    readonly maxSpans: number;
+    readonly maxSpansPerBlock?: number;
+  },
   view: ReadView,
   visit: (span: SpanSlice, weight: number) => void,
 ): Promise<number> {
+  const { condition, time, maxSpans, maxSpansPerBlock = 32 } = request;
   const scan = new SpanScan(view, condition, time);
   const isPastDeadline = (): boolean => view.clock.monotonicMs() >= view.deadlineMs;
   const windows = view.windows(time);

@@ -88,19 +88,10 @@ export class SpanScan {
   async #loadJoinedScan(condition: SpanCondition, recordCondition: SpanCondition): Promise<JoinedScan | null> {
     const [view, recordTime] = [this.#view, toRecordTimeRange(this.#time)];
     const recordScan = new SpanScan(view, recordCondition, recordTime, { contents: 'records' });
-    const overlay = await loadRecordOverlay(view, {
-      condition: recordCondition,
-      time: recordTime,
-      findCandidates: (window) => recordScan.findCandidates(window),
-      visit: (blocks, visitRecord) => recordScan.visit(blocks, visitRecord),
-    });
-    return (
-      overlay && {
-        ...overlay,
-        scan: new SpanScan(view, withoutRecordTests(condition), this.#time, { contents: 'spans' }),
-        matcher: compileSpanCondition(condition),
-      }
-    );
+    const overlay = await loadRecordOverlay(view, recordScan, { condition: recordCondition, time: recordTime });
+    if (overlay === null) return null;
+    const scan = new SpanScan(view, withoutRecordTests(condition), this.#time, { contents: 'spans' });
+    return { ...overlay, scan, matcher: compileSpanCondition(condition) };
   }
 
   /** Returns the blocks of a window that the index cannot rule out. */
@@ -137,11 +128,8 @@ export class SpanScan {
     const packedFraction = this.#isDecidedByColumns
       ? blocks.filter((block) => findPack(block) !== null).length / blocks.length
       : 0;
-    return {
-      blocks,
-      estimatedSpanCount,
-      batchCost: estimatedSpanCount * (1 - packedFraction + packedFraction / batchSpeedup),
-    };
+    const batchCost = estimatedSpanCount * (1 - packedFraction + packedFraction / batchSpeedup);
+    return { blocks, estimatedSpanCount, batchCost };
   }
 
   /** Visits the blocks in the order of `groupBlocks`. Calls must not overlap. */
@@ -155,20 +143,17 @@ export class SpanScan {
       const [bytes, fields] = span === null ? [storedBytes, storedFields] : [span.bytes, joinedFields];
       if (joined.matcher.forScope(scope).matches(bytes, fields)) visitSpan(scope, bytes, fields);
     });
-    return this.#visitStored(
-      blocks.filter((block) => !joined.affects(block)),
-      visitSpan,
-      options,
-    );
+    const unaffectedBlocks = blocks.filter((block) => !joined.affects(block));
+    return this.#visitStored(unaffectedBlocks, visitSpan, options);
   }
 
   async #visitStored(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor, options: BatchOptions): Promise<void> {
     const { executor } = this.#view;
-    // A scan in batches gets all blocks of a pack at once. Other scans return to a pack, so they use the cache.
+    // A scan with a batch visitor reads all blocks of a pack at once, and bypasses the pack cache. Other scans can come
+    // back to a pack, so they use the cache.
     const isInBatches = options.batchVisitor != null;
-    for (const group of groupBlocks(
-      isInBatches ? blocks : await this.#blockScan.dropUnmatchedPacks(blocks, executor),
-    )) {
+    const candidates = isInBatches ? blocks : await this.#blockScan.dropUnmatchedPacks(blocks, executor);
+    for (const group of groupBlocks(candidates)) {
       const firstBlock = group[0] as CandidateBlock;
       const pack = await this.#openPack(firstBlock, isInBatches);
       // Packing may have changed since the blocks were grouped, and a group of unpacked blocks can mix logs.
@@ -176,10 +161,8 @@ export class SpanScan {
         pack !== null && window.log === firstBlock.window.log && index >= pack.first && index <= pack.last;
       if (pack !== null)
         await executor.run(this.#blockScan.packScan.scan(pack, group.filter(isInPack), visitSpan, options));
-      await this.#visitBlocks(
-        group.filter((block) => !isInPack(block)),
-        visitSpan,
-      );
+      const otherBlocks = group.filter((block) => !isInPack(block));
+      await this.#visitBlocks(otherBlocks, visitSpan);
     }
   }
 
@@ -203,8 +186,8 @@ export class SpanScan {
 }
 
 /**
- * Estimates the cost of a scan in batches, as a size of unpacked blocks. Unlike `SpanScan.plan`, it reads no index, and
- * assumes that every block is a candidate.
+ * Estimates the cost of a scan with a batch visitor, as the number of unpacked bytes that take equally long to scan.
+ * Unlike `SpanScan.plan`, it reads no index, and assumes that every block is a candidate.
  */
 export function estimateBatchScanBytes(windows: readonly ViewWindow[], packSpeedup = batchSpeedup): number {
   let totalBytes = 0;
@@ -258,12 +241,8 @@ export async function scanSpans(
       continue;
     }
     const batch = [...top.blocks];
-    for (
-      let next = queue.first;
-      batch.length < scanConcurrency && next !== undefined && 'blocks' in next;
-      next = queue.first
-    ) {
-      batch.push(...next.blocks);
+    while (batch.length < scanConcurrency && queue.first !== undefined && 'blocks' in queue.first) {
+      batch.push(...queue.first.blocks);
       queue.pop();
     }
     await scan.visit(batch, visitSpan, { batchVisitor });

@@ -1,5 +1,5 @@
 /** The two forms in which scans pass spans on: borrowed for one call, or retained. */
-import type { SpanFields } from '../../otlp/span-fields.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 
 /** `fields` describes the span in `bytes`. Both are overwritten after the call, unless the visitor uses `copySpan`. */
@@ -11,6 +11,21 @@ export interface SpanSlice {
   readonly bytes: Buffer;
   readonly start: number;
   readonly end: number;
+}
+
+const spansPerYield = 64;
+
+/** A job that reads the fields of each span, and passes the span to `visit`. */
+export function* visitEachSpan(
+  spans: readonly SpanSlice[],
+  visit: (scope: BlockScope, bytes: Buffer, fields: SpanFields, slice: SpanSlice) => void,
+): Generator<void, void, void> {
+  const fields = new SpanFields();
+  for (const [index, slice] of spans.entries()) {
+    if (index % spansPerYield === 0) yield;
+    fields.read(slice.bytes, slice.start, slice.end);
+    visit(slice.scope, slice.bytes, fields, slice);
+  }
 }
 
 /** Copies a span that a `SpanVisitor` has received. */

@@ -6,8 +6,8 @@ import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import { type Sample, sampleBlocks } from './sample.ts';
 
 /**
- * Returns the labels of the visible series in a window. If its summary is full, the labels come from its rollups,
- * which have no such limit.
+ * Returns the labels of the visible series in a window. If its summary has reached its series limit, the labels come
+ * from its rollups, which have no such limit.
  */
 export async function readLabels(
   { visibility }: ReadView,
@@ -54,7 +54,7 @@ export async function sampleListing(
   const candidates: BlockAddress[] = [];
   const findBlocks = function* (source: ViewWindow, summary: WindowSummary): Generator<void, void, void> {
     const nameId = requiredKey === undefined ? null : summary.names.indexOf(requiredKey);
-    // In a full summary, the catch-all series may have spans of the requested service.
+    // Once a summary has reached its series limit, its unlabeled catch-all series can hold spans of any service.
     const includesCatchAll = includesUnlabeled || (summary.isFull && view.visibility.includesAllServices);
     const isSelected = summary.labels.map((labels) =>
       labels === null ? includesCatchAll : visibility.allowsLabels(labels),

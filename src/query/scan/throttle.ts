@@ -6,8 +6,8 @@
  * credit, as it does for an occasional query, queries get half of the CPU time. Under light load (a few exports per
  * second), they get a third.
  *
- * One tenant's scans must not keep the others waiting for that bucket. While it is empty, a tenant whose own queries have
- * stayed within the same rate draws on a reserve bucket. There is only one reserve, so the share of queries at most
+ * One tenant's scans must not starve the others. While the shared bucket is empty, a tenant whose own queries have
+ * stayed within the same rate draws on a reserve bucket. There is only one reserve, so the CPU share of queries at most
  * doubles, however many tenants there are.
  */
 import { limits } from '../../common/limits.ts';
@@ -68,7 +68,7 @@ export class QueryThrottle {
   readonly #options: QueryThrottleOptions;
   readonly #shared = new TimeBucket();
   readonly #reserve = new TimeBucket();
-  /** Tracks the usage of each selection of tenants. */
+  /** Keyed by the set of tenants that a request selected. */
   readonly #tenantBuckets = new Map<string, TimeBucket>();
   #lastActivity = { workCount: 0, atMs: -Infinity };
   /** The work counter and time at the start of the current interval, and the amount of work in the previous one. */

@@ -19,9 +19,7 @@ export interface TimeSteps {
 /** The actual number of steps can differ, because step lengths are rounded. */
 const defaultStepCount = 60;
 
-/**
- * Returns steps that cover `fromMs` to `toMs`, extended to the start of the first minute and the end of the last step.
- */
+/** Returns steps from the start of the minute of `fromMs` until at least `toMs`. */
 export function createStepsBetween(fromMs: number, toMs: number, stepMs: number): TimeSteps {
   const startMs = Math.floor(fromMs / minuteMs) * minuteMs;
   const count = Math.max(1, Math.ceil((toMs - startMs) / stepMs));

@@ -28,11 +28,8 @@ export async function findLongestTraces(
     const thresholdNs = findTailThresholdNs(durations, tailSpanCount);
     const longQuery =
       thresholdNs === 0 ? traces : narrowQuery(traces, { kind: 'duration', operator: '>', ns: BigInt(thresholdNs) });
-    const result = await findScoredTraces(
-      { traces: longQuery, time, limit: Infinity },
-      (span) => span.durationNs,
-      options,
-    );
+    const request = { traces: longQuery, time, limit: Infinity };
+    const result = await findScoredTraces(request, (span) => span.durationNs, options);
     if (result.isTruncated || thresholdNs === 0 || result.traces.length >= limit)
       return { isTruncated: result.isTruncated, traces: result.traces.slice(0, limit) };
   }

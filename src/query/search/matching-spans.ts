@@ -5,12 +5,12 @@
  */
 import type { MatchingSpan, RankedTrace } from '../../common/api-types.ts';
 import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
-import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
-import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { decodeSpanName, decodeServiceName } from '../filter/string-predicates.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
+import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { createSpanColumnReader } from './trace-columns.ts';
 
@@ -39,7 +39,6 @@ export interface MatchingSpanOptions {
 
 /** When twice this many spans are retained across all traces, the lowest ranked are dropped. */
 const maxRetainedSpans = 5_000;
-const spansPerYield = 64;
 
 export class MatchingSpanCollector {
   readonly #matcher;
@@ -67,19 +66,15 @@ export class MatchingSpanCollector {
   ): Iterable<void, void> => this.#collect(traceId, spans, time);
 
   *#collect(traceId: string, spans: readonly SpanSlice[], { fromNs, toNs }: TimeRangeNs): Generator<void, void, void> {
-    const fields = this.#fields;
     const topSpans: (RankedItem & { readonly slice: SpanSlice })[] = [];
     let count = 0;
-    for (const [index, slice] of spans.entries()) {
-      if (index % spansPerYield === 0) yield;
-      const { scope, bytes, start, end } = slice;
-      fields.read(bytes, start, end);
-      if (fields.startNs < fromNs || fields.startNs > toNs) continue;
-      if (!this.#matcher.forScope(scope).matches(bytes, fields)) continue;
+    yield* visitEachSpan(spans, (scope, bytes, fields, slice) => {
+      if (fields.startNs < fromNs || fields.startNs > toNs) return;
+      if (!this.#matcher.forScope(scope).matches(bytes, fields)) return;
       count += 1;
       topSpans.push({ rank: this.#computeRank(fields), slice });
       if (topSpans.length >= 2 * this.#maxSpansPerTrace) keepTop(topSpans, this.#maxSpansPerTrace);
-    }
+    });
     keepTop(topSpans, this.#maxSpansPerTrace);
     this.#retain(traceId, { spans: topSpans.map(({ rank, slice }) => ({ rank, span: this.#read(slice) })), count });
   }
@@ -87,12 +82,12 @@ export class MatchingSpanCollector {
   #read({ scope, bytes, start, end }: SpanSlice): MatchingSpan {
     const fields = this.#fields;
     fields.read(bytes, start, end);
-    const { spanIdOffset, nameOffset, nameLength, startNs, durationNs, statusCode } = fields;
+    const { spanIdOffset, startNs, durationNs, statusCode } = fields;
     const columns = this.#readColumns?.(scope, bytes, fields);
     return {
       spanId: bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes),
-      service: Buffer.from(readServiceName(scope.resourceBytes)).toString(),
-      name: decodeUtf8Range(bytes, nameOffset, nameOffset + nameLength),
+      service: decodeServiceName(scope),
+      name: decodeSpanName(bytes, fields),
       startNs: String(startNs),
       durationNs: String(durationNs),
       failed: statusCode === statusCodes.error,

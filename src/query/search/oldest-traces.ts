@@ -59,9 +59,10 @@ function countTimeBoundedGroups(query: TraceCondition): number {
 }
 
 /**
- * Finds at least the matching traces that meet the primary span condition by `toNs`, even if they meet the other groups
- * only later. That takes either all traces that meet the primary condition in the prefix, or all matches in `time`.
- * Either set can be huge, so both are tried with a growing limit. Resolves with null if the deadline passes.
+ * A trace can meet the query's primary span condition by `toNs`, but its other conditions only later, so a search of
+ * the prefix misses it. There are two ways to find such traces: search the prefix for the primary condition alone, or
+ * search all of `time` for the whole query. Either result can be huge, so both are tried with a growing limit. Resolves
+ * with null if the deadline passes.
  */
 async function findTracesStartingInPrefix(
   { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,

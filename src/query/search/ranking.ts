@@ -42,11 +42,7 @@ export interface DrivingPredicate {
 export type CostEstimator = (spans: SpanCondition) => number;
 
 /** Returns the cheapest driving predicate of a ranked condition. */
-export function findCheapestPredicate(condition: TraceCondition, estimateCost: CostEstimator): DrivingPredicate {
-  return planPredicate(condition, estimateCost);
-}
-
-function planPredicate(
+export function findCheapestPredicate(
   condition: TraceCondition,
   estimateCost: CostEstimator,
 ): DrivingPredicate & { readonly cost: number } {
@@ -54,7 +50,7 @@ function planPredicate(
     case 'some':
       return { spans: condition.spans, operandIndexes: [], cost: estimateCost(condition.spans) };
     case 'or': {
-      const plans = condition.operands.map((operand) => planPredicate(operand, estimateCost));
+      const plans = condition.operands.map((operand) => findCheapestPredicate(operand, estimateCost));
       return {
         spans: { kind: 'or', operands: plans.map(({ spans }) => spans) },
         operandIndexes: plans.flatMap(({ operandIndexes }) => operandIndexes),
@@ -62,7 +58,7 @@ function planPredicate(
       };
     }
     default: {
-      const plans = getRankedOperands(condition).map((operand) => planPredicate(operand, estimateCost));
+      const plans = getRankedOperands(condition).map((operand) => findCheapestPredicate(operand, estimateCost));
       const cheapestPlan = plans.reduce((best, plan) => (plan.cost < best.cost ? plan : best));
       return { ...cheapestPlan, operandIndexes: [plans.indexOf(cheapestPlan), ...cheapestPlan.operandIndexes] };
     }
@@ -79,7 +75,7 @@ export function restoreDrivingPredicate(
     if (traces.kind === 'some') return traces.spans;
     if (traces.kind === 'or') return { kind: 'or', operands: traces.operands.map(resolve) };
     const chosenOperand = getRankedOperands(traces)[remainingIndexes.shift() ?? -1];
-    if (chosenOperand === undefined) throw new RangeError('driver index is out of range for this query');
+    if (chosenOperand === undefined) throw new RangeError('operand index is out of range for this query');
     return resolve(chosenOperand);
   };
   return { spans: resolve(condition), operandIndexes };

@@ -1,10 +1,9 @@
 /** Orders matching traces by a score, whereas a plain search returns the newest first. */
-import { SpanFields } from '../../otlp/span-fields.ts';
+import type { SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
-import type { TimeRangeNs } from '../time-range.ts';
-import { type RankedSummary, search, type SearchOptions, type SearchRequest } from './search.ts';
+import { visitEachSpan } from '../scan/span-slice.ts';
+import { type RankedSummary, search, type SearchOptions, type SearchRequest, drainSearch } from './search.ts';
 
 export interface ScoredTraces {
   /** In descending order of score. */
@@ -15,11 +14,7 @@ export interface ScoredTraces {
   readonly isTruncated: boolean;
 }
 
-const spansPerYield = 64;
-
-/**
- * The score of a trace is the highest among its spans that meet the primary span condition. Also calls `options.visit`.
- */
+/** A trace's score is the highest among its spans that meet the primary span condition. Also calls `options.visit`. */
 export async function findScoredTraces(
   { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,
   scoreSpan: (span: SpanFields) => number,
@@ -27,35 +22,20 @@ export async function findScoredTraces(
 ): Promise<ScoredTraces> {
   const scores = new Map<string, number>();
   const matcher = compileSpanCondition(getPrimarySpanCondition(traces));
-  const fields = new SpanFields();
-  const visit = function* (
-    traceId: string,
-    spans: readonly SpanSlice[],
-    rankNs: bigint,
-    searchTime: TimeRangeNs,
-  ): Generator<void, boolean | void, void> {
+  const visit: NonNullable<SearchOptions['visit']> = function* (traceId, spans, rankNs, searchTime) {
     let maxScore = -Infinity;
-    for (const [index, { scope, bytes, start, end }] of spans.entries()) {
-      if (index % spansPerYield === 0) yield;
-      fields.read(bytes, start, end);
+    yield* visitEachSpan(spans, (scope, bytes, fields) => {
       const { startNs } = fields;
       const score = scoreSpan(fields);
       if (score > maxScore && startNs >= time.fromNs && startNs <= time.toNs)
         if (matcher.forScope(scope).matches(bytes, fields)) maxScore = score;
-    }
+    });
     scores.set(traceId, maxScore);
     return yield* options.visit?.(traceId, spans, rankNs, searchTime) ?? [];
   };
   const results = search({ traces, time, limit, after: null }, { ...options, visit });
   const summaries: RankedSummary[] = [];
   const getScore = ({ traceId }: RankedSummary): number => scores.get(traceId) ?? -Infinity;
-  for (;;) {
-    const step = await results.next();
-    if (step.done !== true) {
-      summaries.push(step.value);
-      continue;
-    }
-    const { searchedToNs, isTruncated } = step.value;
-    return { traces: summaries.sort((a, b) => getScore(b) - getScore(a)), searchedToNs, isTruncated };
-  }
+  const { searchedToNs, isTruncated } = await drainSearch(results, (summary) => summaries.push(summary));
+  return { traces: summaries.sort((a, b) => getScore(b) - getScore(a)), searchedToNs, isTruncated };
 }

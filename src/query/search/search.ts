@@ -8,8 +8,9 @@
  * A result at the head of the queue is final, because nothing that remains can outrank it. So the search reads only
  * what it needs, and each page ends exactly where the next one starts.
  *
- * If the driving predicate tests attributes or text, a span can also meet it through a log record. The search then scans
- * the records as well, and the time of a record bounds the start of its span (rule S6).
+ * Blocks are scanned for the driving predicate, a span condition that every matching trace meets (see ranking.ts). If
+ * it tests attributes or text, a span can also meet it through a log record. The search then scans the records as well,
+ * and the time of a record bounds the start of its span (rule S6).
  *
  * A gateway has no logs. Its queue holds searches in other clusters in place of windows and blocks.
  */
@@ -20,7 +21,7 @@ import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import { toRecordCondition } from '../language/record-condition.ts';
 import type { TraceIdPage, ReadView, RecordFinder, ScanWindow } from '../read-view.ts';
-import { BestFirstQueue } from '../scan/best-first-queue.ts';
+import { BestFirstQueue, type BoundedItem } from '../scan/best-first-queue.ts';
 import { BlockScan } from '../scan/block-scan.ts';
 import { type CandidateBlock, findCandidateBlocks } from '../scan/candidate-blocks.ts';
 import { type OpenBlock, OpenBlockCache } from '../scan/block-cache.ts';
@@ -90,31 +91,27 @@ interface Scan {
   readonly toBoundNs: (timeNs: bigint) => bigint;
 }
 
-interface QueueItemBase {
-  readonly boundNs: bigint;
-  readonly tieBreaker: string;
-}
-interface WindowItem extends QueueItemBase {
+interface WindowItem extends BoundedItem {
   readonly kind: 'window';
   readonly scan: Scan;
   readonly window: ScanWindow;
 }
-interface BlockItem extends QueueItemBase {
+interface BlockItem extends BoundedItem {
   readonly kind: 'block';
   readonly scan: Scan;
   readonly block: CandidateBlock;
 }
-interface RemoteItem extends QueueItemBase {
+interface RemoteItem extends BoundedItem {
   readonly kind: 'remote';
   readonly scan: Scan;
   readonly pages: AsyncGenerator<TraceIdPage, void, void>;
 }
-interface TraceItem extends QueueItemBase {
+interface TraceItem extends BoundedItem {
   readonly kind: 'trace';
   /** The 16 bytes of the trace ID as a latin1 string. */
   readonly id: string;
 }
-interface ResultItem extends QueueItemBase {
+interface ResultItem extends BoundedItem {
   readonly kind: 'result';
   readonly summary: TraceSummary;
   /** The start time of the newest span that met the driving predicate. */
@@ -153,6 +150,18 @@ export async function* search(request: SearchRequest, options: SearchOptions): S
       ? await chooseDrivingPredicate(condition, request.time, options)
       : restoreDrivingPredicate(condition, request.after.operandIndexes);
   return yield* new SearchRun(condition, drivingPredicate, request, options).run();
+}
+
+/** Runs a search to the end of its page, and resolves with the generator's return value. */
+export async function drainSearch<Result, End>(
+  results: AsyncGenerator<Result, End, void>,
+  onResult?: (result: Result) => void,
+): Promise<End> {
+  for (;;) {
+    const step = await results.next();
+    if (step.done === true) return step.value;
+    onResult?.(step.value);
+  }
 }
 
 /** Chooses the operand with the fewest candidate blocks in the newest windows. */
@@ -228,8 +237,8 @@ class SearchRun {
     this.#addScan(residual, this.#scanTime, 'spans');
     const recordCondition = toRecordCondition(residual);
     if (recordCondition === null) return;
-    // Records outside the search's time range belong to the scan whose range touches that end. Other records are
-    // covered by the scans of adjacent ranges, or by earlier pages.
+    // A record can lie outside the search's time range although its span does not. Extend the scan only at an end that
+    // it shares with that range. Beyond any other end, an adjacent scan or an earlier page covers the records.
     const [{ fromNs, toNs }, recordTime] = [this.#scanTime, toRecordTimeRange(time)];
     const scannedTime = {
       fromNs: fromNs <= time.fromNs ? recordTime.fromNs : fromNs,
@@ -252,22 +261,14 @@ class SearchRun {
       toBoundNs: (timeNs) =>
         contents === 'spans' ? timeNs : timeNs + recordSkewNs < toNs ? timeNs + recordSkewNs : toNs,
     };
-    for (const window of windows)
-      this.#queue.push({
-        kind: 'window',
-        tieBreaker: kindOrder.window,
-        boundNs: scan.toBoundNs(window.boundNs),
-        scan,
-        window,
-      });
-    for (const findTraces of finders)
-      this.#queue.push({
-        kind: 'remote',
-        tieBreaker: kindOrder.remote,
-        boundNs: toNs,
-        scan,
-        pages: findTraces(condition, time, spans),
-      });
+    for (const window of windows) {
+      const boundNs = scan.toBoundNs(window.boundNs);
+      this.#queue.push({ kind: 'window', tieBreaker: kindOrder.window, boundNs, scan, window });
+    }
+    for (const findTraces of finders) {
+      const pages = findTraces(condition, time, spans);
+      this.#queue.push({ kind: 'remote', tieBreaker: kindOrder.remote, boundNs: toNs, scan, pages });
+    }
   }
 
   async *run(): SearchResults {
@@ -300,17 +301,13 @@ class SearchRun {
         case 'trace':
           await this.#expandTraces(this.#popBatch('trace', Math.min(this.#traceConcurrency, limit - resultCount)));
           break;
-        default:
+        default: {
+          const { summary, boundNs: rankNs } = headItem;
           queue.pop();
           resultCount += 1;
-          lastPosition = {
-            rankNs: headItem.boundNs,
-            traceId: headItem.summary.traceId,
-            scanToNs: 0n,
-            operandIndexes: [],
-          };
-          if (!this.#options.isDeleted(headItem.summary.traceId))
-            yield { ...headItem.summary, rankNs: headItem.boundNs };
+          lastPosition = { rankNs, traceId: summary.traceId, scanToNs: 0n, operandIndexes: [] };
+          if (!this.#options.isDeleted(summary.traceId)) yield { ...summary, rankNs };
+        }
       }
     }
     return { next: null, searchedToNs: null, isTruncated: false };
@@ -359,14 +356,10 @@ class SearchRun {
 
   /** Queues the candidate blocks of a window. */
   async #expandWindow({ scan, window }: WindowItem): Promise<void> {
-    for (const block of await findCandidateBlocks(window, scan.pruner, scan.time, this.#options.executor))
-      this.#queue.push({
-        kind: 'block',
-        tieBreaker: kindOrder.block,
-        boundNs: scan.toBoundNs(block.boundNs),
-        scan,
-        block,
-      });
+    for (const block of await findCandidateBlocks(window, scan.pruner, scan.time, this.#options.executor)) {
+      const boundNs = scan.toBoundNs(block.boundNs);
+      this.#queue.push({ kind: 'block', tieBreaker: kindOrder.block, boundNs, scan, block });
+    }
   }
 
   /** Queues the next page of traces from another cluster. */
@@ -390,29 +383,24 @@ class SearchRun {
     }
   }
 
+  /** Queues the traces of the matching spans. `blocks` are the opened `candidates`. */
   *#scanBlocks(
-    scan: Scan,
+    { blockScan, toBoundNs }: Scan,
     candidates: readonly CandidateBlock[],
     blocks: readonly (OpenBlock | null)[],
   ): Generator<void, void, void> {
-    for (const [index, block] of blocks.entries())
-      if (block !== null) yield* this.#scanBlock(scan, block, candidates[index] as CandidateBlock);
-  }
-
-  *#scanBlock(
-    { blockScan, toBoundNs }: Scan,
-    block: OpenBlock,
-    candidate: CandidateBlock,
-  ): Generator<void, void, void> {
-    const newestNsByTrace = new Map<string, bigint>();
-    let id = '';
-    yield* blockScan.scan(block, candidate, (_, bytes, { traceIdOffset, startNs }) => {
-      // The spans of a trace are adjacent, so most of them can reuse the previous ID.
-      if (!hasTraceIdAt(id, bytes, traceIdOffset))
-        id = bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
-      if (startNs > (newestNsByTrace.get(id) ?? -1n)) newestNsByTrace.set(id, startNs);
-    });
-    for (const [traceId, newestNs] of newestNsByTrace) this.#addTrace(traceId, toBoundNs(newestNs));
+    for (const [index, block] of blocks.entries()) {
+      if (block === null) continue;
+      const newestNsByTrace = new Map<string, bigint>();
+      let id = '';
+      yield* blockScan.scan(block, candidates[index] as CandidateBlock, (_, bytes, { traceIdOffset, startNs }) => {
+        // The spans of a trace are adjacent, so most of them can reuse the previous ID.
+        if (!hasTraceIdAt(id, bytes, traceIdOffset))
+          id = bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
+        if (startNs > (newestNsByTrace.get(id) ?? -1n)) newestNsByTrace.set(id, startNs);
+      });
+      for (const [traceId, newestNs] of newestNsByTrace) this.#addTrace(traceId, toBoundNs(newestNs));
+    }
   }
 
   #addTrace(id: string, boundNs: bigint): void {
@@ -447,13 +435,8 @@ class SearchRun {
       if (boundNs === null || !this.#isAfterCursor(boundNs, traceId.toString('hex'))) continue;
       const summary = matcher.summarize(traceId.toString('hex'));
       if ((yield* this.#options.visit?.(summary.traceId, spans, boundNs, this.#request.time) ?? []) === false) continue;
-      this.#queue.push({
-        kind: 'result',
-        tieBreaker: `${kindOrder.result}${summary.traceId}`,
-        boundNs,
-        summary,
-        newestMatchNs,
-      });
+      const tieBreaker = `${kindOrder.result}${summary.traceId}`;
+      this.#queue.push({ kind: 'result', tieBreaker, boundNs, summary, newestMatchNs });
     }
   }
 

@@ -133,7 +133,7 @@ export class TraceSetSearch {
     return { traceIds, spans, matching, isLast: this.#nextResultRow === table.size };
   }
 
-  /** Yields each phase once the previous one is complete. `scanCost` is in lookups. */
+  /** Yields each phase once the previous one is complete. `scanCost` is the result of `estimateScanCost`. */
   *#plan({ operandIndexes, scanToNs }: SearchPosition, scanCost: number): Generator<Phase, void, void> {
     const [table, time] = [this.#table, this.#time];
     const { ids, residual } = splitByTraceIds(restoreDrivingPredicate(ensureRanked(this.#query), operandIndexes).spans);
@@ -207,8 +207,9 @@ export const estimateScanCost = (view: ReadView, bytesPerLookup: number): number
   sumCounts(view.windows(allTime).map(({ bytes }) => bytes)) / bytesPerLookup;
 
 /**
- * Whether the search would call `onUndecided` for the same values as the ranked search. If the query combines several
- * span conditions, the two searches short-circuit different tests.
+ * Whether `TraceSetSearch` can replace the ranked search. A pattern that tests only a prefix of long values reports
+ * them through `PatternTest.prefixLimit.onUndecided`, and both searches must report the same values. That is not so if
+ * the query combines several span conditions, because the two searches short-circuit different tests.
  */
 export const canSearchAsSet = (query: TraceCondition): boolean => query.kind === 'some' || !canBeUndecided(query);
 

@@ -96,12 +96,9 @@ export class TraceTallies {
       }
       case 'duration': {
         const intervals = (this.#intervals ??= new BigUint64Array(2 * this.#rowCount));
+        const { operator, ns } = condition;
         return (row) =>
-          applyComparison(
-            (intervals[2 * row + 1] as bigint) - (intervals[2 * row] as bigint),
-            condition.operator,
-            condition.ns,
-          );
+          applyComparison((intervals[2 * row + 1] as bigint) - (intervals[2 * row] as bigint), operator, ns);
       }
       default: {
         const operands = condition.operands.map((operand) => this.#compile(operand));
@@ -140,7 +137,7 @@ export class TraceTallies {
   }
 
   isMatch(row: number): boolean {
-    // The query is ranked, so it requires some span or placeholder to match.
+    // `ensureRanked` has made the query require at least one span or placeholder, so an empty row never matches.
     return this.#predicate(row);
   }
 

@@ -1,6 +1,4 @@
-/**
- * Comparisons and arithmetic on scalars. With mismatched types, a comparison is false and arithmetic gives undefined.
- */
+/** Comparisons and arithmetic on scalars. If the types differ, a comparison is false and arithmetic is undefined. */
 import type { ArithmeticOperator, CompareOperator, Scalar } from './ast.ts';
 
 const getTypeClass = (value: Scalar): string => (typeof value === 'bigint' ? 'number' : typeof value);

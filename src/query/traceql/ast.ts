@@ -97,6 +97,12 @@ export type Stage =
       readonly value: bigint | number;
     };
 
+/** The filter `{}`. */
+export const allSpansStage = {
+  kind: 'filter',
+  expression: { kind: 'constant', value: true, type: 'bool' },
+} as const satisfies Stage;
+
 export const metricFunctions = [
   'rate',
   'count_over_time',
@@ -205,6 +211,12 @@ const traceLevelIntrinsics: ReadonlySet<string> = new Set([
   'nestedSetParent',
 ] satisfies IntrinsicName[]);
 
+export const isField = (expression: Expression): expression is TraceqlField =>
+  expression.kind === 'attribute' || expression.kind === 'intrinsic';
+
+export const formatField = (field: TraceqlField): string =>
+  field.kind === 'attribute' ? `${field.level}.${field.name}` : field.name;
+
 /** Whether evaluating the field requires the whole trace. */
 export const isTraceLevelField = (field: TraceqlField): boolean =>
   field.kind === 'intrinsic' && traceLevelIntrinsics.has(field.name);
@@ -242,9 +254,8 @@ const mirroredOperators = { '=': '=', '!=': '!=', '<': '>', '<=': '>=', '>': '<'
 export function asFieldComparison(expression: Expression): FieldComparison | null {
   if (expression.kind !== 'compare') return null;
   const { left, right, operator } = expression;
-  if ((left.kind === 'attribute' || left.kind === 'intrinsic') && right.kind === 'constant')
-    return { field: left, operator, value: right.value };
-  if ((right.kind === 'attribute' || right.kind === 'intrinsic') && left.kind === 'constant')
+  if (isField(left) && right.kind === 'constant') return { field: left, operator, value: right.value };
+  if (isField(right) && left.kind === 'constant')
     return { field: right, operator: mirroredOperators[operator], value: left.value };
   return null;
 }

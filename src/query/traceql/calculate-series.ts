@@ -46,10 +46,8 @@ function joinSeries(
   const [leftByLabels, rightByLabels] = [indexByLabels(left), indexByLabels(right)];
   const series: TimeSeries[] = [];
   for (const key of (rightByLabels.has('') ? leftByLabels : rightByLabels).keys()) {
-    const [leftSeries, rightSeries] = [
-      leftByLabels.get(key) ?? leftByLabels.get(''),
-      rightByLabels.get(key) ?? rightByLabels.get(''),
-    ];
+    const leftSeries = leftByLabels.get(key) ?? leftByLabels.get('');
+    const rightSeries = rightByLabels.get(key) ?? rightByLabels.get('');
     if (leftSeries === undefined || rightSeries === undefined) continue;
     const values = new Map(rightSeries.samples.map(({ atNs, value }) => [atNs, value]));
     const samples = leftSeries.samples.flatMap(({ atNs, value }) => {

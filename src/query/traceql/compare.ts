@@ -53,18 +53,12 @@ export async function compareSpans(
   const filter = stage.kind === 'filter' ? toExactCondition(stage.expression) : null;
   const selectionCondition = toExactCondition(comparison.selection);
   const isRemote = options.remote !== undefined;
-  const isSmall = !isRemote && estimateScanBytes(getGridTimeRange(grid), options) <= maxFullScanBytes;
+  const time = getGridTimeRange(grid);
+  const isSmall = !isRemote && estimateScanBytes(time, options) <= maxFullScanBytes;
   const isSample =
     isSmall || isRemote || filter === null || selectionCondition === null
-      ? await countTraces(
-          stage,
-          comparison,
-          getGridTimeRange(grid),
-          isSmall ? Infinity : limits.sampleTracesMax,
-          options,
-          counts,
-        )
-      : await countSpans(filter, selectionCondition, comparison.time, getGridTimeRange(grid), options, counts);
+      ? await countTraces(stage, comparison, time, isSmall ? Infinity : limits.sampleTracesMax, options, counts)
+      : await countSpans(filter, selectionCondition, comparison.time, time, options, counts);
   return { series: counts.result(), hasMore: counts.hasMore, isSample };
 }
 
@@ -117,7 +111,7 @@ async function countTraces(
       for (const set of yield* runStages(yield* buildSpanTree(spans)))
         for (const [index, treeSpan] of set.spans.entries()) {
           if (index % spansPerYield === 0) yield;
-          // A placeholder is not a span.
+          // Skip placeholders, which only hold the log records of missing spans.
           if (isRecordScope(treeSpan.slice.scope)) continue;
           const span = decodeStoredSpan(treeSpan.slice);
           if (isSelected(span, treeSpan) === (side === 'selection')) counts.add(side, span, treeSpan, 1);
@@ -185,10 +179,7 @@ class ValueCounter {
   #getAttribute(side: Side, name: string): AttributeCounters {
     const existing = this.#sides[side].get(name);
     if (existing !== undefined) return existing;
-    const attribute: AttributeCounters = {
-      allValues: createCounter({ name, value: undefined, type: 'nil' }),
-      values: new Map(),
-    };
+    const attribute = { allValues: createCounter({ name, value: undefined, type: 'nil' }), values: new Map() };
     this.#sides[side].set(name, attribute);
     return attribute;
   }
@@ -238,9 +229,7 @@ function increment(counter: Counter, step: number, spanCount: number): void {
   counter.spanCounts[step] = (counter.spanCounts[step] ?? 0) + spanCount;
 }
 
-/**
- * Returns the values of a span by TraceQL field name. Includes every array element, and the attributes of every event.
- */
+/** Returns a span's values by TraceQL field name, including every array element and the attributes of every event. */
 function collectValues(span: DecodedSpan, treeSpan: TreeSpan | null): ReadonlyMap<string, ReadonlySet<Scalar>> {
   const byName = new Map<string, Set<Scalar>>();
   const add = (name: string, values: readonly Scalar[]): void => {

@@ -4,8 +4,10 @@ import { limits } from '../../common/limits.ts';
 import type { Attributes, AttributeValue, DecodedEvent, DecodedLink, DecodedSpan } from '../../otlp/read-trace.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { applyArithmetic, compareScalars } from './arithmetic.ts';
+import { decodeStoredSpan, type EncodedSpan } from './span-decoder.ts';
 import type { TreeSpan } from './span-tree.ts';
 import {
+  type AttributeField,
   type CompareOperator,
   type Expression,
   type TraceqlField,
@@ -25,6 +27,11 @@ export interface EvalContext {
   readonly link: DecodedLink | null;
 }
 
+/** Decodes a span into a context in which no event or link is selected. */
+export function createContext(span: EncodedSpan, treeSpan: TreeSpan | null = null): EvalContext {
+  return { span: decodeStoredSpan(span), treeSpan, event: null, link: null };
+}
+
 /**
  * Compiles a condition into a predicate on spans. All of its tests on events must hold for the same event, and likewise
  * for links.
@@ -40,9 +47,7 @@ export function compileExpressionPredicate(
   };
 }
 
-/**
- * Returns a function that expands a span into one context per combination of event and link, if `fields` refer to them.
- */
+/** Returns a function that yields one context per event, link or pair of both, if `fields` refer to them. */
 export function createContextExpander(
   fields: readonly TraceqlField[],
 ): (context: EvalContext) => Iterable<EvalContext> {
@@ -122,19 +127,14 @@ export function evaluateExpression(expression: Expression, context: EvalContext)
       return holds(expression.operator) && (expression.operator !== '!=' || !holds('='));
     }
     default: {
-      const [left, right] = [
-        evaluateExpression(expression.left, context),
-        evaluateExpression(expression.right, context),
-      ];
+      const left = evaluateExpression(expression.left, context);
+      const right = evaluateExpression(expression.right, context);
       return isScalar(left) && isScalar(right) ? applyArithmetic(left, expression.operator, right) : undefined;
     }
   }
 }
 
-/**
- * `event.x = nil` requires an event that lacks `x`, so it is false for a span without events. The same applies to
- * links.
- */
+/** `event.x = nil` requires an event that lacks `x`, so it is false for a span without events. Likewise for links. */
 function hasEventOrLink(field: TraceqlField, context: EvalContext): boolean {
   const level = getEventOrLinkLevel(field);
   return level === null || context[level] !== null;
@@ -150,9 +150,7 @@ export function testScalar(comparison: Expression, value: Scalar): boolean {
   return left.kind === 'constant' && compareScalars(left.value, operator, value);
 }
 
-/**
- * Like `testScalar`, but also for arrays. One passing element is enough, except that `!=` and `!~` must hold for all.
- */
+/** Like `testScalar`, but also for arrays. One passing element is enough, but `!=` and `!~` must hold for all. */
 export function testValue(comparison: Expression, value: TraceqlValue): boolean {
   const elements = toElements(value);
   const holds = elements.some((element) => testScalar(comparison, element));
@@ -171,7 +169,7 @@ export const toElements = (value: TraceqlValue): readonly Scalar[] =>
   value === undefined ? [] : typeof value === 'object' ? value : [value];
 
 function lookUpAttribute(
-  { level, name }: Extract<TraceqlField, { kind: 'attribute' }>,
+  { level, name }: AttributeField,
   { span, event, link }: EvalContext,
 ): AttributeValue | undefined {
   switch (level) {

@@ -14,9 +14,7 @@ export interface TraceqlResult {
 }
 
 export interface SearchProgress {
-  /**
-   * Everything that starts after this time, in ns since the Unix epoch, was searched. Null if the search is complete.
-   */
+  /** All spans that start after this time were searched. Null if the search is complete. */
   readonly searchedToNs: bigint | null;
 }
 
@@ -53,7 +51,8 @@ export async function findTraces(
     const { sets, rankNs } = projections.get(step.value.traceId) ?? { sets: [], rankNs: 0n };
     projections.delete(step.value.traceId);
     traces.push({ summary: step.value, sets });
-    // A trace cannot start after its rank, and all later results rank lower.
+    // Results arrive in descending order of `rankNs`, the start of their newest matching span. A trace starts no later
+    // than that, so the page is final once the rank has fallen to the start of the page's last trace.
     const lastOnPage = query.isMostRecent ? sortNewestFirst()[limit - 1] : undefined;
     if (lastOnPage === undefined || rankNs > lastOnPage.summary.startNs) continue;
     await results.return({ searchedToNs: null });

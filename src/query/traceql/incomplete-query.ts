@@ -13,11 +13,10 @@ const closers: Readonly<Record<string, string>> = { '{': '}', '(': ')' };
 export function parseIncompleteQuery(text: string): Expression | null {
   const tokens = tokenizePrefix(text);
   const isClosed = ['}', ')'].includes(getSymbol(tokens.at(-2)));
-  for (const query of [
-    text,
-    completeQuery(text, tokens),
-    ...(isClosed ? [] : [completeQuery(text, tokens.slice(0, -1))]),
-  ])
+  const candidates = [text, completeQuery(text, tokens)];
+  // The last token may be only partly typed, so also try the query without it.
+  if (!isClosed) candidates.push(completeQuery(text, tokens.slice(0, -1)));
+  for (const query of candidates)
     try {
       return findFirstFilter(parseTraceql(query).spans);
     } catch (error) {

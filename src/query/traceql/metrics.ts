@@ -18,15 +18,21 @@ import type { BatchVisitor } from '../scan/pack-scan.ts';
 import { sampleSpans } from '../scan/sample.ts';
 import { estimateBatchScanBytes, scanSpans } from '../scan/span-scan.ts';
 import type { TimeSteps } from '../scan/time-steps.ts';
-import type { SearchOptions } from '../search/search.ts';
+import { type SearchOptions, drainSearch } from '../search/search.ts';
 import { clampProgress, type TimeRangeNs, withLookback } from '../time-range.ts';
-import { compileValueReader, type EvalContext } from './evaluate.ts';
+import { compileValueReader, type EvalContext, createContext } from './evaluate.ts';
 import { buildLogRecordCondition, toProjection } from './field-projection.ts';
 import { type SearchProgress, searchTraces } from './find-traces.ts';
 import type { TypedAttribute } from './pipeline.ts';
 import { type SampleGrid, getLastSampleNs, MetricSeries } from './series.ts';
-import { decodeStoredSpan } from './span-decoder.ts';
-import { type TraceqlField, isTraceLevelField, type Metric, type Stage, type TraceqlQuery } from './ast.ts';
+import {
+  type TraceqlField,
+  isTraceLevelField,
+  type Metric,
+  type Stage,
+  type TraceqlQuery,
+  formatField,
+} from './ast.ts';
 import { toCandidateCondition, toExactCondition } from './translate.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 
@@ -85,7 +91,7 @@ export async function measureSpans(
   return { series: aggregator.result(), searchedToNs };
 }
 
-/** Estimates the cost of `measureSpans`, as a size of unpacked blocks. */
+/** Estimates the cost of `measureSpans`, as the number of unpacked bytes that take equally long to scan. */
 export function estimateMeasureBytes(stage: Stage, metric: Metric, grid: SampleGrid, view: ReadView): number {
   const time = getGridTimeRange(grid);
   const condition = getMetricSpanCondition(stage, metric);
@@ -110,16 +116,12 @@ export async function sampleMetric(
 ): Promise<{ readonly sampled: { readonly series: MetricSeries; readonly isSample: boolean } | null }> {
   const series = new MetricSeries(metric, grid);
   const add = createSpanAdder(metric, series);
-  const request = {
-    condition,
-    time: getGridTimeRange(grid),
-    maxSpans: Infinity,
-    maxSpansPerBlock: maxSampledSpansPerBlock,
-  };
+  const time = getGridTimeRange(grid);
+  const request = { condition, time, maxSpans: Infinity, maxSpansPerBlock: maxSampledSpansPerBlock };
   let isSample = false;
   const sampledFraction = await sampleSpans(request, view, (slice, weight) => {
     isSample ||= weight > 1;
-    add({ span: decodeStoredSpan(slice), treeSpan: null, event: null, link: null }, weight);
+    add(createContext(slice), weight);
   });
   if (sampledFraction === 0) return { sampled: null };
   series.scaleFromSample(sampledFraction);
@@ -145,15 +147,11 @@ async function scanTraces(
     for (const { spans } of sets)
       for (const [index, treeSpan] of spans.entries()) {
         if (index % spansPerYield === 0) yield;
-        // A placeholder is not a span.
-        if (isRecordScope(treeSpan.slice.scope)) continue;
-        add({ span: decodeStoredSpan(treeSpan.slice), treeSpan, event: null, link: null });
+        // Skip placeholders, which only hold the log records of missing spans.
+        if (!isRecordScope(treeSpan.slice.scope)) add(createContext(treeSpan.slice, treeSpan));
       }
   });
-  for (;;) {
-    const step = await results.next();
-    if (step.done === true) return { searchedToNs: clampProgress(step.value.searchedToNs, time) };
-  }
+  return { searchedToNs: clampProgress((await drainSearch(results)).searchedToNs, time) };
 }
 
 /** What one span contributes to a metric, apart from its start time. */
@@ -163,17 +161,10 @@ interface Measurement {
   readonly weight: number;
 }
 
-/** The returned function gives null for a span without a numeric value. */
-function createSpanMeasurer({
-  measuredField,
-  groupByFields,
-  isExtrapolated,
-}: Metric): (context: EvalContext) => Measurement | null {
-  const fields = groupByFields.map((field) => ({
-    field,
-    name: formatLabelName(field),
-    read: compileValueReader(field),
-  }));
+/** Returns a function that measures a span. Its result is null if the measured field is not a number. */
+function createSpanMeasurer(metric: Metric): (context: EvalContext) => Measurement | null {
+  const { measuredField, groupByFields, isExtrapolated } = metric;
+  const fields = groupByFields.map((field) => ({ field, name: formatField(field), read: compileValueReader(field) }));
   const readMeasured = measuredField === null ? null : compileValueReader(measuredField);
   return (context) => {
     let value = 0;
@@ -199,21 +190,12 @@ function createSpanAdder(metric: Metric, series: MetricSeries): (context: EvalCo
   return (context, sampleWeight = 1) => {
     const measurement = measure(context);
     if (measurement === null) return;
-    series.add(
-      context.span.startTimeUnixNano,
-      measurement.value,
-      measurement.labels,
-      sampleWeight * measurement.weight,
-    );
+    const { value, labels, weight } = measurement;
+    series.add(context.span.startTimeUnixNano, value, labels, sampleWeight * weight);
   };
 }
 
-const formatLabelName = (field: TraceqlField): string =>
-  field.kind === 'attribute' ? `${field.level}.${field.name}` : field.name;
-
-/**
- * Accumulates a metric from spans or, if `usesRollups` is true, from rollups. Rollups require a grid of whole minutes.
- */
+/** Accumulates a metric from spans or, if `usesRollups` is true and the grid has whole minutes, from rollups. */
 export class MetricAggregator implements Aggregator<MetricSeries> {
   readonly #metric: Metric;
   readonly #series: MetricSeries;
@@ -246,7 +228,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     this.#pruner = condition && compilePruner(condition);
   }
 
-  /** Returns null if the metric reads more than durations and a projection. */
+  /** Returns null if the metric reads a field that a batch of packed spans lacks, such as an ID or an event. */
   #createBatchVisitor(): BatchVisitor | null {
     const { measuredField, groupByFields, isExtrapolated } = this.#metric;
     const measuresDuration = measuredField !== null && isDuration(measuredField);
@@ -258,15 +240,10 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
       projection,
       addBatch: (scope, bytes, { start, end }, times) => {
         this.spanCount += times.length;
-        const span = decodeStoredSpan({ scope, bytes, start, end });
-        const measurement = measure({ span, treeSpan: null, event: null, link: null });
-        if (measurement !== null)
-          this.#series.addBatch(
-            times,
-            measuresDuration ? null : measurement.value,
-            measurement.labels,
-            measurement.weight,
-          );
+        const measurement = measure(createContext({ scope, bytes, start, end }));
+        if (measurement === null) return;
+        const { value, labels, weight } = measurement;
+        this.#series.addBatch(times, measuresDuration ? null : value, labels, weight);
       },
     };
   }
@@ -277,14 +254,13 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
 
   addRollup(labels: RollupLabels | null, row: Rollup): boolean {
     const { groupByFields } = this.#metric;
-    // The overflow series can have any operation name.
-    const isOverflow = labels?.isOverflow === true;
-    const matches = this.#pruner?.evaluate(isOverflow ? { ...labels, isTruncated: true } : labels) ?? null;
+    const matches = this.#pruner?.evaluate(labels) ?? null;
     if (matches === false) return true;
     if (matches === null || (labels === null && groupByFields.length > 0)) return false;
-    if (isOverflow && groupByFields.some(({ name }) => name === 'name')) return false;
+    // The overflow series can have any operation name.
+    if (labels?.isOverflow === true && groupByFields.some(({ name }) => name === 'name')) return false;
     const seriesLabels = this.#labels.map(({ field, read }): TypedAttribute => ({
-      name: formatLabelName(field),
+      name: formatField(field),
       value: labels === null ? undefined : read?.(labels),
       type: field.type,
     }));
@@ -302,13 +278,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     const { start, end } = fields;
     this.spanCount += 1;
     if (this.#needsOnlyTimes) this.#series.add(fields.startNs, fields.durationNs, []);
-    else
-      this.addDecodedSpan({
-        span: decodeStoredSpan({ scope, bytes, start, end }),
-        treeSpan: null,
-        event: null,
-        link: null,
-      });
+    else this.addDecodedSpan(createContext({ scope, bytes, start, end }));
   }
 
   result(): MetricSeries {

@@ -10,9 +10,12 @@ import {
   type TraceqlField,
   intrinsics,
   type ValueType,
+  isField,
 } from './ast.ts';
 import { compileAnchoredPattern, computeAnchoredPatternCost } from './anchored-pattern.ts';
 import { type TokenSymbol, type TraceqlToken, tokenizeTraceql, TraceqlError } from './lexer.ts';
+
+type SymbolToken = Extract<TraceqlToken, { kind: 'symbol' }>;
 
 export const compareOperators: readonly string[] = ['=', '!=', '<', '<=', '>', '>='] satisfies CompareOperator[];
 /** Operators with higher precedence bind more tightly. */
@@ -108,9 +111,15 @@ export class ExpressionParser {
     return this.token.kind === 'word' && this.token.word === word;
   }
 
+  /** Consumes the current token if it is the given symbol or word. */
+  protected accept(text: string): boolean {
+    const isMatch = this.isSymbol(text as TokenSymbol) || this.isWord(text);
+    if (isMatch) this.consumeToken();
+    return isMatch;
+  }
+
   protected expectSymbol(symbol: TokenSymbol): void {
-    if (!this.isSymbol(symbol)) this.fail(`expected ${symbol}, found ${formatToken(this.token)}`);
-    this.consumeToken();
+    if (!this.accept(symbol)) this.fail(`expected ${symbol}, found ${formatToken(this.token)}`);
   }
 
   protected expectWord(): string {
@@ -127,11 +136,13 @@ export class ExpressionParser {
   }
 
   protected parseList<Item>(parse: () => Item): Item[] {
-    const items = [parse()];
-    while (this.isSymbol(',')) {
-      this.consumeToken();
-      items.push(parse());
-    }
+    return [parse(), ...this.parseRemainingItems(parse)];
+  }
+
+  /** Parses any number of list items, each preceded by a comma. */
+  protected parseRemainingItems<Item>(parse: () => Item): Item[] {
+    const items: Item[] = [];
+    while (this.accept(',')) items.push(parse());
     return items;
   }
 
@@ -154,8 +165,7 @@ export class ExpressionParser {
   protected parseField(): TraceqlField {
     const token = this.token;
     const operand = this.parseOperand();
-    if (operand.kind === 'attribute' || operand.kind === 'intrinsic') return operand;
-    return this.fail('expected an attribute name such as span.user', token);
+    return isField(operand) ? operand : this.fail('expected an attribute name such as span.user', token);
   }
 
   protected parseExpression(minPrecedence: number): Expression {
@@ -165,8 +175,7 @@ export class ExpressionParser {
       const precedence = token.kind === 'symbol' ? (operatorPrecedence[token.symbol] ?? 0) : 0;
       if (token.kind !== 'symbol' || precedence <= minPrecedence) return left;
       // A comparison of a field cannot extend a chain, so it does not count toward the limit.
-      const isField = left.kind === 'attribute' || left.kind === 'intrinsic';
-      if (isField && precedence === comparePrecedence) this.consumeToken();
+      if (isField(left) && precedence === comparePrecedence) this.consumeToken();
       else this.consumeOperator();
       // `^` is right-associative.
       const right = this.parseExpression(token.symbol === '^' ? precedence - 1 : precedence);
@@ -194,7 +203,7 @@ export class ExpressionParser {
     }
   }
 
-  #parseUnary(token: Extract<TraceqlToken, { kind: 'symbol' }>): Expression {
+  #parseUnary(token: SymbolToken): Expression {
     switch (token.symbol) {
       case '(': {
         const expression = this.parseNested(() => this.parseExpression(0));
@@ -238,7 +247,7 @@ export class ExpressionParser {
     return this.fail(`unknown identifier ${word} (quote a string, or write an attribute as .${word})`, token);
   }
 
-  #buildBinary(left: Expression, token: Extract<TraceqlToken, { kind: 'symbol' }>, right: Expression): Expression {
+  #buildBinary(left: Expression, token: SymbolToken, right: Expression): Expression {
     const { symbol } = token;
     if (left.type === 'nil' || right.type === 'nil') return this.#buildNilComparison(left, token, right);
     const areCompatible =
@@ -260,23 +269,14 @@ export class ExpressionParser {
     }
     if (compareOperators.includes(symbol)) {
       if (symbol !== '=' && symbol !== '!=') requireTypes((type) => isNumericType(type) || isStringType(type));
-      return {
-        kind: 'compare',
-        operator: symbol as CompareOperator,
-        left,
-        right: padTraceId(left, right),
-        type: 'bool',
-      };
+      const operator = symbol as CompareOperator;
+      return { kind: 'compare', operator, left, right: padTraceId(left, right), type: 'bool' };
     }
     requireTypes(isNumericType);
     return this.#buildArithmetic(left, symbol as ArithmeticOperator, right);
   }
 
-  #buildNilComparison(
-    left: Expression,
-    token: Extract<TraceqlToken, { kind: 'symbol' }>,
-    right: Expression,
-  ): Expression {
+  #buildNilComparison(left: Expression, token: SymbolToken, right: Expression): Expression {
     const operand = left.type === 'nil' ? right : left;
     if (token.symbol !== '=' && token.symbol !== '!=')
       return this.fail(`${token.symbol} cannot be used with nil`, token);
@@ -287,20 +287,15 @@ export class ExpressionParser {
     return { kind: token.symbol === '=' ? 'missing' : 'exists', operand, type: 'bool' };
   }
 
-  #buildMatch(operand: Expression, token: Extract<TraceqlToken, { kind: 'symbol' }>, pattern: Expression): Expression {
+  #buildMatch(operand: Expression, token: SymbolToken, pattern: Expression): Expression {
     if (pattern.kind !== 'constant' || typeof pattern.value !== 'string')
       return this.fail(`${token.symbol} requires a quoted regular expression`, token);
     this.#patternCharacters += computeAnchoredPatternCost(pattern.value);
     if (this.#patternCharacters > limits.patternCharactersMax)
       this.fail(`regular expressions exceed the combined limit of ${limits.patternCharactersMax} characters`, token);
     try {
-      return {
-        kind: 'match',
-        operand,
-        pattern: compileAnchoredPattern(pattern.value),
-        isNegated: token.symbol === '!~',
-        type: 'bool',
-      };
+      const isNegated = token.symbol === '!~';
+      return { kind: 'match', operand, pattern: compileAnchoredPattern(pattern.value), isNegated, type: 'bool' };
     } catch (error) {
       if (error instanceof PatternError) return this.fail(error.message.replace(/\.$/, ''), token);
       throw error;
@@ -308,12 +303,7 @@ export class ExpressionParser {
   }
 
   #buildArithmetic(left: Expression, operator: ArithmeticOperator, right: Expression): Expression {
-    const type =
-      left.type === 'any' || right.type === 'any'
-        ? 'any'
-        : left.type === right.type
-          ? left.type
-          : widenType(left, right);
+    const type = widenType(left.type, right.type);
     if (left.kind === 'constant' && right.kind === 'constant') {
       const value = applyArithmetic(left.value, operator, right.value);
       return value === undefined ? this.fail('division by zero') : { kind: 'constant', value, type };
@@ -322,9 +312,9 @@ export class ExpressionParser {
   }
 }
 
-/** `10 * 100ms` is a duration. */
-const widenType = (left: Expression, right: Expression): ValueType =>
-  left.type === 'duration' || right.type === 'duration' ? 'duration' : 'float';
+/** Returns the type of an arithmetic result. For example, `10 * 100ms` is a duration. */
+const widenType = (...types: readonly ValueType[]): ValueType =>
+  (['any', 'duration', 'float'] as const).find((type) => types.includes(type)) ?? 'int';
 
 /** Trace IDs are compared as 32 digits, so a shorter constant is padded with leading zeros. */
 function padTraceId(left: Expression, right: Expression): Expression {

@@ -27,6 +27,8 @@ import {
   type Relation,
   type Stage,
   type TraceqlQuery,
+  allSpansStage,
+  type Constant,
 } from './ast.ts';
 import { type TokenSymbol, type TraceqlToken, TraceqlError } from './lexer.ts';
 
@@ -38,7 +40,6 @@ type Filter = Extract<Stage, { kind: 'filter' }>;
 const metricPrecedence: Readonly<Partial<Record<TokenSymbol, number>>> = { '+': 1, '-': 1, '*': 2, '/': 2 };
 /** Each metric can cost as much as a search. */
 const maxMetrics = 8;
-const allSpans: Stage = { kind: 'filter', expression: { kind: 'constant', value: true, type: 'bool' } };
 const relationPrecedence = 2;
 
 /** Throws a TraceqlError. An empty query selects all spans. */
@@ -57,8 +58,7 @@ class TraceqlParser extends ExpressionParser {
     const { spans } = parsed;
     let { metric } = parsed;
     let isMostRecent = false;
-    if (this.isWord('with')) {
-      this.consumeToken();
+    if (this.accept('with')) {
       this.parseParenthesized(() =>
         this.parseList(() => {
           const token = this.token;
@@ -80,8 +80,7 @@ class TraceqlParser extends ExpressionParser {
   #parsePipeline(): { readonly spans: Stage; readonly metric: Metric | CompareMetric | null } {
     const stages = [this.#parseStage()];
     let metric: Metric | CompareMetric | null = null;
-    while (this.isSymbol('|')) {
-      this.consumeToken();
+    while (this.accept('|')) {
       metric = this.#parseCompare() ?? this.#parseMetric();
       if (metric !== null) break;
       stages.push(this.#parseStage());
@@ -120,7 +119,7 @@ class TraceqlParser extends ExpressionParser {
       const right = this.#parseCalculation(precedence);
       if (typeof left !== 'object' && typeof right !== 'object')
         left = applyArithmetic(left, operator, right) ?? this.fail('division by zero', token);
-      else left = { spans: allSpans, metric: { kind: 'calculation', operator, left, right, seriesFilters: [] } };
+      else left = { spans: allSpansStage, metric: { kind: 'calculation', operator, left, right, seriesFilters: [] } };
     }
     const seriesFilters = minPrecedence === 0 && typeof left === 'object' ? this.#parseSeriesFilters() : [];
     return typeof left !== 'object' || seriesFilters.length === 0
@@ -159,17 +158,11 @@ class TraceqlParser extends ExpressionParser {
   /** Returns null if the next stage is not `compare()`. */
   #parseCompare(): CompareMetric | null {
     const token = this.token;
-    if (!this.isWord('compare')) return null;
-    this.consumeToken();
-    const { selection, numbers } = this.parseParenthesized(() => {
-      const filter = this.#parseFilter();
-      const integers: bigint[] = [];
-      while (this.isSymbol(',')) {
-        this.consumeToken();
-        integers.push(this.#parseInteger());
-      }
-      return { selection: filter.expression, numbers: integers };
-    });
+    if (!this.accept('compare')) return null;
+    const { selection, numbers } = this.parseParenthesized(() => ({
+      selection: this.#parseFilter().expression,
+      numbers: this.parseRemainingItems(() => this.#parseInteger()),
+    }));
     const [maxValues = defaultCompareValues, startNs = 0n, endNs = 0n, ...extraArguments] = numbers;
     if (maxValues < 1n) this.fail('the number of values in compare() must be at least 1', token);
     if (numbers.length === 2 || extraArguments.length > 0)
@@ -177,12 +170,8 @@ class TraceqlParser extends ExpressionParser {
     const isAnyTime = startNs === 0n && endNs === 0n;
     if (!isAnyTime && (startNs < 1n || endNs <= startNs))
       this.fail('the selection start must be before its end (both in Unix nanoseconds)', token);
-    return {
-      kind: 'compare',
-      selection,
-      maxValues: Number(maxValues),
-      time: isAnyTime ? null : { fromNs: startNs, toNs: endNs - 1n },
-    };
+    const time = isAnyTime ? null : { fromNs: startNs, toNs: endNs - 1n };
+    return { kind: 'compare', selection, maxValues: Number(maxValues), time };
   }
 
   #parseInteger(): bigint {
@@ -199,34 +188,23 @@ class TraceqlParser extends ExpressionParser {
     if (kind === undefined) return null;
     this.consumeToken();
     const hasNoField = kind === 'rate' || kind === 'count_over_time';
-    const { measuredField, quantiles } = this.parseParenthesized(() => {
-      const field = hasNoField ? null : this.parseField();
-      const numbers: number[] = [];
-      while (this.isSymbol(',')) {
-        this.consumeToken();
-        numbers.push(this.#parseNumber());
-      }
-      return { measuredField: field, quantiles: numbers };
-    });
+    const { measuredField, quantiles } = this.parseParenthesized(() => ({
+      measuredField: hasNoField ? null : this.parseField(),
+      quantiles: this.parseRemainingItems(() => this.#parseNumber()),
+    }));
     if ((kind === 'quantile_over_time') !== quantiles.length > 0)
       this.fail(
         `${kind} ${quantiles.length > 0 ? 'does not take a quantile' : 'requires a quantile between 0 and 1'}`,
         token,
       );
     if (quantiles.some((quantile) => quantile > 1)) this.fail('a quantile must be between 0 and 1', token);
-    let groupByFields: TraceqlField[] = [];
-    if (this.isWord('by')) {
-      this.consumeToken();
-      groupByFields = this.parseParenthesized(() => this.parseList(() => this.parseField()));
-    }
-    return {
-      kind,
-      measuredField,
-      quantiles,
-      groupByFields,
-      seriesFilters: this.#parseSeriesFilters(),
-      isExtrapolated: false,
-    };
+    const groupByFields = this.accept('by') ? this.#parseFieldList() : [];
+    const seriesFilters = this.#parseSeriesFilters();
+    return { kind, measuredField, quantiles, groupByFields, seriesFilters, isExtrapolated: false };
+  }
+
+  #parseFieldList(): TraceqlField[] {
+    return this.parseParenthesized(() => this.parseList(() => this.parseField()));
   }
 
   #parseSeriesFilters(): SeriesFilter[] {
@@ -236,8 +214,7 @@ class TraceqlParser extends ExpressionParser {
       if (token.kind === 'symbol' && compareOperators.includes(token.symbol)) {
         this.consumeToken();
         seriesFilters.push({ kind: 'compare', operator: token.symbol as CompareOperator, value: this.#parseNumber() });
-      } else if (this.isSymbol('|')) {
-        this.consumeToken();
+      } else if (this.accept('|')) {
         const kind = this.expectWord();
         if (kind !== 'topk' && kind !== 'bottomk') this.fail(`${kind} cannot follow a metric`, token);
         const count = this.parseParenthesized(() => this.#parseNumber());
@@ -249,10 +226,14 @@ class TraceqlParser extends ExpressionParser {
 
   /** Parses a number, or a duration as a number of seconds. */
   #parseNumber(): number {
+    const { type, value } = this.#parseNumericConstant();
+    return type === 'duration' ? Number(value) / 1e9 : Number(value);
+  }
+
+  #parseNumericConstant(): Constant {
     const token = this.token;
     const value = this.parseExpression(comparePrecedence);
-    if (value.kind !== 'constant' || !isNumericType(value.type)) return this.fail('expected a number', token);
-    return value.type === 'duration' ? Number(value.value) / 1e9 : Number(value.value);
+    return value.kind === 'constant' && isNumericType(value.type) ? value : this.fail('expected a number', token);
   }
 
   #parseStage(): Stage {
@@ -263,7 +244,7 @@ class TraceqlParser extends ExpressionParser {
       case 'by':
         return { kind: 'by', expression: this.parseParenthesized(() => this.#parseFieldExpression()) };
       case 'select':
-        return { kind: 'select', fields: this.parseParenthesized(() => this.parseList(() => this.parseField())) };
+        return { kind: 'select', fields: this.#parseFieldList() };
       case 'coalesce':
         this.expectSymbol('(');
         this.expectSymbol(')');
@@ -286,16 +267,8 @@ class TraceqlParser extends ExpressionParser {
     const operatorToken = this.consumeToken();
     if (operatorToken.kind !== 'symbol' || !compareOperators.includes(operatorToken.symbol))
       return this.fail(`${fn}() must be compared with a number (for example, ${fn}() > 1)`, operatorToken);
-    const valueToken = this.token;
-    const value = this.parseExpression(comparePrecedence);
-    if (value.kind !== 'constant' || !isNumericType(value.type)) return this.fail('expected a number', valueToken);
-    return {
-      kind: 'aggregate',
-      fn,
-      expression,
-      operator: operatorToken.symbol as CompareOperator,
-      value: value.value as bigint | number,
-    };
+    const value = this.#parseNumericConstant().value as bigint | number;
+    return { kind: 'aggregate', fn, expression, operator: operatorToken.symbol as CompareOperator, value };
   }
 
   #parseFieldExpression(): Expression {
@@ -333,9 +306,8 @@ class TraceqlParser extends ExpressionParser {
   #parseFilter(): Filter {
     this.expectSymbol('{');
     const token = this.token;
-    const expression: Expression = this.isSymbol('}')
-      ? { kind: 'constant', value: true, type: 'bool' }
-      : this.parseNested(() => this.parseExpression(0));
+    if (this.accept('}')) return allSpansStage;
+    const expression = this.parseNested(() => this.parseExpression(0));
     this.expectSymbol('}');
     return isBooleanType(expression.type)
       ? { kind: 'filter', expression }

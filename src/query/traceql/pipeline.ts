@@ -2,11 +2,19 @@
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { applyArithmetic, compareScalars } from './arithmetic.ts';
-import { compileExpressionPredicate, compileValueReader } from './evaluate.ts';
+import { compileExpressionPredicate, compileValueReader, createContext } from './evaluate.ts';
 import { applyRelation } from './relations.ts';
 import type { TreeSpan } from './span-tree.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
-import { type Expression, type Scalar, type Stage, toValueKey, type TraceqlValue, type ValueType } from './ast.ts';
+import {
+  type Expression,
+  type Scalar,
+  type Stage,
+  toValueKey,
+  type TraceqlValue,
+  type ValueType,
+  formatField,
+} from './ast.ts';
 import { translateTraceqlExpression } from './translate.ts';
 
 /** An attribute of a spanset or span in the results, or a label of a series. Cells send it to gateways in this form. */
@@ -105,13 +113,10 @@ function compileJoin(stage: Extract<Stage, { kind: 'both' | 'either' | 'related'
     for (const set of sets) {
       const leftSpans = collectSpans(yield* left([set]));
       const rightSpans = collectSpans(yield* right([set]));
-      const isEitherSideEmpty = stage.kind === 'both' && (leftSpans.length === 0 || rightSpans.length === 0);
-      const spans =
-        stage.kind === 'related'
-          ? applyRelation(stage.relation, leftSpans, rightSpans)
-          : isEitherSideEmpty
-            ? []
-            : [...new Set([...leftSpans, ...rightSpans])];
+      let spans: TreeSpan[] = [];
+      if (stage.kind === 'related') spans = applyRelation(stage.relation, leftSpans, rightSpans);
+      else if (stage.kind === 'either' || (leftSpans.length > 0 && rightSpans.length > 0))
+        spans = [...new Set([...leftSpans, ...rightSpans])];
       if (spans.length > 0) joined.push({ spans, attributes: set.attributes });
       yield;
     }
@@ -133,11 +138,8 @@ function* groupSets(sets: readonly SpanSet[], expression: Expression): Job<SpanS
       if (group === undefined) byValue.set(key, { value, spans: [span] });
       else group.spans.push(span);
     }
-    for (const group of byValue.values())
-      groups.push({
-        spans: group.spans,
-        attributes: [...attributes, { name, value: group.value, type: expression.type }],
-      });
+    for (const { value, spans: groupSpans } of byValue.values())
+      groups.push({ spans: groupSpans, attributes: [...attributes, { name, value, type: expression.type }] });
   }
   return groups;
 }
@@ -152,14 +154,10 @@ function* filterByAggregate(sets: readonly SpanSet[], stage: Extract<Stage, { ki
       if (index % spansPerYield === 0) yield;
       if (read !== null) accumulator.add(read(span));
     }
-    const value =
-      expression === null ? BigInt(set.spans.length) : accumulator.result(fn, expression.type === 'duration');
+    const value = fn === 'count' ? BigInt(set.spans.length) : accumulator.result(fn, expression?.type === 'duration');
     if (value === undefined || !compareScalars(value, operator, threshold)) continue;
     const name = `${fn}(${expression === null ? '' : formatExpression(expression)})`;
-    matchingSets.push({
-      spans: set.spans,
-      attributes: [...set.attributes, { name, value, type: expression?.type ?? 'int' }],
-    });
+    matchingSets.push({ ...set, attributes: [...set.attributes, { name, value, type: expression?.type ?? 'int' }] });
   }
   return matchingSets;
 }
@@ -180,37 +178,25 @@ class NumberAccumulator {
   }
 
   /** Returns undefined if no number was added. The mean of durations is truncated to whole nanoseconds. */
-  result(fn: 'count' | 'avg' | 'min' | 'max' | 'sum', isDuration: boolean): Scalar | undefined {
-    if (this.#count === 0) return undefined;
-    switch (fn) {
-      case 'min':
-        return this.#min;
-      case 'max':
-        return this.#max;
-      case 'sum':
-        return this.#sum;
-      case 'avg':
-        return isDuration && typeof this.#sum === 'bigint'
-          ? this.#sum / BigInt(this.#count)
-          : Number(this.#sum) / this.#count;
-      default:
-        return BigInt(this.#count);
-    }
+  result(fn: 'avg' | 'min' | 'max' | 'sum', isDuration: boolean): Scalar | undefined {
+    const [sum, count] = [this.#sum, this.#count];
+    if (count === 0) return undefined;
+    const avg = isDuration && typeof sum === 'bigint' ? sum / BigInt(count) : Number(sum) / count;
+    return { avg, min: this.#min, max: this.#max, sum }[fn];
   }
 }
 
 function compileSpanReader(expression: Expression): (treeSpan: TreeSpan) => TraceqlValue {
   const read = compileValueReader(expression);
-  return (treeSpan) => read({ span: decodeStoredSpan(treeSpan.slice), treeSpan, event: null, link: null });
+  return (treeSpan) => read(createContext(treeSpan.slice, treeSpan));
 }
 
 /** Formats an expression for the name of an attribute in the response. */
 function formatExpression(expression: Expression): string {
   switch (expression.kind) {
     case 'attribute':
-      return `${expression.level}.${expression.name}`;
     case 'intrinsic':
-      return expression.name;
+      return formatField(expression);
     case 'constant':
       return String(expression.value);
     case 'arithmetic':

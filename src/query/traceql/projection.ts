@@ -2,11 +2,25 @@
  * Projects the spansets that a query found into the response. A span carries each attribute that the query refers to.
  * An attribute in a comparison is included only if that comparison holds for the span.
  */
-import { hasAttribute, testScalar, createContextExpander, evaluateExpression, type EvalContext } from './evaluate.ts';
+import {
+  hasAttribute,
+  testScalar,
+  createContextExpander,
+  evaluateExpression,
+  type EvalContext,
+  createContext,
+} from './evaluate.ts';
 import type { SpanSet, TypedAttribute } from './pipeline.ts';
 import type { TreeSpan } from './span-tree.ts';
-import { decodeStoredSpan } from './span-decoder.ts';
-import { type Expression, type TraceqlField, listFields, type Stage, type TraceqlValue } from './ast.ts';
+import {
+  type Expression,
+  type TraceqlField,
+  listFields,
+  type Stage,
+  type TraceqlValue,
+  isField,
+  asFieldComparison,
+} from './ast.ts';
 
 export interface ProjectedSpan {
   /** 16 hex digits. */
@@ -46,25 +60,22 @@ export function compileProjection(
   const projectedFields = references.map(({ field, comparison }) => ({
     field,
     comparison,
-    name: field.name,
     expand: createContextExpander(comparison === null ? [field] : listFields(comparison)),
   }));
   const projectSpan = (treeSpan: TreeSpan): ProjectedSpan => {
-    const span = decodeStoredSpan(treeSpan.slice);
-    const context: EvalContext = { span, treeSpan, event: null, link: null };
+    const context = createContext(treeSpan.slice, treeSpan);
+    const { span } = context;
     const attributes = new Map<string, TypedAttribute>();
-    for (const { field, comparison, name, expand } of projectedFields)
+    for (const { field, comparison, expand } of projectedFields)
       for (const expanded of expand(context)) {
         const value = evaluateExpression(field, expanded);
         if (value === undefined || (comparison !== null && evaluateExpression(comparison, expanded) !== true)) continue;
-        const key = `${resolveLevel(field, expanded)} ${name}`;
+        const key = `${resolveLevel(field, expanded)} ${field.name}`;
         if (attributes.has(key)) continue;
-        attributes.set(key, {
-          name,
-          value: comparison === null ? value : selectMatchingElement(value, comparison),
-          type: field.type,
-        });
+        const reportedValue = comparison === null ? value : selectMatchingElement(value, comparison);
+        attributes.set(key, { name: field.name, value: reportedValue, type: field.type });
       }
+    // The intrinsic `name`, whose level is empty, has its own field in the response.
     const hasName = attributes.delete(' name');
     return {
       spanId: span.spanId,
@@ -127,14 +138,9 @@ function listStageReferences(stage: Stage): FieldReference[] {
   }
 }
 
-const isField = ({ kind }: Expression): boolean => kind === 'attribute' || kind === 'intrinsic';
-
 function listExpressionReferences(expression: Expression): FieldReference[] {
   const isComparison =
-    (expression.kind === 'match' && isField(expression.operand)) ||
-    (expression.kind === 'compare' &&
-      ((isField(expression.left) && expression.right.kind === 'constant') ||
-        (isField(expression.right) && expression.left.kind === 'constant')));
+    expression.kind === 'match' ? isField(expression.operand) : asFieldComparison(expression) !== null;
   if (isComparison) return listFields(expression).map((field) => ({ field, comparison: expression }));
   if (expression.kind === 'and' || expression.kind === 'or')
     return [...listExpressionReferences(expression.left), ...listExpressionReferences(expression.right)];

@@ -2,10 +2,10 @@
  * The time series of a TraceQL metric. The sample at time t covers the spans that start in (t - step, t]. Durations are
  * reported in seconds, and counted in buckets whose bounds are powers of two in nanoseconds.
  */
-import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { toCoarseBucket, type Rollup } from '../../store/blocks/rollups.ts';
 import { getDurationBucket } from '../../store/blocks/summarizer.ts';
+import { computeMaxSeries } from '../counts.ts';
 import type { SpanTimes } from '../scan/span-times.ts';
 import { compareScalars } from './arithmetic.ts';
 import type { TypedAttribute } from './pipeline.ts';
@@ -111,7 +111,7 @@ export class MetricSeries {
   constructor(metric: Metric, grid: SampleGrid) {
     this.#metric = metric;
     this.#grid = grid;
-    this.#maxSeries = Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / grid.count));
+    this.#maxSeries = computeMaxSeries(grid.count);
   }
 
   /** Adds a span that counts `weight` times. `value` is the measured value, in ns for a duration. */
@@ -251,12 +251,8 @@ export class MetricSeries {
       case 'quantile_over_time':
         return quantiles.map((quantile) => {
           const label: TypedAttribute = { name: 'p', value: quantile, type: 'float' };
-          return this.#buildSeries(
-            [...labels, label],
-            steps,
-            (step) => estimateQuantile(step.buckets, quantile) / unitDivisor,
-            0,
-          );
+          const measure = ({ buckets }: StepAccumulator): number => estimateQuantile(buckets, quantile) / unitDivisor;
+          return this.#buildSeries([...labels, label], steps, measure, 0);
         });
       default: {
         const measure = {
@@ -324,17 +320,12 @@ export function applySeriesFilter(series: readonly TimeSeries[], filter: SeriesF
       samples: samples.filter(({ value }) => compareScalars(value, filter.operator, filter.value)),
     }));
   const sign = filter.kind === 'topk' ? -1 : 1;
-  const byTime = new Map<bigint, { readonly item: TimeSeries; readonly value: number; readonly title: string }[]>();
-  for (const item of series) {
-    const labelString = item.labels.map(({ name, value }) => `${name}="${String(value)}"`).join(',');
-    for (const { atNs, value } of item.samples) {
-      const entriesAtTime = byTime.get(atNs);
-      if (entriesAtTime === undefined) byTime.set(atNs, [{ item, value, title: labelString }]);
-      else entriesAtTime.push({ item, value, title: labelString });
-    }
-  }
+  const allSamples = series.flatMap((item) => {
+    const title = item.labels.map(({ name, value }) => `${name}="${String(value)}"`).join(',');
+    return item.samples.map(({ atNs, value }) => ({ item, title, atNs, value }));
+  });
   const retainedSeriesByTime = new Map<bigint, ReadonlySet<TimeSeries>>();
-  for (const [atNs, entries] of byTime) {
+  for (const [atNs, entries] of Map.groupBy(allSamples, (sample) => sample.atNs)) {
     const rankedEntries = entries.toSorted((a, b) => sign * (a.value - b.value) || (a.title < b.title ? sign : -sign));
     retainedSeriesByTime.set(atNs, new Set(rankedEntries.slice(0, filter.count).map(({ item }) => item)));
   }

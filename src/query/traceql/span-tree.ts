@@ -2,15 +2,14 @@
  * Arranges the spans of a trace in a tree, numbered by the nested set model: the `left` and `right` numbers of a
  * descendant lie between those of its ancestor.
  */
+import { spanKind, spanIdBytes } from '../../otlp/constants.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { readServiceName } from '../../otlp/span-fields.ts';
-import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { decodeSpanName, decodeServiceName } from '../filter/string-predicates.ts';
 import { extendInterval, type Interval } from '../filter/trace-matcher.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
 
 export interface TraceIntrinsics {
-  readonly startNs: bigint;
   /** The time from the earliest start to the latest end. */
   readonly durationNs: bigint;
   /** The name of the earliest root span, or '' if there is none. */
@@ -40,8 +39,6 @@ interface TreeNode {
 }
 
 const spansPerYield = 128;
-const serverKind = 2;
-const clientKind = 3;
 
 /**
  * `spans` must be all spans of the trace. Placeholders for missing spans are returned, but are not part of the tree.
@@ -49,7 +46,7 @@ const clientKind = 3;
  */
 export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, TreeSpan[], void> {
   const fields = new SpanFields();
-  const trace = { startNs: 0n, durationNs: 0n, rootName: '', rootService: '' };
+  const trace = { durationNs: 0n, rootName: '', rootService: '' };
   let interval: Interval | null = null;
   let root: TreeNode | null = null;
   const nodes: TreeNode[] = [];
@@ -60,24 +57,17 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
     if (index % spansPerYield === 0) yield;
     const { bytes, start, end } = slice;
     fields.read(bytes, start, end);
-    const treeSpan = {
-      slice,
-      trace,
-      startNs: fields.startNs,
-      endNs: fields.endNs > fields.startNs ? fields.endNs : fields.startNs,
-      left: 0,
-      right: 0,
-      parent: 0,
-      childCount: 0,
-    };
+    const { startNs } = fields;
+    const endNs = fields.endNs > startNs ? fields.endNs : startNs;
+    const treeSpan = { slice, trace, startNs, endNs, left: 0, right: 0, parent: 0, childCount: 0 };
     const isPlaceholder = isRecordScope(slice.scope);
-    if (!isPlaceholder || !hasSpans) interval = extendInterval(interval, treeSpan.startNs, treeSpan.endNs);
+    if (!isPlaceholder || !hasSpans) interval = extendInterval(interval, startNs, endNs);
     if (isPlaceholder) {
       placeholders.push(treeSpan);
       continue;
     }
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind } = fields;
-    const id = bytes.toString('latin1', spanIdOffset, spanIdOffset + 8);
+    const id = bytes.toString('latin1', spanIdOffset, spanIdOffset + spanIdBytes);
     const parentId = fields.isRoot(bytes)
       ? ''
       : bytes.toString('latin1', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
@@ -88,12 +78,11 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
     else nodesWithSameId.push(node);
     if (parentId !== '' || (root !== null && root.treeSpan.startNs <= treeSpan.startNs)) continue;
     root = node;
-    trace.rootName = decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
+    trace.rootName = decodeSpanName(bytes, fields);
   }
-  trace.startNs = interval?.startNs ?? 0n;
-  trace.durationNs = (interval?.endNs ?? 0n) - trace.startNs;
+  if (interval !== null) trace.durationNs = interval.endNs - interval.startNs;
   if (root !== null) {
-    trace.rootService = Buffer.from(readServiceName(root.treeSpan.slice.scope.resourceBytes)).toString();
+    trace.rootService = decodeServiceName(root.treeSpan.slice.scope);
     for (const [index, node] of nodes.entries()) {
       if (index % spansPerYield === 0) yield;
       if (node.parentId !== '') chooseParent(node, byId.get(node.parentId) ?? [])?.children.push(node);
@@ -111,7 +100,7 @@ function chooseParent(node: TreeNode, parents: readonly TreeNode[]): TreeNode | 
   const [firstParent] = parents;
   return parents.length === 1
     ? firstParent
-    : parents.find(({ kind }) => kind === (node.kind === serverKind ? clientKind : serverKind));
+    : parents.find(({ kind }) => kind === (node.kind === spanKind.server ? spanKind.client : spanKind.server));
 }
 
 /** Numbers the trees in depth-first order. Children are ordered by start time, then by ID. */

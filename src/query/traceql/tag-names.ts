@@ -2,8 +2,9 @@
 import { nsPerMs } from '../../common/units.ts';
 import type { Attributes, DecodedSpan } from '../../otlp/read-trace.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { decodeSpanName } from '../filter/string-predicates.ts';
 import { everySpan, type SpanCondition } from '../language/query.ts';
+import { hasAttribute } from '../language/record-condition.ts';
 import type { ReadView } from '../read-view.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import { createAttributeNameReader } from '../scan/summaries.ts';
@@ -54,7 +55,7 @@ export async function listTagNames(
       (scope, bytes, fields) => {
         let countsInScope = countsByScope.get(scope);
         if (countsInScope === undefined) countsByScope.set(scope, (countsInScope = new Map<string, number>()));
-        const signature = `${fields.statusCode} ${decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength)}`;
+        const signature = `${fields.statusCode} ${decodeSpanName(bytes, fields)}`;
         const similarCount = countsInScope.get(signature) ?? 0;
         countsInScope.set(signature, similarCount + 1);
         spanCount += 1;
@@ -84,13 +85,9 @@ export async function listTagNames(
   const unseenNames = (await listIndexedNames(time, view, readNames, isComplete ? null : onPartial)).filter(
     (name) => !isKnown(name),
   );
-  const targets = unseenNames
-    .slice(0, maxTargetedNames)
-    .map((key): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } }));
-  if (targets.length > 0)
-    await scanNames({ kind: 'or', operands: targets }, range, maxTargetedBatches, () =>
-      unseenNames.slice(0, maxTargetedNames).every(isKnown),
-    );
+  const targets = unseenNames.slice(0, maxTargetedNames);
+  const hasTarget: SpanCondition = { kind: 'or', operands: targets.map(hasAttribute) };
+  if (targets.length > 0) await scanNames(hasTarget, range, maxTargetedBatches, () => targets.every(isKnown));
   for (const name of unseenNames) if (!isKnown(name)) names.get('span')?.add(name);
   return names;
 }

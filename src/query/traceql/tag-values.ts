@@ -7,11 +7,11 @@ import { scanSpans } from '../scan/span-scan.ts';
 import { readLabels } from '../scan/summaries.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { type EvalContext, evaluateExpression, createContextExpander } from './evaluate.ts';
+import { type EvalContext, evaluateExpression, createContextExpander, createContext, toElements } from './evaluate.ts';
 import { searchTraces } from './find-traces.ts';
-import { decodeStoredSpan } from './span-decoder.ts';
-import { type TraceqlField, isTraceLevelField, type Scalar, type Stage, toValueKey } from './ast.ts';
+import { type TraceqlField, isTraceLevelField, type Scalar, toValueKey, allSpansStage } from './ast.ts';
 import { buildLogRecordCondition } from './field-projection.ts';
+import { buildExistenceConditions } from './translate.ts';
 
 export interface TagValuesRequest {
   readonly field: TraceqlField;
@@ -37,7 +37,6 @@ const unlistedIntrinsics: readonly string[] = [
 ];
 /** Maximum number of batches of blocks to scan. */
 const maxBatches = 25;
-const everyTrace: Stage = { kind: 'filter', expression: { kind: 'constant', value: true, type: 'bool' } };
 
 /** The result is unordered. If it is incomplete, it has the values of the newest spans. */
 export async function listTagValues(request: TagValuesRequest, options: SearchOptions): Promise<Scalar[]> {
@@ -51,18 +50,16 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
   const values = new Map<string, Scalar>();
   const expand = createContextExpander([field]);
   const add = (context: EvalContext): void => {
-    for (const expanded of expand(context)) {
-      const value = evaluateExpression(field, expanded) ?? [];
-      for (const element of typeof value === 'object' ? value : [value])
+    for (const expanded of expand(context))
+      for (const element of toElements(evaluateExpression(field, expanded)))
         if (values.size < limit) values.set(toValueKey(element), element);
-    }
   };
   if (isTraceLevelField(field)) {
-    const traces = searchTraces(everyTrace, { time, limit: Infinity }, options, function* (_, sets) {
+    const traces = searchTraces(allSpansStage, { time, limit: Infinity }, options, function* (_, sets) {
       for (const { spans } of sets)
         for (const treeSpan of spans) {
           yield;
-          add({ span: decodeStoredSpan(treeSpan.slice), treeSpan, event: null, link: null });
+          add(createContext(treeSpan.slice, treeSpan));
         }
     });
     let step = await traces.next();
@@ -80,8 +77,7 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
       visitedRecords: buildLogRecordCondition([field]),
     },
     options,
-    (scope, bytes, { start, end }) =>
-      add({ span: decodeStoredSpan({ scope, bytes, start, end }), treeSpan: null, event: null, link: null }),
+    (scope, bytes, { start, end }) => add(createContext({ scope, bytes, start, end })),
     () => {
       batchCount += 1;
       return batchCount >= maxBatches || values.size >= limit;
@@ -92,9 +88,6 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
   else if (batchCount >= maxBatches) onPartial?.('sample');
   return [...values.values()];
 }
-
-const buildExistenceConditions = ({ kind, name }: TraceqlField): SpanCondition[] =>
-  kind === 'attribute' && name !== 'service.name' ? [{ kind: 'attribute', key: name, test: { kind: 'exists' } }] : [];
 
 /** Reads service or span names from the window summaries. Returns null if the summaries cannot provide the result. */
 async function listValuesFromLabels(

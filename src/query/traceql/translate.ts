@@ -14,7 +14,12 @@ import {
   type SpanCondition,
   type StringTest,
   type TraceCondition,
+  matchName,
+  matchAttribute,
+  negateIf,
+  combineOperands,
 } from '../language/query.ts';
+import { hasAttribute } from '../language/record-condition.ts';
 import { findAnchoredPatternSubstring, toNativePattern } from './anchored-pattern.ts';
 import { compileExpressionPredicate, testValue, toTraceqlValue, findAttributeValue } from './evaluate.ts';
 import { decodeStoredSpan, type EncodedSpan } from './span-decoder.ts';
@@ -29,7 +34,7 @@ import {
   type Stage,
 } from './ast.ts';
 import { buildLogRecordCondition, toProjection } from './field-projection.ts';
-import { valueTag } from '../../otlp/span-tags.ts';
+import { valueTag, keyTag } from '../../otlp/span-tags.ts';
 import { WireReader } from '../../otlp/wire.ts';
 
 const noSpan: SpanCondition = { kind: 'or', operands: [] };
@@ -42,13 +47,15 @@ export interface Translation {
 
 const toExactTranslation = (condition: SpanCondition): Translation => ({ condition, isExact: true });
 
-/** Returns a condition on single spans. It can be inexact, for example if the expression depends on the whole trace. */
-export const translateTraceqlExpression = (expression: Expression): Translation => translateChain(expression);
-
-/** Computes `readsEventOrLink` bottom-up, because a chain of `&&` and `||` can have thousands of conditions. */
-function translateChain(expression: Expression): Translation & { readonly readsEventOrLink: boolean } {
+/**
+ * Returns a condition on single spans. It can be inexact, for example if the expression depends on the whole trace.
+ * `readsEventOrLink` is computed bottom-up, because a chain of `&&` and `||` can have thousands of conditions.
+ */
+export function translateTraceqlExpression(
+  expression: Expression,
+): Translation & { readonly readsEventOrLink: boolean } {
   if (expression.kind === 'and' || expression.kind === 'or') {
-    const operands = [translateChain(expression.left), translateChain(expression.right)];
+    const operands = [translateTraceqlExpression(expression.left), translateTraceqlExpression(expression.right)];
     const condition: SpanCondition = { kind: expression.kind, operands: operands.map((operand) => operand.condition) };
     const readsEventOrLink = operands.some((operand) => operand.readsEventOrLink);
     // All tests on events must hold for the same event, so such an `and` cannot be split.
@@ -64,9 +71,8 @@ function translateTerm(expression: Expression): Translation {
   if (expression.kind === 'constant') return toExactTranslation(expression.value === true ? everySpan : noSpan);
   // A missing attribute is neither true nor false, so only boolean operands can simply be negated.
   if (expression.kind === 'not' && expression.operand.type === 'bool') {
-    const { condition, isExact } = translateTraceqlExpression(expression.operand);
-    if (isExact && !listFields(expression).some((field) => getEventOrLinkLevel(field) !== null))
-      return toExactTranslation({ kind: 'not', operands: condition });
+    const { condition, isExact, readsEventOrLink } = translateTraceqlExpression(expression.operand);
+    if (isExact && !readsEventOrLink) return toExactTranslation({ kind: 'not', operands: condition });
   }
   const nativeCondition = toNativeCondition(expression);
   if (nativeCondition !== null) return toExactTranslation(nativeCondition);
@@ -104,10 +110,7 @@ function findPatternSubstring(expression: Expression): Buffer | null {
   return keepIfSelective(findAnchoredPatternSubstring(expression.pattern));
 }
 
-/**
- * For an equality test on a link's trace or span ID, returns that ID, which every matching span contains. Otherwise
- * null.
- */
+/** For `=` on a link's trace or span ID, returns that ID, which every matching span contains. Otherwise null. */
 function findLinkedId(expression: Expression): Buffer | null {
   const comparison = asFieldComparison(expression);
   if (comparison?.operator !== '=' || comparison.field.kind !== 'intrinsic') return null;
@@ -136,7 +139,7 @@ function toNativeCondition(expression: Expression): SpanCondition | null {
   const isEquality = operator === '=' || operator === '!=';
   const name = toNativeField(field);
   if (name !== null && isEquality && typeof value === 'string')
-    return negateIf(operator === '!=', { kind: name, test: { kind: 'equals', text: value } });
+    return negateIf(operator === '!=', matchName(name, value));
   if (field.kind !== 'intrinsic') return null;
   const findCode = (names: readonly string[]): number => names.indexOf(String(value));
   switch (field.name) {
@@ -167,9 +170,6 @@ function toDurationCondition(operator: CompareOperator, ns: bigint): SpanConditi
   return operator === '!=' ? negateIf(true, toDurationCondition('=', ns)) : { kind: 'duration', operator, ns };
 }
 
-export const negateIf = (isNegated: boolean, condition: SpanCondition): SpanCondition =>
-  isNegated ? { kind: 'not', operands: condition } : condition;
-
 function toNativeField(expression: Expression): 'service' | 'operation' | null {
   if (expression.kind === 'intrinsic') return expression.name === 'name' ? 'operation' : null;
   if (expression.kind !== 'attribute') return null;
@@ -185,11 +185,7 @@ function deriveImpliedCondition(expression: Expression): SpanCondition {
     // A missing service name reads as the empty string.
     if (key === 'service.name' && value === '') return everySpan;
     if (operator === '=')
-      return {
-        kind: 'attribute',
-        key,
-        test: { kind: 'equals', text: String(value), isString: typeof value === 'string' },
-      };
+      return matchAttribute(key, { kind: 'equals', text: String(value), isString: typeof value === 'string' });
     const number = Number(value);
     if (operator !== '!=' && typeof value !== 'string' && Math.abs(number) < Number.MAX_SAFE_INTEGER)
       return { kind: 'attribute', key, test: { kind: 'compare', operator, value: number } };
@@ -200,10 +196,9 @@ function deriveImpliedCondition(expression: Expression): SpanCondition {
     : { kind: 'and', operands: listFields(expression).flatMap(buildExistenceConditions) };
 }
 
-function buildExistenceConditions(field: TraceqlField): SpanCondition[] {
-  if (field.kind !== 'attribute' || field.name === 'service.name') return [];
-  return [{ kind: 'attribute', key: field.name, test: { kind: 'exists' } }];
-}
+/** Returns the conditions under which a span can have a value for the field. */
+export const buildExistenceConditions = ({ kind, name }: TraceqlField): SpanCondition[] =>
+  kind === 'attribute' && name !== 'service.name' ? [hasAttribute(name)] : [];
 
 /** Whether any part of the expression can hold although an attribute is missing. */
 function canHoldWithoutAttribute(expression: Expression): boolean {
@@ -255,8 +250,7 @@ export function toCandidateCondition(stage: Stage): TraceCondition {
         .map(toCandidateCondition);
       if (conditions.length > 0 || operands.length === 0)
         operands.push({ kind: 'some', spans: { kind: 'and', operands: conditions } });
-      const [firstOperand] = operands;
-      return firstOperand !== undefined && operands.length === 1 ? firstOperand : { kind: 'and', operands };
+      return combineOperands('and', operands);
     }
     default:
       return { kind: 'some', spans: everySpan };
@@ -265,8 +259,6 @@ export function toCandidateCondition(stage: Stage): TraceCondition {
 
 /** The stages other than filters that constrain which traces can match. */
 const compoundStageKinds: readonly Stage['kind'][] = ['both', 'either', 'related', 'pipeline'];
-
-const keyTag = 0x0a;
 
 /**
  * A fast path for the most common condition: a test of one attribute on the span itself. Decoding the whole span would
