@@ -50,7 +50,7 @@ export default defineConfig({
           setupFiles: [
             'test/support/unit-setup.ts',
             'test/support/seed-fast-check.ts',
-            'test/support/patient-searches.ts',
+            'test/support/extended-search-budgets.ts',
           ],
           ...timeouts,
         },
@@ -133,7 +133,7 @@ export default defineConfig({
           name: 'deep',
           include: [...listDeepFiles()],
           env: { ...compileCache, DEEP: '1' },
-          setupFiles: ['test/support/seed-fast-check.ts', 'test/support/patient-searches.ts'],
+          setupFiles: ['test/support/seed-fast-check.ts', 'test/support/extended-search-budgets.ts'],
           ...timeouts,
           maxWorkers: 1,
           sequence: { groupOrder: 2 },

@@ -109,13 +109,13 @@ export class QuorateClient {
     const response = await this.#http.send({ path, headers: { accept: 'application/json' }, timeoutMs });
     if (response.status === 404) return { spanIds: [], expired: false };
     const text = response.body.toString('utf8');
-    if (response.status !== 200) throw new Error(`${this.id} answered ${response.status}: ${text.slice(0, 200)}`);
+    if (response.status !== 200) throw new Error(`${this.id} returned ${response.status}: ${text.slice(0, 200)}`);
     const partialHeader = response.headers['quorate-partial'];
     if (partialHeader !== undefined && partialHeader !== 'expired')
-      throw new Error(`${this.id} gave a page of trace ${traceId} where tests expect whole traces`);
+      throw new Error(`${this.id} returned a page of trace ${traceId} instead of the whole trace`);
     const actualConsistency = response.headers['quorate-consistency'];
     if (actualConsistency !== consistency)
-      throw new Error(`${this.id} was asked for a ${consistency} read and gave a ${String(actualConsistency)} one`);
+      throw new Error(`${this.id} returned a ${String(actualConsistency)} read instead of a ${consistency} one`);
     const traces = JSON.parse(text) as OtlpTraces;
     const scopes = (traces.resourceSpans ?? []).flatMap((resource) => resource.scopeSpans ?? []);
     const spanIds = scopes.flatMap((scope) => (scope.spans ?? []).map((span) => span.spanId));
@@ -139,7 +139,7 @@ export class QuorateClient {
       timeoutMs: this.#timeoutMs,
     });
     const text = response.body.toString('utf8');
-    if (response.status !== 200) throw new Error(`${this.id} answered ${response.status}: ${text.slice(0, 300)}`);
+    if (response.status !== 200) throw new Error(`${this.id} returned ${response.status}: ${text.slice(0, 300)}`);
     return JSON.parse(text) as SearchPage;
   }
 

@@ -33,7 +33,7 @@ export async function startNode(config: NodeConfig): Promise<RunningNode> {
     grpc: config.grpc,
     peer: config.peer,
     failed: new Promise((resolve) => {
-      if (behavior === 'fail-later') setTimeout(() => resolve(new Error('The disk refused a write: mend it.')), 100);
+      if (behavior === 'fail-later') setTimeout(() => resolve(new Error('disk write failed: replace the disk')), 100);
     }),
     reloadFiles: async () => undefined,
     stop: async () => {

@@ -99,6 +99,8 @@ test('writes continue while the controller replaces any number of pods at once',
   const writer = new Writer(cluster);
   const replaceAll = async (...ids: readonly string[]): Promise<void> => {
     await Promise.all(ids.map(async (id) => controller.replace(cluster.node(id))));
+    const ackedCount = writer.acked.size;
+    await expect.poll(() => writer.acked.size).toBeGreaterThan(ackedCount);
   };
   // A rolling update replaces the last pod first, and waits for each to become ready.
   for (const id of ['n3', 'n2', 'n1']) await replaceAll(id);

@@ -181,8 +181,8 @@ test('reads that race with trims and kills are either complete or marked as part
   expect(counts.acked).toBeGreaterThan(200);
   // A read may fail for lack of a leader, but never because spans expired.
   const allowedFailure =
-    /answered 503: \{"error":\{"code":"(unavailable|not-ready)","message":"(?!part of the trace expired)/;
-  expect(traffic.readErrors.filter((why) => / answered | gave a /.test(why) && !allowedFailure.test(why))).toEqual([]);
+    /returned 503: \{"error":\{"code":"(unavailable|not-ready)","message":"(?!part of the trace expired)/;
+  expect(traffic.readErrors.filter((error) => error.includes(' returned ') && !allowedFailure.test(error))).toEqual([]);
   await expectReplicasEqual(cluster, 3);
 });
 

@@ -95,7 +95,7 @@ describe('quorate start', () => {
     const running = await prepare('fail-later');
     await running.start();
     expect(await running.exited).toBe('exit code 1');
-    expect(getPlainLines(running)).toContain('The disk refused a write: mend it.');
+    expect(getPlainLines(running)).toContain('disk write failed: replace the disk');
   });
 
   it('exits with code 1 if the shutdown fails', async () => {
