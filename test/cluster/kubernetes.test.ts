@@ -115,9 +115,9 @@ test.each([
 
 /** Kustomize components require kubectl 1.21 or later. If kubectl is missing, there is no output. */
 const { stdout } = spawnSync('kubectl', ['version', '--client', '--output=json'], { encoding: 'utf8' });
-const minor = Number(/"minor": "(\d+)/.exec(stdout)?.[1] ?? 0);
+const kubectlMinorVersion = Number(/"minor": "(\d+)/.exec(stdout)?.[1] ?? 0);
 
-test.skipIf(minor < 21)('kubectl kustomize builds valid manifests with all components enabled', () => {
+test.skipIf(kubectlMinorVersion < 21)('kubectl kustomize builds valid manifests with all components enabled', () => {
   const built = kustomizeAllComponents();
   expect(built.map(({ kind }) => kind)).toEqual(expect.arrayContaining(['StatefulSet', 'Issuer', 'PodMonitor']));
   for (const manifest of built) expect(validateManifest(manifest)).toEqual([]);

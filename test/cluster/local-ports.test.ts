@@ -1,3 +1,4 @@
+/** Each process reserves one of 72 ranges of 300 ports, starting at port 10100, and allocates its ports from it. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

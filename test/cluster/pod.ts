@@ -38,7 +38,7 @@ export function derivePod({ metadata, spec }: StatefulSet, ordinal: number): Pod
   const resolveValue = ({ value, valueFrom }: Container['env'][number]): string => {
     if (value !== undefined) return value;
     if (valueFrom?.fieldRef.fieldPath === 'metadata.name') return name;
-    throw new Error(`this test does not know ${JSON.stringify(valueFrom)}`);
+    throw new Error(`unsupported source of an environment variable: ${JSON.stringify(valueFrom)}`);
   };
   const environment = Object.fromEntries(env.map((variable) => [variable.name, resolveValue(variable)]));
   return { name, environment, preStop: lifecycle.preStop.exec.command };

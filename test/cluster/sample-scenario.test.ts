@@ -1,4 +1,4 @@
-/** The history of `quorate dev --sample` fills the first screen: an hour of traces, one incident, and conversations. */
+/** `quorate dev --sample` starts with generated history: an hour of traces, one incident, and agent conversations. */
 import { expect, test } from 'vitest';
 import { SampleScenario } from '../../cluster/sample/sample-scenario.ts';
 import { encodeSampleExport } from '../../cluster/sample/sample-traces.ts';
@@ -8,7 +8,7 @@ import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
 import { epochMs } from '../sim/platform/clock.ts';
 
-test('the history covers an hour, includes agent turns, and contains exactly one change', async () => {
+test('the history covers an hour, includes agent turns, and contains exactly one detectable change', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   const { scheduler } = cluster;
   const [node] = cluster.nodes;
@@ -24,6 +24,7 @@ test('the history covers an hour, includes agent turns, and contains exactly one
   const { result } = await scheduler.complete(store.statistics.computeHistogram(null, steps, agentTurns));
   expect(result.counts.map((count) => count > 0)).toEqual(Array.from({ length: 12 }, () => true));
 
+  // The first read starts the scan for changes.
   await scheduler.complete(store.changes.read(null));
   await cluster.runFor(20_000);
   const { changes } = await scheduler.complete(store.changes.read(null));

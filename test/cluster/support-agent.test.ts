@@ -20,6 +20,7 @@ test('the first conversation contains a question, tool calls, and the failed pay
     return [...toTurnSteps(spans, runSync(conversation.readSteps(spans)).steps)];
   });
   expect(first.map(({ tool }) => tool?.name ?? null)).toEqual([null, 'find_order', null, 'place_order', null]);
+  // `said` holds the new messages of a step, and `failedBelow` is the deepest failed span under a tool call.
   expect(first[0]?.said[1]?.parts).toMatchObject([
     { kind: 'text', text: expect.stringContaining('Please send me the same') },
   ]);
@@ -28,5 +29,6 @@ test('the first conversation contains a question, tool calls, and the failed pay
     failedBelow: { service: 'payment', name: 'Charge' },
   });
   expect(second.map(({ error }) => error)).toEqual([null, null, null]);
+  // Each model call resends the earlier messages unchanged.
   expect([...first, ...second].every(({ rewritten }) => rewritten === null)).toBe(true);
 });

@@ -1,4 +1,7 @@
-/** A cell sends requests only to its own cluster, regardless of what responds at the addresses that it advertises. */
+/**
+ * A gateway sends a cell's requests only to that cell's cluster, even if another cluster responds at an address that
+ * the members advertise. In these tests, `b.1.x` is the ID of a cluster that was restored from cluster `b`.
+ */
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
@@ -12,7 +15,7 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { restoreLimits } from '../support/time-limits.ts';
 import { FakeMember } from './fake-members.ts';
 
-/** Two addresses that both report the node ID n1. */
+/** `seed` listens at the configured URL, and `advertised` at the address in the member list. Both report the ID n1. */
 let seed: FakeMember;
 let advertised: FakeMember;
 let clock: ManualClock;
@@ -41,7 +44,7 @@ function configure(seeds: Readonly<Record<string, FakeMember>>): void {
   pool.reconfigure(Object.entries(seeds).map(([name, { url }]): CellConfig => ({ name, state: 'write', urls: [url] })));
 }
 
-/** A member is not probed again until the gateway has processed its previous response. */
+/** Waits for two more probes of each member. The second one shows that the gateway has processed the first response. */
 async function waitForProbes(): Promise<void> {
   for (const member of [seed, advertised]) {
     const { probeCount } = member;

@@ -29,7 +29,10 @@ afterEach(async () => {
 
 const listHealthyIds = (): string[] => cell.members.flatMap(({ isDown, status }) => (isDown ? [] : [status?.id ?? '']));
 const waitForHealthy = (...ids: readonly string[]): Promise<unknown> =>
-  eventually(`${ids.join(', ')} and no other`, async () => listHealthyIds().toSorted().join() === ids.join());
+  eventually(
+    `the healthy members to be [${ids.join(', ')}]`,
+    async () => listHealthyIds().toSorted().join() === ids.join(),
+  );
 
 async function send(kind: CellRequest['kind'] = 'read'): Promise<string> {
   const response = await cell.request({ kind, method: 'GET', path: '/', headers: {}, body: null });
@@ -54,7 +57,7 @@ test('sends fewer requests to a busy member', async () => {
   const before = busy.requestCount;
   expect(before).toBeGreaterThan(0);
   for (let n = 0; n < 300; n += 1) await send();
-  // It is chosen only if both random choices pick it, which has a probability of 1/9.
+  // With the power of two choices, the busy member is used only if it is picked twice: a probability of 1/9.
   expect(busy.requestCount - before).toBeLessThan(60);
   unblock();
   await Promise.all(pending);
@@ -66,8 +69,8 @@ test('retries a failed export on another member, but never retries a mutation', 
   for (let n = 0; n < 20; n += 1) expect(await send('export')).toBe('200 ok');
   const before = broken.requestCount;
   expect(before).toBeGreaterThan(0);
-  const changes = await Promise.allSettled(Array.from({ length: 30 }, async () => send('mutation')));
-  expect(changes.filter(({ status }) => status === 'rejected').length).toBe(broken.requestCount - before);
+  const mutations = await Promise.allSettled(Array.from({ length: 30 }, async () => send('mutation')));
+  expect(mutations.filter(({ status }) => status === 'rejected').length).toBe(broken.requestCount - before);
 });
 
 test('without a quorum, keeps using all members, limits retries to the budget, and returns the 503', async () => {
@@ -79,6 +82,7 @@ test('without a quorum, keeps using all members, limits retries to the budget, a
   for (let n = 0; n < requests; n += 1) expect(await send('export')).toBe('503 no quorum');
   expect(listHealthyIds()).toHaveLength(3);
   for (const count of getRequestCounts()) expect(count).toBeGreaterThan(200);
+  // The retry budget is a percentage of the requests, plus the retries that the gateway has accumulated.
   expect(sum(getRequestCounts())).toBeLessThanOrEqual(
     (requests * (100 + limits.secondTriesPercentMax)) / 100 + limits.secondTriesSaved,
   );
@@ -139,7 +143,7 @@ test('keeps the pending requests of the only member until a second probe fails',
   clock.advance(limits.memberProbeMs);
   await waitForHealthy('n1');
   const { onProbe } = only;
-  for (const isBusy of [true, false]) {
+  for (const isOnlySlow of [true, false]) {
     const { promise: unblocked, resolve: unblock } = Promise.withResolvers<void>();
     only.onRequest = (_request, response) => void unblocked.then(() => response.end('ok'));
     only.onProbe = () => undefined;
@@ -150,7 +154,7 @@ test('keeps the pending requests of the only member until a second probe fails',
     await eventually('a health probe', async () => only.probeCount > probeCount);
     clock.advance(limits.memberAnswerMs);
     await waitForHealthy();
-    if (isBusy) {
+    if (isOnlySlow) {
       only.onProbe = onProbe;
       unblock();
     } else {
@@ -158,9 +162,9 @@ test('keeps the pending requests of the only member until a second probe fails',
       await eventually('the next probe', async () => only.probeCount > probeCount + 1);
       clock.advance(limits.memberAnswerMs);
     }
-    expect(await pending).toEqual(isBusy ? '200 ok' : expect.objectContaining({ code: 'unavailable' }));
+    expect(await pending).toEqual(isOnlySlow ? '200 ok' : expect.objectContaining({ code: 'unavailable' }));
     only.onProbe = onProbe;
-    if (!isBusy) clock.advance(limits.memberOutMsMax);
+    if (!isOnlySlow) clock.advance(limits.memberOutMsMax);
     await waitForHealthy('n1');
   }
 });
@@ -293,7 +297,7 @@ test('rejects an oversized response to a WebSocket upgrade', async () => {
   await expect(cell.openWebSocket(request)).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-test('releases the failed response of a lookup in ap mode that another member serves', async () => {
+test('in ap mode, releases the error response of a member after another member has served the lookup', async () => {
   for (const member of members) member.mode = 'ap';
   for (const member of cell.members) member.probe();
   await eventually('one target per member', async () => cell.lookupTargets.length === members.length);

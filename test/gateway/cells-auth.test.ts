@@ -86,7 +86,8 @@ test("a client restricted to one service finds that service's spans in all cells
       'traces.length',
       count,
     );
-  // Without the read role, the gateway can evaluate only conditions that need no join.
+  // The operator lacks the read role, which the gateway needs to join spans to their log records. A deletion preview
+  // (`deletions/found`) therefore accepts only a condition that needs no join.
   for (const [where, status] of [
     ['note=from-cart', 200],
     ['name=pay note=from-cart', 403],

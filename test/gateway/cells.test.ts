@@ -103,7 +103,7 @@ test('reports bounds that contain the true count when a resent export reaches a 
   expect(counted.atMost).toBeGreaterThan(spans.length);
 });
 
-test('routes cluster requests by the cell parameter, and requires it for changes', async () => {
+test('routes cluster requests by the cell parameter, and requires it for mutations', async () => {
   const getLeaderSinceMs = async (path: string): Promise<unknown> =>
     ((await (await fetch(gateway.url + path)).json()) as { readonly leaderSinceMs: unknown }).leaderSinceMs;
   const direct = await Promise.all(
@@ -123,7 +123,7 @@ test('routes cluster requests by the cell parameter, and requires it for changes
 test('exports fail over when a cell is down, and reads are rejected or marked as partial', async () => {
   await nodes[0]?.stopAndKeepData();
   for (let remaining = 20; remaining > 0; remaining -= 1) await send();
-  // The stopped cell may have stored the first of these exports.
+  // The first of these exports may also be stored in the stopped cell, so the second cell reports its count as a range.
   const response = await fetch(`${nodes[1]?.url}/api/v1/services?from=0&to=60000000000&step=60000`);
   const { series, counted } = (await response.json()) as {
     readonly series: readonly [{ readonly calls: readonly number[] }];

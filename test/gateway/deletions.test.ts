@@ -48,6 +48,7 @@ test('every cell deletes the traces that matched in any cell', async () => {
   await send(1, inBothCells, 'nobody');
   await send(1, inSecondCell, 'ada');
   const where = 'user.id=ada';
+  // `deletions/found` previews a deletion, and `confirm` repeats the number of traces that it reported.
   expect((await request(gateway.url, '/api/v1/deletions/found', { where })).body).toMatchObject({
     traces: 2,
     matching: 2,

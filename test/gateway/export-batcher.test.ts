@@ -11,8 +11,8 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 
 const random = new SeededRandom(24);
-const full: Acknowledgement = { mode: 'cp', rejectedSpans: 0, message: '' };
-const partial: Acknowledgement = { mode: 'cp', rejectedSpans: 1, message: 'span 0: a mistake' };
+const fullSuccess: Acknowledgement = { mode: 'cp', rejectedSpans: 0, message: '' };
+const partialSuccess: Acknowledgement = { mode: 'cp', rejectedSpans: 1, message: 'span 0: a mistake' };
 
 /** A request that the member has received but not yet responded to. */
 interface PendingRequest {
@@ -63,7 +63,7 @@ async function batchThree(): Promise<{ bodies: Buffer[]; results: Promise<unknow
   const first = await takeOneRequest();
   const results = bodies.map(write);
   expect(await takeRequests()).toEqual([]);
-  first.acknowledge(full);
+  first.acknowledge(fullSuccess);
   await firstResult;
   clock.advance(limits.returnMsMax);
   return { bodies, results, batch: await takeOneRequest() };
@@ -74,21 +74,21 @@ test('never delays a lone client', async () => {
     const result = write(body);
     const request = await takeOneRequest();
     expect(request.body).toEqual(body);
-    request.acknowledge(full);
-    expect(await result).toEqual(full);
+    request.acknowledge(fullSuccess);
+    expect(await result).toEqual(fullSuccess);
   }
 });
 
 test('batches the exports that arrive while another is in flight', async () => {
   const { bodies, results, batch } = await batchThree();
   expect(batch.body).toEqual(Buffer.concat(bodies));
-  batch.acknowledge(full);
-  expect(await Promise.all(results)).toEqual([full, full, full]);
+  batch.acknowledge(fullSuccess);
+  expect(await Promise.all(results)).toEqual([fullSuccess, fullSuccess, fullSuccess]);
 });
 
-test('briefly waits for the other clients of the previous batch', async () => {
+test('holds the next batch briefly, so that the other clients of the previous batch can join it', async () => {
   const { results, batch } = await batchThree();
-  batch.acknowledge(full);
+  batch.acknowledge(fullSuccess);
   await Promise.all(results);
   const bodies = [createExport(), createExport()];
   void bodies.map(write);
@@ -97,7 +97,7 @@ test('briefly waits for the other clients of the previous batch', async () => {
   expect((await takeOneRequest()).body).toEqual(Buffer.concat(bodies));
 });
 
-test('an unresponsive member delays other exports only briefly', async () => {
+test('an unresponsive member delays other exports by at most the batching timeout', async () => {
   void write(createExport());
   await takeOneRequest();
   const next = createExport();
@@ -116,12 +116,12 @@ test('sends a batch when it reaches the target size', async () => {
   for (const { body } of batches) expect(body.length).toBeLessThan(limits.joinedBytesTarget + limits.smallBytes);
 });
 
-const good = createExport();
-const badSpan = Buffer.from(good);
+const validExport = createExport();
+const exportWithInvalidSpan = Buffer.from(validExport);
 /** The first span's trace ID follows its tag and length. */
-const traceIdOffset = badSpan.indexOf(Buffer.from([0x0a, 16])) + 2;
-badSpan.fill(0, traceIdOffset, traceIdOffset + 16);
-/** A node processes the resource once per scope. */
+const traceIdOffset = exportWithInvalidSpan.indexOf(Buffer.from([0x0a, 16])) + 2;
+exportWithInvalidSpan.fill(0, traceIdOffset, traceIdOffset + 16);
+/** A node processes a resource once per scope, so `repetitive` below costs far more than its size suggests. */
 const scope = bytesField(
   2,
   bytesField(2, Buffer.concat([bytesField(1, Buffer.alloc(16, 1)), bytesField(2, Buffer.alloc(8, 1))])),
@@ -131,10 +131,10 @@ const resource = bytesField(1, bytesField(1, Buffer.concat([bytesField(1, 'key')
 const repetitive = bytesField(1, Buffer.concat([resource, ...Array.from({ length: 30 }, () => scope)]));
 test.each([
   ['an export whose scopes share a large resource', repetitive],
-  ['a truncated export, which would absorb the start of the next one,', good.subarray(0, -1)],
-  ['an export with a field length beyond its end', Buffer.concat([good, Buffer.from([0x7a, 100])])],
-  ['an export with an unterminated group', Buffer.concat([good, Buffer.from([0x7b])])],
-  ['an export with a span that a node rejects', badSpan],
+  ['a truncated export, which would absorb the start of the next one,', validExport.subarray(0, -1)],
+  ['an export with a field length beyond its end', Buffer.concat([validExport, Buffer.from([0x7a, 100])])],
+  ['an export with an unterminated group', Buffer.concat([validExport, Buffer.from([0x7b])])],
+  ['an export with a span that a node rejects', exportWithInvalidSpan],
   ['an export without spans', Buffer.from([0x0a, 0])],
   ['a large export', createExport(limits.smallBytes)],
 ])('%s is sent immediately, without batching', async (_, body) => {
@@ -144,19 +144,19 @@ test.each([
   const result = write(body);
   const request = await takeOneRequest();
   expect(request.body.equals(body)).toBe(true);
-  request.acknowledge(partial);
-  expect(await result).toEqual(partial);
+  request.acknowledge(partialSuccess);
+  expect(await result).toEqual(partialSuccess);
 });
 
-test('resends a partially rejected batch separately, so each client receives only its own error', async () => {
+test('resends the exports of a partially rejected batch one by one, so each client receives only its own error', async () => {
   const { bodies, results, batch } = await batchThree();
-  batch.acknowledge(partial);
+  batch.acknowledge(partialSuccess);
   const resent = await takeRequests();
   expect(resent.map(({ body }) => body)).toEqual(bodies);
-  resent[0]?.acknowledge(full);
-  resent[1]?.acknowledge(partial);
+  resent[0]?.acknowledge(fullSuccess);
+  resent[1]?.acknowledge(partialSuccess);
   resent[2]?.reject('too-large');
-  expect(await Promise.all(results)).toEqual([full, partial, 'too-large']);
+  expect(await Promise.all(results)).toEqual([fullSuccess, partialSuccess, 'too-large']);
   // Resending costs more than batching saves, so batching is suspended for a while.
   void [createExport(), createExport()].map(write);
   expect(await takeRequests()).toHaveLength(2);
@@ -168,8 +168,8 @@ test('resends a partially rejected batch separately, so each client receives onl
 test.each(['bad-request', 'internal'] as const)('resends each export separately after the error %s', async (code) => {
   const { results, batch } = await batchThree();
   batch.reject(code);
-  for (const { acknowledge } of await takeRequests()) acknowledge(full);
-  expect(await Promise.all(results)).toEqual([full, full, full]);
+  for (const { acknowledge } of await takeRequests()) acknowledge(fullSuccess);
+  expect(await Promise.all(results)).toEqual([fullSuccess, fullSuccess, fullSuccess]);
 });
 
 test.each(['unavailable', 'overloaded'] as const)(

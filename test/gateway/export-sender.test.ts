@@ -120,10 +120,12 @@ test('marks a resent export, because another cell may already have stored it', a
     return resendFlags.at(-1);
   };
   expect([await write(first), await write(second), await write(first)]).toEqual([false, false, true]);
+  // A busy node has certainly not stored the export, so its retry is not marked.
   headers = { [busyHeader]: 'node' };
   await write(rejected);
   headers = modeHeader;
   expect(await write(rejected)).toBe(false);
+  // The record of an export expires.
   clock.advance(2 * limits.repeatedExportMs + 2);
   await write(rejected);
   clock.advance(limits.repeatedExportMs + 1);
@@ -157,11 +159,11 @@ test('batches small exports only if they are for the same tenant', () => {
 test.each([
   ['the gateway authorizes clients', { tenant: 'prod' }, { tenant: 'staging' }],
   [
-    'it knows only the header',
+    'the gateway knows only the tenant header',
     { tenantHeaders: { [tenantHeader]: 'prod' } },
     { tenantHeaders: { [tenantHeader]: 'staging' } },
   ],
-  ['it knows only the token', { authorization: 'Bearer prod' }, { authorization: 'Bearer staging' }],
+  ['the gateway knows only the token', { authorization: 'Bearer prod' }, { authorization: 'Bearer staging' }],
 ])("does not mark a copy of another tenant's export as resent if %s", async (_, first, second) => {
   const clock = new ManualClock();
   const resendFlags: boolean[] = [];

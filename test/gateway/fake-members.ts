@@ -23,6 +23,7 @@ export class FakeMember {
   ready = true;
   role = 'follower';
   mode = 'cp';
+  /** `holdsBack` is true if the cluster is archiving. `settings` is null if this member runs without `--archive`. */
   archive: { readonly holdsBack: boolean; readonly settings: object | null } | null = null;
   /** The member list that this member reports. */
   members: readonly { readonly id: string; readonly http: string }[] = [];

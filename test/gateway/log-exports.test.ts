@@ -1,4 +1,4 @@
-/** Exports of log records through a gateway: which destinations receive them, and what the client is told. */
+/** Exports of log records through a gateway: which destinations receive them, and which response the client gets. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -123,7 +123,7 @@ describe('one cluster', () => {
     },
   );
 
-  test("the nodes' setting applies to the records that the gateway passes on", async () => {
+  test("the nodes' --logs setting applies to the records that the gateway passes on", async () => {
     const gateway = await startGateway(cell.proxyUrl, 'all');
     const records = createMixedRecords('node setting');
     expect(await sendLogs(gateway.url, records)).toEqual(await sendLogs(cell.node.url, records));
@@ -205,7 +205,7 @@ describe('cells that are routed by trace ID', () => {
     expect(owners.size).toBe(2);
   });
 
-  test('fail over to another cell, and send only requests for logs', async () => {
+  test('fail over to another cell, which receives only requests to /v1/logs', async () => {
     const paths = new Set<string | undefined>();
     setup.cells.a.fault = () => 'drop';
     setup.cells.b.fault = ({ url }) => {

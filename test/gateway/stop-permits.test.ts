@@ -1,4 +1,7 @@
-/** A stop permit applies to the node that receives the request, which the client of a gateway cannot choose. */
+/**
+ * Unless `all` is set, `ok-to-stop` reports whether the node that receives the request may stop. The client of a
+ * gateway cannot choose that node.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { requestJson } from './proxied-cells.ts';

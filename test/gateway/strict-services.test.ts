@@ -1,4 +1,7 @@
-/** A gateway fails the reads of a client with `services` whenever the nodes would not apply that restriction. */
+/**
+ * An entry in the `--auth` file can restrict a client's reads to some `services`. A gateway rejects the reads of such a
+ * client whenever the nodes would not apply the same restriction.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -133,7 +136,7 @@ describe.each([
       ]);
     });
 
-    test('exports are accepted, and limited by "writes"', async () => {
+    test('exports are accepted, but only for the services in the "writes" list', async () => {
       expect((await postSpans(gateway.url, createSpans(flag), headers)).status).toBe(200);
       const stored = await fetch(`${node.url}/api/v1/traces/${deriveTraceId(flag)}`, { headers: asClient('all') });
       expect(findServices(await stored.text())).toEqual(['of-cart']);

@@ -49,6 +49,7 @@ function listSpans(request: Uint8Array): { trace: number; bytes: string }[] {
   });
 }
 
+/** `respond` overrides the responses of cells by name, and `down` names a cell that cannot accept spans. */
 function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledgement>>> = {}, down = '') {
   const [clock, metrics] = [new ManualClock(), new ServerMetrics()];
   const writable = ['a', 'b', 'c'].map((name) => ({
@@ -137,6 +138,7 @@ test('rejections of the gateway and the cells are summed, and name positions in 
     rejectedSpans: 2,
     message: `span ${second}: too large`,
   });
+  // Cell b rejects two spans, and the gateway rejects the four spans of the invalid trace 0.
   expect(await write(createExport([...traces, 0]))).toMatchObject({
     rejectedSpans: 2 + 4,
     message: expect.stringContaining(`span ${traces.length}: trace ID`),

@@ -110,6 +110,7 @@ test('without per-service rules in a writable cell, a whole export goes to one c
   expect(new Set(await locate(traceIds)).size).toBe(1);
 });
 
+// `holdsBack` is true if the cluster is archiving, and `settings.keep` lists the archive's retention rules.
 test.each<[string, object | null, boolean]>([
   ['has per-service rules', { archive: { holdsBack: true, settings: { keep: byService } } }, true],
   ['has one rule for all services', { archive: { holdsBack: true, settings: { keep: uniform } } }, false],

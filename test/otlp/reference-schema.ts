@@ -1,4 +1,7 @@
-/** The trace messages of opentelemetry-proto 1.11, from which protobufjs builds the reference decoders for tests. */
+/**
+ * The trace and log messages of opentelemetry-proto 1.11, and `google.rpc.Status`. From them, protobufjs builds the
+ * reference decoders for tests.
+ */
 export const referenceSchema = `
   syntax = "proto3";
   message AnyValue {

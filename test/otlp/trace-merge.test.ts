@@ -1,4 +1,7 @@
-/** The result of a lookup depends only on the set of spans (rule C4). */
+/**
+ * A lookup merges the slices of a trace, which are its spans from different blocks. The result depends only on the set
+ * of spans (rule C4 in docs/protocol.md, invariant R9 in test/sim/invariants.ts).
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { mergeTraceSync, mergeTrace, computeSpanIdentity } from '../../src/otlp/trace-merge.ts';
@@ -294,7 +297,7 @@ test('does not retain the source frames of copied spans', () => {
   expect([...retainedBuffers].reduce((sum, { byteLength }) => sum + byteLength, 0)).toBeLessThan(3 * 100 * span.length);
 });
 
-test('merges a trace of 20,000 spans in many short steps', () => {
+test('yields repeatedly while merging a trace of 20,000 spans', () => {
   const spans = Array.from({ length: 20_000 }, (_, index) =>
     encodeSpanFields(encodeStartTime(BigInt((index * 7919) % 20_000))),
   );
@@ -309,7 +312,7 @@ test('merges a trace of 20,000 spans in many short steps', () => {
   expect(decodeTrace(step.value).map((span) => span.startTimeUnixNano)).toEqual(spans.map((_, index) => BigInt(index)));
 });
 
-test('merges 5,000 copies of one span in at least as many steps', () => {
+test('yields at least once per copy while merging 5,000 copies of one span', () => {
   const otherSpan = encodeSpansAsExport(encodeSpanFields(varintField(777, 1)));
   const slices = Array.from({ length: 50 }, () =>
     encodeSpansAsExport(...Array<Uint8Array>(100).fill(encodeSpanFields())),

@@ -1,3 +1,7 @@
+/**
+ * The walker validates an OTLP export in one pass, and locates its spans without decoding them. Invariants are defined
+ * in test/sim/invariants.ts.
+ */
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import type { SpanRejectionReason } from '../../src/otlp/span-limits.ts';
@@ -342,10 +346,10 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
       expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['fields', 1]]]);
     });
 
-    test.each([1, 2])('rejects the spans of a resource or scope with too many fields', (level) => {
+    test.each(['resource', 'scope'])('rejects the spans of a %s with too many fields', (level) => {
       const unknown = Array.from({ length: 30 }, () => varintField(99, 1));
-      const scope = messageField(2, [...(level === 2 ? unknown : []), bytesField(2, good)]);
-      const request = messageField(1, [...(level === 1 ? unknown : []), scope]);
+      const scope = messageField(2, [...(level === 'scope' ? unknown : []), bytesField(2, good)]);
+      const request = messageField(1, [...(level === 'resource' ? unknown : []), scope]);
       const { spanCount, rejected } = walkTestExport(Buffer.concat([request, encodeSpansAsExport(good)]), lowLimits);
       expect([spanCount, [...rejected.countsByReason]]).toEqual([1, [['fields', 1]]]);
     });

@@ -105,7 +105,11 @@ describe('skipping fields', () => {
     ['an unterminated group', '0b0801', 'truncated varint'],
     ['a group with a mismatched end tag', '0b14', 'unmatched end of group 2'],
     ['an end tag without a group', '0c', 'unmatched end of group 1'],
-    ['groups nested 101 deep', `${'0b'.repeat(102)}${'0c'.repeat(102)}`, 'group nesting exceeds 100 levels'],
+    [
+      'groups nested more than 100 levels deep',
+      `${'0b'.repeat(102)}${'0c'.repeat(102)}`,
+      'group nesting exceeds 100 levels',
+    ],
   ])('rejects %s', (_name, text, message) => {
     expect(() => skip(text)).toThrow(message);
   });

@@ -1,6 +1,6 @@
 /**
- * Loaded by `--import`, this module replaces yargs. Instead of running a command, the program prints every command, argument and
- * flag that it declares, one per line and without the program's name.
+ * Loaded by `--import`, this module replaces yargs. Instead of running a command, the program prints every command,
+ * argument and flag that it declares, one per line and without the program's name.
  */
 import { registerHooks } from 'node:module';
 import type { CommandModule, Options } from 'yargs';

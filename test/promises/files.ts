@@ -54,7 +54,7 @@ function listAcceptedKeys(flag: string, parser: (text: string) => unknown, inval
       const [, location, keys] = / *(\S+) must be an object: valid keys are (.*)/.exec((error as Error).message) ?? [];
       if (keys !== undefined) return keys.split(', ').map((key) => `${flag}: ${location} "${key}"`);
     }
-    throw new Error(`${flag} takes ${text}`);
+    throw new Error(`the parser of ${flag} did not list its valid keys for ${text}`);
   });
 }
 

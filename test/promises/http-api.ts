@@ -35,7 +35,7 @@ export async function listHttpContract(
 
   const record = async (route: string, url: string, request: RequestInit = {}): Promise<void> => {
     // A busy node may reject the first attempts.
-    const responseLines = await eventually(`an answer at ${route}`, async () => {
+    const responseLines = await eventually(`a response from ${route}`, async () => {
       const attemptLines = await describeResponse(url, request);
       return !/^(409|429|503) /.test(attemptLines[0] ?? '') && attemptLines;
     });
@@ -51,6 +51,7 @@ export async function listHttpContract(
 
   await waitForText('"ready":true');
   const secondUrl = await cluster.addNode('n2', { join: peerAddress, peer: secondPeerAddress });
+  // Wait until n2 has asked to join.
   await waitForText('"applicants":[{');
   await record('/api/v1/cluster', statusUrl);
   await send('/api/v1/cluster/members', { id: 'n2' });
@@ -67,12 +68,13 @@ export async function listHttpContract(
   await send('/v1/traces', []);
 
   await waitForText(`"formatLevel":${supportedFormatLevels.newest}`);
+  // Wait until archiving has started.
   await waitForText('"holdsBack":true');
   await send('/api/v1/deletions/found', { where: 'service:payment', from: '0', to: 'now' });
   const deletedTraceId = orders.find(({ traceId }) => !traceIds.includes(traceId))?.traceId;
   await send('/api/v1/deletions', { where: `trace:${deletedTraceId}`, confirm: 1, ticket: 'DSR-812' });
   await send('/api/v1/deletions', { traceId: 'x' });
-  // A deletion empties the service graph, and a histogram without a series shows no labels.
+  // A deletion resets the service graph metrics. Add a trace, because an empty histogram exposes no labels.
   shop.placeOrder();
   await shop.flush();
 

@@ -47,7 +47,9 @@ test.each([
   if (shouldUpdate) writeFileSync(file, `${[...recorded, ...added].toSorted().join('\n')}\n`);
   expect(
     listMissing(actual),
-    `users rely on this, and it is gone or means something else: bring it back, beside what is new. Only if it was never in a release, delete its line in test/promises/${name}.txt`,
+    `these parts of the public interface were removed or changed: restore them. If one was never released, delete its line from test/promises/${name}.txt`,
   ).toEqual([]);
-  expect(shouldUpdate ? [] : added, 'this is new: record it with `UPDATE=1 npx vitest run test/promises`').toEqual([]);
+  expect(shouldUpdate ? [] : added, 'new entries: record them with `UPDATE=1 npx vitest run test/promises`').toEqual(
+    [],
+  );
 });

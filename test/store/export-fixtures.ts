@@ -115,7 +115,7 @@ const getValues = (fields: readonly Field[], number: number): Buffer[] =>
 
 function getSingleValue(fields: readonly Field[], number: number): Buffer {
   const [value, ...otherValues] = getValues(fields, number);
-  if (value === undefined || otherValues.length > 0) throw new Error(`field ${number} must be there once`);
+  if (value === undefined || otherValues.length > 0) throw new Error(`field ${number} must occur exactly once`);
   return value;
 }
 

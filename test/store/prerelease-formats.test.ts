@@ -31,6 +31,7 @@ function encodeSlotPair(fields: object): Uint8Array {
 test('preserves a prerelease hard state, and rewrites it in a format that 0.2.0-dev rejects', async () => {
   const machine = new SimulatedMachine(1);
   const slots = await machine.wait(machine.platform.disk.openSlotFile('hard-state', hardStateSlots));
+  // `promised` is the durable tail, and `own` is the end of the local log.
   const bootstrapped = {
     clusterId: 'c1',
     incarnation: '00ff',
@@ -109,7 +110,7 @@ test('loads prerelease index windows with their sizes, and backfills their summa
     if (record === undefined) throw new Error(`there is no window ${number}`);
     const stats = Buffer.concat([record.subarray(4, 8), record.subarray(24, 40)]);
     const window = Buffer.concat([record.subarray(4, 24), record.subarray(40)]);
-    // It had no rollups.
+    // The prerelease had no rollups, so clear their flag.
     window[1] = 0;
     const puts = [
       [legacyTimesKey(number), stats],

@@ -1,4 +1,7 @@
-/** In AP mode, a lookup that cannot query every member names the others in `Quorate-Unsettled`. */
+/**
+ * In `ap` mode, any member may have unreplicated spans, so a lookup queries all of them. It lists the members that it
+ * could not query in `undrainedMembers`, which the gateway sends as the `Quorate-Unsettled` header.
+ */
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import type { Cell } from '../../../src/gateway/cell.ts';
@@ -54,7 +57,7 @@ test('a trace that no member has is reported as a stale read of all members', as
   expect(members.map(({ requestCount }) => requestCount)).toEqual([1, 1, 1]);
 });
 
-test.each([[['n3']], [['n2', 'n3']], [['n1', 'n2', 'n3']]])('names %j after a late health probe', async (ids) => {
+test.each([[['n3']], [['n2', 'n3']], [['n1', 'n2', 'n3']]])('names %j if their probes time out', async (ids) => {
   const cell = await openCell();
   const lateMembers = members.filter(({ id }) => ids.includes(id));
   for (const member of lateMembers) member.onProbe = () => undefined;
@@ -75,7 +78,7 @@ test.each<[string, number, Partial<FakeMember>]>([
   expect((await lookUp(await openCell(respondingCount))).undrainedMembers).toEqual(['n3']);
 });
 
-test('a gateway that reaches only one member sends the header with its 404', async () => {
+test('a gateway that reaches only one member names the others in its 404 response', async () => {
   for (const member of members.slice(1)) member.onProbe = respondUnavailable;
   const gateway = await TestGateway.start({ members: members.map(({ url }) => url) });
   onTestFinished(() => gateway.stop());

@@ -1,4 +1,4 @@
-/** `quorate deletions` does not present the purge status of some cells as that of all. */
+/** Through a gateway, `quorate deletions` makes clear when its output does not cover every cell. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCli } from '../../cli/run-quorate.ts';
 import { createTraceId, matchCellFailure, ProxiedCells, requestJson } from '../proxied-cells.ts';

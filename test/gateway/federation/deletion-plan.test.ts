@@ -1,4 +1,7 @@
-/** A deletion through a gateway respects the holds of all cells, and can be resumed after it fails in some of them. */
+/**
+ * A deletion through a gateway respects the legal holds of all cells, and can be resumed after it fails in some cells.
+ * `deletions/found` previews a deletion, and the `gaps` of a response list the reasons why it may be incomplete.
+ */
 import type { IncomingMessage } from 'node:http';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { runCli } from '../../cli/run-quorate.ts';
@@ -94,7 +97,7 @@ test.each<[string, FaultInjector, number]>([
 
 test.each([
   ['one trace still matches', () => [a, b], 2],
-  ['one trace still matches, and only that is confirmed', () => [a, b], 1],
+  ['one trace still matches, and the request confirms only that one', () => [a, b], 1],
   ['no trace matches any more', () => [a, a], 2],
   ['all traces still match', () => [b, b], 2],
 ])('another gateway resumes a partial deletion when %s', async (_, getCells, confirm) => {
@@ -226,7 +229,7 @@ test('the gaps of each cell are reported with its name', async () => {
   });
 });
 
-test('the first deletion after a cell is added gives it all earlier deletions', async () => {
+test('the first deletion after a cell is added also applies all earlier deletions to that cell', async () => {
   const { added } = setup.cells;
   const [earlier, later] = [await storeTraces(a), await storeTraces(b)];
   await requestJson(url, 'POST', deletionsPath, { where: earlier.where, confirm: 1 });
@@ -242,7 +245,7 @@ test('the first deletion after a cell is added gives it all earlier deletions', 
   expect((await added.requestJson('GET', deletionsPath)).body['deletions']).toHaveLength(2);
 });
 
-test('a backup through the gateway gets the deletions of its cell', async () => {
+test('the list of deleted traces, which backups read, is available for each cell through the gateway', async () => {
   const { traceIds } = await storeTraces(a);
   await requestJson(url, 'POST', deletionsPath, { traceId: traceIds[0] });
   for (const query of ['', '?cell=b']) {

@@ -11,12 +11,12 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { FederatedCells } from './federated-cells.ts';
 
 let cells: FederatedCells;
-const talk = new ConversationGenerator('semconv', new SeededRandom(5), { startMs: Date.now() - 600_000 });
+const conversation = new ConversationGenerator('semconv', new SeededRandom(5), { startMs: Date.now() - 600_000 });
 let traces: readonly TurnTrace[];
 
 beforeAll(async () => {
   cells = await FederatedCells.start(2);
-  traces = talk.generateAllTurns();
+  traces = conversation.generateAllTurns();
   for (const [index, { body }] of traces.entries()) {
     const headers = { 'content-type': 'application/json' };
     const url = `${cells.nodes[index % 2]?.url}/v1/traces`;
@@ -30,6 +30,7 @@ test('usage is the sum of all cells', async () => {
   const { usage, overTime } = (await response.json()) as UsageResponse;
   const sum = (field: 'calls' | 'input' | 'output'): number =>
     traces.reduce((total, { expectedUsage }) => total + expectedUsage[field], 0);
+  // `read` and `written` are the input and output tokens.
   expect(usage).toMatchObject([{ value: modelName, calls: sum('calls'), read: sum('input'), written: sum('output') }]);
   expect(overTime.calls.reduce((total, calls) => total + calls, 0)).toBe(sum('calls'));
   expect(usage[0]?.overTime).toEqual(overTime);
@@ -39,7 +40,7 @@ test('usage is the sum of all cells', async () => {
 test('the read_conversation tool returns the turns of all cells in order', async () => {
   const client = new Client({ name: 'test', version: '1' });
   await client.connect(new StreamableHTTPClientTransport(new URL(`${cells.url}/mcp`)));
-  const toolCall = { name: 'read_conversation', arguments: { conversation: talk.session } };
+  const toolCall = { name: 'read_conversation', arguments: { conversation: conversation.session } };
   const [first] = (await client.callTool(toolCall)).content;
   await client.close();
   const text = first?.type === 'text' ? first.text : '';
@@ -48,13 +49,13 @@ test('the read_conversation tool returns the turns of all cells in order', async
 });
 
 test('the turns route returns the turns of all cells in order', async () => {
-  const response = await fetch(`${cells.url}/api/v1/turns?q=conversation:${talk.session}`);
+  const response = await fetch(`${cells.url}/api/v1/turns?q=conversation:${conversation.session}`);
   const { turns, next } = (await response.json()) as TurnsResponse;
   expect([turns.map(({ traceId }) => traceId), next]).toEqual([traces.map(({ traceId }) => traceId), null]);
 });
 
 test('a trace list includes the prompt of each turn, and usage can be grouped by trace', async () => {
-  const response = await fetch(`${cells.url}/api/v1/traces?q=conversation:${talk.session}&turns=true`);
+  const response = await fetch(`${cells.url}/api/v1/traces?q=conversation:${conversation.session}&turns=true`);
   const { traces: listed } = (await response.json()) as { traces: { traceId: string; turn: TurnOverview }[] };
   expect(listed.map(({ traceId }) => traceId)).toEqual(traces.map(({ traceId }) => traceId).toReversed());
   expect(listed.map(({ turn }) => turn.asked?.slice(0, 8))).toEqual(['Thanks! ', 'Fine, do', 'Then I w', 'My order']);

@@ -52,7 +52,7 @@ export class FederatedCells {
         if (cells.downCells.has(index)) {
           // Fail late, so that the other cells usually respond first.
           await delay(200);
-          throw new Error('it does not answer');
+          throw new Error('the cell is down');
         }
         // Like a real gateway, request an uncompressed response, so that its length is known.
         const identityHeaders = { ...headers, 'accept-encoding': 'identity' };

@@ -1,4 +1,7 @@
-/** A gateway confirms the changes of its cells with the counts of all of them, and reports each change once. */
+/**
+ * Each cell detects changes in errors, latency and call volume from its own spans. A gateway checks every detected
+ * change against the span counts of all cells, and reports it once.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { DetectedChange, ChangesResponse } from '../../../src/common/api-types.ts';
 import { formatChange } from '../../../src/common/format-change.ts';
@@ -12,7 +15,10 @@ const endMs = Math.floor(Date.now() / minuteMs - 1) * minuteMs;
 const startMs = endMs - trafficMinutes * minuteMs;
 const faultMs = startMs + faultMinute * minuteMs;
 
-/** As an older version reports it: without a baseline, and with the counts of one cell. */
+/**
+ * A rise in errors, as a cell of an older version reports it: without a baseline, and with only its own counts. The
+ * query `q` selects the affected spans (`spans`), and `qOf` selects the spans that they are compared with (`of`).
+ */
 const failing: DetectedChange = {
   ...{ kind: 'failed', service: 'cart', operation: null, to: null, untilMs: null, sinceMs: [faultMs, faultMs] },
   attribute: { key: 'service.version', value: '1.1' },
@@ -43,7 +49,10 @@ beforeAll(async () => {
 });
 afterAll(() => cells.stop());
 
-/** Reads the changes through the gateway, while the cells report these. */
+/**
+ * Reads the changes through the gateway while each cell reports its element of `changesByCell`. The fields of
+ * `overrideCounts` are merged into all other JSON responses of the cells.
+ */
 async function readChanges(
   changesByCell: readonly (readonly DetectedChange[])[],
   overrideCounts: object = {},
@@ -53,6 +62,7 @@ async function readChanges(
       // Traces are protobuf.
       if (!body.toString().startsWith('{')) return body;
       const parsed = JSON.parse(body.toString()) as object;
+      // Only a list of changes has `isReading`. `looked` is the time range that the cell has analyzed.
       const overrides = 'isReading' in parsed ? { changes, looked: { fromMs: startMs, toMs: endMs } } : overrideCounts;
       return Buffer.from(JSON.stringify({ ...parsed, ...overrides }));
     });
@@ -93,7 +103,7 @@ test('drops a change that the counts of all cells refute', async () => {
   expect(await readChanges([[change], []])).toMatchObject({ changes: [], unconfirmed: 0 });
 });
 
-test('omits a change that the cells can only estimate, and says so', async () => {
+test('omits a change that the cells can only estimate, and counts it as unconfirmed', async () => {
   expect(await readChanges([[failing], []], { counted: { share: 0.5 } })).toMatchObject({
     changes: [],
     unconfirmed: 1,

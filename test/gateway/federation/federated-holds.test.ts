@@ -63,7 +63,7 @@ test.each([
 test.each([
   [409, () => Promise.resolve(true)],
   [503, () => Promise.reject(new Error('the bucket is unreachable'))],
-])('a hold is placed in every cell although the cell with the trace responds with %i', async (status, check) => {
+])('a hold is placed in every cell even if the cell with the trace responds with %i', async (status, check) => {
   const traceId = await storeIn(a);
   vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockImplementationOnce(check);
   expect(await requestJson(url, 'POST', path, { traceId, ticket: 'late' })).toMatchObject({
@@ -141,7 +141,7 @@ test('a cell marked as gone is named, and holds are still placed, listed and rel
   expect(await listTickets(traceId)).toEqual([[], []]);
 });
 
-test('a cell without an archive fails a hold only if it has spans of the trace or may get some', async () => {
+test('a cell without an archive fails a hold only if it has spans of the trace or accepts writes', async () => {
   const { plain } = setup.cells;
   const writing = await setup.startGateway({ a: 'write', plain: 'write' });
   const draining = await setup.startGateway({ a: 'write', plain: 'read' });
@@ -164,7 +164,7 @@ test.each<[query: string, pending: string[], listed: string[], status: number, r
   ['?ticket=x', ['x'], ['y'], 200, ['y']],
   ['', ['x', 'y'], [], 409, ['x', 'y']],
 ])(
-  'a release with query %j covers holds %j that no cell lists yet, next to listed holds %j',
+  'a release with query %j takes into account the holds %j that no cell lists yet, besides the listed holds %j',
   async (query, pending, listed, status, remaining) => {
     const traceId = await storeIn(a, b);
     for (const ticket of listed) await a.requestJson('POST', path, { traceId, ticket });

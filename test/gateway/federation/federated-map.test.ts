@@ -1,4 +1,7 @@
-/** A gateway caches the services behind each address, but is not notified of deletions. */
+/**
+ * To build the service map, a gateway samples calls to find the services behind each address, and caches the result.
+ * It is not notified of deletions, but the map must still reflect them.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import type { MapNode } from '../../../src/common/api-types.ts';
 import { hourMs, minuteMs } from '../../../src/common/units.ts';
@@ -25,7 +28,7 @@ function createCall(traceId: string, callee: string): object[] {
 test('an estimated map omits a service whose traces were deleted directly on a node', async () => {
   const cells = await FederatedCells.start(1);
   onTestFinished(() => cells.stop());
-  // Without exact backends from the cell, the gateway samples the calls.
+  // Hide the `backends` field, in which the cell lists the services behind an address, so that the gateway must sample.
   cells.responseTransforms.set(0, (body) =>
     Buffer.from(body.toString('latin1').replace('"backends"', '"ignored"'), 'latin1'),
   );

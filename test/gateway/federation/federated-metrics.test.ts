@@ -103,7 +103,7 @@ test('if one cell falls back to per-minute rollups, the other cells use the same
   for (const url of [reference.url, cells.nodes[0]?.url ?? '']) await send(url, body);
   Object.assign(limits, { countedBytesMax: limit });
   const q = '{} | count_over_time()';
-  // A span can be stored in a different minute than the one in which it started.
+  // Compare only the totals, because a span can be stored in a different minute than the one in which it started.
   const fetchCounts = async (url: string): Promise<[spans: number, samples: number]> => {
     const [{ samples }] = [...(await fetchSeries(url, 'query_range', { q, step: '90s' })).values()] as [
       { samples: { value?: number }[] },
@@ -124,6 +124,7 @@ test('if one cell has counted only its newest spans, the response has no earlier
   cells.responseTransforms.set(1, (body) =>
     new Packr({ useRecords: false }).pack({
       ...decodeCellCounts(body),
+      // The cell's counts before this time are incomplete.
       wholeFromNs: BigInt(completeFromMs) * 1_000_000n,
     }),
   );

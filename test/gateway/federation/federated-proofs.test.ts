@@ -1,6 +1,6 @@
 /**
- * Tests how a gateway merges the checkpoints and proofs of its cells. test/system/cell-lifecycle.test.ts verifies real
- * ones.
+ * Tests how a gateway merges the archive checkpoints and proofs of its cells, using placeholder strings.
+ * test/system/cell-lifecycle.test.ts verifies real proofs.
  */
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
@@ -48,14 +48,17 @@ test('a proof has the proofs of all cells that store the trace', async () => {
 test.each([
   [5, 5],
   [null, null],
-])('spans that a cell can prove only from %s on are reported', async (provableFromMs, expected) => {
-  const b = ok({ proof: null, unproven: 2, provableFromMs });
-  const c = ok({ proof: 'two\n', unproven: 1, provableFromMs: 3 });
-  expect(await prove({ a: createProofResponse('one\n'), b, c })).toMatchObject({
-    unproven: 3,
-    provableFromMs: expected,
-  });
-});
+])(
+  'sums the unproven spans of all cells, and reports the latest provableFromMs (%s)',
+  async (provableFromMs, expected) => {
+    const b = ok({ proof: null, unproven: 2, provableFromMs });
+    const c = ok({ proof: 'two\n', unproven: 1, provableFromMs: 3 });
+    expect(await prove({ a: createProofResponse('one\n'), b, c })).toMatchObject({
+      unproven: 3,
+      provableFromMs: expected,
+    });
+  },
+);
 
 test('returns not-found only if every cell does', async () => {
   await expect(prove({ a: notFound, b: notFound })).rejects.toMatchObject({ code: 'not-found' });

@@ -23,7 +23,7 @@ const traces = log.getTraces(0, log.entries.length);
 
 function createLog(): RandomLog {
   for (;;) {
-    // Some statistics are sampled from 100 blocks on.
+    // Stay well below 100 blocks, above which some statistics are sampled instead of exact.
     const candidate = new RandomLog(random, { entryCount: 40, includesEdgeCases: false });
     if (candidate.exports.length < 80 && candidate.getTraces(0, candidate.entries.length).length >= 10)
       return candidate;
@@ -55,10 +55,10 @@ beforeAll(async () => {
   for (const body of log.exports) {
     const fingerprint = computeExportFingerprint(body);
     const existing = uniqueExports.find((candidateExport) => computeExportFingerprint(candidateExport) === fingerprint);
+    // Two clients can use the same IDs, so an export with a known fingerprint is a resend only if its bytes are equal.
     if (existing === undefined) {
       cellUrlByFingerprint.set(fingerprint, random.pick(cells.nodes).url);
       uniqueExports.push(body);
-      // Two clients can use the same IDs. A different export with the same fingerprint is not a resend.
     } else if (Buffer.compare(existing, body) === 0) resentExports.push(body);
   }
   while (uniqueExports.length > 0)

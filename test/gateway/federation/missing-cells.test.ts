@@ -15,7 +15,8 @@ beforeAll(async () => {
 });
 afterAll(() => setup.stop());
 
-test('a missing cell whose name is also a reason is repeated with a prefix', async () => {
+// `Quorate-Partial` lists both missing cells and keywords for other causes, and `archive` is one of those keywords.
+test('a missing cell that is named like a keyword is listed a second time with the prefix "cell:"', async () => {
   const { status, headers } = await fetch(`${url}/api/v1/traces/${traceId}?consistency=stale`);
   expect([status, headers.get('quorate-partial')]).toEqual([200, 'archive, cell:archive']);
 });
@@ -36,7 +37,7 @@ test('an MCP tool fails instead of returning part of a trace', async () => {
   });
 });
 
-test('a later page fails if its member is no longer a lookup target', async () => {
+test('a later page of a trace fails if its token names a member that the gateway no longer queries', async () => {
   const origin = Buffer.from(JSON.stringify([['archive/n1', '42']])).toString('base64url');
   expect((await fetch(`${url}/api/v1/traces/${traceId}?after=${origin}-1`)).status).toBe(503);
 });

@@ -36,6 +36,7 @@ function serve(member: FakeMember, { hasCandidate = false } = {}): void {
 
 beforeEach(async () => {
   [archiving, plain] = await Promise.all([FakeMember.start('n1'), FakeMember.start('n2')]);
+  // Both report that the cluster is archiving (`holdsBack`), but only a member with `--archive` has settings.
   archiving.archive = { holdsBack: true, settings: { keep: [] } };
   plain.archive = { holdsBack: true, settings: null };
   for (const member of [archiving, plain]) {
@@ -90,7 +91,7 @@ test('a search fails if only a member without the archive could look up a candid
 });
 
 test.each([null, { holdsBack: false, settings: null }])(
-  'only the log is searched if the archive is %j',
+  'only the log is searched if the cluster is not archiving (archive status %j)',
   async (archive) => {
     plain.archive = archive;
     expect(await operations.search(await connect(plain))).toMatchObject({ traces: [], end: { next: null } });

@@ -1,9 +1,12 @@
-/** A search through a gateway fails if a cell cannot provide all of the search's snapshot (rule S3). */
+/**
+ * All pages of a search cover the log up to the applied index of the first page (rule S3 in docs/protocol.md). Through
+ * a gateway, a later page must therefore not be served by a node that is behind that index.
+ */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { getJson } from '../../support/json-spans.ts';
 import { createTraceId, ProxiedCells, requestJson } from '../proxied-cells.ts';
 
-/** An injected response reports an applied index of 1. */
+/** The proxy sends injected responses with an applied index of 1, so this page seems to come from a lagging node. */
 const emptyPage = { status: 200, body: { traces: [], searchedTo: null, next: null } };
 let setup: ProxiedCells<'a'>;
 let url: string;

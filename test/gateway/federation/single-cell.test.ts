@@ -1,4 +1,4 @@
-/** A command that covers one cluster reports the cells that a gateway left out. */
+/** Some commands cover only one cluster. Through a gateway with several cells, they report the skipped cells. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';

@@ -65,7 +65,7 @@ test.each(['{user.id=ada} !{error}', 'user.id=ada -log.severity=ERROR'])(
   },
 );
 
-test('a cell that cannot look up a trace still holds it', async () => {
+test('a legal hold is placed even in a cell that cannot look up the trace', async () => {
   const path = '/api/v1/cluster/holds';
   b.fault = (request) => (request.url === path ? corruptResponse : null);
   expect((await requestJson(url, 'POST', path, { traceId, ticket: 'x' })).body).toMatchObject({

@@ -1,4 +1,7 @@
-/** A gateway joins log records to spans that are stored in another cell. */
+/**
+ * A gateway joins log records to spans that are stored in another cell. In deletion previews (`deletions/found`),
+ * `uncopied` lists the nodes with unreplicated spans, and `gaps` the reasons why the result may be incomplete.
+ */
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createGap } from '../../../src/api/deletion/gaps.ts';
 import type { DeletionGap, DeletionGapReason } from '../../../src/common/api-types.ts';
@@ -11,7 +14,7 @@ import { TestGateway } from '../test-gateway.ts';
 
 const startMs = Date.now() - 600_000;
 const at = (offsetMs: number): bigint => toNs(startMs + offsetMs);
-/** Ends before any record. */
+/** A time range that contains the spans, but ends before their log records. */
 const range = { from: new Date(startMs - 1_000).toISOString(), to: new Date(startMs + 1_000).toISOString() };
 let setup: ProxiedCells<'a' | 'b'>;
 let url: string;
@@ -53,7 +56,7 @@ test.each([
   expect(actual?.includes('CardDeclined')).toBe(hasRecord);
 });
 
-test('the header for stored records reaches the nodes, with cells and with a single cluster', async () => {
+test('forwards the header that requests the log records of a trace, with cells and with a single cluster', async () => {
   const gateway = await TestGateway.start({ members: [reference.url] });
   onTestFinished(() => gateway.stop());
   for (const base of [url, gateway.url])
@@ -147,7 +150,7 @@ test('a TraceQL search on event fields uses the joined traces', async () => {
   expect(traces.map(({ traceID }) => traceID.padStart(32, '0'))).toEqual([deriveTraceId('refund')]);
 });
 
-test('a search does not read a trace merely because a span meets one of its attribute tests', async () => {
+test('a search does not look up a trace whose span matches only one of the conditions', async () => {
   const span = { trace: 'unrelated', id: 's', name: 'list', startNs: at(5), endNs: at(6), values: { tier: 'gold' } };
   await sendSpans(setup.cells.a.node.url, [span]);
   const lookups: string[] = [];

@@ -1,4 +1,4 @@
-/** Message formats beyond the ten SDK fixtures, and malformed input. */
+/** Parsing of GenAI spans: message formats that the SDK fixtures in test/support/agents lack, and malformed input. */
 import { expect, test } from 'vitest';
 import { type GenAiCall, readGenAiCall } from '../../../src/otlp/agents/call.ts';
 import { parseEmbeddedJson } from '../../../src/otlp/agents/json-value.ts';

@@ -9,8 +9,8 @@ import { decodeTurnSpans } from '../../support/agents/read-spans.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-const readTurnSteps = (form: SdkFormatName): TurnStep[][] =>
-  new ConversationGenerator(form, new SeededRandom(1), { startMs: 1_798_000_000_000 })
+const readTurnSteps = (sdkFormat: SdkFormatName): TurnStep[][] =>
+  new ConversationGenerator(sdkFormat, new SeededRandom(1), { startMs: 1_798_000_000_000 })
     .generateAllTurns()
     .map((trace) => {
       const spans = decodeTurnSpans(trace);
@@ -20,8 +20,8 @@ const readTurnSteps = (form: SdkFormatName): TurnStep[][] =>
 const listDivergentTools = (compared: ComparedSteps | null): (string | undefined)[] =>
   (compared?.divergence ?? []).map((step) => step?.tool?.name);
 
-test.each(sdkFormatNames)('%s: finds that turns 1 and 3 diverge at the first tool call', (form) => {
-  const [first = [], , third = []] = readTurnSteps(form);
+test.each(sdkFormatNames)('%s: finds that turns 1 and 3 diverge at the first tool call', (sdkFormat) => {
+  const [first = [], , third = []] = readTurnSteps(sdkFormat);
   const compared = compareSteps(first, third);
   expect([compared?.commonPrefix, listDivergentTools(compared)]).toEqual([[], ['find_order', 'pay_credit']]);
   expect(compareSteps(first, first)).toMatchObject({
@@ -31,6 +31,7 @@ test.each(sdkFormatNames)('%s: finds that turns 1 and 3 diverge at the first too
   });
 });
 
+/** Creates an empty step. `said` holds the new messages of a model call, and `tool` describes a tool call. */
 const step = (overrides: Partial<TurnStep>): TurnStep => ({
   ...{ spanId: 's', agents: [], model: null, said: [], earlier: 0, rewritten: null, tool: null, failedBelow: null },
   ...{ tokens: { read: 0, cached: 0, written: 0 }, startNs: '0', durationNs: '0', error: null, evaluations: [] },

@@ -14,25 +14,25 @@ import { ConversationGenerator, type TurnTrace } from '../../support/agents/conv
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const startMs = 1_798_000_000_000;
-const generateTurns = (form: SdkFormatName): TurnTrace[] =>
-  new ConversationGenerator(form, new SeededRandom(1), { startMs }).generateAllTurns();
+const generateTurns = (sdkFormat: SdkFormatName): TurnTrace[] =>
+  new ConversationGenerator(sdkFormat, new SeededRandom(1), { startMs }).generateAllTurns();
 
 function readSteps(traces: readonly TurnTrace[]): TraceSteps[] {
   const conversation = new ConversationReader();
   return traces.map((trace) => runSync(conversation.readSteps(decodeTurnSpans(trace))));
 }
 
-test.each(sdkFormatNames)('%s: counts each token once', (form) => {
-  const traces = generateTurns(form);
+test.each(sdkFormatNames)('%s: counts each token once', (sdkFormat) => {
+  const traces = generateTurns(sdkFormat);
   const actual = readSteps(traces).map(({ tokens, steps }) => ({
     ...{ input: tokens.read, output: tokens.written, tools: steps.filter(({ tool }) => tool !== null).length },
-    ...(form === 'langsmith' ? {} : { cached: tokens.cached }),
+    ...(sdkFormat === 'langsmith' ? {} : { cached: tokens.cached }),
   }));
   expect(actual).toEqual(
     traces.map(({ expectedUsage: { input, output, cached, tools } }) => ({
       ...{ input, output, tools },
       // LangSmith does not send cached token counts.
-      ...(form === 'langsmith' ? {} : { cached }),
+      ...(sdkFormat === 'langsmith' ? {} : { cached }),
     })),
   );
 });
@@ -82,17 +82,19 @@ test('reads the steps of a conversation', () => {
   `);
 });
 
-test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))(
+test.each(sdkFormatNames.filter((sdkFormat) => sdkFormat !== 'claude-code'))(
   '%s: produces the same steps as the semantic conventions',
-  (form) => {
-    expect(readSteps(generateTurns(form)).map(({ steps }) => steps.map(formatStep))).toEqual(expectedTranscript);
+  (sdkFormat) => {
+    expect(readSteps(generateTurns(sdkFormat)).map(({ steps }) => steps.map(formatStep))).toEqual(expectedTranscript);
   },
 );
 
-test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))(
+test.each(sdkFormatNames.filter((sdkFormat) => sdkFormat !== 'claude-code'))(
   '%s: detects that only the fourth turn rewrote the history',
-  (form) => {
-    const rewritten = readSteps(generateTurns(form)).map(({ steps }) => steps.flatMap((step) => step.rewritten ?? []));
+  (sdkFormat) => {
+    const rewritten = readSteps(generateTurns(sdkFormat)).map(({ steps }) =>
+      steps.flatMap((step) => step.rewritten ?? []),
+    );
     expect(rewritten.slice(0, 3)).toEqual([[], [], []]);
     expect(rewritten[3]).toEqual([{ kept: 1, of: expect.any(Number) }]);
   },
@@ -100,7 +102,7 @@ test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))(
 
 /**
  * Reads one model call per history, each in its own trace, and returns the detected rewrites. The first string of a
- * history is the system prompt.
+ * history is the system prompt. A rewrite means that only `kept` of the `of` earlier messages were resent unchanged.
  */
 function detectRewrites(...histories: readonly (readonly string[])[]): (ConversationStep['rewritten'] | undefined)[] {
   const conversation = new ConversationReader();

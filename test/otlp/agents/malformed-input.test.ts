@@ -58,6 +58,7 @@ test('reads 5,000 messages from a span with 10,000 attributes', () => {
     [`llm.input_messages.${index}.message.content`, `text ${index}`],
   ]).flat();
   const [step] = read(span(1, 0, [chat, ...attributes])).steps;
+  // `earlier` counts the messages of earlier turns, and `said` holds the others.
   expect((step?.earlier ?? 0) + (step?.said.length ?? 0)).toBe(5_000);
 });
 

@@ -5,21 +5,24 @@ import { decodeTurnSpans } from '../../support/agents/read-spans.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-test.each(sdkFormatNames)('%s: finds text only in the turn that introduced it, and only for its speaker', (form) => {
-  const talk = new ConversationGenerator(form, new SeededRandom(3), { startMs: 1_798_000_000_000 });
-  const turns = talk.generateAllTurns().map(decodeTurnSpans);
-  const findTurns = (text: string, by: Speaker | null): number[] =>
-    turns.flatMap((spans, index) => (spans.some((span) => containsMessageText(span, text, by)) ? [index + 1] : []));
-  // Claude Code does not record responses.
-  const expectedResponseTurns = (turn: number): number[] => (form === 'claude-code' ? [] : [turn]);
-  expect(findTurns('I want my money back', 'user')).toEqual([2]);
-  expect(findTurns('I want my money back', null)).toEqual([2]);
-  expect(findTurns('I want my money back', 'assistant')).toEqual([]);
-  expect(findTurns('The card did not work', 'assistant')).toEqual(expectedResponseTurns(3));
-  expect(findTurns('at the depot', 'tool')).toEqual([1]);
-  // System instructions belong to no speaker.
-  expect(findTurns('Never promise more', null)).toEqual([]);
-});
+test.each(sdkFormatNames)(
+  '%s: finds text only in the turn that introduced it, and only for its speaker',
+  (sdkFormat) => {
+    const generator = new ConversationGenerator(sdkFormat, new SeededRandom(3), { startMs: 1_798_000_000_000 });
+    const turns = generator.generateAllTurns().map(decodeTurnSpans);
+    const findTurns = (text: string, by: Speaker | null): number[] =>
+      turns.flatMap((spans, index) => (spans.some((span) => containsMessageText(span, text, by)) ? [index + 1] : []));
+    // Claude Code does not record responses.
+    const expectedResponseTurns = (turn: number): number[] => (sdkFormat === 'claude-code' ? [] : [turn]);
+    expect(findTurns('I want my money back', 'user')).toEqual([2]);
+    expect(findTurns('I want my money back', null)).toEqual([2]);
+    expect(findTurns('I want my money back', 'assistant')).toEqual([]);
+    expect(findTurns('The card did not work', 'assistant')).toEqual(expectedResponseTurns(3));
+    expect(findTurns('at the depot', 'tool')).toEqual([1]);
+    // System instructions belong to no speaker.
+    expect(findTurns('Never promise more', null)).toEqual([]);
+  },
+);
 
 test.each([
   [

@@ -23,9 +23,9 @@ function redact(request: Uint8Array): Uint8Array {
   );
 }
 
-test.each(sdkFormatNames)('%s: removes all content, and keeps token counts and tool calls', (form) => {
-  const talk = new ConversationGenerator(form, new SeededRandom(3), { startMs: 1_798_000_000_000 });
-  for (const { body, expectedUsage } of talk.generateAllTurns()) {
+test.each(sdkFormatNames)('%s: removes all content, and keeps token counts and tool calls', (sdkFormat) => {
+  const generator = new ConversationGenerator(sdkFormat, new SeededRandom(3), { startMs: 1_798_000_000_000 });
+  for (const { body, expectedUsage } of generator.generateAllTurns()) {
     const { request } = decodeJsonExport(Buffer.from(JSON.stringify(body)));
     const bytes = Buffer.from(redact(request));
     // Excerpts from the instructions, prompts, reasoning, tool arguments, tool results and responses.

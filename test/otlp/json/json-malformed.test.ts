@@ -1,6 +1,6 @@
 /**
  * Malformed and adversarial OTLP JSON: deep nesting, huge inputs, wrong types, duplicate keys and truncation. Also
- * covers the hints that are returned to clients.
+ * covers hints: the warnings that a client receives about invalid values in a request that was otherwise accepted.
  */
 import { describe, expect, test } from 'vitest';
 import { decodeJsonExport, JsonError } from '../../../src/otlp/json/json-decode.ts';
@@ -385,7 +385,7 @@ describe('hints', () => {
     expect(getHint(text)).toBe(hint);
   });
 
-  test('prefers an error that rejects the span to a lesser hint', () => {
+  test('reports the error that makes the decoder reject the span, instead of an earlier hint', () => {
     expect(getHint(buildWithThirdSpan('"traceId":"%","attributes":5'))).toContain(
       `${spanPath}[2].attributes: must be an array`,
     );

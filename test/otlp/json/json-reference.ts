@@ -249,6 +249,6 @@ function readDouble(content: unknown): number {
   if (typeof source !== 'string' || !/^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/.test(source))
     throw new JsonError('must be a number');
   const value = Number(source);
-  if (!Number.isFinite(value)) throw new JsonError('must be a number that a double holds');
+  if (!Number.isFinite(value)) throw new JsonError('must be within the range of a double');
   return value;
 }

@@ -1,4 +1,7 @@
-/** Conversion between OTLP JSON and protobuf, in both directions. */
+/**
+ * Conversion between OTLP JSON and protobuf, in both directions. A hint is the warning that a client receives about an
+ * invalid value in a request that was otherwise accepted.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type DecodedExport, decodeJsonExport, JsonError } from '../../../src/otlp/json/json-decode.ts';

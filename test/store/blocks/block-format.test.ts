@@ -1,9 +1,10 @@
+/** Building and reading blocks. Rules are defined in docs/protocol.md. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import type { Codec } from '../../../src/platform/codec.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
-import { readBlockId, readBlockHeader } from '../../../src/store/blocks/block-format.ts';
+import { headerOffsets, readBlockId, readBlockHeader } from '../../../src/store/blocks/block-format.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { BlockBuilder, type SealedBlock } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader, type SliceRange } from '../../../src/store/blocks/block-reader.ts';
@@ -51,7 +52,7 @@ const makeTraceSpans = (count: number, text = 'x'): TestSpan[] =>
 
 const buildSingleBlock = (spans: readonly TestSpan[]): Uint8Array => {
   const [block] = buildBlocks([spans], { blockRawBytesTarget: 1e6, frameRawBytesTarget: 600 });
-  if (block === undefined) throw new Error('there is no block');
+  if (block === undefined) throw new Error('no block was built');
   return block.payload;
 };
 
@@ -251,7 +252,7 @@ describe('block', () => {
   test('reports a block of a newer version as unsupported, not corrupt (rule B4)', () => {
     const payload = buildSingleBlock(makeTraceSpans(1)).slice();
     const { firstFrameOffset } = readBlockHeader(payload);
-    payload[8] = 2;
+    payload[headerOffsets.version] = 2;
     writeChecksum(payload.subarray(0, firstFrameOffset));
     expect(() => readBlockHeader(payload)).toThrow(UnsupportedFormatError);
   });
@@ -259,13 +260,14 @@ describe('block', () => {
   test('skips an unknown section', () => {
     const payload = buildSingleBlock(makeTraceSpans(3));
     const { firstFrameOffset } = readBlockHeader(payload);
+    // A section with the tag 200 and three bytes of content.
     const extra = Uint8Array.of(200, 0, 0, 0, 3, 1, 2, 3);
     const longer = new Uint8Array(payload.length + extra.length);
     longer.set(payload.subarray(0, firstFrameOffset));
     longer.set(extra, firstFrameOffset);
     longer.set(payload.subarray(firstFrameOffset), firstFrameOffset + extra.length);
     const view = new DataView(longer.buffer);
-    view.setUint32(60, view.getUint32(60) + extra.length);
+    view.setUint32(headerOffsets.directoryBytes, view.getUint32(headerOffsets.directoryBytes) + extra.length);
     writeChecksum(longer.subarray(0, firstFrameOffset + extra.length));
     expect(readTraceSlices(new BlockReader(longer, realCodec), 1).flatMap(decodeSliceSpans)).toHaveLength(3);
   });

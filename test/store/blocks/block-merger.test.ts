@@ -1,4 +1,4 @@
-/** Merging small blocks from several nodes into one (rules C1, C2). */
+/** Merging small blocks from several nodes into one (rules C1 and C2 in docs/protocol.md). */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
@@ -40,7 +40,7 @@ test('a merged block has the same spans under the same traces, and keeps all blo
       fc.pre(exports.length > 0);
       const blocks = buildBlocks(exports);
       const payloads = blocks.map(({ payload }) => payload);
-      const merged = merger.merge(payloads) ?? expect.fail('the blocks are small');
+      const merged = merger.merge(payloads) ?? expect.fail('the blocks were not merged');
       const reader = new BlockReader(merged, realCodec);
       expect(groupSpansByTrace([merged])).toEqual(groupSpansByTrace(payloads));
       expect(new Set(reader.fingerprints()).size).toBe([...reader.fingerprints()].length);

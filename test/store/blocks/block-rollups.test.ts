@@ -223,7 +223,7 @@ describe('series limits', () => {
   });
 });
 
-test('a corrupt table is either rejected or structurally valid', () => {
+test('a corrupt summary table is either rejected or decoded into structurally valid rollups', () => {
   const random = new SeededRandom(4);
   const requests = [randomExport(random, 12, lowCardinality)];
   const { table, filter } = new BlockReader(buildBlock(requests), realCodec).getSummary(summarizer, nowMs);

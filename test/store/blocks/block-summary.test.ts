@@ -105,10 +105,13 @@ function buildSummary(
 }
 
 interface DecodedColumns {
+  /** The range of the start times that are close to the block's time. `far` is the range of all others. */
   readonly near: TimeRange;
   readonly far: TimeRange;
   readonly labels: readonly (SeriesLabels | null)[];
+  /** Per series: an upper bound of its durations, which `getStepLimitNs` decodes. */
   readonly longest: Uint8Array;
+  /** Per series: a bit mask of the frames that contain its spans. */
   readonly frames: Uint8Array;
   readonly spans: Uint32Array;
   readonly names: readonly string[];
@@ -124,7 +127,7 @@ function getDecodedColumns(summary: BlockSummary): DecodedColumns {
   return cached;
 }
 
-/** Decodes all strings, and drops series 0 if it is unused. */
+/** Decodes all strings, and drops the catch-all series, which is series 0, if it has no spans. */
 function decodeColumns({ columns, spanCounts }: BlockSummary): DecodedColumns {
   const { frames, longest, names } = columns;
   const first = frames[0] === 0 ? 1 : 0;
@@ -223,6 +226,7 @@ function findAttributeFalseNegatives(summary: BlockSummary, span: NaiveSpan): st
   });
 }
 
+/** Checks that the summaries of the exports have no false negatives in either format, and returns that of format 1. */
 function expectComplete(requests: readonly Uint8Array[]): BlockSummary {
   const { summary, spans } = buildSummary(requests, 1);
   expectNoFalseNegatives(summary, spans);

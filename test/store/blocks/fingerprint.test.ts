@@ -78,7 +78,7 @@ describe('Bloom filter', () => {
     const fingerprintTrace = (number: number): Fingerprint => computeFingerprint(makeTraceId(number));
     for (let number = 0; number < 8_192; number += 1) filter.add(fingerprintTrace(number));
     for (let number = 0; number < 8_192; number += 1)
-      if (!filter.mayContain(fingerprintTrace(number))) throw new Error(`${number} is gone`);
+      if (!filter.mayContain(fingerprintTrace(number))) throw new Error(`false negative for trace ${number}`);
     let falsePositives = 0;
     for (let number = 10_000; number < 30_000; number += 1)
       if (filter.mayContain(fingerprintTrace(number))) falsePositives += 1;

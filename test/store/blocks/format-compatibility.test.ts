@@ -14,7 +14,7 @@ import { simCodec } from '../../sim/platform/codec.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { randomExport } from './random-spans.ts';
 
-test('format level 1 summaries are identical to those of 0.3.1', () => {
+test('summaries in format 1 are identical to those of 0.3.1', () => {
   const nowMs = 1_750_000_000_000;
   const random = new SeededRandom(6);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 2_000 });

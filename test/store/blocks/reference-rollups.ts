@@ -10,6 +10,7 @@ export interface ReferenceRollup {
   readonly service: string;
   readonly version: string;
   readonly operation: string;
+  /** The address that the spans called. */
   readonly to: string;
   /** The span kind, status code and root flag, from `formatLabelBits`. */
   readonly bits: string;

@@ -1,4 +1,4 @@
-/** A summary is the same regardless of which component computes it (invariant Q2). */
+/** A summary is the same regardless of which component computes it (invariant Q2 in test/sim/invariants.ts). */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { readServiceName, SpanFields } from '../../../src/otlp/span-fields.ts';

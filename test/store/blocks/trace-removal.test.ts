@@ -103,6 +103,6 @@ test('a block with no spans left is readable and keeps its block IDs', () => {
   expect(readLocalBlockId(empty)).toEqual(localId);
   const merged =
     new BlockMerger(realCodec).merge([localBlock, buildBlock([[makeSpan(2, 'kept')]])]) ??
-    expect.fail('they are small');
+    expect.fail('the blocks were not merged');
   expect(readAllBlockIds(removeTraces(merged, [1, 2]))).toEqual(readAllBlockIds(merged));
 });

@@ -1,3 +1,4 @@
+/** Garbage collection of expired index windows. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { summaryKey, windowKey } from '../../../src/store/index/index-records.ts';
@@ -10,10 +11,7 @@ import { IndexedNode } from './indexed-node.ts';
 async function startWithExpiredWindows(): Promise<IndexedNode> {
   const node = new IndexedNode(1, { flushEntries: 1, expiredWindows: 0 });
   await node.start();
-  for (let count = 0; count < 4; count += 1) {
-    await node.append();
-    await node.machine.wait(node.indexer.maybeFlush());
-  }
+  await node.appendAndFlush(4);
   await node.trimTo(2);
   return node;
 }

@@ -64,6 +64,7 @@ async function deleteOldestRollups(node: IndexedNode): Promise<void> {
 const waitForRebuild = (node: IndexedNode): Promise<unknown> =>
   node.machine.scheduler.run({ afterEvent: () => !node.indexer.isRebuilding });
 
+// The prefix of a title is the ID of the planted bug in test/sim/plants.ts that the test would catch.
 describe('cases that catch planted bugs', () => {
   test('open-window-forgotten: counts spans before their window is flushed', async () => {
     const node = await startNode(1, 1);
@@ -71,7 +72,7 @@ describe('cases that catch planted bugs', () => {
     expect(await node.readCounts()).toEqual(node.expectedCounts);
   });
 
-  test('a result covers the log up to one applied entry, even if more are applied meanwhile (Q2)', async () => {
+  test('a result covers the log up to one applied entry, even if more are applied meanwhile', async () => {
     const node = await startNode(2, 2);
     const { expectedCounts } = node;
     const windows = node.indexer.getSearchableWindowsAfter(node.base);
@@ -148,7 +149,7 @@ describe('blocks written by version 0.3', () => {
       void node.indexer.maybeFlush();
       await scheduler.run({ untilMs: scheduler.nowMs + 100, afterEvent: () => false });
     }
-    throw new Error('the spans of some windows are never counted');
+    throw new Error('the backfill did not finish');
   }
 
   test('get their rollups in the background, both in memory and in flushed windows', async () => {

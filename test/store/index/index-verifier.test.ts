@@ -83,6 +83,7 @@ test('checks the size of a window only if none of its entries is trimmed', async
   const corruptWindowStats = (window: number): void => {
     const key = windowKey(window);
     const record = Uint8Array.from(machine.disk.peek('index', key) ?? []);
+    // Overwrite the window's size and time.
     for (const offset of [24, 32]) setUint64(toDataView(record), offset, 7);
     writeChecksum(record, crc32(key));
     machine.disk.keyValue('index').apply([{ key: toByteKey(key), value: record }], true);

@@ -143,7 +143,7 @@ export class IndexedNode {
     const payload = isMerged
       ? new BlockMerger(codec).merge(requests.map((request) => buildBlock([request])))
       : buildBlock(requests);
-    if (payload === null) throw new Error('the blocks are too large to be joined');
+    if (payload === null) throw new Error('the blocks are too large to merge');
     const entry = makeEntryAfter(this.log.last, {
       payload,
       timeMs: nowMs + this.entryIntervalMs * this.exports.length,
@@ -182,7 +182,7 @@ export class IndexedNode {
   /** Trims the log up to and including `index`. */
   async trimTo(index: number): Promise<void> {
     const { base } = this.log;
-    if (base === null) throw new Error('the log has a base');
+    if (base === null) throw new Error('the log has no base');
     const position = await this.machine.wait(this.log.positionAt(asIndex(index)));
     if (position === null) throw new Error(`the log has no entry ${index}`);
     this.#sequence += 1;

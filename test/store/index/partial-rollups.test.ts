@@ -1,4 +1,4 @@
-/** The rollups of a partial window are computed from the log, which may be corrupt. */
+/** The rollups of part of a window, such as its untrimmed entries, are computed from the log, which may be corrupt. */
 import { expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -6,7 +6,7 @@ import { asIndex } from '../../../src/raft/types.ts';
 import type { RollupSource } from '../../../src/store/index/rollup-source.ts';
 import { PartialRollupCache } from '../../../src/store/index/partial-rollups.ts';
 
-test('reads with a deadline, so that a block that no peer can repair does not block forever', async () => {
+test('reads with a deadline, so that a corrupt entry that no peer can repair does not stall a query', async () => {
   const deadlines: number[] = [];
   const log = {
     platform: { clock: { monotonicMs: () => 1_000 } },

@@ -39,7 +39,7 @@ test('counts resent spans correctly across merges, flushes, crashes and trims', 
       expect(node.indexedResentSpans, `seed ${seed}, step ${step}`).toEqual(node.expectedResentSpans);
       maxEntriesWithResends = Math.max(maxEntriesWithResends, Object.keys(node.indexedResentSpans).length);
     }
-    // A rebuild must produce the same counts, because they depend only on the log.
+    // Trigger a rebuild by reporting a missing trace. The counts must not change, because they depend only on the log.
     const { indexedResentSpans } = node;
     expect(await node.machine.wait(node.indexer.verifyBlock(node.log.last.index, [0 as Fingerprint]))).toBe(false);
     await node.machine.scheduler.run({ afterEvent: () => !node.indexer.isRebuilding });
@@ -91,6 +91,7 @@ test('detects a resent export that a gateway batched with different exports', ()
   expect(store(3, [third])).toBe(20);
 });
 
+// Each block lists its exports. `isSecondTry` marks one that a gateway had first sent to another cell.
 describe('export list', () => {
   const listed = {
     fingerprint: (2 ** 45 - 1) as Fingerprint,

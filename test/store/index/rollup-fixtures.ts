@@ -12,6 +12,7 @@ export interface RollupSpan {
   readonly service: string | null;
   readonly version: string;
   readonly operation: string;
+  /** The address that the span called. */
   readonly to: string;
   readonly kind: number;
   readonly status: number;
@@ -95,7 +96,7 @@ export function toRollupCounts({ labels, rows }: Rollups): RollupCounts {
   const result: Record<string, { longestUs: number; buckets: Record<number, number> }> = {};
   for (const { minute, series, longestUs, buckets, counts } of rows) {
     const key = getRowKey(minute, labels[series] ?? null);
-    if (result[key] !== undefined) throw new Error(`two rows say how many spans there are of ${key}`);
+    if (result[key] !== undefined) throw new Error(`duplicate rollup row: ${key}`);
     result[key] = {
       longestUs,
       buckets: Object.fromEntries([...buckets].map((bucket, i) => [bucket, counts[i] ?? 0])),
@@ -140,6 +141,7 @@ export function buildBlockRollups(spans: readonly RollupSpan[]): BlockRollups {
     deployment: Uint32Array.from(series.keys()),
     operation,
     address,
+    // The layout of `labelBits`. An overflow series sets both the `truncated` and the `overflow` bit.
     bits: Uint8Array.from(
       series,
       ({ kind, status, isRoot, isOverflow }) => kind + 8 * status + 32 * Number(isRoot) + 192 * Number(isOverflow),

@@ -1,3 +1,4 @@
+/** The index windows that a search reads. Rules are defined in docs/protocol.md. */
 import { describe, expect, test } from 'vitest';
 import { getStartUpperBound } from '../../../src/query/time-range.ts';
 import { asIndex } from '../../../src/raft/types.ts';
@@ -41,7 +42,7 @@ test.for([
   await expect(readShard()).rejects.toThrow('rebuilding its index');
 });
 
-describe('views share the objects of stored windows', () => {
+describe('the objects of stored windows are reused between searches', () => {
   async function startNode(windowCount: number): Promise<IndexedNode> {
     const node = new IndexedNode(1, { flushEntries: 1, expiredWindows: 0 });
     node.entryIntervalMs = 1_200_000;

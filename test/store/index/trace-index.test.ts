@@ -1,3 +1,7 @@
+/**
+ * The index from trace fingerprints to log entries, compared with a scan of the log. Rules are defined in
+ * docs/protocol.md, and invariants in test/sim/invariants.ts.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
@@ -313,6 +317,8 @@ describe('corrupt trace index', () => {
     }
     return { index, errors };
   };
+
+  // A key is a window number of four bytes, a record kind (0 for a window, 2 for a flush), and an optional suffix.
 
   /** False only for flush records that a newer one has superseded. */
   const isRequiredKey = (key: Uint8Array, newest: Uint8Array | undefined): boolean =>

@@ -1,4 +1,7 @@
-/** The indexer must keep the index consistent with the log through corruption, trims and snapshots. */
+/**
+ * The indexer must keep the index consistent with the log through corruption, trims and snapshots. Rules are defined in
+ * docs/protocol.md, and invariants in test/sim/invariants.ts.
+ */
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -65,7 +68,7 @@ async function createIndexer(
     return opened;
   });
   const next = entries[count];
-  if (next === undefined) throw new Error('there is one more entry');
+  if (next === undefined) throw new Error(`entry ${count + 1} was not built`);
   return { machine, indexer, next };
 }
 

@@ -1,6 +1,6 @@
 /**
- * Lookups in old windows, whose Bloom filters are not in memory, must find every block that a full scan finds (rule
- * F2).
+ * The Bloom filters of old windows are not in memory, so lookups use trace signatures, which are stored for each group
+ * of 64 windows. They must find every block that a full scan finds (rule F2 in docs/protocol.md).
  */
 import { expect, test } from 'vitest';
 import { reindexDirectory } from '../../../src/cli/offline/reindex-directory.ts';
@@ -114,6 +114,7 @@ test('an offline rebuild writes signatures, which the next start uses', async ()
   const { last } = node.log;
   await node.machine.run(async ({ platform }) => {
     const file = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
+    // `promised` is the durable tail, and `own` is the end of the local log.
     await file.write({
       ...{ clusterId: 'c1', incarnation: 'i1', term: last.term, vote: null, promised: last, commit: last.index },
       ...{ modeEpoch: 0, own: null, configuration: null, formatLevel: 3, formatLevelWritten: 3 },

@@ -46,7 +46,7 @@ test('merges the rollups of several windows', () => {
   );
 });
 
-test('handles thousands of operations and minutes without overflow', () => {
+test('keeps a separate series for each of 9,000 operations that are spread over thousands of minutes', () => {
   const random = new SeededRandom(35);
   const thousand = [...Array(1_000).keys()];
   const blocks = [...Array(9).keys()].map((block) =>

@@ -74,7 +74,7 @@ async function startNode(closedHours: number, seed?: number): Promise<PurgingNod
   return node;
 }
 
-test('rolls up each hour once, after the purge has left it', async () => {
+test('rolls up each hour once, after the purge has moved past that hour', async () => {
   const node = await startNode(2);
   await node.runBackgroundWork();
   const rollUpHour = vi.spyOn(WindowUpdater.prototype, 'rollUpHour');
@@ -201,7 +201,7 @@ test('a purge deletes an hourly rollup whose write was already in progress', asy
   expect(node.hourStarts).toEqual([]);
 });
 
-test('an hour is not rolled up while one of its replacements may or may not be on disk', async () => {
+test('an hour is not rolled up after a failed write of one of its purged windows, which may have reached the disk', async () => {
   const node = await startNode(1);
   await node.runBackgroundWork();
   node.machine.disk.fail('index', 'io');

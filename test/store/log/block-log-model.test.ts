@@ -1,4 +1,7 @@
-/** Model-based tests that compare the block log with a plain array, on a disk that crashes and loses data. */
+/**
+ * Model-based tests that compare the block log with a plain array, on a disk that crashes and loses data. Invariants
+ * are defined in test/sim/invariants.ts.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -201,7 +204,7 @@ describe('block log model', () => {
     );
   });
 
-  test.each(['vanish', 'cutLog', 'flipBit'] as const)(
+  test.each(['dropBatch', 'cutLog', 'flipBit'] as const)(
     '%s: opening recovers a gapless prefix of the log in which every entry verifies (invariant X1)',
     async (fault) => {
       await fc.assert(
@@ -220,7 +223,7 @@ describe('block log model', () => {
             written.push(...entries);
           }
           const range = { gte: entryKey(0), lt: entriesEndKey };
-          if (fault === 'vanish') machine.disk.dropBatch('log', machine.random.below(batches));
+          if (fault === 'dropBatch') machine.disk.dropBatch('log', machine.random.below(batches));
           else if (fault === 'cutLog') machine.disk.cutLog('log', machine.random.below(batches + 1));
           else machine.disk.flipBit('log', range);
           machine.crash('process');
@@ -264,7 +267,7 @@ describe('block log model', () => {
     expect((await corruptAndOpen(1e6)).recoveryResult).toMatchObject({ verifiedEnd: { index: 4 }, droppedCount: 26 });
   });
 
-  test('verifies another verifyBytes below each corrupt entry', async () => {
+  test('extends verification by verifyBytes below each corrupt entry', async () => {
     const machine = new SimulatedMachine(1);
     const log = await open(machine);
     await machine.wait(log.bootstrap(bootstrapOptions));

@@ -1,3 +1,7 @@
+/**
+ * Staging, flushing, reading and repairing the entries of the Raft log. Rules are defined in docs/protocol.md,
+ * invariants in test/sim/invariants.ts, and bugs in test/raft/known-bugs.ts.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DiskError } from '../../../src/platform/disk-error.ts';
@@ -33,12 +37,12 @@ async function createLog(
   machine: SimulatedMachine,
   entries: readonly Entry[],
   options: Options = {},
-): Promise<{ log: BlockLog; keyValue: KeyValueStore }> {
-  const keyValue = await openStore(machine);
-  const log = await bootstrapLog(keyValue, options);
+): Promise<{ log: BlockLog; kvStore: KeyValueStore }> {
+  const kvStore = await openStore(machine);
+  const log = await bootstrapLog(kvStore, options);
   if (entries.length > 0) log.stage({ sequence: 1, truncateFrom: null, entries });
   while (log.hasStagedWrites) await log.flush();
-  return { log, keyValue };
+  return { log, kvStore };
 }
 
 async function readAllEntries(log: BlockLog): Promise<Entry[]> {
@@ -110,8 +114,8 @@ describe('block log', () => {
   test(
     'writes staged during a flush go into the next flush as one batch',
     withMachine(async (machine) => {
-      const keyValue = await openStore(machine);
-      const log = await bootstrapLog(keyValue);
+      const kvStore = await openStore(machine);
+      const log = await bootstrapLog(kvStore);
       const entries = makeChain(5);
       log.stage({ sequence: 1, truncateFrom: null, entries: entries.slice(0, 1) });
       const first = log.flush();
@@ -127,8 +131,8 @@ describe('block log', () => {
   test(
     'splits a write between entries to respect the batch size limit',
     withMachine(async (machine) => {
-      const keyValue = await openStore(machine);
-      const log = await bootstrapLog(keyValue, { maxBatchBytes: 300 });
+      const kvStore = await openStore(machine);
+      const log = await bootstrapLog(kvStore, { maxBatchBytes: 300 });
       log.stage({ sequence: 1, truncateFrom: null, entries: makeChain(5) });
       const ends: number[] = [];
       while (log.hasStagedWrites) ends.push((await log.flush()).position.index);
@@ -140,7 +144,7 @@ describe('block log', () => {
     'after repeated truncations during a flush, the disk matches the last staged state (bug e9)',
     withMachine(async (machine) => {
       const common = makeChain(2);
-      const { log, keyValue: kvStore } = await createLog(machine, common, { maxCacheBytes: 0 });
+      const { log, kvStore } = await createLog(machine, common, { maxCacheBytes: 0 });
       const lastCommon = common.at(-1) as Entry;
       const inFlight = makeEntriesAfter(lastCommon, [2, 2]);
       const superseded = makeEntriesAfter(lastCommon, [3]);
@@ -177,7 +181,7 @@ describe('block log', () => {
     'a truncation that shortens the log leaves no stale entries',
     withMachine(async (machine) => {
       const entries = makeChain(9);
-      const { log, keyValue: kvStore } = await createLog(machine, entries);
+      const { log, kvStore } = await createLog(machine, entries);
       log.stage({ sequence: 2, truncateFrom: asIndex(4), entries: makeEntriesAfter(entries[2] as Entry, [2]) });
       await log.flush();
       const reopened = await BlockLog.open({ kvStore });
@@ -193,7 +197,7 @@ describe('block log', () => {
     'rejects an entry that does not chain to the log on disk, before writing anything',
     withMachine(async (machine) => {
       const entries = makeChain(6);
-      const { keyValue: kvStore } = await createLog(machine, entries);
+      const { kvStore } = await createLog(machine, entries);
       const log = await BlockLog.open({ kvStore });
       const foreign = makeEntriesAfter({ ...(entries[3] as Entry), hash: entries[0]?.hash ?? emptyLog.hash }, [2]);
       log.stage({ sequence: 1, truncateFrom: asIndex(5), entries: foreign });
@@ -234,7 +238,7 @@ describe('block log', () => {
     'readRange returns consecutive entries up to the byte limit, and at least one',
     withMachine(async (machine) => {
       const entries = makeChain(10);
-      const { keyValue: kvStore } = await createLog(machine, entries);
+      const { kvStore } = await createLog(machine, entries);
       const log = await BlockLog.open({ kvStore });
       const read = async (first: number, last: number, bytes: number) =>
         (await log.readRange(asIndex(first), asIndex(last), bytes)).map(({ index }) => index);
@@ -261,8 +265,8 @@ describe('block log', () => {
     'the cache evicts only durable entries, oldest first',
     withMachine(async (machine) => {
       const entries = makeEntriesAfter(emptyLog, Array<number>(20).fill(1), 'x'.repeat(1_000));
-      const keyValue = await openStore(machine);
-      const log = await bootstrapLog(keyValue, { maxCacheBytes: 5_000 });
+      const kvStore = await openStore(machine);
+      const log = await bootstrapLog(kvStore, { maxCacheBytes: 5_000 });
       log.stage({ sequence: 1, truncateFrom: null, entries });
       expect(log.getCachedEntries(asIndex(1), asIndex(20))?.length).toBe(20);
       await log.flush();
@@ -272,13 +276,13 @@ describe('block log', () => {
     }),
   );
 
-  test('finds term runs without reading the whole log', async () => {
+  test('finds the first index of every term in a reopened log', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(fc.nat(3), { maxLength: 60 }), async (steps) => {
         let term = 1;
         const terms = steps.map((step) => (term += step === 3 ? 1 : 0));
         const runs = await new SimulatedMachine(1).run(async (machine) => {
-          const { keyValue: kvStore } = await createLog(machine, makeEntriesAfter(emptyLog, terms));
+          const { kvStore } = await createLog(machine, makeEntriesAfter(emptyLog, terms));
           return (await BlockLog.open({ kvStore })).readTermRuns();
         });
         const expected = terms.flatMap((entryTerm, i) =>
@@ -294,7 +298,7 @@ describe('block log', () => {
     const entries = makeEntriesAfter(emptyLog, [1, 1, 1, 1, 1, 1, 1, 1, 2, 2]);
     const readRunsWithCorruptEntry = (index: number): Promise<unknown> =>
       new SimulatedMachine(1).run(async (machine) => {
-        const { keyValue: kvStore } = await createLog(machine, entries);
+        const { kvStore } = await createLog(machine, entries);
         const log = await BlockLog.open({ kvStore });
         machine.disk.flipBit('log', { gte: entryKey(index), lt: entryKey(index + 1) });
         return log.readTermRuns().catch((error: unknown) => error);
@@ -312,7 +316,7 @@ describe('block log', () => {
 describe('repair', () => {
   /** Opens a log with these entries and no cache, so that every read goes to disk. */
   async function openUncachedLog(machine: SimulatedMachine, entries: readonly Entry[]): Promise<BlockLog> {
-    const { keyValue: kvStore } = await createLog(machine, entries);
+    const { kvStore } = await createLog(machine, entries);
     return BlockLog.open({ kvStore, maxCacheBytes: 0 });
   }
   const corruptEntry = (machine: SimulatedMachine, index: number): void => {
@@ -322,7 +326,7 @@ describe('repair', () => {
   const [, second, third, , , sixth] = entries as [Entry, Entry, Entry, Entry, Entry, Entry];
 
   test(
-    'durably restores the entry whose hash its successor holds',
+    'durably restores a corrupt entry from a copy that matches the hash in its successor',
     withMachine(async (machine) => {
       const log = await openUncachedLog(machine, entries);
       corruptEntry(machine, 3);
@@ -449,7 +453,7 @@ describe('repair', () => {
   test(
     'treats a store checksum error as a corrupt entry, but not an I/O error',
     withMachine(async (machine) => {
-      const { keyValue } = await createLog(machine, entries);
+      const { kvStore } = await createLog(machine, entries);
       const errorsByKey = new Map([
         [toByteKey(entryKey(3)), new DiskError('damaged', 'a block of the store has another checksum')],
         [toByteKey(entryKey(4)), new DiskError('io', 'the disk failed')],
@@ -458,14 +462,14 @@ describe('repair', () => {
         get: async (key) => {
           const error = errorsByKey.get(toByteKey(key));
           if (error !== undefined) throw error;
-          return keyValue.get(key);
+          return kvStore.get(key);
         },
-        getMany: (keys) => keyValue.getMany(keys),
-        range: (range) => keyValue.range(range),
-        keys: (range) => keyValue.keys(range),
-        batch: (operations, options) => keyValue.batch(operations, options),
-        compact: (range) => keyValue.compact(range),
-        close: () => keyValue.close(),
+        getMany: (keys) => kvStore.getMany(keys),
+        range: (range) => kvStore.range(range),
+        keys: (range) => kvStore.keys(range),
+        batch: (operations, options) => kvStore.batch(operations, options),
+        compact: (range) => kvStore.compact(range),
+        close: () => kvStore.close(),
       };
       const log = await BlockLog.open({ kvStore: store, maxCacheBytes: 0 });
       await expect(log.read(asIndex(3))).rejects.toMatchObject({ index: 3, name: 'CorruptionError' });
@@ -478,8 +482,8 @@ describe('repair', () => {
     withMachine(async (machine) => {
       const log = await openUncachedLog(machine, entries);
       const [foreign] = makeEntriesAfter(second, [1], 'another ') as [Entry];
-      const keyValue = machine.disk.keyValue('log');
-      keyValue.apply([{ key: toByteKey(entryKey(3)), value: encodeEntry(foreign) }], true);
+      const kvStore = machine.disk.keyValue('log');
+      kvStore.apply([{ key: toByteKey(entryKey(3)), value: encodeEntry(foreign) }], true);
       await expect(log.readRange(asIndex(3), asIndex(6), 1e6)).rejects.toMatchObject({
         index: 3,
         reason: 'hash chain is broken at entry 4',

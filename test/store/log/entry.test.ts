@@ -1,3 +1,4 @@
+/** The encoding and hashing of log entries. Rules are defined in docs/protocol.md. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { asHash, asIndex, asTerm, emptyLog, zeroHash } from '../../../src/raft/types.ts';
@@ -77,7 +78,7 @@ describe('entry', () => {
     expect(() => decodeEntry(record)).toThrow(UnsupportedFormatError);
   });
 
-  test('purging keeps the entry hash, and the new payload must match the hash in the purge marker', () => {
+  test('purging keeps the entry hash, and the new payload must match the hash in the rewrite marker', () => {
     const entry = makeEntryAfter(emptyLog, { payload: toUtf8('spans of ada, spans of bob') });
     const rewritten = withPurgedPayload(entry, toUtf8('spans of bob'), asIndex(9));
     expect(rewritten.hash).toBe(entry.hash);

@@ -1,3 +1,7 @@
+/**
+ * The hard state file holds two generations of the state, with two copies each. In the state, `promised` is the durable
+ * tail, and `own` is the end of the local log. Rules are defined in docs/protocol.md.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { SlotFile } from '../../../src/platform/slot-file.ts';
@@ -74,7 +78,7 @@ describe('hard state', () => {
     );
   });
 
-  test('a binary below the stored format level fails to open the file and leaves it unchanged (B4)', async () => {
+  test('a binary below the stored format level fails to open the file and leaves it unchanged (rule B4)', async () => {
     const slots = new MemorySlots();
     const file = await HardStateFile.open(slots);
     await file.write(makeState(1));
@@ -235,12 +239,12 @@ describe('hard state', () => {
   });
 
   test.each<[string, Partial<HardState>]>([
-    ['a term', { term: asTerm(1) }],
-    ['a vote', { vote: asReplicaId('n2#00aa') }],
-    ['a vote', { vote: null }],
-    ['a cluster', { clusterId: 'c2' }],
-    ['an incarnation', { incarnation: '00fe' }],
-  ])('rejects reverting or changing %s', async (_, change) => {
+    ['lowers the term', { term: asTerm(1) }],
+    ['changes the vote within a term', { vote: asReplicaId('n2#00aa') }],
+    ['withdraws the vote', { vote: null }],
+    ['changes the cluster ID', { clusterId: 'c2' }],
+    ['changes the incarnation', { incarnation: '00fe' }],
+  ])('rejects a write that %s', async (_, change) => {
     const file = await HardStateFile.open(await createWrittenSlots(2));
     expect(() => file.write({ ...makeState(2), ...change })).toThrow();
   });

@@ -1,4 +1,7 @@
-/** Moving the base of the log, by trimming it or by replacing the whole log (rules E1, E2, D3). */
+/**
+ * Moving the base of the log, by trimming it or by replacing the whole log (rules E1, E2 and D3 in docs/protocol.md).
+ * Invariants are defined in test/sim/invariants.ts.
+ */
 import { describe, expect, test } from 'vitest';
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -137,7 +140,7 @@ describe('trim', () => {
           batch: (operations, options) => keyValue.batch(operations, options),
           range: (range) => keyValue.range(range),
           keys: (range) => keyValue.keys(range),
-          compact: () => Promise.reject(new DiskError('damaged', 'a compaction met what cannot be read')),
+          compact: () => Promise.reject(new DiskError('damaged', 'the compaction found an unreadable block')),
           close: () => keyValue.close(),
         },
       });
@@ -191,7 +194,7 @@ describe('trim', () => {
 });
 
 test(
-  'a base waits for an in-flight repair, which would otherwise leak an entry below the base',
+  'the write of a new base waits for an in-flight repair, which would otherwise leak an entry below the base',
   withMachine(async (machine) => {
     const entries = makeChain(4);
     const log = await createLog(machine, entries);

@@ -44,7 +44,7 @@ test('compaction removes truncated entries from all files', async () => {
   await log.close();
 });
 
-// This node's index may never have seen the trace in the corrupt block, so the purger would not find it.
+// A purge cannot be relied on here: this node may never have indexed the deleted trace in the corrupt block.
 test('compaction removes a corrupt entry that was repaired with a purged copy', async () => {
   const dataDir = createTestDirectory('repaired');
   const { disk, clock } = await openRealPlatform({ dataDir });

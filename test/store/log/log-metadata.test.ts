@@ -1,4 +1,8 @@
-/** Tracking which local blocks a node has applied, even if its metadata already includes later ones. */
+/**
+ * Local blocks are acknowledged in `ap` mode, and enter the Raft log later. For each disk (`origin`), the log metadata
+ * records the newest one in the Raft log, under the key `early`. A node must know which of them it has applied, even if
+ * it has merged metadata that already includes later ones.
+ */
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex, emptyLog } from '../../../src/raft/types.ts';
@@ -15,7 +19,7 @@ const makeMetadata = (number: number, index: number) => ({
   early: { [origin]: { start: 1, number, index: asIndex(index) } },
 });
 
-test('hasApplied stays accurate when a record includes a local block that is not yet applied', () => {
+test('hasApplied stays accurate when merged metadata includes a local block that is not yet applied', () => {
   const tracker = new LogMetadataTracker();
   tracker.merge(makeMetadata(9, 90));
   tracker.merge(makeMetadata(3, 30));

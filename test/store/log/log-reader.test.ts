@@ -1,4 +1,8 @@
-/** Repair of corrupt log entries. The fixture records fetch requests, and each test plays the peers that respond. */
+/**
+ * Repair of corrupt log entries. The fixture records fetch requests, and each test plays the peers that respond. A
+ * resurrected entry is one that was replaced, but reappears because the disk lost the replacement. Rules are defined in
+ * docs/protocol.md.
+ */
 import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -127,7 +131,7 @@ async function openFixture(entries?: readonly Entry[]): Promise<Fixture> {
 const settleMs = 20;
 
 describe('fetching a corrupt entry', () => {
-  test('a rewrite that fails on a corrupt successor starts its repair, so that a retry succeeds', async () => {
+  test('a rewrite that fails because the next entry is corrupt starts to repair that entry, so a retry succeeds', async () => {
     const fixture = await openFixture();
     const rewrite = (): Promise<unknown> =>
       fixture.machine.wait(fixture.reader.rewrite(fixture.entry(5)).catch((error: unknown) => error));

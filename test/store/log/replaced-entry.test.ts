@@ -33,7 +33,7 @@ async function openWithResurrectedEntry(
   );
   const old = makeEntriesAfter(emptyLog, [1, 1, 1]);
   const [, second] = old;
-  if (second === undefined) throw new Error('three entries were made');
+  if (second === undefined) throw new Error('entry 2 is missing');
   const replacement = makeEntriesAfter(getPosition(second), [2]);
   const rest = makeEntriesAfter(getPosition(replacement[0] ?? second), Array<number>(20).fill(2));
   let sequence = 0;
@@ -65,7 +65,7 @@ test('a resurrected entry below the verified tail is detected while reading term
   });
   await expect(machine.wait(log.read(asIndex(3)))).rejects.toThrow(CorruptionError);
   const [, , third] = entries;
-  if (third === undefined) throw new Error('there are more than three entries');
+  if (third === undefined) throw new Error('entry 3 is missing');
   await machine.wait(log.repair(third));
   expect(await machine.wait(log.readTermRuns())).toEqual([
     { term: 1, first: 1 },

@@ -1,4 +1,4 @@
-/** The payload of an `erase` entry. */
+/** The payload of a tombstone entry, which lists deleted traces. Its entry kind is `erase`. */
 import { expect, test } from 'vitest';
 import { asHash, asIndex } from '../../../src/raft/types.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';

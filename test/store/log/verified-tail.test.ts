@@ -1,4 +1,8 @@
-/** Which entries at the end of the log are trusted on open, given the durable tail in the hard state (rules A2, A4). */
+/**
+ * Which entries at the end of the log are trusted on open (rules A2 and A4 in docs/protocol.md). The durable tail is
+ * the last acknowledged position, which the hard state records. A hole is a corrupt committed entry that awaits repair.
+ * Invariants are defined in test/sim/invariants.ts, and bugs in test/raft/known-bugs.ts.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -111,7 +115,7 @@ describe('a fault at or below the commit index', () => {
     expect(log.recoveryResult.reason).toContain('log entry 11 is corrupt');
   });
 
-  test('a resurrected entry within a term becomes a hole and is deleted', async () => {
+  test('a resurrected entry truncates the log at a term boundary, but within a term it is deleted and becomes a hole', async () => {
     const common = makeEntriesAfter(emptyLog, [1, 1, 2, 2]);
     const current = makeEntriesAfter(common[3] as Entry, [2, 4, 4]);
     const faulty = await FaultyLog.create([...common, ...current]);

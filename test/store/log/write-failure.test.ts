@@ -1,4 +1,7 @@
-/** Every way in which a write to the log can fail stops the node and gives clients a retryable error (rule A5, invariant L6). */
+/**
+ * Any failed write to the log stops the node and gives clients a retryable error (rule A5 in docs/protocol.md,
+ * invariant L6 in test/sim/invariants.ts).
+ */
 import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, type Entry } from '../../../src/raft/types.ts';
@@ -12,7 +15,7 @@ import { startReadyCluster } from '../../service/store-cluster.ts';
 const configuration = createVoterConfiguration([asReplicaId('n1#a')]);
 const [first, second, third] = makeChain(3) as [Entry, Entry, Entry];
 
-/** The log starts after `first`, which is still on disk, and its journal has one entry. */
+/** Opens a log that is trimmed through `first`. That entry is still on disk, and also has a copy in the journal. */
 async function openTrimmedLog(machine: SimulatedMachine): Promise<BlockLog> {
   const log = await BlockLog.open({ kvStore: await machine.platform.disk.openKeyValue('log') });
   await log.bootstrap({ clusterId: 'c1', configuration, formatLevel: 1 });
@@ -52,7 +55,7 @@ const writes: Record<string, (log: BlockLog) => Promise<unknown>> = {
 test.each(
   Object.entries(writes).flatMap(([name, write]) => (['io', 'full'] as const).map((fault) => ({ name, fault, write }))),
 )(
-  '$name on a disk that fails with $fault reports the failure once, and later reads are retryable',
+  '$name on a disk that fails with $fault reports the failure once, and later reads fail with a retryable error',
   ({ fault, write }) =>
     new SimulatedMachine(1).run(async (machine) => {
       const log = await openTrimmedLog(machine);

@@ -1,4 +1,4 @@
-/** The catalog of packs, compared with a plain list of ranges. */
+/** The catalog of packs, compared with a plain list of ranges. A `skipped` range was not worth packing. */
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/raft/types.ts';
 import {
@@ -41,7 +41,7 @@ test('lookups, gaps and totals match a plain list after random additions and rem
       catalog.add(added);
       ranges = [...ranges, added].toSorted((a, b) => a.first - b.first);
     } else {
-      // `info` is not listed, and the other ranges need not be neighbors.
+      // Also remove `info`, which is not in the catalog, and sometimes a range that is not adjacent to the others.
       const removed = [info, ...overlapping.filter(() => random.below(4) > 0), ...ranges.slice(-1, random.below(9))];
       catalog.remove(removed);
       ranges = ranges.filter((range) => !removed.includes(range));
@@ -64,7 +64,7 @@ test('lookups, gaps and totals match a plain list after random additions and rem
       entryBytes: 100 * packed.length,
     });
     expect(catalog.last).toBe(ranges.at(-1)?.last ?? 0);
-    // Startup does not read the skipped ranges before the newest pack either, so their trims count too.
+    // Startup reads nothing up to the newest pack, so `trimIndex` must also cover the trim entries in skipped ranges.
     const trimIndex = findOverlapping(0, newest?.last ?? 0)
       .flatMap((range) => listIndexes(range.first, range.last))
       .findLast((index) => index % 7 === 0);

@@ -1,4 +1,7 @@
-/** Failed writes and corruption must cost no more entries than they destroy (rules A5, P3 and P4). */
+/**
+ * After a failed write or corruption, every entry that is still intact on disk must stay readable (rules A5, P3 and P4
+ * in docs/protocol.md). A resurrected catalog record is one that reappears because the disk lost its deletion.
+ */
 import { expect, test, vi } from 'vitest';
 import { runSync } from '../../../src/platform/executor.ts';
 import { asIndex, emptyLog, type Entry } from '../../../src/raft/types.ts';
@@ -99,7 +102,7 @@ test.each(['packed', 'skipped'] as const)('a resurrected record of a %s range do
 );
 
 test(
-  'erases an unlisted pack along with the resurrected record that hid it',
+  'erases a pack that is missing from the catalog, even if a resurrected record covers its range',
   withMachine(async (machine) => {
     const store = await createStore(machine);
     const { info, record } = createCandidate(3, 6);

@@ -5,7 +5,7 @@ import { simCodec } from '../../sim/platform/codec.ts';
 import { SimulatedMachine } from '../simulated-machine.ts';
 import { LogBuilder, packEntries } from './pack-fixtures.ts';
 
-test('a read that outlives an eviction does not keep the next read from being shared and cached', async () => {
+test('if a pack is evicted during a read, the next read of that pack is still shared and cached', async () => {
   const log = new LogBuilder(simCodec);
   log.append('notice', Uint8Array.of(1));
   const record = packEntries(log.entries, simCodec);

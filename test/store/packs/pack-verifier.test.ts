@@ -1,4 +1,7 @@
-/** Verification rejects every pack that differs from its entries (rule P2), and reads never return wrong spans. */
+/**
+ * Verification rejects every pack that differs from its entries (rule P2 in docs/protocol.md), and reads never return
+ * wrong spans.
+ */
 import { describe, expect, test } from 'vitest';
 import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
@@ -72,7 +75,7 @@ function describeContent(candidate: Uint8Array): unknown {
 }
 
 describe('a pack with a valid checksum', () => {
-  test('passes if it is only encoded again', () => {
+  test('is accepted if it is re-encoded without changes', () => {
     expect(() => verify(alterStream(record, 0, () => undefined))).not.toThrow();
   });
 
@@ -96,7 +99,7 @@ describe('a pack with a valid checksum', () => {
     expect(rejectedCount).toBeGreaterThan(0);
   });
 
-  test('is rejected if the checksum of its spans is wrong, which only another zstd would reveal', () => {
+  test('is rejected if the checksum of its spans is wrong, although only another zstd version would use it', () => {
     expect(() => verify(alterStream(record, entryBytesStream, flipBit(-1)))).toThrow(CorruptionError);
   });
 
@@ -119,7 +122,7 @@ describe('a pack with a valid checksum', () => {
   test.each([
     ['the same', realCodec],
     ['another', otherCodec],
-  ])('cannot be read with %s zstd if its spans are wrong', (_, codec) => {
+  ])('cannot be read with %s zstd version if its spans are wrong', (_, codec) => {
     const altered = alterStream(record, packConstants.binaryStream, flipBit(0));
     expect(() => unpackEntries(altered, codec)).toThrow(CorruptionError);
     expect(() => verify(altered, entries, codec)).toThrow(CorruptionError);
@@ -167,14 +170,14 @@ test('every truncation and every bit flip of a record is reported as corruption'
   }
 });
 
-describe('with a zstd that compresses differently', () => {
+describe('with a zstd version that compresses differently', () => {
   const originals = createRandomLog(new SeededRandom(testSeed), 20);
   const listFrames = ({ kind, payload }: Entry): string[] =>
     kind === 'block'
       ? Array.from(new BlockReader(payload, realCodec).frames(), ({ raw }) => toHex(raw))
       : [toHex(payload)];
 
-  test('blocks get the rewrite mark, and keep their spans, their hash chain and their purge index', () => {
+  test('blocks are marked as rewritten, and keep their spans, their hash chain and their purge watermark (cleanTo)', () => {
     const rebuilt = unpackEntries(packEntries(originals), otherCodec).map((entry) => decodeEntry(encodeEntry(entry)));
     expect(rebuilt.map(getPosition)).toEqual(originals.map(getPosition));
     expect(rebuilt.flatMap((entry) => findHashError(entry) ?? [])).toEqual([]);

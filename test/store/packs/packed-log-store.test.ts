@@ -1,4 +1,7 @@
-/** The log store with packs behaves like a plain map, whatever is packed and wherever it crashes (rules P2 to P4). */
+/**
+ * The log store behaves like a plain map, whichever entries are packed and wherever it crashes (rules P2 to P4 in
+ * docs/protocol.md).
+ */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { runSync } from '../../../src/platform/executor.ts';
 import type { KeyValueOperation } from '../../../src/platform/key-value.ts';
@@ -31,7 +34,7 @@ const allKeys = { gte: baseKey, lt: journalEndKey };
 const listIndexes = (first: number, last: number): number[] =>
   Array.from({ length: last - first + 1 }, (_, offset) => first + offset);
 
-/** Each `version` above 0 gives the entry a different rewrite mark. */
+/** Each `version` above 0 gives the entry a different rewrite marker. */
 function createPut(index: number, version = 0): KeyValueOperation {
   const entry = log.entries[index - 1] as Entry;
   const value = encodeEntry(version === 0 ? entry : withPurgedPayload(entry, entry.payload, asIndex(version)));
@@ -305,7 +308,7 @@ describe('after corruption', () => {
   });
 });
 
-test('a trim of many packs shifts the catalog once, and does not search the garbage for each pack', async () => {
+test('a trim of many packs takes linear time: it splices the catalog once, and scans no list per pack', async () => {
   const fixture = await StoreFixture.create();
   for (const index of listIndexes(1, entryCount)) await fixture.pack(index, index);
   const { machine, store } = fixture;
@@ -313,6 +316,7 @@ test('a trim of many packs shifts the catalog once, and does not search the garb
   onTestFinished(() => void vi.restoreAllMocks());
   await machine.wait(store.dropThrough(asIndex(entryCount - 1)));
   await machine.wait(store.collectGarbage());
+  // Count only the calls on arrays of `PackInfo`.
   const callCounts = [splice, includes].map(
     ({ mock }) => mock.contexts.filter((array) => (array as Partial<PackInfo>[])[0]?.termRuns !== undefined).length,
   );

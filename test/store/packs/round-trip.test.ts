@@ -1,6 +1,6 @@
 /**
- * A pack reproduces its entries byte for byte (rule P1). A pack that fails verification stops packing on every node, so
- * this must hold for every block that ingest can produce.
+ * A pack reproduces its entries byte for byte (rule P1 in docs/protocol.md). This must hold for every block that ingest
+ * can produce, because a pack that fails verification stops packing on every node.
  */
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
@@ -145,14 +145,18 @@ describe('kinds of entries', () => {
     expectRoundTrip(log.entries);
   });
 
-  test.each([1, 2] as const)('rewritten and emptied blocks keep their marks in summary format %i', (format) => {
-    const log = new LogBuilder();
-    for (const frameBytes of [500, 50_000]) log.appendBlock([createExport(1)], { format, frameBytes }).purge(allTraces);
-    expect(expectRoundTrip(log.entries).rows.rowCount).toBe(0);
-    for (const frameBytes of [500, 50_000])
-      log.appendBlock([createExport(2)], { format, frameBytes }).purge(evenTraces);
-    expectRoundTrip(log.entries);
-  });
+  test.each([1, 2] as const)(
+    'rewritten and emptied blocks keep their rewrite markers in summary format %i',
+    (format) => {
+      const log = new LogBuilder();
+      for (const frameBytes of [500, 50_000])
+        log.appendBlock([createExport(1)], { format, frameBytes }).purge(allTraces);
+      expect(expectRoundTrip(log.entries).rows.rowCount).toBe(0);
+      for (const frameBytes of [500, 50_000])
+        log.appendBlock([createExport(2)], { format, frameBytes }).purge(evenTraces);
+      expectRoundTrip(log.entries);
+    },
+  );
 });
 
 describe('extreme spans', () => {
@@ -210,7 +214,7 @@ describe('extreme spans', () => {
       createEvents([]),
       createEvents([bytesField(2, 'retry'), encodeKeyValue(3, 'k', varintField(3, 1))]),
       Array.from({ length: limits.attributesMax }, (_, key) => encodeKeyValue(9, `k${key}`, varintField(3, 1))),
-      // These reach the limit on the steps of a shape before, inside and after an event.
+      // These spans have so many fields that they reach the size limit of a shape before, inside or after the event.
       ...Array.from({ length: 8 }, (_, offset) => [
         Buffer.alloc(2 * (4_088 + offset), varintField(6, 1)),
         messageField(11, [fixed64Field(1, 5n)]),
@@ -219,7 +223,7 @@ describe('extreme spans', () => {
     expectExportRoundTrip(createSpans(fieldsBySpan.length, (span) => fieldsBySpan[span] ?? []));
   });
 
-  test('spans share shapes if each has a new name', () => {
+  test('limits the number of shapes if every span has a different name', () => {
     const pack = expectExportRoundTrip(createSpans(3_000, (span) => [bytesField(5, `GET /orders/${span}`)]));
     expect(pack.shapes.shapeCount).toBeLessThan(2_100);
   });
@@ -235,7 +239,7 @@ describe('extreme spans', () => {
   test.each([maxOneByteValues, maxOneByteValues + 1, ...sampleCases(2, [maxTwoByteValues + 1, maxTwoByteValues])])(
     'a column with %i values round-trips',
     (valueCount) => {
-      // The last value recurs after another one, so it needs the largest code.
+      // The last value recurs after another one, so it needs the largest dictionary code.
       const values = [...Array(valueCount).keys(), 0, valueCount - 1, valueCount - 1, 1, 2];
       const header = encodeKeyValue(9, 'k', bytesField(1, 'xyz')).subarray(0, -3);
       const attributes = Buffer.alloc(values.length * (header.length + 3), Buffer.concat([header, Buffer.alloc(3)]));

@@ -157,7 +157,7 @@ export class UnusualExports {
       bytesField(2, this.#createSpanId()),
     ];
     const fields = [...requiredFields(), ...optionalFields()];
-    // Half of the spans have one of a few shapes, so that their columns have codes.
+    // Half of the spans have one of a few shapes, so that their columns repeat values and use dictionary codes.
     if (random.below(2) === 0)
       return messageField(2, [...fields, encodeKeyValue(9, 'user', bytesField(1, this.#pickString()))]);
     return this.#createMessage(2, [
