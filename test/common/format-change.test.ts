@@ -3,7 +3,9 @@ import { expect, test } from 'vitest';
 import type { DetectedChange } from '../../src/common/api-types.ts';
 import { formatChange } from '../../src/common/format-change.ts';
 
+/** 107 affected `spans` out `of` 2,130 calls. `q` and `qOf` are the queries that select them. */
 const period = { q: '', qOf: '', time: { from: '0', to: '1' }, spans: 107, of: 2_130 };
+/** A change from an older version, which has no `baseline`. `usual` is the rate before the change. */
 const olderChange: DetectedChange = {
   ...{ kind: 'failed', service: 'cards', operation: null, to: null, attribute: null, sinceMs: [0, 0], untilMs: null },
   ...{ ...period, counted: 'all', usual: 0.002, tookMs: 250, usualMs: 120 },
@@ -12,7 +14,7 @@ const tenant = { key: 'tenant.id', value: 'kestrel' };
 const version = { key: 'service.version', value: '7.33.0' };
 const outgoing = { operation: 'GET', to: 'bureau.example' };
 const slow = { kind: 'slow', latency: { percentile: 50, ms: 1_500, usualMs: 20 } } as const;
-const bounded = { counted: { atLeast: 100, atMost: 107 } };
+const inexactCount = { counted: { atLeast: 100, atMost: 107 } };
 
 test.each<[Partial<DetectedChange>, string]>([
   [{}, 'cards: error rate rose from 0.2% to 5% (107 of 2,130 calls)'],
@@ -23,7 +25,7 @@ test.each<[Partial<DetectedChange>, string]>([
   ],
   [{ spans: 2_129, usual: 1e-7 }, 'cards: error rate rose from <0.01% to 99.9% (2,129 of 2,130 calls)'],
   [
-    { ...outgoing, attribute: tenant, ...bounded },
+    { ...outgoing, attribute: tenant, ...inexactCount },
     'cards: error rate of GET calls to bureau.example for tenant.id=kestrel rose from 0.2% to about 5%',
   ],
   [{ ...slow, operation: 'POST /pay' }, 'cards: p50 latency of POST /pay rose from 20.0 ms to 1.50 s'],
@@ -43,7 +45,7 @@ test.each<[Partial<DetectedChange>, string]>([
   expect(formatChange({ ...olderChange, baseline: period, ...overrides })).toBe(text);
 });
 
-/** More failures than calls, because both were counted over only a short period. */
+/** Incomplete counts that contradict each other: there are more failures than calls. */
 const partialCounts = { spans: 6, of: 3, counted: { atLeast: 6, atMost: 24 } };
 
 test.each<[Partial<DetectedChange>, string]>([

@@ -1,3 +1,7 @@
+/**
+ * The `quorate-partial` header lists both missing cells and reason keywords, such as `archive`. A cell can have the
+ * same name as a keyword.
+ */
 import { expect, test } from 'vitest';
 import { listMissingCells, listPartialReasons, toMissingCellReasons } from '../../src/common/partial-reasons.ts';
 

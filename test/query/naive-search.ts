@@ -121,7 +121,7 @@ export function getTraceDurationNs(trace: readonly NaiveSpan[]): bigint {
   return trace.map(getEndNs).reduce((a, b) => (a > b ? a : b)) - getTraceStartNs(trace);
 }
 
-/** The expected summary of a trace. A search may return any of `roots`, and orders services by start time. */
+/** The expected summary of a trace. `roots` has the root spans that started first, of which a search may return any. */
 export interface NaiveSummary extends Omit<TraceSummary, 'root'> {
   readonly roots: readonly TraceSummary['root'][];
 }
@@ -209,7 +209,7 @@ export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition):
     case 'duration':
       return evaluateComparison(getSpanDurationNs(span), condition.operator, condition.ns);
     case 'predicate':
-      throw new Error('this condition belongs to another language');
+      throw new Error('the reference search does not support predicate conditions');
     default:
       return listSpanAttributes(span).some(
         ({ key = '', value = {} }) =>

@@ -175,10 +175,10 @@ export class RandomLog {
 
   #pickStartNs(): bigint {
     const random = this.#random;
-    // Start times are coarse, so that many of them are equal.
     const nowNs = BigInt(this.#nowMs) * nsPerMs;
     if (random.below(20) === 0) return random.pick([0n, 1n, nowNs - yearNs]);
     if (this.#includesEdgeCases && random.below(20) === 0) return nowNs + random.pick([yearNs, 120_000n * nsPerMs]);
+    // Start times are coarse, so that many of them are equal.
     return (
       BigInt(Math.floor(this.#nowMs / 4_000) * 4_000 - random.below(5) * 4_000) * nsPerMs + BigInt(random.below(2))
     );

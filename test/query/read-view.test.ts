@@ -1,3 +1,7 @@
+/**
+ * An unpurged block still contains deleted traces, so a read rebuilds the rollups of its window without them. An hourly
+ * rollup that includes that window must not count its spans again.
+ */
 import { expect, test } from 'vitest';
 import { IndexedNode, nowMs } from '../store/index/indexed-node.ts';
 import type { LogIndex } from '../../src/raft/types.ts';

@@ -90,7 +90,7 @@ export function createStoredWindows(options: StoredWindowsOptions): StoredWindow
 
 function createWindow(entries: readonly Entry[], spans: readonly NaiveSpan[]): RollupWindow {
   const [first, last] = [entries[0], entries.at(-1)];
-  if (first === undefined || last === undefined) throw new Error('a window has entries');
+  if (first === undefined || last === undefined) throw new Error('a window must have at least one entry');
   const summary = new WindowSummary();
   const summarizer = new Summarizer();
   for (const { index, payload, timeMs } of entries)

@@ -1,4 +1,8 @@
-/** Conversations and evaluations that arrive as log records, read through the API of a real node. */
+/**
+ * AI agent conversations and evaluations that arrive as log records, read through the API of a real node. A turn is one
+ * trace of a conversation. In the API, `said` holds or searches its messages, `asked` is its prompt, and `read` counts
+ * its input tokens.
+ */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { TurnsResponse, TurnStep } from '../../../src/otlp/agents/turn.ts';
@@ -143,7 +147,7 @@ beforeAll(async () => {
   const entries = Object.entries(traces);
   await sendSpans(
     node.url,
-    // Within one conversation, a turn would omit the messages that an earlier trace has sent.
+    // Each trace gets its own session, because a turn omits the messages that an earlier turn of its session contains.
     entries.flatMap(([trace, { spans }]) =>
       spans.map((span) => ({
         ...span,
@@ -158,6 +162,7 @@ beforeAll(async () => {
 afterAll(() => node.stop());
 
 async function readTurn(trace: string): Promise<TurnsResponse['turns'][number] | undefined> {
+  // Every trace contains the letter "e".
   const { turns } = await getJson<TurnsResponse>(`${node.url}/api/v1/turns`, { q: 'text:e' });
   return turns.find(({ traceId }) => traceId === deriveTraceId(trace));
 }
@@ -177,7 +182,7 @@ test.for(Object.entries(traces))('%s: the turn has each message once, in order',
   expect((await readTurn(trace))?.steps.map(formatStep)).toEqual(transcript);
 });
 
-test('a step that only a record describes has the times of the record', async () => {
+test('a step without a span takes its start time and duration from its log record', async () => {
   const turn = await readTurn('codex');
   expect(turn?.conversation).toBe('codex-1');
   expect(turn?.steps[2]).toMatchObject({ startNs: String(at(45)), durationNs: '5000000' });
@@ -195,7 +200,7 @@ test.for([
   ['said.user:conflict', []],
   ['said.assistant:"are none"', ['claude']],
   ['conversation:codex-1', ['codex']],
-] as const)('%s finds %j', async ([q, labels]) => {
+] as const)('the query %s finds the traces %j', async ([q, labels]) => {
   const found = await getJson<{ traces: { traceId: string }[] }>(`${node.url}/api/v1/traces`, { q });
   expect(found.traces.map(({ traceId }) => traceId).toSorted()).toEqual(labels.map(deriveTraceId).toSorted());
 });
@@ -209,7 +214,7 @@ test.for([
   expect(await getJson(`${node.url}/api/v1/traces`, { q, turns: 'true' })).toMatchObject({ traces: [{ turn }] });
 });
 
-test('the usage report counts a call once, and a placeholder only if its records describe a call', async () => {
+test('the usage report counts a call once, and a missing span only if its records describe a call', async () => {
   const { usage } = await getJson<{ usage: { value: string; calls: number; read: number }[] }>(
     `${node.url}/api/v1/usage`,
     { q: 'last:1h', by: 'trace' },

@@ -1,4 +1,7 @@
-/** Queries about AI agents: token usage, conversation turns and text search. The results do not depend on the SDK. */
+/**
+ * Queries about AI agents: token usage, conversation turns and text search. The results do not depend on the SDK. In
+ * the API, `read` and `written` refer to input and output tokens.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,7 +19,7 @@ const expectedByFormat = new Map<SdkFormatName, ExpectedUsage>();
 const sessions = new Map<SdkFormatName, string>();
 /** The trace IDs of the conversation in each span format, in turn order. */
 const traceIds = new Map<SdkFormatName, readonly string[]>();
-/** Longer than the attribute values that other trace stores retain. */
+/** A 40 KB document for the conversation to quote. Its last word can be found only if the value is stored in full. */
 const document = `${'The grinder has a steel burr and a dial from 1 to 40. '.repeat(740)}NEEDLE-7`;
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-prices-'));
@@ -162,18 +165,20 @@ test.each(sdkFormatNames)('%s: returns the turns of a conversation in order', as
   expect([turns.map(({ traceId }) => traceId), next, truncated]).toEqual([traceIds.get(format), null, false]);
   expect(turns.reduce((sum, { tokens }) => sum + tokens.read, 0)).toBe(expectedByFormat.get(format)?.input);
   const rewritten = turns.map(({ steps }) => steps.some((step) => step.rewritten !== null));
-  // Claude Code does not export model responses.
+  // The last turn rewrites the message history. Claude Code does not export enough of the history to show that.
   expect(rewritten).toEqual([false, false, false, format !== 'claude-code']);
   const paymentSteps = turns[2]?.steps.filter(({ tool }) => tool?.name === 'pay_credit');
+  // `failedBelow` is the descendant span that failed.
   expect(paymentSteps).toMatchObject([
     { error: expect.stringContaining('card declined'), failedBelow: { name: 'POST /pay_credit' } },
     { error: null, failedBelow: null, tool: { args: '{"amount":10,"order":4711,"to":"voucher"}' } },
   ]);
 });
 
-test('paginates turns', async () => {
-  const allTurns = sdkFormatNames.length * 4;
-  expect(allTurns).toBeLessThan(50);
+test('after=38 skips the first 38 turns', async () => {
+  const turnCount = sdkFormatNames.length * 4;
+  // All turns must fit on the first page.
+  expect(turnCount).toBeLessThan(50);
   const first = await fetchTurns({ q: 'last:1h' });
   const secondPage = await fetchTurns({ q: 'last:1h', after: '38' });
   expect(secondPage.turns.map(({ traceId }) => traceId)).toEqual(first.turns.slice(38).map(({ traceId }) => traceId));
@@ -189,6 +194,7 @@ test.each(sdkFormatNames)(
     });
     const response = await fetch(`${node.url}/api/v1/traces?${parameters.toString()}`);
     const { traces } = (await response.json()) as { traces: { turn: TurnOverview }[] };
+    // `asked` is the prompt of the turn, and `first` is the first prompt in its message history.
     const overviews = traces.map(({ turn }) => turn);
     expect(overviews.map(({ conversation }) => conversation)).toEqual(Array(4).fill(sessions.get(format)));
     expect(overviews.map(({ asked }) => asked?.slice(0, 12))).toEqual(

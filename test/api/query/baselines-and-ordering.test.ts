@@ -49,13 +49,12 @@ test("returns an operation's call count and latencies for the hour around a give
   const calls = { service: 'shop', name: 'Order', kind: 'server', to: '' };
   const baseline = await fetchJson<{ fromMs: number; toMs: number; operations: { p50Ns: number; p95Ns: number }[] }>(
     'usual',
-    {
-      ...{ q: 'service:shop operation:Order', at: String(middleNs) },
-    },
+    { q: 'service:shop operation:Order', at: String(middleNs) },
   );
   expect(baseline).toMatchObject({ summarisedFrom: null, operations: [{ ...calls, calls: 300, longestNs: 309e6 }] });
   expect(baseline.toMs - baseline.fromMs).toBe(3_600_000);
   expect(baseline.operations).toHaveLength(1);
+  // The exact quantiles are 159 ms and 294 ms. Histogram buckets overestimate them by up to 6.25%.
   expect((baseline.operations[0]?.p50Ns ?? 0) / 159e6).toBeCloseTo(1.03, 1);
   expect((baseline.operations[0]?.p95Ns ?? 0) / 294e6).toBeCloseTo(1.03, 1);
   // The trace list and the trace view can also request an explicit time range.
@@ -106,7 +105,7 @@ test('order=oldest sorts by start time, however many traces start in one minute'
   expect(await listOldest('service:nobody', 5)).toEqual([]);
 });
 
-test('order=oldest finds a trace whose second group matches much later than its first', async () => {
+test('order=oldest finds a trace whose two matching spans start far apart', async () => {
   const otherNode = await TestNode.start();
   onTestFinished(() => otherNode.stop());
   const createSpan = (trace: number, name: 'Order' | 'Ship', minute: number): object => ({
@@ -144,6 +143,7 @@ test.each(['newest', 'longest', 'oldest'])('returns the requested columns with o
 interface TraceList {
   readonly traces: readonly {
     readonly traceId: string;
+    /** The number of matching spans, some of which `matching` lists. */
     readonly matches: number;
     readonly matching: readonly object[];
   }[];

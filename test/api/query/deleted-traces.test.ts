@@ -1,7 +1,7 @@
 /**
  * After a deletion, every read path responds like a node that never had the traces. The test compares two nodes. One
- * has only the spans of a shop. The other received additional traces in the same blocks, and then deleted them. The
- * requests come from read-route-fixtures.ts.
+ * has only the spans of the `shop` service. The other received additional traces in the same blocks, and then deleted
+ * them. The requests and the traces come from read-route-fixtures.ts, whose "hidden" traces are the deleted ones here.
  */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Deletion } from '../../../src/common/api-types.ts';

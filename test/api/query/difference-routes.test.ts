@@ -1,4 +1,8 @@
-/** `GET /api/v1/traces/differences` on a real node: what distinguishes slow or failed traces from the others. */
+/**
+ * `GET /api/v1/traces/differences` on a real node: what distinguishes slow or failed traces from the others. In a
+ * response, `inside` counts the selected traces, and `outside` counts those that they are compared with. The `over`
+ * parameter selects the traces that exceed a duration, in nanoseconds unless it has a unit.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import {
   type SampleCall,
@@ -33,9 +37,9 @@ const payment = (bank: string, bankMs: number, failure?: string): SampleCall => 
   ...(failure === undefined ? {} : { failure }),
 });
 
-const createGetCall = (from: string, seat: number): SampleCall => ({
+const createGetCall = (address: string, seat: number): SampleCall => ({
   ...{ service: 'trips', name: 'GET', kind: 3, selfMs: 10 },
-  attributes: { 'seat.no': seat, 'server.address': from },
+  attributes: { 'seat.no': seat, 'server.address': address },
 });
 
 /** A booking that makes one call per seat, and always five calls for maps. */
@@ -50,6 +54,15 @@ const trip = (seats: number): SampleCall => ({
   ],
 });
 
+const loanRequest = (name: string, selfMs: number, tenant: string): SampleCall => ({
+  ...{ service: 'loans', name, kind: 2, selfMs },
+  attributes: { tenant, path: name },
+});
+
+const hourMs = 3_600_000;
+/** The time range that contains the loan requests, and no other traces. */
+const loanRange = { from: 'now-4h', to: 'now-2h' };
+
 beforeAll(async () => {
   node = await TestNode.start();
   const shop = createSampleShop(new SeededRandom(3));
@@ -62,18 +75,19 @@ beforeAll(async () => {
     ...Array.from({ length: 20 }, (_, index) => payment(index % 2 === 0 ? 'north' : 'south', 30)),
     ...Array.from({ length: 12 }, () => payment('east', 700, 'no money')),
   ];
-  const offers = [
+  // `/offers` is always slow, and some requests of the tenant `kestrel` are slower still.
+  const loanRequests = [
     ...Array.from({ length: 190 }, (_, index) =>
-      offer('/offers', 300 + (index % 9), index % 20 === 0 ? 'kestrel' : `t${index % 7}`),
+      loanRequest('/offers', 300 + (index % 9), index % 20 === 0 ? 'kestrel' : `t${index % 7}`),
     ),
-    ...Array.from({ length: 10 }, () => offer('/offers', 600, 'kestrel')),
-    ...Array.from({ length: 200 }, (_, index) => offer('/home', 10, `t${index % 7}`)),
-    ...Array.from({ length: 12 }, () => ({ ...offer('/broken', 10, 't1'), failure: 'no such table' })),
+    ...Array.from({ length: 10 }, () => loanRequest('/offers', 600, 'kestrel')),
+    ...Array.from({ length: 200 }, (_, index) => loanRequest('/home', 10, `t${index % 7}`)),
+    ...Array.from({ length: 12 }, () => ({ ...loanRequest('/broken', 10, 't1'), failure: 'no such table' })),
   ];
   const trips = [...Array.from({ length: 8 }, () => trip(60)), ...Array.from({ length: 10 }, () => trip(2))];
   for (const [index, call] of [...orders, ...payments, ...trips].entries())
     shop.encodeTrace(call, Date.now() - index * 100, spansByService);
-  for (const [index, call] of offers.entries())
+  for (const [index, call] of loanRequests.entries())
     shop.encodeTrace(call, Date.now() - 3 * hourMs - index * 100, spansByService);
   const headers = { 'content-type': 'application/x-protobuf' };
   const response = await fetch(`${node.url}/v1/traces`, {
@@ -98,7 +112,9 @@ interface DifferencesResponse {
   readonly sampled: boolean;
   readonly differences: readonly {
     readonly condition: string | null;
+    /** Other conditions that hold for exactly the same traces. */
     readonly also: readonly string[];
+    /** `only` and `without` are queries for the traces that do and do not meet the condition. */
     readonly only: string;
     readonly without: string;
   }[];
@@ -142,7 +158,7 @@ test('each difference includes queries for the traces with and without it', asyn
   expect([await countTraces(orders?.only), await countTraces(orders?.without)]).toEqual([10, 40]);
 });
 
-test('a histogram of a multi-span query counts only traces that match all of it', async () => {
+test('a histogram of a query with two span sets counts only the traces that match both', async () => {
   const { body } = await request('traces/histogram', { q: '{root} {db.pool=orders}' });
   const { counts, durations } = body as { counts: number[]; durations: number[][] };
   expect(counts.reduce((sum, count) => sum + count, 0)).toBe(10);
@@ -150,14 +166,6 @@ test('a histogram of a multi-span query counts only traces that match all of it'
   expect(durations.reduce((sum, step) => sum + (step[30] ?? 0), 0)).toBe(9);
   expect(durations.reduce((sum, step) => sum + (step[25] ?? 0), 0)).toBe(1);
   expect(body).not.toHaveProperty('sample');
-});
-
-const hourMs = 3_600_000;
-const earlier = { from: 'now-4h', to: 'now-2h' };
-/** Offers are always slow, and those of one tenant are slower still. */
-const offer = (name: string, selfMs: number, tenant: string): SampleCall => ({
-  ...{ service: 'loans', name, kind: 2, selfMs },
-  attributes: { tenant, path: name },
 });
 
 test('reports slow child calls, and what failed traces have in common', async () => {
@@ -183,27 +191,27 @@ test('with alike=true, compares failed calls only with successful calls of the s
 });
 
 test('with slow=true, reports what slows an operation down rather than an operation that is always slow', async () => {
-  const { differences, ...rest } = await findDifferences({ ...earlier, q: 'root service:loans', slow: 'true' });
+  const { differences, ...rest } = await findDifferences({ ...loanRange, q: 'root service:loans', slow: 'true' });
   expect(rest).toMatchObject({ inside: 10, outside: 60 });
   expect(differences).toMatchObject([{ condition: 'tenant=kestrel', inside: 10 }]);
   // With a fixed threshold across all operations, the result is the slow operation itself.
-  const { body } = await request('traces/differences', { ...earlier, q: 'root service:loans', over: '250ms' });
+  const { body } = await request('traces/differences', { ...loanRange, q: 'root service:loans', over: '250ms' });
   expect(body).toMatchObject({ differences: [{ condition: 'path="/offers"' }] });
 });
 
 test('the response includes a query for the slow traces', async () => {
-  const { query } = (await request('traces/differences', { ...earlier, q: 'root service:loans', slow: 'true' }))
+  const { query } = (await request('traces/differences', { ...loanRange, q: 'root service:loans', slow: 'true' }))
     .body as DifferencesResponse;
   const { traces } = (await request('traces', { q: query, limit: '100' })).body as { traces: object[] };
   expect(traces).toHaveLength(10);
 });
 
 test('reports an operation that always fails as the cause', async () => {
-  const { differences } = await findDifferences({ ...earlier, q: 'root service:loans', failed: 'true' });
+  const { differences } = await findDifferences({ ...loanRange, q: 'root service:loans', failed: 'true' });
   expect(differences[0]).toMatchObject({ condition: 'path="/broken"', inside: 12, outside: 0 });
 });
 
-test('reports a higher number of calls to one server, but not an attribute that merely numbers them', async () => {
+test('reports a higher number of calls to one server, but not their sequence number attribute', async () => {
   expect((await findDifferences({ q: 'root service:trips', over: '300000000' })).differences).toEqual([
     {
       condition: null,
@@ -217,7 +225,7 @@ test('reports a higher number of calls to one server, but not an attribute that 
   ]);
 });
 
-test('compares any two queries', async () => {
+test('with against, compares the traces of two arbitrary queries', async () => {
   expect(await findDifferences({ q: 'region=eu', against: 'region=us' })).toMatchObject({
     inside: 25,
     outside: 25,

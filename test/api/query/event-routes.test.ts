@@ -16,7 +16,7 @@ interface SpanSpec {
   readonly failed?: boolean;
 }
 
-/** Waits for the acknowledgment, so each call produces a separate block. */
+/** Exports the spans and waits for the acknowledgment, so that each call produces a separate block. */
 async function store(spansByService: Readonly<Record<string, readonly SpanSpec[]>>): Promise<void> {
   const resources = Object.entries(spansByService).map(([service, spans]) => {
     const encoded = spans.map(({ trace, failed = false }, index) =>

@@ -1,6 +1,6 @@
 /**
- * HTTP responses of a node whose log has been trimmed. Lookups report that part of a trace has expired (rule D3), and
- * the status and metrics report what was trimmed.
+ * HTTP responses of a node whose log has been trimmed. Lookups report that part of a trace has expired (rule D3 in
+ * docs/protocol.md), and the status and metrics report what was trimmed.
  */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -22,6 +22,7 @@ let expiredId: string;
 let intactId: string;
 let trimmed: { index: number; timeMs: number };
 
+/** Stores one span in its own block, in the given trace or a new one. Returns the trace ID. */
 async function store(traceId?: string): Promise<string> {
   const { traceId: id, body } = createSmallExport(random, { spans: 1, ...(traceId === undefined ? {} : { traceId }) });
   const response = await fetch(`${node.url}/v1/traces`, {

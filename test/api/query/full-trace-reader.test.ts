@@ -14,6 +14,7 @@ import { StoreCluster } from '../../service/store-cluster.ts';
 const encode = (document: object, signal: 'traces' | 'logs'): Uint8Array =>
   decodeJsonExport(Buffer.from(JSON.stringify(document)), limits, signal).request;
 
+/** Either a span with its exception events, or a log record. */
 type Export = { readonly id: string; readonly exceptions?: readonly PlainAttributes[] } | JsonLogRecord;
 
 /** Stores each export in its own block, and reads the trace with one block per page. */
@@ -53,7 +54,7 @@ const createTwoPageSource = (failedPage?: number): Parameters<typeof FullTraceRe
   }),
 });
 
-test.each([0, 1])('reports or rejects an archive outage that affects only page %i', async (failedPage) => {
+test.each([0, 1])('open warns and openComplete fails if the archive is down for page %i', async (failedPage) => {
   const reads = createTwoPageSource(failedPage);
   const readAll = async (method: 'open' | 'openComplete'): Promise<string | null | undefined> => {
     const reader = await FullTraceReader[method](reads, deriveTraceId('t'), null);
@@ -112,7 +113,7 @@ test('an exception sent as both a span event and a log record appears once, with
   ]);
 });
 
-test('reports or rejects a trace whose log records exceed the memory limit', async () => {
+test('open warns and openComplete fails if the log records of a trace exceed the memory limit', async () => {
   const { joinedRecordBytesMax } = limits;
   onTestFinished(() => void Object.assign(limits, { joinedRecordBytesMax }));
   // Even an empty page exceeds this limit.

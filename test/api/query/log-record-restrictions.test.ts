@@ -60,6 +60,6 @@ test.each([
   ['note=secret', false],
   ['text:secret', false],
   ['service:shop -note=secret', true],
-])('a search for %s is decided by the visible record', async (query, isFound) => {
+])('a search for %s ignores the hidden records (finds the trace: %s)', async (query, isFound) => {
   expect((await fetchText(`/api/v1/traces?q=${encodeURIComponent(query)}`)).includes(traceId)).toBe(isFound);
 });

@@ -29,6 +29,7 @@ const listTraceNumbers = (first: number): number[] =>
 export const visibleTraces = listTraceNumbers(1);
 export const mixedTraces = listTraceNumbers(11);
 export const hiddenTraces = listTraceNumbers(21);
+/** The mixed trace that tests store in enough blocks to need several pages. */
 export const multiPageTraceNumber = 11;
 
 const makeId = (id: number, length = 8): Buffer => Buffer.alloc(length, id);
@@ -328,6 +329,8 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
     `annotationQuery=key.${leakMarker}`,
   ],
 };
+
+/** `request` is a query string. If the route has a path parameter, `request` is "PARAMETER" or "PARAMETER?QUERY". */
 export const buildPath = (route: string, request: string): string => {
   const [, path = ''] = route.split(' ');
   const [parameter = '', ...query] = request.split('?');
@@ -354,6 +357,7 @@ export const argumentsByTool: Readonly<Record<string, readonly object[]>> = {
 
 /** Whether the route returns an empty trace, rather than 404, for an unknown trace ID. */
 export const returnsEmptyTraceIfUnknown = (route: string): boolean => route.includes('/api/v2/traces/');
+
 export const sendExport = async (
   node: TestNode,
   body: Buffer,
@@ -363,9 +367,11 @@ export const sendExport = async (
   const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
   expect(response.status).toBe(200);
 };
+
 export const concatTraces = (ids: readonly number[], encode: (trace: number) => Buffer): Buffer =>
   Buffer.concat(ids.map((trace) => encode(trace)));
-/** Returns the data of the first event that a live tail sends. */
+
+/** Returns the data of the first event that a live tail sends. Retries if the event is marked as truncated. */
 export const readFirstTailEvent = async (node: TestNode, query: string, token: string): Promise<string | null> => {
   const headers = { authorization: `Bearer ${token}` };
   const { body } = await fetch(`${node.url}/api/v1/tail?after=0&${query}`, { headers });
@@ -374,6 +380,8 @@ export const readFirstTailEvent = async (node: TestNode, query: string, token: s
     if (data !== null) return data.includes('truncated') ? readFirstTailEvent(node, query, token) : data;
   return null;
 };
+
+/** Calls an MCP tool, and returns its content without cursors. Also checks that `argumentsByTool` covers every tool. */
 export const callTool = async (node: TestNode, token: string, name: string, args: object): Promise<string> => {
   const headers = { authorization: `Bearer ${token}` };
   const client = new Client({ name: 'test', version: '1' });
@@ -386,7 +394,7 @@ export const callTool = async (node: TestNode, token: string, name: string, args
   return JSON.stringify(content).replaceAll(/after=[\w-]+/g, 'after=');
 };
 
-/** Returns the result of `start`, and every route with the `read` role that it registers, as "METHOD path". */
+/** Calls `start`. Returns its result, and the routes with the `read` role that it registered, as "METHOD path". */
 export async function recordReadRoutes<Result>(start: () => Promise<Result>): Promise<[Result, string[]]> {
   const routes: string[] = [];
   const channel = 'fastify.initialization';

@@ -3,7 +3,9 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { getJson, type JsonSpan, sendSpans, toNs, deriveTraceId } from '../../support/json-spans.ts';
 
+/** One node behind a gateway, which listens at `cells.url`. */
 let cells: FederatedCells;
+/** The URL of the node. */
 let url = '';
 const nowMs = Date.now();
 const dayMs = 86_400_000;
@@ -109,7 +111,7 @@ test.for([
   ['an anchored list', '/api/v1/traces', `service:/^(${selected.join('|')})$/`],
   ['a list in any case', '/api/v1/traces', `service:/(?i)^(?:${escaped.toUpperCase()})$/`],
   ['a list without anchors', '/api/v1/traces', `tenant=/${escaped}/`],
-] as const)('150 services as %s find their traces and no others', async ([, path, q]) => {
+] as const)('a query that lists 150 services finds exactly 150 traces: %s', async ([, path, q]) => {
   const { traces } = await getJson<{ traces: readonly object[] }>(url + path, { q, limit: '200' });
   expect(traces).toHaveLength(150);
 });

@@ -1,6 +1,6 @@
 /**
- * The compatibility APIs have no `counted` field, so the `quorate-repeated` header reports spans that may be counted
- * twice.
+ * Responses of the Tempo and Jaeger APIs have no field for the accuracy of a count, so the `quorate-repeated` header
+ * reports how many spans may be counted twice.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';

@@ -1,4 +1,7 @@
-/** Counts from a sample of whole traces are not scaled up, so they must be reported as lower bounds. */
+/**
+ * A query with several span sets is counted on a sample of whole traces. Those counts are not scaled up, so the
+ * response's accuracy field, `counted`, must report them as lower bounds.
+ */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import type { GroupsResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -26,6 +29,7 @@ beforeAll(async () => {
 afterEach(() => void Object.assign(limits, { countedSpansMax }));
 afterAll(() => node.stop());
 
+/** Appends the query to `path`, which must end in "?" or "&". */
 async function fetchSample<Body>(path: string): Promise<Body> {
   const response = await fetch(`${node.url}/api/v1/${path}q=${encodeURIComponent('{pool=a} !{error}')}`);
   expect(response.status).toBe(200);

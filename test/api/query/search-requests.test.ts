@@ -7,6 +7,7 @@ import { TestNode } from '../test-node.ts';
 
 const hourMs = 3_600_000;
 const longPrompt = `${'a long prompt '.repeat(5_000)}about a parcel`;
+/** The IDs of a current trace, and of one from a client whose clock is two hours ahead. */
 const ids = { now: 'a1'.repeat(16), ahead: 'b2'.repeat(16) };
 
 let node: TestNode;
@@ -81,6 +82,7 @@ test('searches long values and maps in full, or reports how many bytes a pattern
   for (const q of ['prompt=/a parcel$/', '*=/(?i)PARCEL/', 'messages=user', '*=user'])
     expect(await findTraceIds({ q }), q).toEqual([ids.now]);
   expect(await fetchJson('/api/v1/traces?q=prompt=/parcel/')).not.toHaveProperty('patternBytes');
+  // A pattern with a counted repetition is tested against only the first `patternBytes` bytes of a value.
   expect(await fetchJson('/api/v1/traces?q=prompt=/parce{1}l/')).toMatchObject({ traces: [], patternBytes: 16_384 });
 });
 

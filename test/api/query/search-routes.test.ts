@@ -1,4 +1,4 @@
-/** The search route releases an abandoned stream, and reports expiry in every order. */
+/** The search route releases an abandoned stream, and reports an expired time range in every sort order. */
 import Fastify from 'fastify';
 import { once } from 'node:events';
 import { get } from 'node:http';

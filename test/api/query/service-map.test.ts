@@ -108,6 +108,7 @@ function getTargetNode({ from, address, callee }: Call): string {
 
 test('counts every call, by the service or address that it went to', async () => {
   const { nodes, edges } = await fetchMap();
+  // `about` marks an edge whose counts are estimates.
   const exactEdges = edges.filter(({ about }) => about !== true);
   const proxiedCalls = calls.filter(({ address }) => address === 'proxy.svc');
   const expected = new Map([
@@ -138,7 +139,7 @@ test('counts every call, by the service or address that it went to', async () =>
 
 test('the query of an edge matches exactly its spans', async () => {
   const { edges } = await fetchMap();
-  // No query can select the calls that one of the services behind an address handled.
+  // The edges from the proxy to its backends are skipped, because no query can select the calls of just one backend.
   const exactEdges = edges.filter(({ from }) => from !== 'proxy.svc');
   for (const { query = '', calls: count, errors } of exactEdges)
     for (const [q, expected] of [

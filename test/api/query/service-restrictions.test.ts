@@ -62,7 +62,7 @@ beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quorate-auth-'));
   const auth = join(directory, 'auth.json');
   writeFileSync(auth, JSON.stringify(authFile));
-  // Each trace has more blocks than fit on one page.
+  // A page of a lookup covers two blocks, so that a small trace can need several pages.
   [fullNode, readRoutes] = await recordReadRoutes(() => TestNode.start({ auth, lookupBlocksMax: 2 }));
   referenceNode = await TestNode.start({ auth, lookupBlocksMax: 2 });
   // Use few blocks, so that sampling never skips one.
@@ -73,7 +73,7 @@ beforeAll(async () => {
   );
   await sendExport(referenceNode, concatTraces(mixedTraces, encodeVisibleSpans));
   await sendExport(fullNode, encodeHiddenSpans(multiPageTraceNumber));
-  // Together with the previous block, these fill two pages. Hidden spans follow.
+  // With its earlier visible block, this trace then fills exactly two pages. Later hidden spans must not add a third.
   for (let n = 0; n < 3; n += 1)
     for (const node of [fullNode, referenceNode]) await sendExport(node, encodeVisibleSpans(multiPageTraceNumber));
   await sendExport(fullNode, concatTraces([...mixedTraces, ...hiddenTraces], encodeHiddenSpans));
@@ -94,10 +94,10 @@ const allSpansRoutes = ['GET /api/v1/cluster/digest'];
 /** Lists archive files, which contain the spans of all services. */
 const archiveVerificationRoute = 'GET /api/v1/cluster/archive/verification';
 
-/** This data contains no changes to detect. See test/service/changes/change-service.test.ts. */
+/** The test data contains no changes to detect. See test/service/changes/change-service.test.ts. */
 const changeRoutes = ['GET /api/v1/changes'];
 
-/** This data contains no log records. See log-record-restrictions.test.ts. */
+/** The test data contains no log records. See log-record-restrictions.test.ts. */
 const logRoutes = ['GET /api/v1/traces/:traceId/logs'];
 
 /** Served from the `--prices` file. */

@@ -36,6 +36,7 @@ const getStartNs = ({ startTimeUnixNano = '0' }: NaiveSpan): bigint => BigInt(st
 /** The start times of all spans except those with grossly wrong clocks. */
 const starts = spans.map(getStartNs).filter((ns) => ns > 1_749_990_000_000_000_000n && ns < 1_750_500_000_000_000_000n);
 
+/** A node recognizes a resent export by its span count, and the IDs of its first and last spans. */
 const exportIdentities = [...new Set(log.exports)].map((request) => {
   const ids = parseNaiveSpans(tracesToJson(encodeStoredSpans(request, walkExportSync(request, limits)))).map(
     ({ traceId, spanId }) => `${traceId}/${spanId}`,
@@ -85,7 +86,8 @@ function naiveGroups(span: NaiveSpan, by: string): Set<string> | null {
 }
 
 const sumValues = (counts: readonly number[] = []): number => counts.reduce((sum, count) => sum + count, 0);
-const keys = [...new Set(spans.flatMap((span) => listSpanAttributes(span).map(({ key = '' }) => key)))].filter(
+/** The attribute keys to group by, without those that `by` would interpret as a built-in field. */
+const attributeKeys = [...new Set(spans.flatMap((span) => listSpanAttributes(span).map(({ key = '' }) => key)))].filter(
   (key) =>
     key !== '' &&
     !/^service\.(name|version)$/.test(key) &&
@@ -105,6 +107,7 @@ async function fetchGroups(parameters: Readonly<Record<string, string>>): Promis
   return JSON.parse(body) as GroupsResponse;
 }
 
+/** Returns the empty query half of the time. Skips negative durations, which the query language cannot express. */
 function generateQuery(): { readonly q: string; readonly condition: SpanCondition } {
   for (;;) {
     const q = formatQuery({
@@ -131,7 +134,7 @@ test(`groups and their queries match a full scan (SEED=${testSeed})`, async () =
   let totalGroups = 0;
   for (let remaining = isDeep ? 1_000 : 40; remaining > 0; remaining -= 1) {
     const { q, condition } = generateQuery();
-    const by = random.below(3) === 0 ? random.pick(Object.keys(fields)) : random.pick(keys);
+    const by = random.below(3) === 0 ? random.pick(Object.keys(fields)) : random.pick(attributeKeys);
     const [from = 0n, to = 0n] = [random.pick(starts), random.pick(starts)].toSorted((a, b) => (a < b ? -1 : 1));
     if (from === to) continue;
     const context = `${q} by ${by} from ${from} to ${to}`;
@@ -139,6 +142,7 @@ test(`groups and their queries match a full scan (SEED=${testSeed})`, async () =
       (span) => getStartNs(span) >= from && getStartNs(span) <= to && matchesSpanCondition(span, condition),
     );
     const result = await fetchGroups({ q, by, from: String(from), to: String(to), limit: '1000' });
+    // Null means that the counts cover the whole time range.
     expect(result.summarisedFrom, context).toBeNull();
     // Two exports whose first and last spans have the same IDs look like a retry. The count is then reported as a range.
     const { counted: accuracy } = result;
@@ -176,6 +180,7 @@ test(`groups and their queries match a full scan (SEED=${testSeed})`, async () =
       );
     const selectByValueCount = (size: number | undefined): NaiveSpan[] =>
       grouped.flatMap(({ span, texts }) => (texts?.size === size ? [span] : []));
+    // `others` has the spans whose value cannot name a group, and `without` has those that lack the attribute.
     expectGroup(result.others, selectByValueCount(0));
     expectGroup(result.without, selectByValueCount(undefined));
     totalGroups += result.groups.length;

@@ -133,6 +133,8 @@ function countBy(getName: (span: Span) => string | null): CountsByName {
   const names = storedSpans.flatMap((span) => getName(span) ?? []);
   return Object.fromEntries([...Map.groupBy(names, (name) => name)].map(([name, { length }]) => [name, length]));
 }
+
+/** Whether the span represents an incoming call, which is what the service list counts. */
 const isCall = ({ kind, parentSpanId }: Span): boolean =>
   kind === kinds.server || kind === kinds.consumer || parentSpanId === undefined;
 const getPeerName = ({ attributes }: Span): string =>
@@ -179,9 +181,9 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
 
   test('the service map and the Jaeger and Zipkin dependencies match a full scan', async () => {
     const { edges } = await fetchJson<{ readonly edges: readonly MapEdge[] }>(`/api/v1/map?${range}`);
-    expect(
-      Object.fromEntries(edges.map(({ from, to: shopAddress, calls }) => [`${from} > ${shopAddress}`, calls])),
-    ).toEqual(countBy(getEdgeName));
+    expect(Object.fromEntries(edges.map(({ from, to, calls }) => [`${from} > ${to}`, calls]))).toEqual(
+      countBy(getEdgeName),
+    );
     // Jaeger and Zipkin show only services and message brokers.
     const expectedEdges = countBy((span) => {
       const edge = getEdgeName(span);
@@ -260,7 +262,7 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
     expect(
       [sum > 0, atLeast === sum, expectedSpans.length <= atMost],
       JSON.stringify({ callsByTenant, counted }),
-    ).toEqual([...[true, true, true]]);
+    ).toEqual([true, true, true]);
   });
 
   async function listAllTraces(path: string): Promise<readonly object[]> {

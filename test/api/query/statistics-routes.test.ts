@@ -99,7 +99,7 @@ interface Series {
   readonly durations: readonly (readonly number[])[];
 }
 
-/** Sums each series over all of its steps. */
+/** Sums each series over its steps. `buckets` lists the non-empty duration buckets, where bucket n ends at 2^n ns. */
 function sumSeries(series: unknown): object[] {
   const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0);
   return (series as Series[]).map(({ name, kind, calls, errors, durations }) => ({
@@ -153,7 +153,7 @@ describe('services', () => {
     expect(body).toMatchObject({ sample: { spans: 12, of: 12 }, firstMs: expect.closeTo(Date.now(), -6) });
     expect((await request('map?to=2026-01-01T00:00:00Z')).body).toMatchObject({ nodes: [], firstMs: null });
     expect(body['nodes']).toEqual([
-      // Its callers are not instrumented.
+      // `otherCalls` counts the calls from uninstrumented clients.
       { name: 'front/end', kind: 'service', otherCalls: 3 },
       { name: 'payment', kind: 'service' },
       { name: 'postgresql', kind: 'database' },

@@ -10,6 +10,7 @@ import { TestNode } from '../test-node.ts';
 
 const startNs = toNs(Date.now() - 120_000);
 const times = { startNs, endNs: startNs + 1_000_000n };
+/** Returns the header that selects one tenant, or several that are separated by "|". */
 const select = (tenants: string): Record<string, string> => ({ [tenantHeader]: tenants });
 let node: TestNode;
 
@@ -75,7 +76,7 @@ test('a resource keeps its tenant and writer when it gets a service name for Jae
   expect(readProvenance(withServiceName(scope))).toEqual(provenance);
 });
 
-test("the span of a tenant's request does not join a trace of the default tenant", async () => {
+test("a node's span for a tenant's request ignores traceparent, so it cannot join another tenant's trace", async () => {
   const traceId = deriveTraceId('caller');
   const headers = { ...select('owner'), traceparent: `00-${traceId}-${'1'.repeat(16)}-01` };
   await getJson(`${node.url}/zipkin/api/v2/services`, {}, headers);

@@ -86,9 +86,9 @@ const statusRoutes = ['cluster', 'cluster/history', 'openapi.json', 'prices', 'd
   (path) => `GET /api/v1/${path}`,
 );
 const separatelyTestedRoutes = [
-  // The tests below.
+  // These have their own tests below.
   ...['GET /api/v1/tail', 'GET,POST,DELETE /mcp', 'GET,POST,DELETE /tempo/api/mcp'],
-  // This data has no changes to detect. See test/service/changes/tenant-changes.test.ts.
+  // The test data has no changes to detect. See test/service/changes/tenant-changes.test.ts.
   'GET /api/v1/changes',
   // These nodes have no archive.
   'GET /api/v1/traces/archived',
@@ -161,179 +161,189 @@ async function packLog(node: TestNode, options: NodeOptions): Promise<TestNode> 
   return restarted;
 }
 
+// Deep runs test each tenant with both kinds of storage. Other runs test only the one that is listed here.
 describe.each([
   ['prod', 'default', 'blocks'],
   ['default', 'prod', 'packs'],
-])('the tenant %s, next to %s', (visibleTenant, hiddenTenant, quickStorage) => {
-  let directory: string;
-  let options: NodeOptions;
-  let fullNode: TestNode;
-  /** Has only the spans of the visible tenant. */
-  let referenceNode: TestNode;
-  let readRoutes: readonly string[];
+])(
+  'a client of the tenant %s, on a node that also stores the tenant %s',
+  (visibleTenant, hiddenTenant, defaultStorage) => {
+    let directory: string;
+    let options: NodeOptions;
+    let fullNode: TestNode;
+    /** Has only the spans of the visible tenant. */
+    let referenceNode: TestNode;
+    let readRoutes: readonly string[];
 
-  beforeAll(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'quorate-isolation-'));
-    const tokens = [
-      createTokenEntry('visible', ['read', 'write', 'admin'], { tenants: [visibleTenant] }),
-      createTokenEntry('all', ['read'], { tenants: [visibleTenant, hiddenTenant, leakMarker] }),
-      createTokenEntry(leakMarker, ['write'], { tenants: [hiddenTenant, leakMarker] }),
-    ];
-    // A long trace has more blocks than fit on one page.
-    options = { auth: writeAuthFile(join(directory, 'auth.json'), { tokens }), lookupBlocksMax: 2 };
-    [fullNode, readRoutes] = await recordReadRoutes(() => TestNode.start(options));
-    referenceNode = await TestNode.start(options);
-
-    const sendHidden = (body: Buffer, tenant = hiddenTenant): Promise<void> =>
-      sendExport(fullNode, body, asClient(leakMarker, tenant));
-    /** Concurrent exports share a block. Few blocks are used, so that sampling never skips one. */
-    const sendTogether = (visible: Buffer, hidden: Buffer): Promise<unknown> =>
-      Promise.all([
-        sendHidden(hidden, leakMarker),
-        ...[fullNode, referenceNode].map((node) => sendExport(node, visible, asClient('visible'))),
-        sendHidden(hidden),
-      ]);
-    // An identical export of another tenant must not make the visible one count as resent.
-    await sendHidden(concatTraces(visibleTraces, encodeVisibleSpans));
-    await sendTogether(concatTraces(visibleTraces, encodeVisibleSpans), concatTraces(allTraces, encodeCollidingSpans));
-    await sendTogether(
-      concatTraces(mixedTraces, encodeVisibleSpans),
-      concatTraces([...mixedTraces, ...hiddenTraces], encodeHiddenSpans),
-    );
-    const longServiceSpan = { trace: 31, name: 'PUT /cart', startedMsAgo: 120_000, durationMs: 3 };
-    await sendTogether(
-      Buffer.concat(longServices.map((service, id) => encodeSpans(service, [{ ...longServiceSpan, id: id + 1 }]))),
-      Buffer.concat(longServices.map((service) => encodeSpans(service, longServiceNameSpans))),
-    );
-    for (let copy = 0; copy < 2; copy += 1)
-      await sendTogether(encodeVisibleSpans(multiPageTraceNumber), encodeHiddenSpans(multiPageTraceNumber));
-    for (const node of [fullNode, referenceNode])
-      await sendRecords(node, asClient('visible'), visibleTraces.slice(0, 2), 'visible');
-    await sendRecords(fullNode, asClient(leakMarker, hiddenTenant), allTraces, leakMarker);
-  });
-  afterAll(async () => {
-    await Promise.all([fullNode.stop(), referenceNode.stop()]);
-    rmSync(directory, { recursive: true });
-  });
-
-  test('this file covers every route and gRPC method that requires the read role', () => {
-    const rejectedRoutes = clusterRoutes
-      .filter(({ role }) => role === 'read')
-      .map(({ method, path }) => `${method} ${path}`);
-    expect(readRoutes.toSorted()).toEqual(
-      [...comparedRoutes, ...rejectedRoutes, ...statusRoutes, ...separatelyTestedRoutes].toSorted(),
-    );
-    expect(new Set(jaegerMethods.keys().map((path) => path.split('/').at(-1)))).toEqual(
-      new Set(Object.keys(grpcRequestsByMethod)),
-    );
-  });
-
-  test('every route that covers the whole cluster rejects the client', async () => {
-    for (const { method, path } of clusterRoutes) {
-      const response = await fetch(fullNode.url + path.replaceAll(/:\w+/g, '1'), {
-        method,
-        headers: asClient('visible'),
-      });
-      expect([response.status, await response.text()], `${method} ${path}`).toEqual([
-        403,
-        expect.stringContaining('tenants'),
-      ]);
-    }
-  });
-
-  test.each(statusRoutes)('%s names no other tenant, and returns no span data', async (route) => {
-    const { status, body } = await fetchText(fullNode, buildPath(route, ''), visibleToken);
-    expect(status).toBeLessThan(500);
-    expect(body).not.toContain(leakMarker);
-  });
-
-  /**
-   * Checks that `read` gets the same results from both nodes. To show that the requests can reveal hidden spans, one of
-   * them must get another result for a client that reads all tenants.
-   */
-  async function expectIsolation<Request>(
-    requests: readonly Request[],
-    read: (node: TestNode, token: string, request: Request) => Promise<unknown>,
-  ): Promise<void> {
-    let canReveal = false;
-    for (const request of requests) {
-      const description = JSON.stringify(request);
-      const [actual, expected] = await Promise.all(
-        [fullNode, referenceNode].map((node) => read(node, visibleToken, request)),
-      );
-      expect.soft(actual, description).toEqual(expected);
-      canReveal ||= JSON.stringify(await read(fullNode, allToken, request)) !== JSON.stringify(actual);
-    }
-    expect(canReveal).toBe(true);
-  }
-
-  describe.each(isDeep ? ['blocks', 'packs'] : [quickStorage])('in %s', (storage) => {
     beforeAll(async () => {
-      if (storage === 'packs')
-        [fullNode, referenceNode] = await Promise.all([packLog(fullNode, options), packLog(referenceNode, options)]);
-    });
-
-    test.each(comparedRoutes)('%s responds as if the other tenants did not exist', async (route) => {
-      const paths = [...(requestsByRoute[route] ?? []), ...(extraRequests[route] ?? [])].map((request) =>
-        buildPath(route, request),
-      );
-      await expectIsolation(paths, async (node, token, path) => {
-        const response = await fetchText(node, path, token);
-        expect([200, 404], path).toContain(response.status);
-        return normalizeResponse(response);
-      });
-    });
-
-    test('so do protobuf and NDJSON responses', async () => {
-      const requests = [
-        ...allTraces.map((trace) => [`/api/v1/traces/${toHexTraceId(trace)}`, 'application/x-protobuf'] as const),
-        ...allTraces.map((trace) => [`/tempo/api/v2/traces/${toHexTraceId(trace)}`, 'application/protobuf'] as const),
-        [`/api/v1/traces?${timeRangeParams}`, 'application/x-ndjson'] as const,
+      directory = mkdtempSync(join(tmpdir(), 'quorate-isolation-'));
+      const tokens = [
+        createTokenEntry('visible', ['read', 'write', 'admin'], { tenants: [visibleTenant] }),
+        createTokenEntry('all', ['read'], { tenants: [visibleTenant, hiddenTenant, leakMarker] }),
+        createTokenEntry(leakMarker, ['write'], { tenants: [hiddenTenant, leakMarker] }),
       ];
-      await expectIsolation(requests, async (node, token, [path, accept]) =>
-        normalizeResponse(await fetchText(node, path, token, accept)),
+      // A long trace has more blocks than fit on one page.
+      options = { auth: writeAuthFile(join(directory, 'auth.json'), { tokens }), lookupBlocksMax: 2 };
+      [fullNode, readRoutes] = await recordReadRoutes(() => TestNode.start(options));
+      referenceNode = await TestNode.start(options);
+
+      const sendHidden = (body: Buffer, tenant = hiddenTenant): Promise<void> =>
+        sendExport(fullNode, body, asClient(leakMarker, tenant));
+      /** Concurrent exports share a block. Few blocks are used, so that sampling never skips one. */
+      const sendTogether = (visible: Buffer, hidden: Buffer): Promise<unknown> =>
+        Promise.all([
+          sendHidden(hidden, leakMarker),
+          ...[fullNode, referenceNode].map((node) => sendExport(node, visible, asClient('visible'))),
+          sendHidden(hidden),
+        ]);
+      // An identical export of another tenant must not make the visible one count as resent.
+      await sendHidden(concatTraces(visibleTraces, encodeVisibleSpans));
+      await sendTogether(
+        concatTraces(visibleTraces, encodeVisibleSpans),
+        concatTraces(allTraces, encodeCollidingSpans),
+      );
+      await sendTogether(
+        concatTraces(mixedTraces, encodeVisibleSpans),
+        concatTraces([...mixedTraces, ...hiddenTraces], encodeHiddenSpans),
+      );
+      const longServiceSpan = { trace: 31, name: 'PUT /cart', startedMsAgo: 120_000, durationMs: 3 };
+      await sendTogether(
+        Buffer.concat(longServices.map((service, id) => encodeSpans(service, [{ ...longServiceSpan, id: id + 1 }]))),
+        Buffer.concat(longServices.map((service) => encodeSpans(service, longServiceNameSpans))),
+      );
+      for (let copy = 0; copy < 2; copy += 1)
+        await sendTogether(encodeVisibleSpans(multiPageTraceNumber), encodeHiddenSpans(multiPageTraceNumber));
+      for (const node of [fullNode, referenceNode])
+        await sendRecords(node, asClient('visible'), visibleTraces.slice(0, 2), 'visible');
+      await sendRecords(fullNode, asClient(leakMarker, hiddenTenant), allTraces, leakMarker);
+    });
+    afterAll(async () => {
+      await Promise.all([fullNode.stop(), referenceNode.stop()]);
+      rmSync(directory, { recursive: true });
+    });
+
+    test('this file covers every route and gRPC method that requires the read role', () => {
+      const rejectedRoutes = clusterRoutes
+        .filter(({ role }) => role === 'read')
+        .map(({ method, path }) => `${method} ${path}`);
+      expect(readRoutes.toSorted()).toEqual(
+        [...comparedRoutes, ...rejectedRoutes, ...statusRoutes, ...separatelyTestedRoutes].toSorted(),
+      );
+      expect(new Set(jaegerMethods.keys().map((path) => path.split('/').at(-1)))).toEqual(
+        new Set(Object.keys(grpcRequestsByMethod)),
       );
     });
 
-    test('so do the pages of a long trace', async () => {
-      await expectIsolation(
-        [`/api/v1/traces/${toHexTraceId(multiPageTraceNumber)}`],
-        async (node, token, firstPath) => {
-          const pages: object[] = [];
-          for (let path: string | undefined = firstPath; path !== undefined;) {
-            const page = await fetchText(node, path, token);
-            pages.push(normalizeResponse(page));
-            path = /<(.*)>/.exec(page.headers['link'] ?? '')?.[1];
-          }
-          expect(pages.length).toBeGreaterThan(1);
-          return pages;
+    test('every route that covers the whole cluster rejects the client', async () => {
+      for (const { method, path } of clusterRoutes) {
+        const response = await fetch(fullNode.url + path.replaceAll(/:\w+/g, '1'), {
+          method,
+          headers: asClient('visible'),
+        });
+        expect([response.status, await response.text()], `${method} ${path}`).toEqual([
+          403,
+          expect.stringContaining('tenants'),
+        ]);
+      }
+    });
+
+    test.each(statusRoutes)('%s names no other tenant, and returns no span data', async (route) => {
+      const { status, body } = await fetchText(fullNode, buildPath(route, ''), visibleToken);
+      expect(status).toBeLessThan(500);
+      expect(body).not.toContain(leakMarker);
+    });
+
+    /**
+     * Checks that `read` gets the same results from both nodes. To show that the requests can reveal hidden spans, one
+     * of them must get another result for a client that reads all tenants.
+     */
+    async function expectIsolation<Request>(
+      requests: readonly Request[],
+      read: (node: TestNode, token: string, request: Request) => Promise<unknown>,
+    ): Promise<void> {
+      let canReveal = false;
+      for (const request of requests) {
+        const description = JSON.stringify(request);
+        const [actual, expected] = await Promise.all(
+          [fullNode, referenceNode].map((node) => read(node, visibleToken, request)),
+        );
+        expect.soft(actual, description).toEqual(expected);
+        canReveal ||= JSON.stringify(await read(fullNode, allToken, request)) !== JSON.stringify(actual);
+      }
+      expect(canReveal).toBe(true);
+    }
+
+    describe.each(isDeep ? ['blocks', 'packs'] : [defaultStorage])('in %s', (storage) => {
+      beforeAll(async () => {
+        if (storage === 'packs')
+          [fullNode, referenceNode] = await Promise.all([packLog(fullNode, options), packLog(referenceNode, options)]);
+      });
+
+      test.each(comparedRoutes)('%s responds as if the other tenants did not exist', async (route) => {
+        const paths = [...(requestsByRoute[route] ?? []), ...(extraRequests[route] ?? [])].map((request) =>
+          buildPath(route, request),
+        );
+        await expectIsolation(paths, async (node, token, path) => {
+          const response = await fetchText(node, path, token);
+          expect([200, 404], path).toContain(response.status);
+          return normalizeResponse(response);
+        });
+      });
+
+      test('protobuf and NDJSON responses are unaffected by the other tenants', async () => {
+        const requests = [
+          ...allTraces.map((trace) => [`/api/v1/traces/${toHexTraceId(trace)}`, 'application/x-protobuf'] as const),
+          ...allTraces.map((trace) => [`/tempo/api/v2/traces/${toHexTraceId(trace)}`, 'application/protobuf'] as const),
+          [`/api/v1/traces?${timeRangeParams}`, 'application/x-ndjson'] as const,
+        ];
+        await expectIsolation(requests, async (node, token, [path, accept]) =>
+          normalizeResponse(await fetchText(node, path, token, accept)),
+        );
+      });
+
+      test('the pages of a long trace are unaffected by the other tenants', async () => {
+        await expectIsolation(
+          [`/api/v1/traces/${toHexTraceId(multiPageTraceNumber)}`],
+          async (node, token, firstPath) => {
+            const pages: object[] = [];
+            for (let path: string | undefined = firstPath; path !== undefined;) {
+              const page = await fetchText(node, path, token);
+              pages.push(normalizeResponse(page));
+              path = /<(.*)>/.exec(page.headers['link'] ?? '')?.[1];
+            }
+            expect(pages.length).toBeGreaterThan(1);
+            return pages;
+          },
+        );
+      });
+
+      test('the live tail is unaffected by the other tenants', async () => {
+        await expectIsolation(['', 'error', 'service:shop', 'trace>1ms', 'note=visible'], (node, token, query) =>
+          readFirstTailEvent(node, `q=${encodeURIComponent(query)}`, token),
+        );
+      });
+
+      test.each(Object.entries(argumentsByTool))('the MCP tool %s ignores other tenants', async (name, requests) => {
+        await expectIsolation(requests, (node, token, request) => callTool(node, token, name, request));
+      });
+
+      test.each([...jaegerMethods.keys()].filter((path) => !path.endsWith('/GetCapabilities')))(
+        'the gRPC method %s is unaffected by the other tenants',
+        async (path) => {
+          const clients = new Map([fullNode, referenceNode].map((node) => [node, new GrpcClient(node.grpcAddress)]));
+          onTestFinished(() => clients.forEach((client) => client.close()));
+          await expectIsolation(
+            grpcRequestsByMethod[path.split('/').at(-1) ?? ''] ?? [],
+            async (node, token, request) => {
+              const response = await clients.get(node)?.readStream(path, request, { authorization: `Bearer ${token}` });
+              return {
+                code: response?.code,
+                messages: response?.messages.map((message) => message.toString('latin1')),
+              };
+            },
+          );
         },
       );
     });
-
-    test('so does the live tail', async () => {
-      await expectIsolation(['', 'error', 'service:shop', 'trace>1ms', 'note=visible'], (node, token, query) =>
-        readFirstTailEvent(node, `q=${encodeURIComponent(query)}`, token),
-      );
-    });
-
-    test.each(Object.entries(argumentsByTool))('so does the MCP tool %s', async (name, requests) => {
-      await expectIsolation(requests, (node, token, request) => callTool(node, token, name, request));
-    });
-
-    test.each([...jaegerMethods.keys()].filter((path) => !path.endsWith('/GetCapabilities')))(
-      'so does %s',
-      async (path) => {
-        const clients = new Map([fullNode, referenceNode].map((node) => [node, new GrpcClient(node.grpcAddress)]));
-        onTestFinished(() => clients.forEach((client) => client.close()));
-        await expectIsolation(
-          grpcRequestsByMethod[path.split('/').at(-1) ?? ''] ?? [],
-          async (node, token, request) => {
-            const response = await clients.get(node)?.readStream(path, request, { authorization: `Bearer ${token}` });
-            return { code: response?.code, messages: response?.messages.map((message) => message.toString('latin1')) };
-          },
-        );
-      },
-    );
-  });
-});
+  },
+);

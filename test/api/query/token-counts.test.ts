@@ -1,4 +1,7 @@
-/** Each model call counts once, and the usage report, the conversation and the trace list agree on its tokens. */
+/**
+ * Each model call counts once, even if several instrumentation layers record it. The usage report, the conversation and
+ * the trace list agree on its tokens. In the API, `read` and `written` count input and output tokens.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TurnOverview, ModelUsage, UsageResponse } from '../../../src/common/api-types.ts';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
@@ -20,7 +23,7 @@ beforeAll(async () => {
 });
 afterAll(() => cells.stop());
 
-/** `path` is "PARENT/SPAN", or just "SPAN" for a root. */
+/** One span. `path` is "PARENT/SPAN", or just "SPAN" for a root. A trailing digit is not part of the span's name. */
 type Row = readonly [path: string, values: AttributeValues, startMs?: number, endMs?: number];
 
 const baseMs = Date.now() - 60_000;
@@ -247,11 +250,14 @@ test.for<[AttributeValues, read: number, cached: number]>([
   [{ 'gen_ai.usage.cache_read_input_tokens': 600, 'gen_ai.usage.cache_write_input_tokens': 600 }, 2_200, 600],
   [{ 'gen_ai.usage.cache_read_input_tokens': 900, 'gen_ai.usage.total_tokens': 1_910 }, 1_900, 900],
   [{ 'gen_ai.usage.cache_read_input_tokens': 900, 'gen_ai.usage.total_tokens': 1_010 }, 1_000, 900],
-])('1,000 input tokens with %j are %i, of which %i are cached', async ([values, read, cached]) => {
-  const trace = JSON.stringify(values);
-  await sendSpans(url, buildSpans(trace, [['c', chat({ ...tokens(1_000), ...values })]]));
-  expect(await getUsage(url, `trace:${deriveTraceId(trace)}`)).toMatchObject([{ read, cached }]);
-});
+])(
+  'a call with 1,000 input tokens and %j counts as %i input tokens, %i of them cached',
+  async ([values, read, cached]) => {
+    const trace = JSON.stringify(values);
+    await sendSpans(url, buildSpans(trace, [['c', chat({ ...tokens(1_000), ...values })]]));
+    expect(await getUsage(url, `trace:${deriveTraceId(trace)}`)).toMatchObject([{ read, cached }]);
+  },
+);
 
 test('a filter that matches only the agent does not count its total again', async () => {
   await sendSpans(
@@ -273,7 +279,7 @@ test('a call that two instrumentations put into two traces counts once', async (
   expect(await getUsage(url, 'split=yes')).toMatchObject([{ calls: 1, read: 200 }]);
 });
 
-test('an agent total in one cell does not repeat the calls in another', async () => {
+test("a gateway counts an agent's tokens once if its calls are split across two cells", async () => {
   const spans = buildSpans('cells', [
     ['a', agent(tokens(500, 20))],
     ['a/c1', chat(tokens(200))],

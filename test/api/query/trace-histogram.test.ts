@@ -40,7 +40,7 @@ beforeAll(async () => {
 });
 afterAll(() => node.stop());
 
-/** Returns a query that the query language can express, which excludes negative durations. */
+/** Returns a random query. Skips those that the query language cannot express, such as negative durations. */
 function generateQuery(): { readonly q: string; readonly condition: SpanCondition } {
   for (;;) {
     const generated = generateSpanCondition(random, random.pick(spans), 2);

@@ -1,4 +1,4 @@
-/** Large traces over HTTP: pagination and its links, streamed JSON, and clients that disconnect (rule D4). */
+/** Large traces over HTTP: pagination (rule D4 in docs/protocol.md), streamed JSON, and clients that disconnect. */
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { gunzipSync, zstdDecompressSync } from 'node:zlib';

@@ -13,6 +13,7 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
+/** Exports a trace with one span, and returns its ID. */
 async function store(trace: number): Promise<string> {
   const id = Buffer.alloc(16, trace);
   const times = [fixed64Field(7, 1n), fixed64Field(8, 2n)];

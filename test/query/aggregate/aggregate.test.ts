@@ -172,7 +172,7 @@ describe('call rates', () => {
       }
   });
 
-  test('counts spans of unknown operations only in the total of their service', async () => {
+  test('counts an overflow series in the total of its service, but not under any operation', async () => {
     const overflowLabels = { service: 'cart', operation: '', isTruncated: true, kind: 2, status: 0, isRoot: false };
     const labels = [{ ...overflowLabels, version: '', to: '', isOverflow: true }];
     const rows = [
@@ -194,7 +194,7 @@ describe('call rates', () => {
   });
 });
 
-/** Returns a predicate for the span condition of the query's first group. */
+/** Returns a predicate for the span condition in the query's first pair of braces, or for the whole query. */
 function createPredicate(text: string): (span: NaiveSpan) => boolean {
   const { traces } = parseQuery(text);
   const [first] = traces.kind === 'and' ? traces.operands : [traces];
@@ -358,15 +358,15 @@ describe('sampling', () => {
     });
   });
 
-  test('a timeout in the middle of a round leaves the durations of the previous round intact', async () => {
+  test('a timeout during a sampling round returns the groups of the previous round unchanged', async () => {
     const query = parseQuery('thread>=0').traces;
     const request = { key: { field: 'status' }, steps: alignedSteps, limit: 10 } as const;
-    const groupWithin = async (clockReadCount: number) => {
+    const groupWithTimeoutAfter = async (clockReadCount: number) => {
       let nowMs = 0;
       const clock = { monotonicMs: () => (nowMs += limits.searchStreamMs / clockReadCount) };
       return groupSpans(createTestView(largeWindows, { ...frozenClockPlatform, clock }), query, request);
     };
-    const [atRoundStart, inRound] = [await groupWithin(1), await groupWithin(2)];
+    const [atRoundStart, inRound] = [await groupWithTimeoutAfter(1), await groupWithTimeoutAfter(2)];
     expect(inRound.counted).toEqual(atRoundStart.counted);
     expect(inRound.groups.length).toBeGreaterThan(0);
     expect(inRound.groups).toEqual(atRoundStart.groups);
@@ -436,20 +436,20 @@ describe('attribute listings', () => {
     const list = (limit: number): Promise<AttributeValueList> =>
       listAttributeValues(view, allTime, { key, service, prefix, limit });
     /** For each value, the block times of all spans that have it. */
-    const expectedByKey = new Map<string, number[]>();
+    const timesByValue = new Map<string, number[]>();
     for (const { span, timeMs } of exports.flatMap(({ spans, timeMs: blockTimeMs }) =>
       spans.map((storedSpan) => ({ span: storedSpan, timeMs: blockTimeMs })),
     )) {
       if (service !== null && getSpanService(span) !== service) continue;
       const attributes = listSpanAttributes(span).filter((attribute) => attribute.key === key);
       for (const value of new Set(attributes.map((attribute) => formatValue(attribute.value))))
-        if (value.startsWith(prefix)) expectedByKey.set(value, [...(expectedByKey.get(value) ?? []), timeMs]);
+        if (value.startsWith(prefix)) timesByValue.set(value, [...(timesByValue.get(value) ?? []), timeMs]);
     }
-    expect(expectedByKey.size).toBeGreaterThan(0);
+    expect(timesByValue.size).toBeGreaterThan(0);
     const { values: listed, more } = await list(1_000);
     expect(new Map(listed.map(({ value, ...stats }) => [value, stats]))).toEqual(
       new Map(
-        [...expectedByKey].map(([value, times]) => [
+        [...timesByValue].map(([value, times]) => [
           value,
           { count: times.length, firstMs: Math.min(...times), lastMs: Math.max(...times) },
         ]),
@@ -457,7 +457,7 @@ describe('attribute listings', () => {
     );
     expect(more).toBeUndefined();
     const [mostFrequent] = (await list(1)).values;
-    expect(mostFrequent?.count).toBe(Math.max(...[...expectedByKey.values()].map((times) => times.length)));
+    expect(mostFrequent?.count).toBe(Math.max(...[...timesByValue.values()].map((times) => times.length)));
   });
 
   test('selects names and values by span start time, regardless of arrival time', async () => {
@@ -488,7 +488,7 @@ describe('attribute listings', () => {
     stringValue ?? intValue ?? String(boolValue ?? doubleValue);
 });
 
-describe('calls without an address', () => {
+describe('sampling of calls whose client span has no server address', () => {
   const serviceBySpan = new Map(allSpans.map((span) => [`${span.traceId} ${getSpanId(span)}`, getSpanService(span)]));
 
   test('finds the calls between two services, and the calls to databases', async () => {
@@ -523,7 +523,7 @@ describe('calls without an address', () => {
   }
 });
 
-test('spreads a sample evenly, however early it stops', () => {
+test('bit-reversed order spreads a sample evenly, however early it stops', () => {
   expect(computeBitReversedOrder(0, 10)).toEqual([]);
   expect(computeBitReversedOrder(1, 10)).toEqual([0]);
   expect(computeBitReversedOrder(8, 4)).toEqual([0, 4, 2, 6]);

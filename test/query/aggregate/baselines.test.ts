@@ -20,14 +20,12 @@ import type { ServiceSet } from '../../../src/otlp/services.ts';
 
 const firstMinute = 29_000_000;
 const { windows, exports } = createStoredWindows({
-  ...{
-    seed: 11,
-    blockCount: 40,
-    blocksPerWindow: 9,
-    startMs: firstMinute * minuteMs,
-    maxIntervalMs: minuteMs,
-    maxLatenessMs: 5 * minuteMs,
-  },
+  seed: 11,
+  blockCount: 40,
+  blocksPerWindow: 9,
+  startMs: firstMinute * minuteMs,
+  maxIntervalMs: minuteMs,
+  maxLatenessMs: 5 * minuteMs,
 });
 const minutes = { first: firstMinute + 3, end: firstMinute + 15 };
 const getStartMinute = ({ startTimeUnixNano = '0' }: NaiveSpan): number =>
@@ -40,6 +38,7 @@ async function getBaselines(q: string, services: ServiceSet = null, stored = win
   const view = createTestView(stored, frozenClockPlatform, Visibility.forServices(services));
   const time = { fromMs: minutes.first * minuteMs, toMs: minutes.end * minuteMs };
   const result = await computeBaselines(view, time, parseQuery(q).traces);
+  // Null means that the result covers the whole time range.
   expect(result.summarisedFrom).toBeNull();
   return result;
 }
@@ -131,6 +130,7 @@ test('counts spans of unknown operations in the total, unless the client may not
     ...{ version: '', to: '', isOverflow: true },
   };
   const rollup = { minute: minutes.first, longestUs: 1, buckets: Uint16Array.of(9), counts: Uint32Array.of(3) };
+  // The first series has lost its operation, and the second, without labels, has lost its service too.
   const rows = { labels: [labels, null], rows: [0, 1].map((series) => ({ ...rollup, series })) };
   const getCounts = async (services: ServiceSet): Promise<object> => {
     const result = await getBaselines('', services, [

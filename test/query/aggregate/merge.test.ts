@@ -1,4 +1,7 @@
-/** Merging the aggregation results of several cells. */
+/**
+ * Merging the aggregation results of several cells. A result's `counted` field gives its accuracy: `all` if exact,
+ * otherwise lower and upper bounds, or the sampled `share` of the spans.
+ */
 import { expect, test } from 'vitest';
 import { mergeDurations, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-values.ts';
@@ -56,6 +59,7 @@ test('the bounds of merged groups include the spans outside the listed groups', 
   const series = (calls: number) => ({ calls: [calls], errors: [0], fineDurations: toSingleValueHistogram(1) });
   const cell = (counted: CountAccuracy) => ({
     groups: [{ value: 'visa', ...series(1) }],
+    // `others` has the spans with any other value, and `without` has those that lack the attribute.
     others: series(9),
     without: series(90),
     counted,

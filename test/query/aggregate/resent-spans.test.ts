@@ -18,6 +18,7 @@ test('scans only the newest blocks among thousands of resent exports, regardless
       scannedBlocks.push(block);
       return 1;
     });
+    // The newest 500 blocks are scanned, with one match each. In the others, all 10 resent spans are assumed to match.
     expect(spans).toBe(500 * 1 + 1_500 * 10);
     expect(Math.min(...scannedBlocks)).toBe(1_501);
   }

@@ -1,4 +1,7 @@
-/** Compares the sampled calls without an address with the list of all calls that were sent. */
+/**
+ * Rollups cannot count a call whose client span has no server address, so the service map estimates such calls from a
+ * sample. These tests compare the estimates with the calls that were sent.
+ */
 import { expect, test } from 'vitest';
 import { CallGraphSampler, type SampledCallGraph } from '../../../src/query/analysis/call-graph-sampler.ts';
 import { traceSamplingInterval } from '../../../src/query/analysis/call-graph.ts';
@@ -17,21 +20,17 @@ import { getRollupWindows } from '../node-windows.ts';
 import { createTestView } from '../stored-windows.ts';
 
 const random = new SeededRandom(35);
-const blocks = 200;
+const blockCount = 200;
 const callsPerBlock = 8;
-const importedCalls = 80;
+const callsPerImport = 80;
 /** Number of blocks between two bulk imports. Each import has its own services. */
 const importInterval = 9;
 const regularCalls = [
-  ...[
-    { from: 'web', to: 'cart' },
-    { from: 'web', to: 'cart' },
-    { from: 'web', to: 'search' },
-  ],
-  ...[
-    { from: 'cart', to: 'stock' },
-    { from: 'search', to: 'stock' },
-  ],
+  { from: 'web', to: 'cart' },
+  { from: 'web', to: 'cart' },
+  { from: 'web', to: 'search' },
+  { from: 'cart', to: 'stock' },
+  { from: 'search', to: 'stock' },
 ];
 const sentCounts = new Map<string, number>();
 
@@ -72,10 +71,10 @@ test('estimates call counts closely, even after large imports, and independently
     (windowBytes) => new IndexedNode(1, { windowBytes, flushWindows: 1, flushEntries: 1_000 }),
   );
   for (const node of nodes) await node.start();
-  for (let block = 0; block < blocks; block += 1) {
+  for (let block = 0; block < blockCount; block += 1) {
     const isImport = block % importInterval === 4;
     const trace = generateSampledTraceId();
-    const spans = Array.from({ length: isImport ? importedCalls : callsPerBlock }, () => {
+    const spans = Array.from({ length: isImport ? callsPerImport : callsPerBlock }, () => {
       const { from, to } = isImport ? { from: `import ${block}`, to: `parser ${block}` } : random.pick(regularCalls);
       return createCall(from, to, isImport ? trace : generateId(16));
     });
@@ -110,6 +109,7 @@ test('samples only the blocks read before the deadline, and resumes with the nex
     await node.append(Array.from({ length: callsPerBlock }, () => createCall('busy', 'bee', generateId(16))).flat());
   const time = { fromNs: 0n, toNs: BigInt(nowMs) * 1_000_000n };
   const windows = getRollupWindows(node, { hours: 0, blocks: 0 });
+  // The sampler reads runs of consecutive blocks. Test one run that covers the whole log, and many short ones.
   for (const runBytes of [1e9, 4_000]) {
     const startSampling = (sampler: CallGraphSampler, isExpired: boolean): Promise<SampledCallGraph> =>
       sampler.sample(createTestView(windows, node.machine.platform), time, () => isExpired);

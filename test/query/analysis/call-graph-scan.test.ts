@@ -39,16 +39,18 @@ interface Span {
   readonly startNs: bigint;
 }
 
-/** A call that `span` represents. If it needs a `peer` that is hidden, it is named `nameWithoutPeer` or disappears. */
 interface Call {
   readonly name: string;
+  /** The span that provides the start time, duration and status of the call. */
   readonly span: Span;
+  /** The span at the other end of the call. */
   readonly peer?: Span;
+  /** The name of the call if the client cannot see `peer`. If absent, the call is then not counted at all. */
   readonly nameWithoutPeer?: string;
 }
 
 const [internal, server, client, producer, consumer] = [1, 2, 3, 4, 5];
-/** Enough spans for several joins before the last. */
+/** The scanner joins spans to their parents in batches. This many traces fill several batches. */
 const traceCount = 6_000;
 const spansPerBlock = 400;
 const entriesPerPack = 12;
@@ -68,6 +70,7 @@ function generateTrace(trace: number): void {
     spans.push(span);
     return span;
   };
+  // One in five server spans shares the ID of its client span, as in Zipkin.
   const addServer = (service: string, call: Span): Span =>
     random.below(5) === 0 ? add(service, server, call.parent, { id: call.id }) : add(service, server, call.id);
   const root = add('web', server, 0);
@@ -148,7 +151,7 @@ const records = split(entries, entriesPerPack).map((run) => runSync(writePack(ru
 const packs = records.map((record) => new Pack(record, realCodec));
 const totalBytes = entries.reduce((sum, { payload }) => sum + payload.length, 0);
 
-/** Only the packs that `isPacked` selects by number are listed, and they are never read as entries. */
+/** Returns windows in which `isPacked` decides which packs exist. Packed entries cannot be read individually. */
 function createWindows(isPacked: (pack: number) => boolean): RollupWindow[] {
   const toPackNumber = (index: number): number => Math.floor((index - 1) / entriesPerPack);
   const source: PackSource = {
@@ -245,7 +248,7 @@ test('omits deleted traces, whose packs are read as entries', async () => {
   expectSentCalls(await scan(createTestView(windows)), allTime, ({ trace }) => trace % 2 === 1);
 });
 
-test('scans more data if it is packed', async () => {
+test('accepts packed data of a size that would exceed the scan limit if it were unpacked', async () => {
   Object.assign(limits, { joinedBytesMax: totalBytes / 4 });
   expect(await scan(createTestView(unpacked))).toBeNull();
   expect(await scan(createTestView(packed))).not.toBeNull();
@@ -284,9 +287,11 @@ test('the sampler finds the same calls if it reads every block', async () => {
 
 test('a gateway keeps the counts of its cells exact only if no trace is split and no cell estimated them', async () => {
   const graph = (await scan(createTestView(packed))) as SampledCallGraph;
+  // `about` marks a row whose counts are estimates.
   const listMarkers = (rows: readonly { readonly about?: true }[] = []): unknown[] => [
     ...new Set(rows.map(({ about }) => about)),
   ];
+  // The second argument is the probability that both spans of a call are in the same cell.
   expectSentCalls(mergeCallGraphs([graph], 1), allTime, () => true);
   expect(listMarkers(mergeCallGraphs([graph, graph], 0.5).backends)).toEqual([true]);
   const { backends: _, ...olderGraph } = graph;
@@ -295,16 +300,16 @@ test('a gateway keeps the counts of its cells exact only if no trace is split an
   expect([listMarkers(edges), listMarkers(backends)]).toEqual([[true], [true]]);
 });
 
-test('a TraceQL metric is cheaper over packs if their columns suffice', () => {
+test('a TraceQL metric has a lower estimated cost over packs, unless it needs whole traces', () => {
   const grid = { firstNs: baseNs, stepNs: 10_000_000_000n, count: 7, afterNs: baseNs - 1n };
-  const estimate = (query: string, windows: readonly RollupWindow[]): number[] => {
+  const estimateSpeedups = (query: string, windows: readonly RollupWindow[]): number[] => {
     const scanWindows = windows.map((window) => ({ ...window, boundNs: 0n, hasDeletedSpans: async () => false }));
     const view = { ...createTestView(windows), windows: () => scanWindows };
     return listBaseMetrics(parseTraceql(query)).map(({ spans: stage, metric }) =>
       Math.round(totalBytes / estimateMeasureBytes(stage, metric, grid, view)),
     );
   };
-  expect(estimate('{ kind = server } | rate() by (name)', unpacked)).toEqual([1]);
-  expect(estimate('{ kind = server } | rate() by (name)', packed)).toEqual([12]);
-  expect(estimate('{ kind = server } | rate() by (rootName)', packed)).toEqual([1]);
+  expect(estimateSpeedups('{ kind = server } | rate() by (name)', unpacked)).toEqual([1]);
+  expect(estimateSpeedups('{ kind = server } | rate() by (name)', packed)).toEqual([12]);
+  expect(estimateSpeedups('{ kind = server } | rate() by (rootName)', packed)).toEqual([1]);
 });

@@ -7,7 +7,7 @@ import { allTime } from '../../../src/query/time-range.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import { encodeSpanFields } from '../../otlp/bytes.ts';
 
-test('a placeholder is not counted as a span, and adds no service', () => {
+test('the placeholder for the log records of a missing span is not counted, and adds no service', () => {
   const bytes = encodeSpanFields();
   const scope = { resourceBytes: new Uint8Array(0), scopeBytes: recordScopeMarker };
   const builder = new CallGraphBuilder(Visibility.all, allTime);

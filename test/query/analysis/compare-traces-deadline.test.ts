@@ -18,6 +18,7 @@ const traces = Array.from({ length: 200 }, (_, index) => ({
   route: routes[index % 4] as string,
   isSlow: index % 16 < 4,
 }));
+/** Serves the traces as a gateway's cells would. Understands only conditions on `slow` and on the operation. */
 const remote: RemoteTraces = {
   finders: [
     async function* (condition, { fromNs, toNs }) {

@@ -5,6 +5,7 @@ import { findDependencies, buildServiceMap } from '../../../src/query/analysis/s
 import type { Callee, CallGraph } from '../../../src/query/analysis/call-graph.ts';
 import type { CallSeries } from '../../../src/query/aggregate/call-rates.ts';
 
+/** Returns a series of two steps with `calls + 1` calls in total, one of which failed. */
 const createSeries = (name: string, kind: string, to: string, calls: number): CallSeries => ({
   ...{ name, kind, to },
   calls: [calls, 1],

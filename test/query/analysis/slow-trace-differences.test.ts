@@ -76,7 +76,7 @@ function matchesRoot(trace: BankTrace, condition: SpanCondition): boolean {
     case 'duration':
       return condition.operator === '>' && durationNs > condition.ns;
     default:
-      throw new Error(`no root has a ${condition.kind} here`);
+      throw new Error(`unsupported condition kind: ${condition.kind}`);
   }
 }
 
@@ -194,9 +194,7 @@ const groupByOperation = (traces: readonly BankTrace[]): Pick<GroupsResponse, 'g
   }),
 });
 
-/**
- * In 40 rounds, a prototype identified the tenant 31 times within one operation, and 10 times across all operations.
- */
+// The analysis is statistical, so a deep run requires only 28 successes in 40 simulations.
 test('attributes slow requests to their tenant, and never to their operation', async () => {
   const successes = { within: 0, overall: 0 };
   for (let seed = 1; seed <= (isDeep ? 40 : 1); seed += 1) {

@@ -35,7 +35,7 @@ const encodeTrace = (spans: readonly TestSpan[]): SpanSlice[] =>
 
 type TraceFactory = (random: SeededRandom) => readonly TestSpan[];
 
-/** Compares 52 traces with 39 others, and returns all reported conditions and repeated calls. */
+/** Compares 52 selected (inside) traces with 39 others (outside). Returns the reported conditions and call counts. */
 function compare(seed: number, createInside: TraceFactory, createOutside: TraceFactory): string[] {
   const random = new SeededRandom(seed);
   const analyzer = new DifferenceAnalyzer();

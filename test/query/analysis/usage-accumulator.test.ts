@@ -1,3 +1,4 @@
+/** Sums model usage per group and per time step. `read` and `written` count input and output tokens. */
 import { expect, test } from 'vitest';
 import type { ModelUsage } from '../../../src/common/api-types.ts';
 import { replaceLongValue, UsageAccumulator } from '../../../src/query/analysis/usage-accumulator.ts';
@@ -21,6 +22,7 @@ test('keeps the time series consistent with the totals, including across merged 
 });
 
 test('keeps totals but drops the time series when there are too many values', () => {
+  // With 30,000 steps, an accumulator has room for the time series of only two values.
   const [highCardinality, merged] = [new UsageAccumulator(30_000), new UsageAccumulator(30_000)];
   for (const value of ['a', 'b', 'c']) highCardinality.addCall(usage(value), 1);
   const { usage: entries, overTime } = highCardinality.result();

@@ -1,4 +1,4 @@
-/** A pack has thousands of rows and scopes, so its selector must yield however large the condition or the pack is. */
+/** A selector finds the rows of a pack that may match. It must yield regularly, so as not to block the event loop. */
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { compilePackSelector } from '../../../src/query/filter/pack-selector.ts';

@@ -1,4 +1,7 @@
-/** Edge cases in which a block summary must not prune a match (rule S1). search.test.ts covers the common cases. */
+/**
+ * Edge cases in which a block summary must not prune a match (rule S1 in docs/protocol.md). search.test.ts covers the
+ * common cases.
+ */
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/raft/types.ts';
 import { compilePruner } from '../../../src/query/filter/pruning.ts';
@@ -81,7 +84,7 @@ function buildCrowdedWindow(tenants: readonly string[]): WindowSummary {
   return WindowSummary.decode(window.encode(realCodec), realCodec);
 }
 
-test('prunes a full window by tenant and service, and keeps every operation', () => {
+test('a window at its series limit is still pruned by tenant and service, and no operation is lost', () => {
   const window = buildCrowdedWindow([...'abcdefghijk', 'default']);
   const findBlocks = (condition: SpanCondition): number[] =>
     runSync(compilePruner(condition).findCandidates(window, null)).map(({ block }) => block.index);
@@ -92,7 +95,8 @@ test('prunes a full window by tenant and service, and keeps every operation', ()
   expect(findBlocks({ kind: 'operation', test: { kind: 'equals', text: 'operation 11.999' } })).toContain(11);
 });
 
-test('a full window without tenants has no overflow series, as in earlier releases', () => {
+test('a full window with only the default tenant uses the catch-all series, as in earlier releases', () => {
   const { labels, blocks } = buildCrowdedWindow(Array.from({ length: 10 }, () => 'default'));
+  // The limit is 8,192 series, and series 0 is the catch-all.
   expect([labels.length, new Set(blocks.at(-1)?.series)]).toEqual([8_192, new Set([0])]);
 });

@@ -94,7 +94,7 @@ describe('conditions on a failed payment span', () => {
     ['a disjunction', { kind: 'or', operands: [hasAttribute('user', exists), { kind: 'status', value: 2 }] }, true],
     ['an empty conjunction', { kind: 'and', operands: [] }, true],
     ['an empty disjunction', { kind: 'or', operands: [] }, false],
-  ])('%s', (_title, condition, isMatch) => {
+  ])('evaluates a condition and its negation: %s', (_title, condition, isMatch) => {
     expect(matchSpans(request, condition)).toEqual([isMatch]);
     expect(matchSpans(request, { kind: 'not', operands: condition })).toEqual([!isMatch]);
   });
@@ -115,6 +115,7 @@ describe('attribute values', () => {
       encodeSpansAsExport(encodeSpanFields(messageField(9, [bytesField(1, 'k'), bytesField(2, anyValue)]))),
       hasAttribute('k', value),
     )[0];
+  /** Encodes an AnyValue with `int_value`, which is varint field 3. */
   const int = (value: bigint): Uint8Array => {
     const bytes = [3 * 8];
     for (let rest = BigInt.asUintN(64, value); ; rest >>= 7n) {
@@ -193,7 +194,7 @@ describe('attribute values', () => {
     expect(isMatch(nested, valueIs('b'))).toBe(false);
   });
 
-  test('matches a map by any of its values at any depth, and bytes only by their key', () => {
+  test('matches a map by any of its values at any depth, and a bytes value only by its existence', () => {
     const entry = (key: string, value: Uint8Array): Buffer =>
       messageField(1, [bytesField(1, key), messageField(2, [Buffer.from(value)])]);
     const inner = messageField(6, [entry('role', bytesField(1, 'user')), entry('tokens', int(512n))]);
@@ -213,7 +214,7 @@ describe('attribute values', () => {
     expect(isMatch(int(404n), startsWith('5'))).toBe(false);
   });
 
-  test('uses the last of several values, and concatenates consecutive arrays', () => {
+  test('if an AnyValue has several value fields, uses the last one, but concatenates consecutive arrays', () => {
     const a = bytesField(1, 'a');
     expect(isMatch(Buffer.concat([a, bytesField(1, 'b')]), valueIs('a'))).toBe(false);
     expect(isMatch(Buffer.concat([a, bytesField(7, 'b')]), valueIs('a'))).toBe(false);
@@ -261,7 +262,7 @@ describe('regular expressions', () => {
     },
   );
 
-  test('matches a span without a name after a longer span with a name', () => {
+  test("matches an unnamed span, although the reused SpanFields last held a longer span's name", () => {
     const none = new Uint8Array(0);
     const { matches } = compileSpanCondition(operation('^$')).forScope({ resourceBytes: none, scopeBytes: none });
     const fields = new SpanFields();

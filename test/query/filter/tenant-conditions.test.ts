@@ -1,4 +1,4 @@
-/** The caches that make tenants cheap must never confuse two tenants or two writers. */
+/** The caches of decoded names and of match results must never confuse two tenants or two writers. */
 import { expect, test } from 'vitest';
 import { readProvenance, readTenant, withProvenance } from '../../../src/otlp/provenance.ts';
 import { compileSpanCondition } from '../../../src/query/filter/span-matcher.ts';

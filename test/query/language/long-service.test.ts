@@ -18,7 +18,8 @@ import { encodeAttribute } from '../../support/shop-model.ts';
 import { getRollupWindows } from '../node-windows.ts';
 import { createTestView } from '../stored-windows.ts';
 
-const [entries, minuteMs] = [60, 60_000];
+const entryCount = 60;
+const minuteMs = 60_000;
 /** Each character takes three bytes, so the name exceeds the limit in bytes but not in characters. */
 const longName = '価'.repeat(50);
 /** A long name that still fits in the index. */
@@ -40,7 +41,7 @@ function createExport(service: string, number: number): EncodedProtobuf {
 test('reads only the blocks that contain a service with an overlong name', async () => {
   const node = new IndexedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
   await node.start();
-  const services = Array.from({ length: entries }, (_, index) =>
+  const services = Array.from({ length: entryCount }, (_, index) =>
     index % 20 === 2 ? longName : index % 20 === 3 ? fittingName : 'cart',
   );
   for (const [index, service] of services.entries()) await node.append([createExport(service, index)]);
@@ -84,7 +85,7 @@ test('reads only the blocks that contain a service with an overlong name', async
   expect(sumCounts(longNameRates.series.flatMap(({ calls }) => calls))).toBe(countByService(longName));
 
   for (const [q, expected] of [
-    ['', entries],
+    ['', entryCount],
     ['service:cart', countByService('cart')],
     [`service:${longName}`, countByService(longName)],
   ] as const) {

@@ -452,52 +452,11 @@ test('formats non-canonical trees as equivalent queries', () => {
   );
 });
 
+/** Keywords, values and punctuation of the query language, from which random queries are assembled. */
 const tokens = fc.constantFrom(
-  ...[
-    'service',
-    'kind',
-    'a',
-    'trace',
-    'last',
-    'error',
-    'root',
-    'or',
-    'and',
-    'not',
-    'server',
-    '5',
-    '200ms',
-    '1h',
-    '.',
-    '~',
-  ],
-  ...[
-    ':',
-    '=',
-    '!=',
-    '!',
-    '<',
-    '>',
-    '>=',
-    '==',
-    '-',
-    '(',
-    ')',
-    '{',
-    '}',
-    '!{',
-    '"',
-    "'",
-    '/',
-    '\\',
-    '*',
-    '^',
-    ' ',
-    ' ',
-    ' ',
-    '\n',
-    '&&',
-  ],
+  ...['service', 'kind', 'a', 'trace', 'last', 'error', 'root', 'or', 'and', 'not', 'server', '5', '200ms', '1h'],
+  ...['.', '~', ':', '=', '!=', '!', '<', '>', '>=', '==', '-', '(', ')', '{', '}', '!{', '"', "'", '/', '\\'],
+  ...['*', '^', ' ', ' ', ' ', '\n', '&&'],
 );
 
 test('parses any text or rejects it with a QueryError whose suggestion is valid', () => {
@@ -530,7 +489,7 @@ test('parses a query of the maximum length in bounded CPU time', () => {
       } catch (thrown) {
         expect(thrown).toBeInstanceOf(QueryError);
       }
-      // In microseconds.
+      // `cpuUsage` reports microseconds.
       expect(process.cpuUsage(start).user).toBeLessThan(500_000);
     }),
     { numRuns: numRuns / 4 },

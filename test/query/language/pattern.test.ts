@@ -1,5 +1,5 @@
 /**
- * Alternations of literal names bypass RE2 and run in the built-in engine. They must match exactly what RE2 matches.
+ * Alternations of literal names bypass RE2 and run as a native RegExp. They must match exactly what RE2 matches.
  */
 import fc from 'fast-check';
 import { RE2JS } from 're2js';

@@ -16,7 +16,7 @@ import { encodeTestExport, makeTraceId } from '../../store/export-fixtures.ts';
 import { LogBuilder, packEntries } from '../../store/packs/pack-fixtures.ts';
 import { createTestView } from '../stored-windows.ts';
 
-/** Returns a log with one block per name, which has one span of trace 1. */
+/** Returns a log with one block per name. Each block has a single span with that name, and all belong to trace 1. */
 function createLog(names: readonly string[]): LogBuilder {
   const log = new LogBuilder();
   for (const text of names)
@@ -77,7 +77,7 @@ test('a scan does not read a local block from a pack of the Raft log that appear
   const packs = { find: () => (isPacked ? pack : null), open: async () => (isPacked ? pack : null) };
   const raftBlock = toBlock({ log: '', read: async () => raftEntries[0] ?? null, packs });
   const localBlock = toBlock({ log: 'local', read: async () => localEntries[0] ?? null });
-  // The first group is full, so the Raft block starts the second.
+  // A scan reads `scanConcurrency` blocks at a time. Local blocks fill one batch, so the Raft block starts the next.
   const blocks = [...Array.from({ length: scanConcurrency }, () => localBlock), raftBlock, localBlock];
   const names: string[] = [];
   await new SpanScan(createTestView([]), everySpan, allTime).visit(blocks, (_, bytes, fields) => {

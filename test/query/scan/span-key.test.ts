@@ -1,4 +1,4 @@
-/** Spans get different keys even if their IDs are counters. */
+/** A span's key is a hash of its trace ID and span ID. Keys must not collide even if the IDs are counters. */
 import { expect, test } from 'vitest';
 import { computeSpanKey } from '../../../src/query/scan/block-spans.ts';
 
@@ -9,6 +9,7 @@ test.each([
   ['the start of both IDs', [0, 16]],
   ['the end of both IDs', [14, 22]],
 ])('spans that differ only at %s have different keys', (_, offsets) => {
+  // A 16-byte trace ID, followed by an 8-byte span ID.
   const ids = Buffer.alloc(24, 1);
   const keys = new Set<number>();
   for (let counter = 0; counter < 2_000; counter += 1) {

@@ -69,6 +69,7 @@ test("does not reveal the start times of other services' spans to a restricted c
   const request = { condition: { kind: 'root' }, time: { fromNs: 0n, toNs: msToNs(nowMs) } } as const;
   // The deadline expires before any block is read.
   const options = { ...node.machine.platform, logs, deadlineMs: 0 };
+  // `searchedToNs` is the time back to which the scan is complete. A restricted client gets it rounded up to a minute.
   const getSearchedToNs = async (services: ReadonlySet<string> | null): Promise<bigint> =>
     (
       await node.machine.wait(

@@ -1,3 +1,4 @@
+/** The throttle delays searches to limit their share of the node's time while it also serves exports and lookups. */
 import { expect, test } from 'vitest';
 import type { Clock } from '../../../src/platform/clock.ts';
 import { QueryThrottle } from '../../../src/query/scan/throttle.ts';
@@ -8,7 +9,7 @@ class BusyNode {
   /** The rate of exports and lookups. */
   requestsPerSecond = 0;
   #nowMs = 1_000;
-  #otherWork = 0;
+  #requestCount = 0;
   #delayedMs = 0;
   readonly #clock: Clock = {
     nowMs: () => this.#nowMs,
@@ -31,12 +32,12 @@ class BusyNode {
         }
       },
     },
-    countOtherWork: () => Math.floor(this.#otherWork),
+    countOtherWork: () => Math.floor(this.#requestCount),
   });
 
   #advance(ms: number): void {
     this.#nowMs += ms;
-    this.#otherWork += (this.requestsPerSecond * ms) / 1_000;
+    this.#requestCount += (this.requestsPerSecond * ms) / 1_000;
   }
 
   *#work(ms: number): Generator<void, void, void> {

@@ -57,7 +57,7 @@ async function waitForHourlyRollups(node: IndexedNode): Promise<void> {
   }
 }
 
-test('matches a full scan after late spans, trims, restarts and index rebuilds', async () => {
+test('counts from hourly rollups match a full scan after late spans, trims and crashes', async () => {
   const readCounts = { hours: 0, blocks: 0 };
   for (let seed = 1; seed <= (isDeep ? 100 : 4); seed += 1) {
     const node = new IndexedNode(seed, smallWindows);

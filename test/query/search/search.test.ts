@@ -1,6 +1,6 @@
 /**
  * Compares search with a full scan on random logs. The results must be equal whether index windows are in memory, on
- * disk or without summaries, and wherever pages end (invariants Q1, Q3 and Q5).
+ * disk or without summaries, and wherever pages end (invariants Q1, Q3 and Q5 in test/sim/invariants.ts).
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -31,8 +31,10 @@ import { generateTraceCondition } from '../random-query.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 
 interface PageScope {
+  /** The page covers the log entries in (above, upTo]. */
   readonly above: LogIndex;
   readonly upTo: LogIndex;
+  /** The deadline of the page, as a number of clock reads. */
   readonly maxWork: number;
   readonly services: ServiceSet;
 }
@@ -145,7 +147,7 @@ class Searcher {
     return { ids: ids.toSorted(), isComplete };
   }
 
-  async page(
+  async readPage(
     request: SearchRequest,
     scope: PageScope,
   ): Promise<{ readonly traces: readonly RankedSummary[]; readonly end: SearchEnd }> {
@@ -174,6 +176,7 @@ const stringify = (value: object): string =>
 interface TestQuery {
   readonly traces: TraceCondition;
   readonly time: TimeRangeNs;
+  /** The query covers the log entries in (above, upTo]. */
   readonly above: LogIndex;
   readonly upTo: LogIndex;
   /** The services that the client may read, or null for all. */
@@ -192,9 +195,7 @@ async function searchAll(
 ): Promise<RankedSummary[]> {
   const summaries: RankedSummary[] = [];
   let after: SearchPosition | null = null;
-  /**
-   * Bounds the deadline of each page: 1 ends it as early as possible, 40 at a random point, and 0 only when it is full.
-   */
+  // With a bound of 1, each page times out as early as possible, and with 40, at a random point. 0 means no deadline.
   const deadlineBound = random.pick([1, 40, 0, 0]);
   const maxPages = 2 * expected.length + 500;
   for (let pages = 0; pages < maxPages; pages += 1) {
@@ -202,7 +203,7 @@ async function searchAll(
     searcher.applyTo(upTo);
     const limit = 1 + random.below(random.pick([3, 30]));
     const maxWork = deadlineBound === 0 ? Infinity : random.below(deadlineBound);
-    const page = await searcher.page({ traces, time, limit, after }, { above, upTo, maxWork, services });
+    const page = await searcher.readPage({ traces, time, limit, after }, { above, upTo, maxWork, services });
     summaries.push(...page.traces);
     const { next, searchedToNs, isTruncated } = page.end;
     expect(page.traces.length).toBeLessThanOrEqual(limit);

@@ -98,12 +98,13 @@ test('a condition on both events and links tests a limited number of pairs', () 
       ...Array.from({ length }, (_, index) => messageField(11, [bytesField(2, `event ${index}`)])),
       ...Array.from({ length }, (_, index) => messageField(13, [encodeAttribute(4, 'cause', `link ${index}`)])),
     );
+  // The limit is 512 × 512 pairs. A matching query stops at its first match, and so stays below the limit.
   const matchingQuery = '{ event:name = "event 1" && link.cause = "link 2" }';
-  const failingQuery = '{ event:name = link.cause }';
-  expect(runQuery(failingQuery, createLinkedSpan(128))).toHaveLength(0);
+  const nonMatchingQuery = '{ event:name = link.cause }';
+  expect(runQuery(nonMatchingQuery, createLinkedSpan(128))).toHaveLength(0);
   const largeSpan = createLinkedSpan(513);
   expect(runQuery(matchingQuery, largeSpan)).toHaveLength(1);
-  expect(() => runQuery(failingQuery, largeSpan)).toThrow('513 events and 513 links');
+  expect(() => runQuery(nonMatchingQuery, largeSpan)).toThrow('513 events and 513 links');
 });
 
 test('traceDuration is not extended by a span without a start time', () => {

@@ -1,3 +1,7 @@
+/**
+ * The decoder caches the last span. A span that is rebuilt from only some columns of a pack can be zero bytes long, and
+ * then starts at the same offset as the next span.
+ */
 import { expect, test } from 'vitest';
 import { decodeStoredSpan } from '../../../src/query/traceql/span-decoder.ts';
 import type { BlockScope } from '../../../src/store/blocks/scope-table.ts';
@@ -9,7 +13,7 @@ const createScope = (service: string): BlockScope => ({
   scopeBytes: new Uint8Array(0),
 });
 
-test('distinguishes spans that start at the same offset, as the empty partial spans of a pack do', () => {
+test('does not return the cached span for another span that starts at the same offset', () => {
   const [cart, payment] = [createScope('cart'), createScope('payment')];
   const bytes = bytesField(5, 'charge');
   const decode = (scope: BlockScope, end: number): string[] => {

@@ -32,6 +32,7 @@ test('does not list the overflow series of a block with too many operations', as
     },
     options,
   );
+  // A block records at most 1,024 operations. The rest are in the overflow series, whose operation name is empty.
   expect(values).toHaveLength(1_024);
   expect(values).not.toContain('');
 });
