@@ -15,20 +15,23 @@ import { eventually } from '../support/quorate-client.ts';
 import { TestNode } from './test-node.ts';
 
 let node: TestNode;
-let count = 0;
+let traceIdCount = 0;
 beforeAll(async () => {
   node = await TestNode.start();
 });
 afterAll(async () => node.stop());
 afterEach(async () => {
-  const response = await post({ 'content-type': 'application/json' }, encodeJsonExport([createJsonSpan(newId())]));
+  const response = await post(
+    { 'content-type': 'application/json' },
+    encodeJsonExport([createJsonSpan(createTraceId())]),
+  );
   expect(response.status, 'the node still accepts spans').toBe(200);
 });
 
 /** Returns a trace ID that is unique within this file. */
-function newId(): string {
-  count += 1;
-  return count.toString(16).padStart(31, '0').padStart(32, 'c');
+function createTraceId(): string {
+  traceIdCount += 1;
+  return traceIdCount.toString(16).padStart(31, '0').padStart(32, 'c');
 }
 const spanId = '0102030405060708';
 const encodeSpan = (traceId: string, ...fields: Uint8Array[]): Buffer =>
@@ -57,6 +60,7 @@ const protobuf = { 'content-type': 'application/x-protobuf' };
 const json = { 'content-type': 'application/json' };
 
 describe('malformed protobuf', () => {
+  // Each body contains the valid trace ID `good`. The tags a301 and a401 start and end a protobuf group.
   const rows: [string, (good: string) => Uint8Array][] = [
     ['a truncated varint', (good) => encodeSingleSpanExport(good, hex('30 80'))],
     ['an overlong varint', (good) => encodeSingleSpanExport(good, hex('30 ffffffffffffffffffff01'))],
@@ -85,7 +89,7 @@ describe('malformed protobuf', () => {
     ['a message without its last byte', (good) => encodeSingleSpanExport(good, bytesField(5, 'name')).subarray(0, -1)],
   ];
   test.each(rows)('returns 400 and stores nothing for %s', async (_, body) => {
-    const good = newId();
+    const good = createTraceId();
     const response = await post(protobuf, body(good));
     expect([response.status, response.headers.get('content-type')]).toEqual([400, 'application/x-protobuf']);
     expect(decodeReference('RpcStatus', Buffer.from(await response.arrayBuffer()))).toMatchObject({
@@ -98,7 +102,7 @@ describe('malformed protobuf', () => {
   });
 
   test('treats groups within the limits as unknown fields', async () => {
-    const good = newId();
+    const good = createTraceId();
     expect((await post(protobuf, encodeSingleSpanExport(good, hex('a301 0801 a301 a401 a401')))).status).toBe(200);
     expect(await isStored(good)).toBe(true);
   });
@@ -107,7 +111,7 @@ describe('malformed protobuf', () => {
 describe('an invalid span among valid ones', () => {
   const encodeIds = (traceId: Uint8Array, spanIdBytes: Uint8Array): Buffer =>
     Buffer.concat([bytesField(1, traceId), bytesField(2, spanIdBytes)]);
-  const span = (...fields: Uint8Array[]): Buffer => encodeSpan(newId(), ...fields);
+  const span = (...fields: Uint8Array[]): Buffer => encodeSpan(createTraceId(), ...fields);
   const repeat = (times: number, field: Uint8Array): Buffer =>
     Buffer.concat(Array.from({ length: times }, () => field));
   const attribute = encodeSpanAttribute(bytesField(1, 'v'));
@@ -148,7 +152,7 @@ describe('an invalid span among valid ones', () => {
     ['a name of 5 MiB', () => span(bytesField(5, 'n'.repeat(5 << 20))), 'at most 4194304 bytes'],
   ];
   test.each(rows)('rejects only the span with %s, and identifies it in a 200 response', async (_, bad, message) => {
-    const [before, after] = [newId(), newId()];
+    const [before, after] = [createTraceId(), createTraceId()];
     const response = await post(protobuf, encodeSpansAsExport(encodeSpan(before), bad(), encodeSpan(after)));
     expect(response.status).toBe(200);
     expect(decodeReference('ExportTraceServiceResponse', Buffer.from(await response.arrayBuffer()))).toEqual({
@@ -166,15 +170,15 @@ describe('an invalid span among valid ones', () => {
 
 describe('unusual but valid requests', () => {
   test('preserves invalid UTF-8 in a protobuf string', async () => {
-    const good = newId();
+    const good = createTraceId();
     const body = encodeSingleSpanExport(good, bytesField(5, hex('ff fe 61')));
     expect((await post(protobuf, body)).status).toBe(200);
     const stored = await fetch(`${node.url}/api/v1/traces/${good}`, { headers: { accept: 'application/x-protobuf' } });
     expect(Buffer.from(await stored.arrayBuffer()).equals(body)).toBe(true);
   });
 
-  test('accepts agent spans with 10,000 attributes or a 3 MiB value', async () => {
-    const good = newId();
+  test('accepts GenAI spans with 10,000 attributes or a 3 MiB value', async () => {
+    const good = createTraceId();
     const attributes = Array.from({ length: 10_000 }, (_, index) =>
       messageField(9, [bytesField(1, `llm.messages.${index}`), bytesField(2, bytesField(1, 'part'))]),
     );
@@ -189,7 +193,7 @@ describe('unusual but valid requests', () => {
   });
 
   test('accepts an end time before the start time, an unknown kind, an empty attribute value and a duplicate key', async () => {
-    const good = newId();
+    const good = createTraceId();
     const unusualFields = [
       fixed64Field(7, 9n),
       fixed64Field(8, 1n),
@@ -202,7 +206,7 @@ describe('unusual but valid requests', () => {
   });
 
   test('accepts a message that is split across several gzip members', async () => {
-    const good = newId();
+    const good = createTraceId();
     const body = encodeSingleSpanExport(good);
     const members = [body.subarray(0, 9), body.subarray(9)].map((part) => gzipSync(part));
     const response = await post({ ...protobuf, 'content-encoding': 'gzip' }, Buffer.concat(members));
@@ -218,7 +222,7 @@ describe('unusual but valid requests', () => {
     ['zstd', zstdCompressSync],
     ['identity', (bytes: Uint8Array) => Buffer.from(bytes)],
   ] as const)('accepts Content-Encoding "%s"', async (name, compress) => {
-    const good = newId();
+    const good = createTraceId();
     expect((await post({ ...protobuf, 'content-encoding': name }, compress(encodeSingleSpanExport(good)))).status).toBe(
       200,
     );
@@ -234,15 +238,27 @@ describe('requests that are rejected entirely', () => {
     ['a gzip bomb', gzip, () => gzipSync(zeros), 413, 'maximum compression ratio of 100'],
     ['a zstd bomb', zstd, () => zstdCompressSync(zeros), 413, 'maximum compression ratio of 100'],
     ['65 MiB', protobuf, () => zeros.subarray(0, 65 << 20), 413, 'larger than 67108864 bytes'],
-    ['an uncompressed body labeled as gzip', gzip, () => encodeSingleSpanExport(newId()), 400, 'not valid gzip'],
+    [
+      'an uncompressed body labeled as gzip',
+      gzip,
+      () => encodeSingleSpanExport(createTraceId()),
+      400,
+      'not valid gzip',
+    ],
     [
       'a body that is compressed twice',
       gzip,
-      () => gzipSync(gzipSync(encodeSingleSpanExport(newId()))),
+      () => gzipSync(gzipSync(encodeSingleSpanExport(createTraceId()))),
       400,
       'malformed',
     ],
-    ['truncated gzip', gzip, () => gzipSync(encodeSingleSpanExport(newId())).subarray(0, -9), 400, 'not valid gzip'],
+    [
+      'truncated gzip',
+      gzip,
+      () => gzipSync(encodeSingleSpanExport(createTraceId())).subarray(0, -9),
+      400,
+      'not valid gzip',
+    ],
     ['an unknown coding', { ...protobuf, 'content-encoding': 'br' }, () => 'x', 415, 'gzip, deflate, zstd, snappy'],
     ['the coding "none"', { ...protobuf, 'content-encoding': 'none' }, () => 'x', 415, 'or omit the header'],
     ['two codings', { ...protobuf, 'content-encoding': 'gzip, gzip' }, () => 'x', 415, 'gzip, deflate, zstd, snappy'],
@@ -328,7 +344,7 @@ describe('JSON', () => {
     ['a parent ID that is not hexadecimal', { parentSpanId: 'xyz' }, 'parentSpanId'],
   ];
   test.each(invalidSpans)('rejects only the span with %s, and reports the path', async (_, span, path) => {
-    const [bad, good] = [newId(), newId()];
+    const [bad, good] = [createTraceId(), createTraceId()];
     const response = await post(json, encodeJsonExport([span && createJsonSpan(bad, span), createJsonSpan(good)]));
     expect([response.status, await response.json()]).toEqual([
       200,
@@ -342,7 +358,7 @@ describe('JSON', () => {
   });
 
   const deepValue = (depth: number): string => `${'{"arrayValue":{"values":['.repeat(depth)}${']}}'.repeat(depth)}`;
-  const acceptedRequests: [string, (bad: string, good: string) => string, number][] = [
+  const acceptedRequests: [name: string, body: (bad: string, good: string) => string, rejectedSpans: number][] = [
     [
       'a value nested 10,000 deep',
       (bad, good) => formatExport(bad, `"attributes":[{"key":"k","value":${deepValue(10_000)}}]`, good),
@@ -377,11 +393,12 @@ describe('JSON', () => {
   test.each(acceptedRequests)(
     'returns 200 and stores the valid spans of a request with %s',
     async (_, body, rejected) => {
-      const [bad, good] = [newId(), newId()];
+      const [bad, good] = [createTraceId(), createTraceId()];
       const response = await post(json, body(bad, good));
       const { partialSuccess } = (await response.json()) as { partialSuccess?: { rejectedSpans: string } };
       expect([response.status, partialSuccess?.rejectedSpans ?? '0']).toEqual([200, String(rejected)]);
       expect([await isStored(bad), await isStored(good)]).toEqual([rejected === 0, true]);
+      // The `__proto__` key must not pollute Object.prototype.
       expect(({} as { name?: string }).name).toBeUndefined();
     },
   );
@@ -404,7 +421,7 @@ describe('common mistakes in OTLP JSON', () => {
   });
 
   test('accepts a number in a string field, and drops an object in one with a warning', async () => {
-    const good = newId();
+    const good = createTraceId();
     const response = await post(
       json,
       encodeJsonExport([createJsonSpan(good, { name: 7, status: { code: 2, message: {} } })]),
@@ -437,7 +454,7 @@ async function receiveAll(socket: Socket): Promise<string> {
 
 describe('connections', () => {
   test('responds to a client that half-closes after its request', async () => {
-    const good = newId();
+    const good = createTraceId();
     const body = encodeSingleSpanExport(good);
     const head = `POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-type: application/x-protobuf\r\ncontent-length: ${body.length}\r\n\r\n`;
     expect(await rawRequest(head, Buffer.from(body))).toContain('HTTP/1.1 200 OK');
@@ -445,7 +462,7 @@ describe('connections', () => {
   });
 
   test('stores nothing and releases the reserved memory if the client half-closes in the middle of the body', async () => {
-    const good = newId();
+    const good = createTraceId();
     const body = encodeSingleSpanExport(good);
     const head = `POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-type: application/x-protobuf\r\ncontent-length: ${body.length}\r\n\r\n`;
     const response = await rawRequest(head, Buffer.from(body.subarray(0, -1)));
@@ -506,7 +523,9 @@ describe('connections', () => {
       const body = encodeJsonExport([createJsonSpan(id)]);
       return `POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
     };
-    const response = await rawRequest(formatRequest(newId()) + formatRequest(newId()) + formatRequest(newId()));
+    const response = await rawRequest(
+      formatRequest(createTraceId()) + formatRequest(createTraceId()) + formatRequest(createTraceId()),
+    );
     expect(response.split('HTTP/1.1 200 OK')).toHaveLength(4);
   });
 
@@ -530,7 +549,7 @@ describe('timeouts and resource limits', () => {
     );
     const [missingHeadersResponse, missingBodyResponse] = await responses;
     expect(missingHeadersResponse).toContain(' 408 ');
-    // Exporters drop their spans after a 408.
+    // A stalled body gets 503, because exporters retry after a 503 but drop their spans after a 408.
     expect(missingBodyResponse).toContain(' 503 ');
     expect(
       await limitedNode.readMetric('quorate_otlp_requests_total{protocol="http",encoding="json",code="unavailable"}'),

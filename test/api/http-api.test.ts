@@ -147,7 +147,7 @@ describe('POST /v1/traces', () => {
     ['/v1/metrics', 'does not store this signal: set OTEL_METRICS_EXPORTER=none'],
     ['/v1/traces/v1/logs', 'send log records to /v1/logs'],
   ])(
-    'responds to an export to %s with the correct endpoint, in the encoding of the request',
+    'an export to %s gets a 404 that names the correct endpoint, in the encoding of the request',
     async (path, expected) => {
       const message = expected.replace('GRPC', String(node.node.grpc.port));
       const warningsBefore = warnings.length;
@@ -167,17 +167,15 @@ describe('POST /v1/traces', () => {
   ])(
     'responds to %s with a readable error, and logs it at most once',
     async (_, bytes, expectedText, expectedWarning) => {
-      const port = String(node.node.grpc.port);
       const warningsBefore = warnings.length;
       for (let n = 0; n < 2; n += 1) {
         const socket = connect(node.node.http.port, '127.0.0.1');
         socket.write(bytes, 'latin1');
         const text = Buffer.concat(await socket.toArray()).toString();
         expect(text).toMatch(/^HTTP\/1\.1 400 /);
-        expect(text).toContain(expectedText.replace('GRPC', port));
+        expect(text).toContain(expectedText);
       }
-      const expectedWarnings =
-        expectedWarning === null ? [] : [expect.stringContaining(expectedWarning.replace('GRPC', port))];
+      const expectedWarnings = expectedWarning === null ? [] : [expect.stringContaining(expectedWarning)];
       expect(warnings.slice(warningsBefore)).toEqual(expectedWarnings);
     },
   );
@@ -246,7 +244,8 @@ describe('GET /api/v1/traces/:traceId', () => {
     ['an unknown trace', '/api/v1/traces/00000000000000000000000000000fff', 404, 'not-found'],
     ['an invalid ID', '/api/v1/traces/xyz', 400, 'bad-request'],
     ['an all-zero ID', `/api/v1/traces/${'0'.repeat(32)}`, 400, 'bad-request'],
-    ['a lease read (bug r4)', `/api/v1/traces/${traceId}?consistency=lease`, 400, 'bad-request'],
+    // Lease reads are not offered, because they depend on clocks (bug r4 in test/raft/known-bugs.ts).
+    ['a lease read', `/api/v1/traces/${traceId}?consistency=lease`, 400, 'bad-request'],
     ['an unknown consistency level', `/api/v1/traces/${traceId}?consistency=maybe`, 400, 'bad-request'],
     ['an unknown route', '/api/v9', 404, 'no-such-path'],
   ])('returns an error for %s', async (_, path, status, code) => {
@@ -470,7 +469,7 @@ describe('cross-origin requests', () => {
       { origin: 'http://localhost:8', host: 'localhost:9', 'sec-fetch-site': 'same-site' },
     ],
     ['a DNS rebinding origin', 403, { origin: 'http://evil.example:9', host: 'evil.example:9' }],
-  ])('a cluster change from %s is checked against the origin policy', async (_, status, headers) => {
+  ])('a cluster change from %s gets status %i', async (_, status, headers) => {
     const response = await send({ method: 'POST', path: '/api/v1/cluster/leader', headers });
     expect(response.status).toBe(status);
     const removal = await send({ method: 'DELETE', path: '//api/v1/cluster/members/n9', headers });
@@ -480,7 +479,7 @@ describe('cross-origin requests', () => {
 });
 
 describe('monitoring', () => {
-  test('reports disk space, queues and leadership transfers', async () => {
+  test('reports disk space, queues and leadership transfers ("hand-overs")', async () => {
     const { body } = createSmallExport(new SeededRandom(77), { spans: 1 });
     await fetch(`${url}/v1/traces`, { method: 'POST', headers: { 'content-type': 'application/x-protobuf' }, body });
     const cluster = (await (await fetch(`${url}/api/v1/cluster`)).json()) as Record<string, unknown>;

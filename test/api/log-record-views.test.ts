@@ -1,4 +1,7 @@
-/** How the CLI, MCP, the live tail, exception groups and trace summaries present log records and placeholders. */
+/**
+ * How the CLI, MCP, the live tail, exception groups and trace summaries present log records and placeholders. A
+ * placeholder is a span that a read creates to hold the records of a missing span.
+ */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { isExceptionEvent } from '../../src/otlp/span-outcome.ts';
@@ -10,7 +13,10 @@ import { TestNode } from './test-node.ts';
 const startMs = Date.now() - 600_000;
 const at = (offsetMs: number): bigint => toNs(startMs + offsetMs);
 const values = { 'exception.type': 'CardDeclined', 'exception.message': 'the bank refused' };
-/** Each form of the same exception has its own trace and service. */
+/**
+ * The same exception as a span event, as a log record, as both, and as a record with a custom event name. Each form has
+ * its own trace and service.
+ */
 const forms = ['event', 'record', 'both', 'renamed'] as const;
 
 let node: TestNode;

@@ -1,4 +1,7 @@
-/** Log records on a real node: which are stored, and how each API presents them. */
+/**
+ * Log records on a real node: which are stored, and how each API presents them. If a record's span is missing, a read
+ * creates a placeholder span to hold the record.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { buildLogsExport, type JsonLogRecord, postLogs, sendLogs } from '../support/json-logs.ts';
@@ -33,7 +36,7 @@ const orphan: JsonLogRecord = {
 
 let node: TestNode;
 let traceBeforeRecords: string;
-const lookUp = async (path: string): Promise<string> => (await fetch(`${node.url}${path}`)).text();
+const fetchText = async (path: string): Promise<string> => (await fetch(`${node.url}${path}`)).text();
 
 interface FoundTrace {
   readonly traceId: string;
@@ -55,7 +58,7 @@ beforeAll(async () => {
     { trace: 'pay', id: 'charge', parent: 'checkout', startNs: at(1), endNs: at(9) },
     { trace: 'other', id: 'charge', startNs: at(2), endNs: at(9) },
   ]);
-  traceBeforeRecords = await lookUp(`/api/v1/traces/${deriveTraceId('pay')}`);
+  traceBeforeRecords = await fetchText(`/api/v1/traces/${deriveTraceId('pay')}`);
   // The second export is a retry.
   for (let attempt = 0; attempt < 2; attempt += 1)
     expect(await sendLogs(node.url, [exception, score, orphan])).toEqual({});
@@ -63,8 +66,8 @@ beforeAll(async () => {
 afterAll(() => node.stop());
 
 describe('lookups', () => {
-  test('the native lookup does not change, and does not find a trace that has only records', async () => {
-    expect(await lookUp(`/api/v1/traces/${deriveTraceId('pay')}`)).toBe(traceBeforeRecords);
+  test('the native lookup omits records, and does not find a trace that has only records', async () => {
+    expect(await fetchText(`/api/v1/traces/${deriveTraceId('pay')}`)).toBe(traceBeforeRecords);
     expect((await fetch(`${node.url}/api/v1/traces/${deriveTraceId('crash')}`)).status).toBe(404);
   });
 
@@ -85,11 +88,11 @@ describe('lookups', () => {
     ['Tempo', '/tempo/api/v2/traces/'],
     ['Zipkin', '/zipkin/api/v2/trace/'],
   ])('%s shows a record once as an event, and a placeholder for a missing span', async ([, path]) => {
-    const trace = await lookUp(`${path}${deriveTraceId('pay')}`);
+    const trace = await fetchText(`${path}${deriveTraceId('pay')}`);
     expect(trace.match(/charging failed for zebra/g), trace).toHaveLength(1);
     expect(trace).toContain('gen_ai.evaluation.result');
     expect(trace).not.toContain('missing span');
-    const crashedTrace = await lookUp(`${path}${deriveTraceId('crash')}`);
+    const crashedTrace = await fetchText(`${path}${deriveTraceId('crash')}`);
     expect(crashedTrace).toContain('OutOfMemory');
     expect(crashedTrace).toContain('missing span');
   });
@@ -109,7 +112,7 @@ describe('searches', () => {
     expect((await search(query)).map(({ traceId }) => traceId)).toEqual(traces.map(deriveTraceId));
   });
 
-  test('a record after the time range makes its span match', async () => {
+  test('a span within the time range matches through a record that is dated after the range', async () => {
     expect(await search('gen_ai.evaluation.name=relevance', startMs + 1_000)).toMatchObject([
       { traceId: deriveTraceId('pay'), spans: 2 },
     ]);

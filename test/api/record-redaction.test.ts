@@ -23,7 +23,7 @@ interface Scenario {
   readonly rules: Partial<RedactionRules>;
   /** Redaction must remove the card number and every word that starts with `SECRET`. */
   readonly records: readonly JsonLogRecord[];
-  /** Fragments of the response of `/logs`. */
+  /** Strings that must survive redaction, and so appear in the response of `/logs`. */
   readonly kept: readonly string[];
 }
 
@@ -111,7 +111,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
 };
 
 /** Sends the records once per protocol and encoding, each time in another trace. Returns the labels of the traces. */
-async function exportEverywhere(node: TestNode, records: readonly JsonLogRecord[]): Promise<string[]> {
+async function exportOverAllProtocols(node: TestNode, records: readonly JsonLogRecord[]): Promise<string[]> {
   const inTrace = (trace: string): JsonLogRecord[] =>
     records.map((record, index) => ({ ...record, trace, span: 'call', timeNs: at(index) }));
   const encode = (trace: string): Buffer =>
@@ -129,7 +129,8 @@ async function exportEverywhere(node: TestNode, records: readonly JsonLogRecord[
   return ['json', 'protobuf', 'grpc'];
 }
 
-async function store(
+/** Stores the records on a new node, reads them back, and then searches its data directory for their secrets. */
+async function storeAndSearch(
   records: readonly JsonLogRecord[],
   rules: Partial<RedactionRules> | null,
 ): Promise<{ secrets: string[]; storedSecrets: string[]; responses: string[] }> {
@@ -138,7 +139,7 @@ async function store(
   onTestFinished(() => rmSync(node.dataDir, { recursive: true }));
   const responses: string[] = [];
   try {
-    for (const trace of await exportEverywhere(node, records)) {
+    for (const trace of await exportOverAllProtocols(node, records)) {
       const url = `${node.url}/api/v1/traces/${deriveTraceId(trace)}`;
       // If redaction removed `recordScopeMarker` from their scope, the records would be returned as spans.
       expect((await fetch(url)).status).toBe(404);
@@ -152,10 +153,11 @@ async function store(
 }
 
 test.for(Object.entries(scenarios))('%s stores no secret, and keeps the records', async ([, scenario]) => {
-  const { storedSecrets, responses } = await store(scenario.records, scenario.rules);
+  const { storedSecrets, responses } = await storeAndSearch(scenario.records, scenario.rules);
   expect(storedSecrets).toEqual([]);
   for (const response of responses) {
     expect(response.match(/"timeUnixNano"/g)).toHaveLength(scenario.records.length);
+    // The disk search finds only strings, so the numeric body in the `--redact-prompts` scenario is checked here.
     expect(response).not.toContain('"987654321"');
     for (const fragment of scenario.kept) expect(response).toContain(fragment);
   }
@@ -163,6 +165,6 @@ test.for(Object.entries(scenarios))('%s stores no secret, and keeps the records'
 
 test('without redaction, the same disk search finds every secret', async () => {
   const records = Object.values(scenarios).flatMap((scenario) => scenario.records);
-  const { secrets, storedSecrets } = await store(records, null);
+  const { secrets, storedSecrets } = await storeAndSearch(records, null);
   expect(storedSecrets).toEqual(secrets);
 });

@@ -68,6 +68,7 @@ const encodeProtobuf = (spanId: string): Buffer =>
   );
 const encodeJson = (spanId: string): string => JSON.stringify(buildExport(spanId, (hex) => hex));
 
+/** Stores the trace on a new node, reads it back, and then searches the data directory for the secrets. */
 async function storeAndSearch(
   mode: Mode,
   rules: RedactionRules | null,
@@ -86,6 +87,7 @@ async function storeAndSearch(
   client.close();
   const traceJson = await eventually('the trace', async () => {
     const body = await (await fetch(`${node.url}/api/v1/traces/${traceId}`)).text();
+    // Each of the four exports has two span IDs: one in its span and one in its link.
     return body.split('"spanId":"0').length > 8 && body;
   });
   // Each export has 11 card numbers: 1 in the resource, 2 in the scope and 8 in the span.

@@ -1,36 +1,35 @@
 /** Authorization and validation of the routes that take over an archive or copy its journal. */
-import { createHash } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createTestDirectory } from '../../support/fixtures.ts';
+import { createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
+import { asClient } from '../../support/tenants.ts';
 import { TestNode } from '../test-node.ts';
 
 const directory = createTestDirectory('take-over-routes', afterAll);
 let node: TestNode;
 
 beforeAll(async () => {
-  const auth = join(directory, 'auth.json');
-  const rights = { ada: {}, bob: { roles: ['read'] }, eve: { services: ['cart'] } };
-  const tokens = Object.entries(rights).map(([name, overrides]) => ({
-    ...{ name, sha256: createHash('sha256').update(name).digest('hex'), roles: ['read', 'admin'] },
-    ...overrides,
-  }));
-  writeFileSync(auth, JSON.stringify({ tokens }));
-  node = await TestNode.start({ auth });
+  const tokens = [
+    createTokenEntry('ada', ['read', 'admin']),
+    createTokenEntry('bob', ['read']),
+    createTokenEntry('eve', ['read', 'admin'], { services: ['cart'] }),
+  ];
+  node = await TestNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
 });
 afterAll(async () => node.stop());
 
-async function request(token: string, path: string, body?: unknown): Promise<number> {
-  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+/** Sends a POST request if there is a body, and a GET request otherwise. Returns the response status. */
+async function request(client: string, path: string, body?: unknown): Promise<number> {
+  const headers = { ...asClient(client), 'content-type': 'application/json' };
   const post = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
   const response = await fetch(`${node.url}/api/v1/cluster/archive/${path}`, { headers, ...post });
   await response.arrayBuffer();
   return response.status;
 }
 
-test.each(['bob', 'eve'])('rejects %s, who is not an admin of all services', async (token) => {
-  const requests = [request(token, 'journal'), request(token, 'take-over'), request(token, 'take-over', {})];
+test.each(['bob', 'eve'])('rejects %s, who is not an admin of all services', async (client) => {
+  const requests = [request(client, 'journal'), request(client, 'take-over'), request(client, 'take-over', {})];
   expect(await Promise.all(requests)).toEqual([403, 403, 403]);
 });
 

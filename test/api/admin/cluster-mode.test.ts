@@ -18,9 +18,10 @@ const switchMode = (body: unknown): Promise<Response> =>
 const getClusterStatus = async (): Promise<Record<string, unknown>> =>
   (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as Record<string, unknown>;
 
-test('in AP mode, reports the mode in response headers and rejects linearizable reads', async () => {
+test('in ap mode, reports the mode in response headers and rejects linearizable reads', async () => {
   const { traceId, body } = createSmallExport(random, { spans: 1 });
   expect((await post('/v1/traces', body, 'application/x-protobuf')).headers.get('quorate-mode')).toBe('ap');
+  // An empty export stores nothing, so its acknowledgment carries no weaker guarantee.
   expect((await post('/v1/traces', '{}', 'application/json')).headers.get('quorate-mode')).toBe('cp');
   const lookup = await fetch(`${node.url}/api/v1/traces/${traceId}`);
   expect([lookup.status, lookup.headers.get('quorate-mode'), lookup.headers.get('quorate-consistency')]).toEqual([
@@ -31,13 +32,15 @@ test('in AP mode, reports the mode in response headers and rejects linearizable 
   expect((await fetch(`${node.url}/api/v1/traces/${traceId}?consistency=linearizable`)).status).toBe(409);
 });
 
-test('reports unreplicated data in the status and the metrics', async () => {
+test('the status and the metrics report no unreplicated ("uncopied") data once replication has caught up', async () => {
+  // `unsettled` lists the members that may still have unreplicated spans after a switch to `cp`.
   expect(await getClusterStatus()).toMatchObject({ mode: 'ap', modeEpoch: 1, unsettled: [] });
   await eventually(
     'all spans to be replicated',
     async () => (await fetchMetric(node.url, 'quorate_uncopied_spans')) === 0,
   );
   expect(await fetchMetric(node.url, 'quorate_uncopied_seconds')).toBe(0);
+  // `askedMode` is the member's `--mode` flag.
   expect(await getClusterStatus()).toMatchObject({
     members: [{ modeEpoch: 1, askedMode: 'ap', uncopied: { blocks: 0 } }],
   });

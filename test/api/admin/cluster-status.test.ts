@@ -33,6 +33,7 @@ test('an export appears in the acknowledgment statistics, the timing of the last
   });
 
   const { spans, leaders, changes } = (await get('/api/v1/cluster/history')) as Record<string, readonly number[]>;
+  // The history has one span count for each second of the last ten minutes.
   expect(spans).toHaveLength(600);
   expect(spans?.reduce((sum, count) => sum + count, 0)).toBe(3);
   expect(leaders).toMatchObject([{ leader: 'n1', before: null, gapMs: null }]);

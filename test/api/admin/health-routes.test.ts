@@ -11,6 +11,7 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
+/** Sends a raw request line and headers, and returns the status code of the response. */
 async function requestStatus(head: string): Promise<string> {
   const socket = connect(Number(new URL(node.url).port), '127.0.0.1');
   await once(socket, 'connect');
@@ -23,9 +24,9 @@ test.each([
   ['HAProxy with a path', 'OPTIONS /readyz HTTP/1.0'],
   ['HAProxy with HTTP/1.1 and no host', 'GET /livez HTTP/1.1'],
   ['Apache', 'OPTIONS * HTTP/1.0\r\nHost: n1:4318'],
-  ['Amazon and Google', 'GET / HTTP/1.1\r\nHost: n1\r\nAccept: */*'],
+  ['Amazon and Google load balancers', 'GET / HTTP/1.1\r\nHost: n1\r\nAccept: */*'],
   ['an Amazon Classic Load Balancer', 'GET /index.html HTTP/1.1\r\nHost: n1'],
-  ['Alibaba', 'HEAD / HTTP/1.0'],
+  ['an Alibaba load balancer', 'HEAD / HTTP/1.0'],
   ['a monitor', 'HEAD /livez HTTP/1.1\r\nHost: n1'],
   ['a proxy that sends absolute URLs', 'GET http://n1:4318/readyz HTTP/1.1\r\nHost: n1:4318'],
   ['a proxy that sends an absolute URL without a path', 'GET http://n1:4318 HTTP/1.1\r\nHost: n1:4318'],

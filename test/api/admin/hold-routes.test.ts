@@ -1,13 +1,14 @@
 /** Legal holds over HTTP: their lifecycle, validation errors and authorization. */
-import { createHash } from 'node:crypto';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Archive } from '../../../src/archive/archive.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
+import { createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
+import { asClient } from '../../support/tenants.ts';
 import { TestNode } from '../test-node.ts';
 
 const directory = createTestDirectory('holds', afterAll);
@@ -15,19 +16,13 @@ const path = '/api/v1/cluster/holds';
 const { traceId, body } = createSmallExport(new SeededRandom(1), { spans: 2 });
 let node: TestNode;
 
-const createTokenEntry = (name: string, rights: object): object => ({
-  ...{ name, sha256: createHash('sha256').update(name).digest('hex'), roles: ['read', 'admin'] },
-  ...rights,
-});
-
 beforeAll(async () => {
-  const auth = join(directory, 'auth.json');
   const tokens = [
-    createTokenEntry('ada', {}),
-    createTokenEntry('bob', { roles: ['read'] }),
-    createTokenEntry('eve', { services: ['cart'] }),
+    createTokenEntry('ada', ['read', 'admin']),
+    createTokenEntry('bob', ['read']),
+    createTokenEntry('eve', ['read', 'admin'], { services: ['cart'] }),
   ];
-  writeFileSync(auth, JSON.stringify({ tokens, anonymous: ['write'] }));
+  const auth = writeAuthFile(join(directory, 'auth.json'), { tokens, anonymous: ['write'] });
   const archive = { location: join(directory, 'archive'), everyMs: 3_600_000, keep: [], duckdb: null };
   node = await TestNode.start({ auth, archive, audit: join(directory, 'audit.log') });
   const headers = { 'content-type': 'application/x-protobuf' };
@@ -41,14 +36,12 @@ interface HoldsResponse {
   readonly summary: unknown;
 }
 
-async function send(method: string, route: string, requestBody?: unknown, token = 'ada'): Promise<HoldsResponse> {
-  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
-  const bodyOption = requestBody === undefined ? {} : { body: JSON.stringify(requestBody) };
-  const { authorization, ...contentType } = headers;
+async function send(method: string, route: string, requestBody?: unknown, client = 'ada'): Promise<HoldsResponse> {
+  const hasBody = requestBody !== undefined;
   const response = await fetch(node.url + route, {
     method,
-    headers: requestBody === undefined ? { authorization } : { ...contentType, authorization },
-    ...bodyOption,
+    headers: { ...asClient(client), ...(hasBody && { 'content-type': 'application/json' }) },
+    ...(hasBody && { body: JSON.stringify(requestBody) }),
   });
   const json = (await response.json()) as {
     readonly holds?: readonly { readonly ticket: string; readonly by: string }[];
@@ -66,6 +59,7 @@ test('an admin places, lists and releases holds on a trace', async () => {
   expect(await hold(' case 12 ')).toEqual({ status: 200, summary: ['case 12 by ada'] });
   expect(await hold('DSR 8')).toEqual({ status: 200, summary: ['case 12 by ada', 'DSR 8 by ada'] });
   expect(await send('GET', path)).toEqual({ status: 200, summary: ['case 12 by ada', 'DSR 8 by ada'] });
+  // While the trace has several holds, a release must name the ticket.
   expect(await send('DELETE', `${path}/${traceId}`)).toMatchObject({ status: 409 });
   expect(await send('DELETE', `${path}/${traceId}?ticket=case%2012`)).toEqual({
     status: 200,
@@ -76,7 +70,7 @@ test('an admin places, lists and releases holds on a trace', async () => {
     status: 404,
     summary: `trace ${traceId} is not under legal hold`,
   });
-  // Audit records are written in batches, after the response.
+  // Audit records are written in batches, after the response. Their `asked` field holds the request parameters.
   const firstLine = await eventually('the audit record of the hold', async () =>
     readFileSync(join(directory, 'audit.log'), 'utf8')
       .split('\n')
@@ -105,13 +99,13 @@ test('rejects invalid requests with an explanatory message', async () => {
 });
 
 test('rejects clients that are not admins of all services', async () => {
-  for (const token of ['bob', 'eve'])
+  for (const client of ['bob', 'eve'])
     for (const [method, route, requestBody] of [
       ['GET', path, undefined],
       ['POST', path, { traceId, ticket: 'x' }],
       ['DELETE', `${path}/${traceId}`, undefined],
     ] as const)
-      expect(await send(method, route, requestBody, token)).toMatchObject({ status: 403 });
+      expect(await send(method, route, requestBody, client)).toMatchObject({ status: 403 });
 });
 
 test('a hold that cannot protect all spans is placed, but the request fails', async () => {
@@ -124,12 +118,13 @@ test('a hold that cannot protect all spans is placed, but the request fails', as
 });
 
 test.each([
-  ['finds unprotected spans', () => Promise.resolve(true), 409],
+  ['finds some', () => Promise.resolve(true), 409],
   ['fails', () => Promise.reject(new Error('the archive is unreachable')), 503],
-])("if the check %s, the error does not reveal another tenant's trace", async (_, check, status) => {
+])("if the check for unprotected spans %s, only a hold on the caller's own trace fails", async (_, check, status) => {
   const spy = vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockImplementation(check);
   onTestFinished(() => spy.mockRestore());
   const hold = (id: string) => send('POST', `${path}?allowMissing=true`, { traceId: id, ticket: 'late' });
   expect(await hold(traceId)).toEqual({ status, summary: expect.stringContaining('was placed') as string });
+  // The caller has no trace with this ID. An error would reveal that another tenant has one.
   expect(await hold('f'.repeat(32))).toMatchObject({ status: 200 });
 });

@@ -1,4 +1,4 @@
-/** The cluster status must not reveal the tenants and services that the retention rules of other tenants name. */
+/** The cluster status must not reveal other tenants' archive retention rules (`keep`), which name their services. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { ArchiveStatus } from '../../../src/archive/archive-status.ts';
@@ -17,6 +17,7 @@ let node: TestNode;
 
 beforeAll(async () => {
   const tokens = [
+    // A token that lists no tenants belongs to the default tenant.
     createTokenEntry('legacy', ['read']),
     createTokenEntry('prod', ['read'], { tenants: ['prod'] }),
     createTokenEntry('staging', ['read'], { tenants: ['staging'] }),

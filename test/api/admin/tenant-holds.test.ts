@@ -21,6 +21,7 @@ interface ApiResponse {
   readonly holds?: readonly Hold[];
   readonly checkpoint?: string;
   readonly proof?: string | null;
+  /** The number of stored spans that the proof does not cover yet. */
   readonly unproven?: number;
 }
 
@@ -42,6 +43,7 @@ function runAs(client: string, args: readonly string[]): Promise<CliResult> {
 
 beforeAll(async () => {
   const tokens = [
+    // A token that lists no tenants belongs to the default tenant.
     createTokenEntry('legacy', roles),
     createTokenEntry('both', roles, { tenants: ['prod', 'staging'] }),
     ...['prod', 'staging', 'empty'].map((tenant) => createTokenEntry(tenant, roles, { tenants: [tenant] })),
@@ -68,6 +70,7 @@ test('each tenant places, lists and releases only its own holds', async () => {
   expect(await send('empty', 'DELETE', `holds/${traceId}`)).toMatchObject({ status: 404 });
   const mismatch = await send('prod', 'DELETE', `holds/${traceId}?ticket=case%202`);
   expect([mismatch.status, JSON.stringify(mismatch)]).toEqual([409, expect.not.stringContaining('case 2')]);
+  // A client with several tenants must select one.
   expect(await send('both', 'GET', 'holds')).toMatchObject({ status: 400 });
 
   expect(await send('prod', 'DELETE', `holds/${traceId}`)).toEqual({ status: 200, holds: [] });

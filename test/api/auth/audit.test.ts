@@ -1,4 +1,7 @@
-/** The `--audit` log records span reads, cluster changes and rejected requests. */
+/**
+ * The `--audit` log records span reads, cluster changes and rejected requests. In each line, `audit` is the kind of
+ * record, and `asked` holds the request parameters.
+ */
 import { createHash } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -265,6 +268,7 @@ test('aggregates a flood of rejections into a bounded number of lines with count
     for (let attempt = 0; attempt < 3; attempt += 1) rejectRequest(`10.0.0.${client}`);
   expect(lines).toHaveLength(limits.auditRefusalsMax);
   endMinute();
+  // In a summary line, `more` counts the rejections that did not get a line of their own.
   const summaries = lines.slice(limits.auditRefusalsMax);
   expect(summaries[0]).toEqual({
     audit: 'refused',
@@ -305,7 +309,7 @@ test.each([
   ['/jaeger/api/v3/traces/q6urq6urq6s', { traceId: 'ab'.repeat(8).padStart(32, '0') }],
   ['/jaeger/api/services/shop/operations', { '*': 'shop/operations' }],
   ['/tempo/api/search/tag/k8s.io/name/values', { '*': 'k8s.io/name/values' }],
-])('logs what %s selects', async (path, asked) => {
+])('logs the parameters of %s', async (path, asked) => {
   expect(await captureLines(1, () => send(path, { headers: authHeaders('ada') }))).toMatchObject([{ asked }]);
 });
 
@@ -341,7 +345,7 @@ test.each<[string, Uint8Array, object]>([
     writeObject(jaegerRequests.storageTraces, { query: [{ traceId }, { traceId }] }),
     { traceIds: `${traceId},${traceId}` },
   ],
-])('logs what the gRPC method %s selects (%#)', async (method, request, asked) => {
+])('logs the parameters of the gRPC method %s (%#)', async (method, request, asked) => {
   const grpc = new GrpcClient(node.grpcAddress);
   onTestFinished(() => grpc.close());
   const [line] = await captureLines(1, () => grpc.readStream(`/jaeger.${method}`, request, authHeaders('ada')));
@@ -354,7 +358,7 @@ test.each([
   { path: '/mcp', callCount: 100, status: 200 },
   { path: '/mcp', callCount: 101, status: 400 },
   { path: '/mcp', callCount: 0, status: 400 },
-])('logs every call that runs in an MCP batch of $callCount to $path', async ({ path, callCount, status }) => {
+])('logs each executed call of an MCP batch of $callCount sent to $path', async ({ path, callCount, status }) => {
   const traceIds = Array.from({ length: callCount }, (_, index) => String(index).padStart(32, 'a'));
   const calls = traceIds.map((id) => ({
     jsonrpc: '2.0',

@@ -27,6 +27,7 @@ import { hangTimeoutMs } from '../../support/timeouts.ts';
 
 const pageOrigin = 'https://shop.example';
 const anyPort = { host: '127.0.0.1', port: 0 };
+/** Rejects with `overloaded`, so that its responses differ from any other rejection. */
 const denyAllAuthorizer: Authorizer = {
   authorize: (_request, role) => {
     if (role !== 'open') throw new QuorateError('overloaded', `closed for ${role}`);
@@ -229,12 +230,13 @@ test('rejects the registration of a route without a role', () => {
 });
 
 describe('role enforcement', () => {
-  const names = ['write', 'read', 'admin', 'metrics'] as const;
-  const clients: readonly (readonly [token: string, status: 401 | 403])[] = [
+  const roleNames = ['write', 'read', 'admin', 'metrics'] as const;
+  /** Two unauthenticated clients, and a static token and a user for each role. */
+  const clients: readonly (readonly [token: string, statusIfDenied: 401 | 403])[] = [
     ['', 401],
     ['unknown', 401],
-    ...names.map((name) => [name, 403] as const),
-    ...names.map((name) => [`user.${name}`, 403] as const),
+    ...roleNames.map((name) => [name, 403] as const),
+    ...roleNames.map((name) => [`user.${name}`, 403] as const),
   ];
   /** Resolves the token `user.GROUP` to a user in that group. */
   const userResolver: UserResolver = {
@@ -251,9 +253,9 @@ describe('role enforcement', () => {
   let server: HttpServer;
   let grpc: GrpcServer;
   beforeAll(async () => {
-    const tokens = names.map((name) => createTokenEntry(name, [name]));
+    const tokens = roleNames.map((name) => createTokenEntry(name, [name]));
     const authorizer = new FileAuthorizer(
-      parseAuthFile(JSON.stringify({ tokens, people: names.map((name) => ({ group: name, roles: [name] })) })),
+      parseAuthFile(JSON.stringify({ tokens, people: roleNames.map((name) => ({ group: name, roles: [name] })) })),
       {
         clock,
         warnings: options.warnings,
@@ -310,6 +312,7 @@ describe('role enforcement', () => {
         const timeoutMs = role === 'open' ? 500 : hangTimeoutMs;
         const { code } = await client.call(path, Buffer.alloc(0), { headers: authHeaders(token), timeoutMs });
         const isAllowed = role === 'open' || role === token.replace('user.', '');
+        // 16 is UNAUTHENTICATED, and 7 is PERMISSION_DENIED.
         const authFailure = code === 16 || code === 7 ? code : null;
         expect([path, token, authFailure]).toEqual([path, token, isAllowed ? null : status === 401 ? 16 : 7]);
       }),

@@ -27,7 +27,7 @@ const createRequest = (...authorization: string[]): RequestMetadata => ({
   rawHeaders: authorization.flatMap((value) => ['Authorization', value]),
   socket: undefined,
 });
-const basic = (text: string): string => `Basic ${Buffer.from(text).toString('base64')}`;
+const basicAuth = (text: string): string => `Basic ${Buffer.from(text).toString('base64')}`;
 
 const authorizer = createAuthorizer({
   tokens: [
@@ -39,7 +39,7 @@ const authorizer = createAuthorizer({
   anonymous: ['metrics'],
 });
 
-test.each(['Bearer old', 'bearer  old', basic('grafana:old'), basic(':old'), basic('x:new:er')])(
+test.each(['Bearer old', 'bearer  old', basicAuth('grafana:old'), basicAuth(':old'), basicAuth('x:new:er')])(
   'identifies a client by any of its tokens: %s',
   (authorization) => {
     expect(authorizer.authorize(createRequest(authorization), 'write').name).toBe('shop');
@@ -50,7 +50,7 @@ test.each([
   ['Bearer', 'invalid Authorization header'],
   ['old', 'invalid Authorization header'],
   ['Bearer old, Bearer team', 'invalid Authorization header'],
-  [basic('old'), 'invalid Authorization header'],
+  [basicAuth('old'), 'invalid Authorization header'],
   [`Bearer ${sha256('old')}`, 'unknown token'],
   ['Bearer OLD', 'unknown token'],
 ])('rejects the Authorization header "%s"', (authorization, message) => {
@@ -80,7 +80,7 @@ describe('a client certificate', async () => {
   const { certificate: cert, key } = await authority.issueNodeCertificate('n1');
   const serverOptions = { cert, key, ca: authority.certificate, requestCert: true, rejectUnauthorized: false };
 
-  /** Returns the head of a request from a client whose certificate has the given names. */
+  /** Returns the metadata of a request from a client whose certificate has the given names. */
   async function createRequestWithCertificate(
     issuer: TestAuthority,
     names: readonly string[],
@@ -105,24 +105,24 @@ describe('a client certificate', async () => {
   }
 
   test('identifies a client that sends no token', async () => {
-    const head = await createRequestWithCertificate(authority, ['host-7', 'otel.mesh']);
-    expect(authorizer.authorize(head, 'write').name).toBe('collector');
-    expect(() => authorizer.authorize(head, 'read')).toThrow('collector has write, metrics');
-    expect(authorizer.authorize({ ...createRequest('Bearer team'), socket: head.socket }, 'read').name).toBe('team');
+    const request = await createRequestWithCertificate(authority, ['host-7', 'otel.mesh']);
+    expect(authorizer.authorize(request, 'write').name).toBe('collector');
+    expect(() => authorizer.authorize(request, 'read')).toThrow('collector has write, metrics');
+    expect(authorizer.authorize({ ...createRequest('Bearer team'), socket: request.socket }, 'read').name).toBe('team');
   });
 
   test('is ignored on requests proxied by a gateway', async () => {
-    const head = {
+    const request = {
       ...(await createRequestWithCertificate(authority, ['otel.mesh'])),
       headers: { [gatewayHeader]: '1' },
     };
-    expect(() => authorizer.authorize(head, 'write')).toThrow('this needs a token');
+    expect(() => authorizer.authorize(request, 'write')).toThrow('this needs a token');
   });
 
   test('is ignored if it is untrusted or not listed in the file', async () => {
     const untrusted = await createRequestWithCertificate(await TestAuthority.create(), ['otel.mesh']);
     const unlisted = await createRequestWithCertificate(authority, ['otel.mesh.example']);
-    for (const head of [untrusted, unlisted])
-      expect(() => authorizer.authorize(head, 'write')).toThrow('this needs a token');
+    for (const request of [untrusted, unlisted])
+      expect(() => authorizer.authorize(request, 'write')).toThrow('this needs a token');
   });
 });

@@ -1,6 +1,6 @@
 /**
  * Revocations and unverified email addresses fail closed, both for bearer tokens and for the claims stored in a
- * session.
+ * session. A revocation is an entry with an empty list of roles under `people` in the `--auth` file.
  */
 import { describe, expect, test } from 'vitest';
 import {
@@ -44,7 +44,7 @@ function createUser(claims: Claims, nameClaim = 'email'): User {
 
 describe.each([
   { credential: 'a bearer token', toEffectiveUser: (user: User) => user },
-  // The session predates every entry except the group grant.
+  // The session was created while the group grant was the only entry in the file.
   { credential: 'a session', toEffectiveUser: (user: User) => trimUserForSession(user, parseUserRules([groupGrant])) },
 ])('with $credential', ({ toEffectiveUser }) => {
   const listRoles = (user: User, entries: readonly object[]): string[] => [
@@ -96,7 +96,7 @@ test.each([
   ).toContain(cause);
 });
 
-test('the keys of an object-valued groups claim count as groups, unless their value is negative', () => {
+test('the keys of an object-valued groups claim count as groups, unless their value is false, null or "no"', () => {
   const groups = { sre: { 17: 'example.com' }, shop: true, billing: false, audit: null, staff: 'no' };
   expect(createUser({ groups }).groups).toEqual(['sre', 'shop']);
 });

@@ -12,6 +12,7 @@ import { parseAuthFile } from '../../../src/config/auth-file.ts';
 import type { GrantedRole } from '../../../src/config/client-roles.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
+/** The user rules of the `--auth` file. The `legacy` rules list no tenants, so they apply to the default tenant. */
 const people = [
   { group: 'prod-reader', roles: ['read'], tenants: ['prod'] },
   { group: 'prod-cart', roles: ['read', 'write'], tenants: ['prod'], services: ['cart'], writes: ['cart'] },
@@ -57,7 +58,8 @@ const describeAccess = (anonymous: string[], groups: string, role: GrantedRole, 
     (error: unknown) => (error as QuorateError).code,
   );
 
-type Case = [groups: string, role: GrantedRole, header: string, expected: string];
+/** `header` is the value of X-Scope-OrgID, which selects tenants. */
+type Case = [groups: string, role: GrantedRole, header: string, expectedAccess: string];
 
 describe('a user who matches several rules', () => {
   test.each<Case>([

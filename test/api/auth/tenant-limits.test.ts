@@ -45,7 +45,10 @@ function startStalledExport({ url }: TestNode, headers: Record<string, string>, 
   onTestFinished(() => void outgoing.destroy());
 }
 
-/** A stalled export uses up the tenant's rate limit for a minute. */
+/**
+ * Checks that a limit of 1 MB/s rejects one tenant and not another. A stalled export that declares 60 MiB uses up the
+ * first tenant's quota for a minute.
+ */
 async function expectRateLimit(
   server: TestNode,
   getHeaders: (tenant: string) => Record<string, string>,
@@ -127,10 +130,11 @@ test('audit records name the selected tenants, over HTTP and gRPC', async () => 
       expect.objectContaining({ audit: 'refused', client: 'cart', tenants: ['d'], status: 403 }),
     ]),
   );
+  // The tenants a, b and c have exported nothing and are not listed in the file, so they share one series.
   expect(await readUsage('queries', '(other)')).toBe(3);
 });
 
-test('a node without tenants has no tenant series', async () => {
+test('a node without tenants exposes no tenant metrics', async () => {
   const server = await TestNode.start();
   onTestFinished(() => server.stop());
   await sendSpans(server.url, [createSpan('pay')], { 'x-scope-orgid': 'prod' });

@@ -25,6 +25,7 @@ const createSpan = (trace: string, id: string, values = {}): JsonSpan => ({
 });
 const roles = ['read', 'write'];
 const tokens = [
+  // A token that lists no tenants belongs to the default tenant.
   createTokenEntry('legacy', roles),
   createTokenEntry('shop', roles, { tenants: ['prod'] }),
   createTokenEntry('both', roles, { tenants: ['staging', 'prod'] }),
@@ -59,6 +60,7 @@ beforeAll(async () => {
 afterAll(() => node.stop());
 
 describe('GET /api/v1/tenants', () => {
+  // Each case has a client, its X-Scope-OrgID header, and the expected response.
   const cases = [
     ['legacy', 'prod', { tenants: ['default'], canSelectAny: false, selected: ['default'] }],
     ['shop', undefined, { tenants: ['prod'], canSelectAny: false, selected: ['prod'] }],
@@ -68,7 +70,9 @@ describe('GET /api/v1/tenants', () => {
     ['proxy', 'new', { tenants: [], canSelectAny: true, selected: ['new'] }],
   ] as const;
 
-  test.each(['a node', 'a gateway', 'a gateway with --auth', 'a gateway with cells'])('on %s', async (server) => {
+  const servers = ['a node', 'a gateway', 'a gateway with --auth', 'a gateway with cells'];
+
+  test.each(servers)("%s lists the client's allowed and selected tenants", async (server) => {
     const cells = join(directory, 'cells.json');
     writeFileSync(cells, JSON.stringify({ cells: [{ name: 'a', state: 'write', urls: [node.url] }] }));
     const gateway =
@@ -118,7 +122,7 @@ test('JSON omits the default tenant', async () => {
   expect(await listProvenance(`/api/v1/traces/${traceId}`, asClient('legacy'))).toEqual([[undefined, 'legacy']]);
 });
 
-test('a trace that is encoded on the worker thread has the fields only in the native API', async () => {
+test('a large trace, which a worker thread encodes, names its tenant and writer only in the native API', async () => {
   const values = { text: 'x'.repeat(limits.jsonInlineBytesMax / 16) };
   const spans = Array.from({ length: 17 }, (_, index) => createSpan('large', `span ${index}`, values));
   await sendSpans(node.url, spans, asClient('shop'));

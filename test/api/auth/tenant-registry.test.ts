@@ -1,4 +1,7 @@
-/** The set of tenants that a server knows is bounded, and their rate limits follow the `--auth` file. */
+/**
+ * A server tracks a bounded number of tenants, and takes their rate limits from the `--auth` file. An unlisted tenant
+ * is one that the file allows only through `*`.
+ */
 import { expect, test } from 'vitest';
 import { TenantRegistry } from '../../../src/api/auth/tenant-registry.ts';
 import { consumeQuotas, TokenBucket } from '../../../src/api/auth/token-bucket.ts';
@@ -21,19 +24,20 @@ function setUp(...initialTenants: string[]) {
     const lines = (await metrics.registry.metrics()).matchAll(/^quorate_tenant_queries_total\{tenant="(.*)"\} (\d+)/gm);
     return new Map(lines.map(([, tenant = '', count]) => [tenant, Number(count)]));
   };
-  const fill = (count: number): void => {
+  const admitTenants = (count: number): void => {
     for (let index = 0; index < count; index += 1) registry.admitExport(`tenant-${index}`);
   };
   load(initialTenants);
-  return { clock, registry, load, readQueryCounts, fill };
+  return { clock, registry, load, readQueryCounts, admitTenants };
 }
 
 test('rejects new tenants at the limit, until an unlisted one has been idle for long enough', () => {
-  const { clock, registry, fill } = setUp('*', 'listed');
-  fill(limits.tenantsMax - 1);
+  const { clock, registry, admitTenants } = setUp('*', 'listed');
+  admitTenants(limits.tenantsMax - 1);
   expect(() => registry.admitExport('extra')).toThrow(tooManyTenants);
   clock.advance(limits.tenantIdleMs);
-  fill(limits.tenantsMax - 2);
+  // All unlisted tenants but one become active again.
+  admitTenants(limits.tenantsMax - 2);
   expect(registry.admitExport('extra')).not.toBeNull();
   expect(() => registry.admitExport('another')).toThrow(tooManyTenants);
   for (const tenant of ['listed', 'default', 'tenant-0'])
@@ -41,8 +45,8 @@ test('rejects new tenants at the limit, until an unlisted one has been idle for 
 });
 
 test('a tenant that is added to the file displaces the least recently active unlisted one', () => {
-  const { clock, registry, load, fill } = setUp('*');
-  fill(limits.tenantsMax);
+  const { clock, registry, load, admitTenants } = setUp('*');
+  admitTenants(limits.tenantsMax);
   clock.advance(1);
   registry.admitExport('tenant-0');
   load(['*', 'listed']);
@@ -50,7 +54,7 @@ test('a tenant that is added to the file displaces the least recently active unl
   expect(() => registry.admitExport('tenant-1')).toThrow(tooManyTenants);
 });
 
-test('reads create no series, and series disappear with their tenants', async () => {
+test("queries for unknown tenants create no metric series, and a removed tenant's series disappears", async () => {
   const { registry, load, readQueryCounts } = setUp('*', 'a', 'b');
   registry.countQuery(new Set(['a', 'unknown', '__proto__']));
   expect(Object.fromEntries(await readQueryCounts())).toEqual({ default: 0, a: 1, b: 0, '(other)': 2 });

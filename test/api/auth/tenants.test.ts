@@ -1,4 +1,7 @@
-/** Tenants and writers on a real node: who may select which tenant, and what the node records. */
+/**
+ * Tenants on a real node: which clients may select which tenant with X-Scope-OrgID, and the provenance (tenant and
+ * writing client) that the node records for each span.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -25,6 +28,7 @@ const createSpan = (trace: string, service: string, values = {}): JsonSpan => ({
 });
 const roles = ['read', 'write', 'admin'];
 const tokens = [
+  // A token that lists no tenants belongs to the default tenant, whichever header it sends.
   createTokenEntry('legacy', roles),
   createTokenEntry('legacy-reader', ['read']),
   createTokenEntry('global-reader', ['read'], { tenants: ['*'] }),
@@ -78,7 +82,7 @@ test.each([
   expect(response.status).toBe(status);
 });
 
-describe('selection', () => {
+describe('tenant selection', () => {
   test.each([
     ['legacy', undefined, ['old']],
     ['legacy', 'prod', ['old']],
@@ -91,7 +95,7 @@ describe('selection', () => {
     ['proxy', undefined, ['old']],
     ['proxy', 'default|staging', ['old', 'test']],
     ['proxy', 'unused', []],
-  ])('%s with the header %s sees %j', async (client, header, services) => {
+  ])('%s with the header %s sees the services %j', async (client, header, services) => {
     expect(await listServices(asClient(client, header))).toEqual(services);
   });
 
@@ -133,7 +137,7 @@ describe('selection', () => {
     ['legacy', 200],
     ['proxy', 200],
     ['prod', 403],
-  ])('a backup by %s gets %d', async (client, status) => {
+  ])('a backup request by %s gets status %d', async (client, status) => {
     const response = await fetch(`${node.url}/api/v1/log`, { headers: asClient(client) });
     await response.arrayBuffer();
     expect(response.status).toBe(status);
@@ -168,6 +172,7 @@ describe('provenance', () => {
   });
 
   test('span attributes cannot forge the tenant or writer', async () => {
+    // The service name imitates the format of block summaries, in which \u0001 delimits the tenant.
     const forged = { 'quorate.tenant': 'prod', 'quorate.writer': 'forged' };
     await sendSpans(node.url, [createSpan('forged', '\u0001prod\u0001pay', forged)], asClient('proxy', 'forger'));
     expect(await listProvenance('forged', asClient('proxy', 'forger'))).toEqual([

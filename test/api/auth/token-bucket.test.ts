@@ -50,7 +50,7 @@ test('accepts a request that is retried after the reported delay', () => {
   expect(send(1.5 * MB)).toBe('accepted');
 });
 
-test('charges the decompressed size of a request afterward', () => {
+test('charges the decompressed size of a request once it is known', () => {
   const { quota, send, advanceClock } = createBucket();
   quota.consume(1_000);
   quota.reconcile({ declaredBytes: 1_000, inflatedBytes: 10 * MB });

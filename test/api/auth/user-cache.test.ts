@@ -13,7 +13,7 @@ test.each<[string, (cache: UserCache) => void, boolean]>([
   ['nothing changes', () => undefined, true],
   ['the --auth file is reloaded', (cache) => cache.load([]), false],
   ['the --oidc file or the session key is reloaded', (cache) => cache.clear(), false],
-])('if %s during a verification, its result is cached only if it is current', async (_, change, isCached) => {
+])('caches a verified user only if the configuration is unchanged: %s', async (_, change, isCached) => {
   const cache = new UserCache({ readSession: () => null, resolveUser: async () => user }, realClock);
   const verification = cache.resolve('token', 'Bearer token');
   change(cache);

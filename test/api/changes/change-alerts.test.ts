@@ -17,6 +17,10 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { eventually } from '../../support/quorate-client.ts';
 
 const nowMs = 1_800_000_000_000;
+/**
+ * `spans` is the number of failed calls and `of` is the number of all calls, with `q` and `qOf` as their queries.
+ * `usual` is the baseline error rate.
+ */
 const errorRateChange: DetectedChange = {
   ...{ kind: 'failed', service: 'cards', operation: null, to: null },
   attribute: { key: 'service.version', value: '7.33.0' },
@@ -62,13 +66,15 @@ function createManualClock(): { readonly clock: Clock; readonly runPoll: () => P
   return { clock, runPoll };
 }
 
-test.each<[string, Partial<ChangesResponse>, number]>([
-  ['counting fails', { unconfirmed: 1 }, 1],
-  ['it is confirmed again and another count fails', { changes: [errorRateChange], unconfirmed: 1 }, 1],
-  ['it ends and another count fails', { changes: [{ ...errorRateChange, untilMs: nowMs }], unconfirmed: 1 }, 0],
-  ['it leaves the analyzed range', { looked: { fromMs: 1, toMs: nowMs }, unconfirmed: 1 }, 0],
-  ['it is refuted', { unconfirmed: 0 }, 0],
-])('updates the metric for an ongoing change when %s', async (_, nextResult, expectedCount) => {
+// `unconfirmed` is the number of suspected changes that a response omits because their calls could not be counted.
+// `looked` is the analyzed time range.
+test.each<[string, number, Partial<ChangesResponse>]>([
+  ['cannot confirm it', 1, { unconfirmed: 1 }],
+  ['confirms it, but not another change', 1, { changes: [errorRateChange], unconfirmed: 1 }],
+  ['finds that it has ended', 0, { changes: [{ ...errorRateChange, untilMs: nowMs }], unconfirmed: 1 }],
+  ['no longer covers its time range', 0, { looked: { fromMs: 1, toMs: nowMs }, unconfirmed: 1 }],
+  ['refutes it', 0, { unconfirmed: 0 }],
+])('if a change is ongoing and the next poll %s, the gauge is %i', async (_, expectedCount, nextResult) => {
   const { clock, runPoll } = createManualClock();
   const metrics = new ServerMetrics();
   const emptyResult = { changes: [], looked: { fromMs: 0, toMs: nowMs }, isReading: false, share: 1 };
@@ -116,6 +122,7 @@ test('sends the webhook only the events that this node publishes', async () => {
   expect(webhookBodies).toEqual(['cards']);
   const exposition = await metrics.registry.metrics();
   expect(exposition).toContain('quorate_changes{kind="failed"} 1');
+  // This metric counts the published change events.
   expect(exposition).toContain('quorate_changes_told_total 1');
 });
 
@@ -201,7 +208,7 @@ test('an unresponsive or unreachable webhook blocks nothing, and can be replaced
   file.close();
 });
 
-test('reports a timeout of the webhook as such', async () => {
+test('logs that the webhook did not respond if the request times out', async () => {
   const { webhook, log } = await openTestWebhook((await startReceiver(() => undefined)).file);
   const expiredSignal = AbortSignal.abort(new DOMException('timed out', 'TimeoutError'));
   const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(expiredSignal);

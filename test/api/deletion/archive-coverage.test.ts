@@ -1,6 +1,6 @@
 /**
- * Deletion of traces that are no longer in the log. Each archive file is either searched or reported as a gap, and
- * expired traces can be deleted by ID.
+ * Deletion of traces that are no longer in the Raft log. Each archive file is either searched or reported as a gap in
+ * the deletion's coverage, and expired traces can be deleted by ID.
  */
 import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -101,6 +101,7 @@ deepTest(
   },
 );
 
+// `place` is the node's `--archive` location. `holdsBack` is true while retention waits for spans to be archived.
 test.each([
   [{}, []],
   [{ place: null, holdsBack: false, files: 0 }, []],
@@ -133,7 +134,7 @@ test('an expired trace is reported as unsearchable, and deleting it by ID propag
     ...{ traceIds: [], complete: true },
     gaps: [{ reason: 'expired' }, { reason: 'backups' }],
   });
-  // A repeated request succeeds, too.
+  // A repeated request succeeds too, and gets the next deletion number.
   for (const deletion of [1, 2])
     expect(await deleteById(node, recentId)).toMatchObject({ deletion, traces: 1, spans: 0, complete: true });
   const list = await (await fetch(`${node.url}/api/v1/deletions/traces`)).bytes();

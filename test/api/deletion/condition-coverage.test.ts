@@ -1,6 +1,6 @@
 /**
- * Deletion by condition, for every redaction flag and operator. It never selects a trace that did not match before
- * redaction, and it reports a gap whenever it may have missed one.
+ * Deletion by condition, for every redaction flag and query operator. A deletion never selects a trace that did not
+ * match before redaction, and it reports a gap in its coverage whenever it may have missed a matching trace.
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { DeletionGapReason } from '../../../src/common/api-types.ts';
@@ -50,11 +50,12 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['body!=/tok_[0-9a-f]{24}/', 'other'],
       ['dump=/tok_[0-9a-f]+/', 'early huge'],
       [`text:${token}`, 'early huge list long short'],
+      // A pattern with `{n}` is matched against only the start of a very long value.
       ['dump=/tok_[0-9a-f]{24}/', 'early', 'pattern-limit'],
       ['*=/tok_[0-9a-f]{24}/', 'early list long short', 'pattern-limit'],
       ['dump!=/tok_[0-9a-f]{24}/', '', 'pattern-limit'],
       ['{dump=*} !{dump=/tok_[0-9a-f]{24}/}', '', 'pattern-limit'],
-      // This pattern would match wherever the value is truncated.
+      // This pattern would wrongly match if `$` were applied to the end of the truncated value.
       ['dump=/^tok_[ -z]{24}.*$/', '', 'pattern-limit'],
     ],
   },
@@ -339,7 +340,7 @@ test('a deletion removes what it found, and responds with 404 only after a compl
 test.each<[where: string, kept: Attributes, deleted: Attributes]>([
   ['db.query.parameter.9=id-3', { 'db.query.parameter.2': 'id-8' }, { 'db.query.parameter.9': 'id-3' }],
   ['app.items=id39', { 'app.items': ['id0', 'id30'] }, { 'app.items': ['id7', 'id39'] }],
-])('%s deletes only its match if two attributes have the same filter hash', async (where, kept, deleted) => {
+])('%s deletes only its match if two attributes have the same Bloom filter hash', async (where, kept, deleted) => {
   const node = await startNode(null);
   onTestFinished(async () => node.stop());
   const startNs = toNs(Date.now());

@@ -46,6 +46,7 @@ test('previews, deletes and lists matching traces', async () => {
   const ids = ['1', '2', '3'].map((id) => id.padStart(32, '0'));
   for (const id of ids) await storeSpan(id, id.slice(16));
   const where = `user.id=${userId}`;
+  // `/found` previews a deletion. `uncopied` lists the nodes that have unreplicated spans.
   expect((await request('ada', '/api/v1/deletions/found', { where })).body).toMatchObject({
     ...{ traces: 3, spans: 3, matching: 3, uncopied: [] },
   });
@@ -85,6 +86,7 @@ test('the audit log records who deleted how many traces, but not the condition',
     .trimEnd()
     .split('\n')
     .map((line) => JSON.parse(line) as Record<string, unknown>);
+  // `asked` holds the request parameters.
   expect(lines.filter(({ audit: kind, status }) => kind === 'change' && status === 200)).toEqual([
     expect.objectContaining({ client: 'ada', asked: { ticket: 'DSR-812' }, deletion: 1, traces: 3, spans: 3 }),
   ]);
@@ -110,7 +112,7 @@ test('deleting a trace does not compute the progress of earlier deletions or the
   expect(await (await deleteTrace(3)).json()).toMatchObject({ deletion: 3 });
   expect(getNodeStatuses.mock.calls).toEqual([[3]]);
 
-  // These calls are synchronous, so background work cannot add to the counts.
+  // The rest of the test is synchronous, so background work cannot trigger the spy.
   const [archive, deletions] = [
     getPurgeProgress.mock.contexts[0] as Archive,
     getNodeStatuses.mock.contexts[0] as DeletionService,

@@ -1,4 +1,7 @@
-/** The `/api/v1/deletions` routes, against a fake backend. An invalid request never deletes anything. */
+/**
+ * The `/api/v1/deletions` routes, against a fake backend. An invalid request never deletes anything. `/found` previews
+ * a deletion, and `uncopied` in its response lists the nodes that have unreplicated spans.
+ */
 import { once } from 'node:events';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -50,6 +53,7 @@ beforeEach(async () => {
       authorize: (_request, role) => (principal.name === 'ada' || role === 'read' ? principal : throwForbidden()),
     },
     deletionBackend: {
+      // `user.id=slow` stalls until it is aborted, `user.id=0` matches nothing, and any other query matches `ids`.
       async *find({ query }: DeletionCriteria, _client, signal) {
         queries.push(formatQuery(query));
         if (queries.at(-1) === 'user.id=slow') {

@@ -9,12 +9,9 @@ import { eventually } from '../../support/quorate-client.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
 import { createKeywordExport } from '../../support/keyword-export.ts';
 import { TestNode } from '../test-node.ts';
-import { previewDeletion, listBlockingReasons } from './deletion-client.ts';
+import { previewDeletion, listBlockingReasons, postJson } from './deletion-client.ts';
 
 const [traceId, keyword] = ['1'.repeat(32), 'Ada-Lovelace-4711'];
-
-const post = ({ url }: TestNode, path: string, body: unknown): Promise<Response> =>
-  fetch(url + path, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
 
 test('after archiving is stopped, deletions succeed and report that the archive still holds the traces', async () => {
   const directory = createTestDirectory('former-archive');
@@ -34,17 +31,17 @@ test('after archiving is stopped, deletions succeed and report that the archive 
   await eventually('a file in the archive', async () => (await getArchiveStatus()).files > 0);
   await node.stopAndKeepData();
 
+  // Removing `--archive` is not enough: an admin must also stop the archive.
   node = await TestNode.start({}, data);
-  const rejection = await post(node, '/api/v1/deletions', { traceId });
+  const rejection = await postJson(node, '/api/v1/deletions', { traceId });
   expect([rejection.status, await rejection.text()]).toEqual([
     409,
     expect.stringContaining('cannot search the archive'),
   ]);
-  expect(
-    (await post(node, '/api/v1/cluster/archive', { what: 'stop', archivedTo: (await getArchiveStatus()).archivedTo }))
-      .status,
-  ).toBe(200);
-  const deletion = (await (await post(node, '/api/v1/deletions', { traceId })).json()) as DeletionResult;
+  const { archivedTo } = await getArchiveStatus();
+  expect((await postJson(node, '/api/v1/cluster/archive', { what: 'stop', archivedTo })).status).toBe(200);
+  const deletion = (await (await postJson(node, '/api/v1/deletions', { traceId })).json()) as DeletionResult;
+  // `left` is the number of archive files that have not been purged.
   expect(deletion).toMatchObject({ traces: 1, archive: { left: 1, sinceMs: null }, complete: false });
   expect(listBlockingReasons(deletion)).toEqual(['archive-stopped']);
   expect(listBlockingReasons(await previewDeletion(node, { where: 'user.id=4711' }))).toEqual(['archive-stopped']);

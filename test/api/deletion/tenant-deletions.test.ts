@@ -82,6 +82,7 @@ test("a deletion by ID rejects later spans and records, and is listed, only in t
   for (const tenant of tenants) {
     const records = [{ trace: 'by-id', span: 'root', eventName: 'noted' }];
     const download = await fetch(`${node.url}/api/v1/deletions/tombstones`, { headers: asClient(tenant) });
+    // Each observation is true only if the tenant is affected by the deletion, or can see it.
     const observations = [
       (await storeTrace(node, tenant, 'by-id')).includes('was deleted'),
       (await sendLogs(node.url, records, asClient(tenant))).partialSuccess !== undefined,
@@ -119,7 +120,7 @@ test("the archive keeps other tenants' spans, and only a tenant's own hold block
   await Promise.all(tenants.map((tenant) => storeTrace(archived, tenant, 'old')));
   const getArchive = async (): Promise<{ spans: number; archivedTo: number }> =>
     (await getJson<{ archive: never }>(`${archived.url}/api/v1/cluster`, {}, asClient('default'))).archive;
-  await eventually('the archive has the traces', async () => (await getArchive()).spans === 3);
+  await eventually('the traces to be archived', async () => (await getArchive()).spans === 3);
   const { archivedTo } = await getArchive();
   await archived.stopAndKeepData();
   await trimLog(archived.dataDir, archivedTo);
@@ -138,7 +139,7 @@ test("the archive keeps other tenants' spans, and only a tenant's own hold block
   expect([await remove('b'), await remove('a')]).toEqual([409, 200]);
   expect(await listOwners(archived, 'old')).toEqual(['b', 'default']);
   await eventually(
-    'the archive is purged',
+    'the archive to be purged',
     async () => (await listDeletions(archived, 'a'))[0]?.archive?.sinceMs != null,
   );
   expect((await getArchive()).spans).toBe(2);
@@ -151,7 +152,7 @@ test("a gateway deletes in the caller's tenant, and completes only that tenant's
   const gateway = await startGateway('cells', cells, { auth });
   for (const cell of cells)
     for (const tenant of tenants) for (const trace of ['x', 'y']) await storeTrace(cell, tenant, trace, trace);
-  // Only the first cell learns of this deletion.
+  // This deletion is unfinished, because it reaches only the first cell.
   await call(cells[0], 'b', 'deletions', { traceId: deriveTraceId('y') });
   expect((await call(gateway, 'a', 'deletions/found', { where: 'user=x' })).body).not.toHaveProperty('unfinished');
   expect((await call(gateway, 'a', 'deletions', { where: 'user=x', confirm: 1 })).body).toMatchObject({ tenant: 'a' });

@@ -1,4 +1,4 @@
-/** All incoming requests share one memory budget (rule C6). */
+/** All incoming requests share one memory budget (rule C6 in docs/protocol.md). */
 import { Readable } from 'node:stream';
 import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
@@ -80,6 +80,7 @@ describe('tenants', () => {
   });
 
   test('a request that takes the whole budget leaves a bounded headroom to other tenants', () => {
+    // Other tenants may each exceed the budget by a sixteenth (100), and together by a quarter (400).
     const admission = new AdmissionController(budget);
     const largest = admission.admit(budget, null, 'a');
     expect(['a', 'b', 'c', 'd', 'e', 'f'].map((tenant) => flood(admission, tenant, () => null))).toEqual([
@@ -135,7 +136,7 @@ describe.each([
   ['gzip', gzipSync],
   ['deflate', deflateSync],
   ['zstd', zstdCompressSync],
-] as const)('%s', (coding, compress) => {
+] as const)('reading a %s body', (coding, compress) => {
   test('decompresses a stream regardless of chunk boundaries', async () => {
     const raw = Buffer.from(Array.from({ length: 100_000 }, (_, index) => (index * 7919) >>> 5));
     const body = compress(raw);
@@ -147,7 +148,8 @@ describe.each([
     expect(receivedBytes).toBe(body.length);
   });
 
-  test('reserves every decompressed byte before buffering it (invariant R10)', async () => {
+  // This is invariant R10 in test/sim/invariants.ts.
+  test('reserves every decompressed byte before buffering it', async () => {
     const reserved: number[] = [];
     const reserve = (total: number): boolean => reserved.push(total) > 0 && total <= MiB;
     await expect(read([compress(Buffer.alloc(8 * MiB))], { coding, reserve })).rejects.toMatchObject({

@@ -17,11 +17,11 @@ async function collectChunks(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Ar
   return collected;
 }
 
-/** Starts a server with one request whose body never completes. */
+/** Starts a server with one request whose body never completes. `readError` resolves when reading the body fails. */
 async function startWithStalledRequest(): Promise<{
   server: FastifyInstance;
   connections: ConnectionManager;
-  reading: Promise<unknown>;
+  readError: Promise<unknown>;
 }> {
   const server = Fastify({ forceCloseConnections: 'idle' });
   const connections = limitConnections(server.server, {
@@ -45,13 +45,13 @@ async function startWithStalledRequest(): Promise<{
   await once(socket, 'connect');
   socket.write('POST / HTTP/1.1\r\nhost: n1\r\ncontent-type: a/b\r\ncontent-length: 9\r\n\r\nx');
   const { body } = await started;
-  return { server, connections, reading: body.catch((error: unknown) => error) };
+  return { server, connections, readError: body.catch((error: unknown) => error) };
 }
 
 test('shutdown does not wait indefinitely for a body that never completes', async () => {
-  const { server, connections, reading } = await startWithStalledRequest();
+  const { server, connections, readError } = await startWithStalledRequest();
   await connections.close(() => server.close(), 50);
-  expect(await reading).toMatchObject({ code: 'unavailable' });
+  expect(await readError).toMatchObject({ code: 'unavailable' });
 });
 
 test('an aborted body results in a retryable error', async () => {
@@ -155,6 +155,7 @@ describe('listening', () => {
       once(server.listen(bindAddress), 'listening'),
     );
     const socket = connect(port, '::1').resume().end();
+    // The test times out here if the server leaves the connection half-open.
     await once(socket, 'end');
     await connections.close(async () => server.close());
   });

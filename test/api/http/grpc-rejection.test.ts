@@ -9,6 +9,7 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
+/** Returns the HTTP status, the gRPC status and the gRPC message. */
 async function call(url: string, path: string, type: string): Promise<readonly unknown[]> {
   const session = connect(url);
   try {
@@ -35,7 +36,7 @@ test('advises Grafana to disable streaming, on both ports', async () => {
     ]);
 });
 
-test('returns a retryable error with the correct port to a gRPC exporter', async () => {
+test('a gRPC exporter gets a retryable error that names the gRPC port', async () => {
   const path = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
   const advice = expect.stringContaining(`use port ${node.node.grpc.port} for gRPC`);
   expect(await call(node.url, path, 'application/grpc+proto')).toEqual([200, '14', advice]);

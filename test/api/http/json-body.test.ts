@@ -4,7 +4,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { type BodyRoute, recordBodyRoutes } from '../../support/route-table.ts';
 import { TestNode } from '../test-node.ts';
 
-/** These stream their bodies, within the limits for exports (test/system/body-limits.test.ts). */
+/** These routes stream their bodies, within the limits for exports (test/system/body-limits.test.ts). */
 const exportRoutes = /^\/v1\/|\/api\/v2\/spans$/;
 let routes: readonly BodyRoute[];
 let node: TestNode;

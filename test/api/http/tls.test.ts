@@ -14,6 +14,7 @@ import { SdkSender, senderKinds } from '../../support/sdk-sender.ts';
 import { TestNode } from '../test-node.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-tls-'));
+/** Holds certificates that stay valid. Some tests replace those in `directory`. */
 const validDirectory = join(directory, 'good');
 const authority = await TestAuthority.create();
 const lines: string[] = [];

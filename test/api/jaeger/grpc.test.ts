@@ -119,8 +119,9 @@ test.each(cases)('a %s matches the recorded response to %s', async (target, name
   const { code, messages } = await call(clients[target], request.service, request.method, request.message);
   expect(code).toBe(divergentStatuses[name] ?? recorded.status);
   if (divergentStatuses[name] !== undefined || code !== 0) return;
-  // The call counts are the same as over HTTP.
+  // Quorate's dependencies deliberately differ from Jaeger's. v1.test.ts checks the full list, so one edge is enough.
   if (request.method === 'GetDependencies') {
+    const frontendToCheckout = { parent: 'frontend', child: 'checkout', callCount: '2' };
     expect(normalize(messages)).toMatchObject({ dependencies: expect.arrayContaining([frontendToCheckout]) });
     return;
   }
@@ -134,6 +135,7 @@ test.each(cases)('a %s matches the recorded response to %s', async (target, name
     expect(normalizeTies(listTraceIds(messages)).toSorted()).toEqual(listTraceIds(recorded.messages ?? []).toSorted());
     return;
   }
+  // Remove Jaeger's two extra placeholders for a missing service name, and its empty parent IDs.
   const text = JSON.stringify(recorded.messages).replaceAll(
     /"(?:empty-service-name|service-name-wrong-type)",|"parentSpanId":"",/g,
     '',
@@ -162,8 +164,6 @@ test('the storage API substitutes a placeholder for a missing service name', asy
   const { messages } = await call(clients.node, 'jaeger.storage.v2.TraceReader', 'GetTraces', { query });
   expect(JSON.stringify(messages).match(/"missing-service-name"/g)).toHaveLength(4);
 });
-
-const frontendToCheckout = { parent: 'frontend', child: 'checkout', callCount: '2' };
 
 describe('a large trace', () => {
   const path = '/jaeger.storage.v2.TraceReader/GetTraces';

@@ -7,6 +7,7 @@ import { minuteMs } from '../../../src/common/units.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 import type { TimeSteps } from '../../../src/query/scan/time-steps.ts';
 
+/** Returns the duration histogram of a time step: one call with an arbitrary duration, or none in every fifth step. */
 const createStep = (step: number) => (step % 5 === 3 ? null : toSingleValueHistogram(1e6 * (1 + ((step * 37) % 101))));
 
 test.each([1, 2, 7, 60])('computes windows of %i steps, and merges each step at most twice', async (size) => {
@@ -17,6 +18,7 @@ test.each([1, 2, 7, 60])('computes windows of %i steps, and merges each step at 
       (histogram) =>
         histogram && {
           ...histogram,
+          // Each merge reads this property once.
           get longestNs() {
             mergeCount += 1;
             return histogram.longestNs;

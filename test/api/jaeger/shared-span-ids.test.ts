@@ -1,4 +1,7 @@
-/** The IDs that replace shared span IDs are unique across the pages of a trace. */
+/**
+ * If a client and a server span share an ID, as in Zipkin, the Jaeger APIs give the server span a new ID. The new IDs
+ * must be unique across all the pages in which a large trace is read.
+ */
 import { expect, test } from 'vitest';
 import { jaegerRequests } from '../../../src/api/jaeger/grpc-messages.ts';
 import { jaegerMethods } from '../../../src/api/jaeger/grpc-methods.ts';

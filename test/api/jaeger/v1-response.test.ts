@@ -1,3 +1,4 @@
+/** Only a few large traces may be read at once, so a streamed Jaeger response must always release its permit. */
 import { expect, test } from 'vitest';
 import { encodeV1Traces } from '../../../src/api/jaeger/v1-response.ts';
 import { openTraces } from '../../../src/api/query/full-trace-reader.ts';

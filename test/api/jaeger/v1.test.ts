@@ -102,14 +102,16 @@ const unknownRoutes = ['trailing-slash', 'unknown-path', 'wrong-method'];
 /** Recorded with clock skew adjustment enabled. Quorate never adjusts timestamps. */
 const clockSkewExchange = 'trace-clock-skew-adjusted';
 /** Recorded from a Jaeger without a metrics store. monitor.test.ts covers these routes. */
-const withoutMetrics = ['metrics-latencies', 'metrics-minstep'];
+const metricsExchanges = ['metrics-latencies', 'metrics-minstep'];
 /** Quorate always reads the whole trace, and ignores the time parameters. */
 const ignoredTimeExchange = 'trace-start-text';
 
 describe('matches the responses recorded from Jaeger', () => {
   const cases = exchanges
     .map((exchange) => [exchange.name.replace('jaeger-v1-', ''), exchange] as const)
-    .filter(([name]) => ![...unknownRoutes, ...withoutMetrics, clockSkewExchange, ignoredTimeExchange].includes(name));
+    .filter(
+      ([name]) => ![...unknownRoutes, ...metricsExchanges, clockSkewExchange, ignoredTimeExchange].includes(name),
+    );
   test.each(cases)('%s', async (name, { request, answer: recorded, stores, badger, memory }) => {
     const response = await fetch(`${node.url}/jaeger${request.path}`, { method: request.method });
     const body = (await response.json()) as JsonMap;
@@ -211,7 +213,8 @@ test.each<readonly [traceId: string, expectedWarnings: object]>([
 );
 
 describe('dependencies of spans that arrive three days late', () => {
-  const startMs = 1_797_523_200_000 + (timeShift - 3 * 86_400) * 1_000;
+  const recordingStartMs = 1_797_523_200_000;
+  const startMs = recordingStartMs + (timeShift - 3 * 86_400) * 1_000;
   const endMs = startMs + 3_600_000;
   let oldDataNode: TestNode;
   beforeAll(async () => {
@@ -257,6 +260,7 @@ describe('dependencies of spans that arrive three days late', () => {
 test('assigns distinct IDs to a client and a server span that share one, in both v1 and v3', async () => {
   const traceId = '08a0000000000000000000000000008a';
   const sharedSpanId = '08a0000000000002';
+  // Each row has a span's name, ID and parent ID.
   const tree = [
     ['start', '08a0000000000001', undefined],
     ['get /item', sharedSpanId, '08a0000000000001'],

@@ -79,13 +79,15 @@ test.each(cases)('matches Jaeger: %s', async (name, { request, answer: recorded,
   };
   const hasSameTraces = (expected: RecordedResponse | undefined): boolean =>
     expected?.traces?.join() === listTraceIds(body).join();
+  // Where Jaeger's storage backends responded differently, the corpus may allow the response of its Badger backend too.
   expectResponse(
     deliberateDifferences[name] ??
       (stores === 'either will do' && badger !== undefined && hasSameTraces(badger) ? badger : recorded),
   );
 });
 
-const startSeconds = 1_797_523_200 + timeShift;
+const recordingStartSeconds = 1_797_523_200;
+const startSeconds = recordingStartSeconds + timeShift;
 const formatTime = (seconds: number): string => new Date((startSeconds + seconds) * 1_000).toISOString();
 
 /** Returns the IDs of the traces in which a span of `service` matches the tags. */
@@ -105,6 +107,7 @@ async function findTraceIds(
   return listTraceIds((await response.json()) as JsonMap);
 }
 
+/** The recorded trace of the service `kinds`, which has attributes of every type. */
 const kindsTraceIds = ['03a0000000000000000000000000003a'];
 test.each<readonly [name: string, value: string, expectedIds: readonly string[]]>([
   ['resource.where', 'resource', kindsTraceIds],

@@ -87,6 +87,7 @@ async function collectText(encoded: string | AsyncIterable<Uint8Array>): Promise
 function listNiceOffsets(): number[] {
   const readNice = (thread: string): number => {
     const stat = readFileSync(`/proc/self/task/${thread}/stat`, 'latin1');
+    // The nice value is the 17th field after the command name. See proc_pid_stat(5).
     return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[16]);
   };
   const mainNice = readNice(String(process.pid));
@@ -118,7 +119,7 @@ describe('encode', () => {
   });
 
   test('preserves multi-byte characters at chunk boundaries', async () => {
-    const json = (text: string): Uint8Array =>
+    const buildExport = (text: string): Uint8Array =>
       Buffer.from(
         JSON.stringify({
           resourceSpans: [
@@ -126,7 +127,7 @@ describe('encode', () => {
           ],
         }),
       );
-    const text = json('日本€');
+    const text = buildExport('日本€');
     const traces = new Uint8Array(decodeJsonExport(text).request);
     expect((await collectText(await createCodec().encode(traces))).text === text.toString()).toBe(true);
   });
@@ -164,15 +165,15 @@ describe('encode', () => {
 });
 
 describe('decode', () => {
-  const body = (traces: Uint8Array): Uint8Array => Buffer.from(tracesToJson(traces));
+  const toJsonBody = (traces: Uint8Array): Uint8Array => Buffer.from(tracesToJson(traces));
 
   test.each([
     ['small', small],
     ['large', large],
   ])('decodes a %s body exactly like decodeJsonExport', async (_, traces) => {
-    const decoded = await createCodec().decode(body(traces), limits);
+    const decoded = await createCodec().decode(toJsonBody(traces), limits);
     expect(decoded.hint).toBeNull();
-    expect(Buffer.compare(decoded.request, decodeJsonExport(body(traces)).request)).toBe(0);
+    expect(Buffer.compare(decoded.request, decodeJsonExport(toJsonBody(traces)).request)).toBe(0);
   });
 
   test.each([

@@ -1,3 +1,4 @@
+/** The paginated text in which the MCP tools present an agent's conversation and long attribute values. */
 import { expect, test } from 'vitest';
 import { ConversationPage } from '../../../src/api/mcp/conversation.ts';
 import { formatAttributePage } from '../../../src/api/mcp/quotation.ts';

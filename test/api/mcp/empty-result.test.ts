@@ -1,3 +1,4 @@
+/** The hint that an MCP tool adds to an empty result if the query contains an unknown name. */
 import { expect, test } from 'vitest';
 import { explainUnknownName } from '../../../src/api/mcp/empty-result.ts';
 import type { ModelUsage } from '../../../src/common/api-types.ts';

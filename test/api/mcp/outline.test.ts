@@ -1,3 +1,4 @@
+/** The text in which the MCP tools present the span tree of a trace, and the differences between two traces. */
 import { expect, test } from 'vitest';
 import { formatTraceDiff } from '../../../src/api/mcp/compare-traces.ts';
 import { formatOutline, computeSelfTimes } from '../../../src/api/mcp/outline.ts';

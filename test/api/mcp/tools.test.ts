@@ -31,7 +31,7 @@ async function call(name: string, args: Record<string, unknown>): Promise<{ text
   return { text: first?.type === 'text' ? first.text : '', isError };
 }
 
-/** Replays the calls of an agent that had only these tools, and the hint that some payments fail. */
+/** These are the calls that an agent made when its only hint was that some payments fail. */
 test('three tool calls lead to the cause of a failed payment', async () => {
   const { text: traceList } = await call('find_traces', { query: 'error last:15m' });
   expect(traceList.split('\n')[0]).toMatch(/^- [\da-f]{32} .* frontend "POST \/checkout" .* services: .*payment/);
@@ -168,6 +168,7 @@ test('rejects requests from an unknown web origin', async () => {
 });
 
 test('group_spans ranks a failing group that is not among the 100 largest', async () => {
+  // 120 customers have two successful spans each, and the last customer has one failed span.
   const spans = Array.from({ length: 241 }, (_, index) => ({
     trace: 'ranked',
     id: `span-${index}`,

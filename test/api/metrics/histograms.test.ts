@@ -28,7 +28,7 @@ test('exposes cumulative buckets in the Prometheus format', async () => {
   expect(lines.slice(-2)).toEqual(['a_seconds_sum 20.3035', 'a_seconds_count 6']);
 });
 
-test('keeps the log write percentile gauges of 0.2.0, in seconds, and reports 0 without writes', async () => {
+test('still exposes the log write percentile gauges of release 0.2.0, in seconds, and reports 0 without writes', async () => {
   const logWrites = { syncP50Ms: 2, syncP99Ms: 30, queueP50Ms: 0.5, queueP99Ms: 7 };
   const health: { logWrites: typeof logWrites | null } = { logWrites };
   const metrics = new ServerMetrics();

@@ -44,6 +44,7 @@ test('counts calls between services, and spans by operation and status', async (
 
 test('counts each span on exactly one node, across a leader change', async () => {
   const executor = openRealExecutor();
+  // Node 1 leads in term 1, and node 2 in term 2.
   let leader = 0;
   const nodes = [1, 2].map((node) => {
     const metrics = new ServerMetrics();
@@ -124,12 +125,13 @@ test('counts calls without a server span by their address, like the service map'
   const expected = [`total${internalEdge} 2`, `total${externalEdge} 1`, `failed_total${externalEdge} 1`];
   await eventually('the other calls', async () => (await readCounts()).length === expected.length);
   expect(await readCounts()).toEqual(expected);
+  // A server span that arrives after its call was counted by address must not count that call again.
   storeServerSpan(2);
   await graph.close();
   expect(await readCounts()).toEqual(expected);
 });
 
-test('a deletion removes the series whose labels came only from deleted traces', async () => {
+test('a deletion resets the series, because their labels may come from deleted traces', async () => {
   const metrics = new ServerMetrics();
   const graph = new ServiceGraph({
     isDeleted: () => false,
@@ -154,6 +156,7 @@ test('a deletion removes the series whose labels came only from deleted traces',
   };
   apply(buildBlock('GET /users/ada'));
   await eventually('the first span', async () => (await listSpanNames()).length === 1);
+  // `erase` is the entry kind of a tombstone.
   apply(new Uint8Array(0), 'erase');
   apply(buildBlock('GET /cart'));
   await eventually('the next span', async () => (await listSpanNames()).includes('GET /cart'));
@@ -220,10 +223,11 @@ test('keeps counting existing operations and edges after the series limit is rea
   expect(getCounts('server=')).toHaveLength(limits.serviceGraphSeriesMax);
 });
 
+// Spans that arrive before their parent wait in a map with two generations. Every 10 writes, the older one is dropped.
 test.each([
   [15, 15],
   [25, 5],
-])('of %i spans that wait for the same parent, retains %i in two generations of 10', async (count, expected) => {
+])('of %i spans that arrive before their common parent, pairs %i with it', async (count, expected) => {
   const parentSpanId = 'f'.repeat(16);
   const callees = Array.from({ length: count }, () => ({ parentSpanId, kind: 2 }));
   expect(await countSpans([...callees, { spanId: parentSpanId, kind: 3 }], { generationSize: 10 })).toContain(
@@ -255,6 +259,7 @@ test('bounds the series of many services, and still counts every span', async ()
   graph.apply(makeEntryAfter(emptyLog, { term: 1, payload: builder.seal(0, 0).payload }));
   await graph.close();
   const counter = await metrics.registry.getSingleMetricAsString('traces_spanmetrics_calls_total');
+  // Two services keep their span name, two more get the span name `other`, and the remaining five share one series.
   expect(counter.match(/service="pod-/g)).toHaveLength(4);
   expect(counter).toMatch(/service="other",span_name="other".* 5$/m);
 });

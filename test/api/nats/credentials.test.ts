@@ -1,3 +1,4 @@
+/** The formats that a NATS credentials file may have. */
 import { expect, test } from 'vitest';
 import { parseNatsCredentials } from '../../../src/api/nats/credentials.ts';
 

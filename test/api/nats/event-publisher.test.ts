@@ -1,3 +1,4 @@
+/** An event that exceeds the maximum message size of a NATS stream loses details until it fits. */
 import { expect, test } from 'vitest';
 import { fitEventToSize } from '../../../src/api/nats/event-publisher.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Where a cluster resumes publishing, depending on the stream's contents. `test/system/nats.test.ts` covers this with a
- * real broker.
+ * The log index from which a cluster resumes publishing events, depending on the contents of the NATS stream.
+ * `test/system/nats.test.ts` covers this with a real broker.
  */
 import type { JetStreamManager } from '@nats-io/jetstream';
 import { expect, test } from 'vitest';
@@ -11,12 +11,17 @@ import { silentLogger } from '../../../src/common/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const subject = 'quorate.events.committed';
-/** Cluster epochs. This cluster was restored from its ancestor, and they share the log up to index 50. */
+/**
+ * An event ID has the form `EPOCH-INDEX`, where the epoch identifies a cluster. This cluster was restored from its
+ * ancestor, and they share the log up to index 50.
+ */
 const [ownEpoch, ancestorEpoch, otherEpoch] = ['aaaaaaaa', 'bbbbbbbb', 'cccccccc'];
+/** Where publishing starts if the stream has no event of this cluster or its ancestor. */
 const initialIndex = 7;
 
 interface Message {
   readonly id?: string;
+  /** The header that lists the last event ID of each other cluster. Release 0.3.0 does not send it. */
   readonly otherClusters?: string;
   readonly subject?: string;
 }

@@ -1,3 +1,4 @@
+/** Clusters that share a NATS subject by mistake take turns publishing, so that none of them is starved. */
 import { expect, test } from 'vitest';
 import { pauseMs, type ForeignEvent, TurnScheduler, turnDurationMs } from '../../../src/api/nats/turn-scheduler.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -24,7 +25,7 @@ function setUp() {
   return { clock, scheduler, warnings, secondsUntilTurn };
 }
 
-test('a busy cluster delays this one by one turn each time, and the warning is logged once', () => {
+test('waits one turn whenever another cluster publishes continuously, and warns only once', () => {
   const { scheduler, warnings, secondsUntilTurn } = setUp();
   for (let turn = 0; turn < 3; turn += 1) {
     expect(secondsUntilTurn()).toBe(turnDurationMs / 1_000);
@@ -57,9 +58,9 @@ test('warns about the cluster that this one was restored from only if it is stil
   expect(warnings).toHaveLength(1);
 });
 
-test('requires a gap after each turn of continuous publishing, but not if there are natural gaps', () => {
+test('pauses after each turn of continuous publishing, but not if events are already far enough apart', () => {
   const { clock, scheduler } = setUp();
-  const millisecondsUntilGap = (intervalMs: number): number | null => {
+  const millisecondsUntilPause = (intervalMs: number): number | null => {
     for (let ms = 0; ms < 4 * turnDurationMs; ms += intervalMs) {
       scheduler.recordPublish();
       if (scheduler.shouldPause) return ms;
@@ -68,8 +69,8 @@ test('requires a gap after each turn of continuous publishing, but not if there 
     return null;
   };
   for (let turn = 0; turn < 2; turn += 1) {
-    expect(millisecondsUntilGap(10)).toBe(turnDurationMs);
+    expect(millisecondsUntilPause(10)).toBe(turnDurationMs);
     clock.advance(pauseMs);
   }
-  expect(millisecondsUntilGap(pauseMs)).toBeNull();
+  expect(millisecondsUntilPause(pauseMs)).toBeNull();
 });

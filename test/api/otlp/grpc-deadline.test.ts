@@ -60,7 +60,10 @@ afterAll(async () => {
   await grpc.close();
 });
 
-/** Sends `length` zero bytes as a message that declares `declaredLength`, and resolves with the response headers. */
+/**
+ * Sends `length` zero bytes as a message that declares `declaredLength`, and resolves with the response headers.
+ * `timeout` is in the format of `grpc-timeout`, where the unit `m` is milliseconds and `n` is nanoseconds.
+ */
 async function sendCall(
   timeout: string,
   length: number,
@@ -87,7 +90,7 @@ test('returns UNAVAILABLE with the reason if the write is not committed before t
   const headers = await sendCall('100m', 10);
   expect(headers).toMatchObject({ 'grpc-status': '14', 'grpc-message': unconfirmedWriteError.message });
   const details = Buffer.from(String(headers['grpc-status-details-bin']), 'base64');
-  // There is no way to predict when a retry could succeed.
+  // The response has no retry delay, because the server cannot predict when a retry could succeed.
   expect(details.includes('google.rpc.RetryInfo')).toBe(false);
 });
 

@@ -143,21 +143,22 @@ test('returns UNAVAILABLE without a retry delay when the admission budget is exh
 });
 
 describe('health', () => {
-  const service = (name: string): Buffer => Buffer.from([0x0a, name.length, ...Buffer.from(name)]);
+  const encodeRequest = (service: string): Buffer => Buffer.from([0x0a, service.length, ...Buffer.from(service)]);
+  // In a HealthCheckResponse, field 1 (tag 8) is the status: 1 is SERVING, 2 NOT_SERVING and 3 SERVICE_UNKNOWN.
   const serving = Buffer.from([8, 1]);
 
   test('Check returns SERVING for the node and the trace service, and NOT_FOUND for other services', async () => {
     expect((await client.call(`${healthPath}Check`, Buffer.alloc(0))).body).toEqual(serving);
-    const traceService = service('opentelemetry.proto.collector.trace.v1.TraceService');
+    const traceService = encodeRequest('opentelemetry.proto.collector.trace.v1.TraceService');
     expect((await client.call(`${healthPath}Check`, traceService)).body).toEqual(serving);
-    expect((await client.call(`${healthPath}Check`, service('other'))).code).toBe(5);
+    expect((await client.call(`${healthPath}Check`, encodeRequest('other'))).code).toBe(5);
   });
 
   test('Watch sends the current status, and SERVICE_UNKNOWN for other services', async () => {
     const watch = async (body: Buffer): Promise<Buffer[]> =>
       client.watch(`${healthPath}Watch`, body, 1, () => undefined);
     expect(await watch(Buffer.alloc(0))).toEqual([serving]);
-    expect(await watch(service('other'))).toEqual([Buffer.from([8, 3])]);
+    expect(await watch(encodeRequest('other'))).toEqual([Buffer.from([8, 3])]);
   });
 });
 
@@ -196,6 +197,7 @@ class RawHttp2Client {
   }
 }
 
+/** Encodes the five bytes that precede a gRPC message. `flag` is 1 if the message is compressed. */
 function encodePrefix(flag: number, length: number): Buffer {
   const bytes = Buffer.alloc(5, flag);
   bytes.writeUInt32BE(length, 1);
@@ -217,7 +219,7 @@ describe('calls that grpc-js would never make', () => {
   /** A Snappy block header: the length as a two-byte varint, and the tag of one literal that holds the whole body. */
   const snappyHead = Buffer.of((body.length & 127) | 128, body.length >> 7, 61 << 2, 0, 0);
   snappyHead.writeUInt16LE(body.length - 1, 3);
-  const calls: [string, Record<string, string>, Uint8Array, string, string][] = [
+  const calls: [name: string, headers: Record<string, string>, payload: Uint8Array, status: string, error: string][] = [
     ['gzip', { ...grpc, 'grpc-encoding': 'gzip' }, frameCompressed(gzipSync(body)), '0', ''],
     ['deflate', { ...grpc, 'grpc-encoding': 'deflate' }, frameCompressed(deflateSync(body)), '0', ''],
     ['zstd', { ...grpc, 'grpc-encoding': 'zstd' }, frameCompressed(zstdCompressSync(body)), '0', ''],
@@ -260,7 +262,7 @@ describe('calls that grpc-js would never make', () => {
     const stream = http2.openStream(grpc);
     stream.write(encodePrefix(0, 1_000_000));
     await eventually('admission', async () => (await node.readMetric('quorate_admitted_bytes')) === 1_000_000);
-    stream.close(8);
+    stream.close(constants.NGHTTP2_CANCEL);
     await eventually('the memory to be released', async () => (await node.readMetric('quorate_admitted_bytes')) === 0);
   });
 
@@ -337,8 +339,8 @@ describe('a client that uses another protocol', () => {
   });
 
   test('TLS gets a closed connection, and is logged once', async () => {
-    const hello = Buffer.from('160301020001', 'hex');
-    for (let n = 0; n < 2; n += 1) expect(await sendRaw(hello, Buffer.alloc(512))).toBe('');
+    const clientHello = Buffer.from('160301020001', 'hex');
+    for (let n = 0; n < 2; n += 1) expect(await sendRaw(clientHello, Buffer.alloc(512))).toBe('');
     expect(warnings.filter((line) => line.includes('TLS'))).toEqual([expect.stringContaining('INSECURE=true')]);
   });
 });
@@ -408,7 +410,7 @@ describe('shutdown', () => {
     for (const socket of sockets) socket.destroy();
   });
 
-  test('waits for an unresponsive peer no longer than the grace period', async () => {
+  test('completes even if a client never closes its connection', async () => {
     const abandonedNode = await TestNode.start();
     const socket = connectTcp({ port: abandonedNode.node.grpc.port, host: '127.0.0.1', allowHalfOpen: true });
     // Send just enough HTTP/2 to establish a session, and then neither read nor close.

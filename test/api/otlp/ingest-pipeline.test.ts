@@ -1,6 +1,6 @@
 /**
- * `IngestPipeline` is the entry point for all exports. It rejects what it can before reading the body, and always releases the
- * reserved memory.
+ * `IngestPipeline` is the entry point for all exports. Where possible, it rejects an export before reading the body. It
+ * always releases the reserved memory.
  */
 import { describe, expect, test } from 'vitest';
 import { type Acknowledgement, IngestPipeline } from '../../../src/api/otlp/ingest-pipeline.ts';
@@ -82,6 +82,7 @@ test.each([
     ...format,
     protocol: 'http',
     encoding: 'protobuf',
+    // Converting these formats needs memory beyond the body, so 800 bytes exceed the budget of 1,500.
     body: setUp().body(new Uint8Array(800)),
     client: { address: '', userAgent: '' },
     principal: { quota: null },
@@ -190,7 +191,7 @@ test('does not reuse a buffer that a gateway may still be sending after the ackn
     metrics: new ServerMetrics(),
     warnings: { warn: () => undefined },
   });
-  // Smaller buffers are never reused.
+  // This size is large enough for the buffer pool, which never reuses small buffers.
   const declaredBytes = 100_000;
   for (const value of [1, 2]) {
     const body = {

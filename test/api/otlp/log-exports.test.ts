@@ -30,6 +30,7 @@ afterAll(async () => {
 });
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
+/** Encodes a valid LogRecord with a trace ID, a span ID and an event name, followed by `fields`. */
 const encodeRecord = (trace: string, ...fields: Uint8Array[]): Buffer =>
   Buffer.concat([
     bytesField(9, hex(deriveTraceId(trace))),
@@ -100,15 +101,18 @@ describe.each(Object.entries(protocols))('%s', (protocol, send) => {
       /body and attribute values must be at most 16384/,
     ],
     ['a deeply nested body', bytesField(5, encodeNestedAnyValue(200, 'map')), /nested at most/],
-  ])('rejects only the record with %s, and identifies it', async (name, field, pattern) => {
-    const trace = `${protocol} ${name}`;
-    const withoutTrace = bytesField(12, 'event');
-    const { code, body } = await send(encodeLogs(withoutTrace, encodeRecord(trace), encodeRecord(trace, field)));
-    const { rejectedSpans, message } = decodeExportResponse(body);
-    expect([code, rejectedSpans, await countRecords(trace)]).toEqual([0, 2, 1]);
-    expect(message).toMatch(/^log record 2: .*; log record 0 has no trace ID/);
-    expect(message).toMatch(pattern);
-  });
+  ])(
+    'rejects and identifies a record with %s and one without a trace ID, but stores the valid record',
+    async (name, field, pattern) => {
+      const trace = `${protocol} ${name}`;
+      const withoutTrace = bytesField(12, 'event');
+      const { code, body } = await send(encodeLogs(withoutTrace, encodeRecord(trace), encodeRecord(trace, field)));
+      const { rejectedSpans: rejectedRecords, message } = decodeExportResponse(body);
+      expect([code, rejectedRecords, await countRecords(trace)]).toEqual([0, 2, 1]);
+      expect(message).toMatch(/^log record 2: .*; log record 0 has no trace ID/);
+      expect(message).toMatch(pattern);
+    },
+  );
 
   test('rejects the records beyond the limit for one request', async () => {
     const trace = `${protocol} many`;
@@ -122,7 +126,7 @@ describe.each(Object.entries(protocols))('%s', (protocol, send) => {
     expect(await countRecords(trace)).toBe(50);
   });
 
-  test('rejects an oversized request with the code for an oversized export of spans', async () => {
+  test('rejects an oversized request with the same status code as an oversized export of spans', async () => {
     const request = encodeLogs(encodeRecord('oversized', bytesField(3, 'x'.repeat(300 * KiB))));
     expect((await send(request)).code).toBe((await grpc.export(request)).code);
     expect(await countRecords('oversized')).toBe(0);
@@ -137,6 +141,7 @@ test('an export of spans that is sent to /v1/logs is rejected', async () => {
 });
 
 test('an export of spans cannot pose as log records', async () => {
+  // Log records are stored as spans whose scope carries this marker.
   const request = messageField(1, [
     messageField(2, [Buffer.from(recordScopeMarker), bytesField(2, encodeSpanFields())]),
   ]);

@@ -1,3 +1,4 @@
+/** The pool of reusable buffers for request bodies, and reading a body into such a buffer. */
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';

@@ -4,6 +4,7 @@ import { parseContentCoding, readBody, type DecompressedBody } from '../../../sr
 import { limits } from '../../../src/common/limits.ts';
 
 const text = Buffer.concat([Buffer.from('hello snappy '.repeat(8)), Buffer.from([...Array(20).keys()])]);
+/** `text` in Snappy's block format, as hex. The constants that follow are the parts of Snappy's framing format. */
 const block = '7c3068656c6c6f20736e6170707920fe0d006a0d004c000102030405060708090a0b0c0d0e0f10111213';
 const streamHeader = 'ff060000734e61507059';
 const frame = `002e00007f639f59${block}`;

@@ -1,6 +1,6 @@
 /**
- * The cost of a model call follows the price file's entry for its provider, model, size and tier. Otherwise it is
- * unknown.
+ * The cost of a model call comes from the entry for its provider, model, input size and service tier in a price file in
+ * LiteLLM's format. If no entry matches unambiguously, the cost is null.
  */
 import { expect, test } from 'vitest';
 import { FilePriceList } from '../../../src/api/prices/prices.ts';
@@ -51,6 +51,7 @@ const file = {
 const prices = new FilePriceList();
 prices.load(JSON.stringify(file));
 
+/** In `tokens`, `read` is the input and `written` is the output. `cached` and `cacheWritten` are parts of the input. */
 const computeCost = (
   model: string,
   tokens: Partial<BilledTokens>,
@@ -108,6 +109,7 @@ test.each<[string, Partial<BilledTokens>, Partial<BilledCall>, number | null]>([
   ['mini', { read: 100, cached: 40, cacheWritten: 10 }, {}, 1_100],
   ['full', { read: 200_000 }, {}, 2_000_000],
   ['full', { read: 200_001, cached: 1, written: 1 }, {}, 4_000_000 + 2 + 75],
+  // A total may cover several calls, so it does not show whether any call exceeded the threshold of 200,000 tokens.
   ['full', { read: 200_001 }, { isTotal: true }, null],
   ['full', { read: 100 }, { isTotal: true }, 1_000],
   ['full', { read: 100, written: 1 }, { serviceTier: 'flex' }, 525],

@@ -115,6 +115,7 @@ test('a new leader records a span for the leaderless interval, but only for its 
     after: (_, fire) => (timers.push(fire), () => undefined),
   };
   const [n1, n2] = [asNodeId('n1'), asNodeId('n2')];
+  // `before` is the previous leader, `gapMs` is the time without a leader, and `why` is the reason for a transfer.
   const leaders = [
     { atMs: 1_000, term: 1, leader: n1, before: null, gapMs: null, why: null },
     { atMs: 9_000, term: 2, leader: n2, before: n1, gapMs: 20, why: 'asked' },
@@ -173,7 +174,7 @@ test('sends spans to an external receiver, marked so that the receiver does not 
   expect(timers).toHaveLength(1);
 });
 
-test('logs a failing receiver only once', async () => {
+test('logs only one warning if the receiver keeps failing', async () => {
   const node = await TestNode.start();
   onTestFinished(async () => node.stop());
   const warnings: string[] = [];

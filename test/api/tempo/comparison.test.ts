@@ -1,4 +1,4 @@
-/** `compare()` over enough spans that each block is sampled. The scaled counts must add up to the true totals. */
+/** TraceQL `compare()` over enough spans that each block is sampled. The estimates must match the true totals. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { OtlpWorkload } from '../../support/otlp-workload.ts';
 import { TestNode } from '../test-node.ts';
@@ -58,14 +58,14 @@ test.each([
   // The first time range contains all spans, and the second contains none.
   ['nestedSetParent < 0', 'status = error', `, 10, ${formatNsAgo(60)}, ${formatNsAgo(-60)}`],
   ['nestedSetParent < 0', 'status = error', `, 10, ${formatNsAgo(3_000)}, ${formatNsAgo(2_000)}`],
-])('{ %s } | compare({ %s }%s)', async (filter, selection, extraArguments) => {
+])('{ %s } | compare({ %s }%s) estimates the true totals', async (filter, selection, extraArguments) => {
   const { partial, counts } = await queryRange(`{ ${filter} } | compare({ ${selection} }${extraArguments})`);
   expect(partial).toBe('sample');
   const matching = await countSpans(filter);
   const selected = extraArguments.includes(formatNsAgo(2_000)) ? 0 : await countSpans(`${filter} && ${selection}`);
   expect(matching).toBeGreaterThan(selected);
   const total = (side: string): number => counts.get(`__meta_type=${side}_total name=nil`) ?? 0;
-  // Each data point is rounded.
+  // The tolerances allow for the rounding of each data point.
   expect(Math.abs(total('selection') - selected)).toBeLessThanOrEqual(2);
   expect(Math.abs(total('baseline') - (matching - selected))).toBeLessThanOrEqual(2);
   const kinds = [...counts].filter(([name]) => name.startsWith('__meta_type=baseline kind='));

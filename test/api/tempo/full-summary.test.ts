@@ -1,4 +1,7 @@
-/** Span names that contain IDs can fill the summary of an index window, which must not hide other services. */
+/**
+ * The index summarizes at most 8,192 span names for each range of log entries. A service whose span names contain IDs
+ * can fill that summary, but must not hide other services by doing so.
+ */
 import { expect, onTestFinished, test } from 'vitest';
 import { sendSpans, toNs } from '../../support/json-spans.ts';
 import { TestNode } from '../test-node.ts';

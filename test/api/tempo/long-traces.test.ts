@@ -1,3 +1,4 @@
+/** In Tempo's API, `durationMs` is a uint32, which a trace with a wrong timestamp can exceed. */
 import { expect, onTestFinished, test } from 'vitest';
 import { getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { TestNode } from '../test-node.ts';

@@ -1,6 +1,6 @@
 /**
  * Grafana's requests, and the responses recorded from a real Tempo (main ad33aa8f of 2026-08-21) that had ingested
- * `inputs.jsonl`. Quorate must return the same responses, except where Tempo's is a bug or an accident.
+ * `inputs.jsonl`. Quorate must return the same responses, except for Tempo's bugs and incidental behavior.
  */
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
@@ -23,7 +23,7 @@ interface Exchange {
   readonly accept?: string;
   readonly status: number;
   readonly body: unknown;
-  /** Set if Tempo's response is a bug or an accident. The recorded body is then not compared. */
+  /** Set if Tempo's response shows a bug or incidental behavior. The recorded body is then not compared. */
   readonly odd?: string;
   /** The matches to expect instead of the recorded ones. */
   readonly sensible?: Matches;
@@ -121,8 +121,9 @@ function normalizeSearch({ traces }: SearchBody): object[] {
   );
 }
 
-/** Searches in which Quorate deliberately differs from Tempo. It compares numbers by value, so 500.0 matches 500. */
+/** Searches in which Quorate deliberately differs from Tempo. */
 const deliberateDifferences: Readonly<Record<string, Matches>> = {
+  // Quorate compares numbers by value, so 500.0 matches 500.
   'values/08': {
     b2b00000000000000000000000000002: ['b200000000000002'],
     ccb00000000000000000000000000004: ['cc00000000000004'],
@@ -146,7 +147,7 @@ const extractMatches = ({ traces }: SearchBody): Matches =>
     ]),
   );
 
-describe('a search', () => {
+describe('searches match the recorded responses', () => {
   test.each(selectExchanges('/api/search').filter(({ path }) => path === '/api/search'))(
     '$id: $about',
     async (exchange) => {
@@ -187,7 +188,7 @@ function normalizeList({ scopes, tagNames, tagValues }: ListBody): object {
   };
 }
 
-describe('a list of tag names or values', () => {
+describe('lists of tag names and values match the recorded responses', () => {
   test.each(selectExchanges('/api/v2/search/tag', '/api/search/tag'))('$id: $about', async (exchange) => {
     const response = await replay(exchange);
     const text = await response.text();
@@ -217,7 +218,7 @@ function unwrapTrace(response: Uint8Array): Uint8Array {
   return first.bytes.subarray(first.offset, first.end);
 }
 
-describe('a trace', () => {
+describe('trace lookups match the recorded responses', () => {
   test.each(selectExchanges('/api/traces/', '/api/v2/traces/'))('$id: $about', async (exchange) => {
     const response = await replay(exchange);
     const bytes = Buffer.from(await response.arrayBuffer());
@@ -326,8 +327,8 @@ function correctComparison({ series }: MetricBody): MetricBody {
   };
 }
 
-describe('a metric', () => {
-  test.each(selectExchanges('/api/metrics'))('$id: $about', async (exchange) => {
+describe('a metrics query', () => {
+  test.each(selectExchanges('/api/metrics'))('matches the recorded response $id: $about', async (exchange) => {
     const response = await replay(exchange);
     const text = await response.text();
     expect(response.status, text).toBe(acceptedOnlyByQuorate.has(exchange.id) ? 200 : exchange.status);

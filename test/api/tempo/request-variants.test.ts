@@ -60,6 +60,7 @@ beforeAll(async () => {
             ...{ traceId: traceId(index), spanId: `${index + 1}`.padStart(16, 'b'), name },
             startTimeUnixNano: `${nowMs - agoMs}000000`,
             endTimeUnixNano: `${nowMs - agoMs + 5}000000`,
+            // The sampling threshold `th:c` in the `ot` entry means that this span represents four spans.
             ...(name === 'pay' ? { traceState: 'vendor=th:8,ot=rv:ff;th:c' } : {}),
             attributes: encodeAttributes(attributes),
           },
@@ -124,7 +125,7 @@ describe('strings and names in TraceQL', () => {
     ['{ name =~ "{pay,count}" && span.tags =~ "{green,blue}" }', [0, 2]],
     ['{ event.x = nil || link.x = nil }', []],
     ['{ event.x = nil || name = "pay" }', [0]],
-  ])('%s', async (q, expected) => expect(await find({ q })).toEqual(expected));
+  ])('%s finds the spans %j', async (q, expected) => expect(await find({ q })).toEqual(expected));
 
   test.each([
     ['{ name = "first\nsecond" }', 'unescaped line break'],
@@ -212,7 +213,7 @@ describe('the legacy tag search', () => {
     ['name=o', [2]],
     ['name=.', []],
     ['note=caps', [2]],
-  ])('tags=%s', async (tags, expected) => expect(await find({ tags })).toEqual(expected));
+  ])('tags=%s finds the spans %j', async (tags, expected) => expect(await find({ tags })).toEqual(expected));
 
   test('accepts a separate parameter for each tag', async () => {
     expect(await find({ 'service.name': 'checkout', note: 'CAPS', limit: '5' })).toEqual([1]);
@@ -307,6 +308,7 @@ test('estimates sub-minute steps if there are too many spans, and marks the resp
   const { countedBytesMax } = limits;
   const busyNode = await TestNode.start();
   const endMs = Math.floor(nowMs / minuteMs) * minuteMs;
+  /** Returns the `quorate-partial` header, the number of series, and the sum of all samples. */
   const count = async (step: string): Promise<readonly unknown[]> => {
     const q = '{ resource.service.name = "till" } | count_over_time() by (name)';
     const range = { start: `${endMs / secondMs - 120}`, end: `${endMs / secondMs}` };
@@ -334,7 +336,7 @@ test('estimates sub-minute steps if there are too many spans, and marks the resp
     const body = JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans: manySpans }] }] });
     await fetch(`${busyNode.url}/v1/traces`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
     expect(await count('10s')).toEqual([null, 2, 1_000]);
-    // The spans exceed this limit, but not by enough to justify a sample.
+    // The spans exceed this limit, but a query is sampled only if they exceed four times the limit.
     Object.assign(limits, { countedBytesMax: 8_192 });
     expect(await count('10s')).toEqual([null, 2, 1_000]);
     Object.assign(limits, { countedBytesMax: 1 });

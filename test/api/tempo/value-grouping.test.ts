@@ -1,4 +1,4 @@
-/** TraceQL keeps values apart that have the same text but different types, or that JSON cannot represent as numbers. */
+/** TraceQL grouping distinguishes values that have the same text but different types, as well as NaN and infinities. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../test-node.ts';
 
@@ -70,7 +70,7 @@ interface LabeledSeries {
 const listAmountLabels = (series: readonly LabeledSeries[]): object[] =>
   series.flatMap(({ labels }) => labels.filter(({ key }) => key === 'span.amount').map(({ value }) => value));
 
-test('writes labels and samples that are not finite as strings', async () => {
+test('encodes NaN and infinities as strings, in both labels and samples', async () => {
   const query = '{} | sum_over_time(span.amount) by (span.amount)';
   const { series } = await request<{ series: LabeledSeries[] }>('metrics/query_range', query);
   expect(listAmountLabels(series)).toEqual(expect.arrayContaining(amounts.slice(1)));

@@ -1,4 +1,7 @@
-/** Successful archive operations over HTTP, so that test/support/response-validation.ts checks their responses too. */
+/**
+ * Runs each archive operation successfully over HTTP, so that test/support/response-validation.ts checks its response
+ * against the route's schema.
+ */
 import { globSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -47,6 +50,7 @@ test('the proof, verification, take-over and stop routes return valid responses'
   rmSync(join(directory, 'first', file));
   expect(await request('/archive/verification')).toMatchObject({ faults: [{ problem: 'missing' }] });
 
+  // `place` is the archive's location.
   await restart('second');
   expect(await request('/archive/take-over', { acceptLoss: true })).toMatchObject({ place: join(directory, 'second') });
   const archivedTo = await eventually('the end of the take-over', async () => {
@@ -54,6 +58,7 @@ test('the proof, verification, take-over and stop routes return valid responses'
     return status.ownership === 'owned' && status.archivedTo;
   });
 
+  // Once the archive is stopped, it no longer holds back retention.
   await restart(null);
   expect(await request('/archive', { what: 'stop', archivedTo })).toMatchObject({ holdsBack: false });
 });

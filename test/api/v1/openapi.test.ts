@@ -1,4 +1,4 @@
-/** The OpenAPI document is served everywhere, is self-contained, and agrees with the parsers. */
+/** The OpenAPI document is served by nodes and gateways, is self-contained, and agrees with the parameter parsers. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { buildOpenApiDocument } from '../../../src/api/v1/openapi.ts';

@@ -19,7 +19,7 @@ const declaredNames = declared.map(({ method, path }) => `${method} ${path}`).to
 
 /** Calls `start`, and returns the /api/v1 routes that the started server has registered. */
 async function listRegisteredRoutes(start: () => Promise<{ stop(): Promise<void> }>): Promise<string[]> {
-  let listening: string[] = [];
+  let registeredRoutes: string[] = [];
   const instrument = (message: unknown): void => {
     const { fastify } = message as { fastify: FastifyInstance };
     const names = new Set<string>();
@@ -27,12 +27,12 @@ async function listRegisteredRoutes(start: () => Promise<{ stop(): Promise<void>
       if (url.startsWith('/api/v1') && method !== 'HEAD')
         names.add(`${String(method)} ${url}${config?.declaration === undefined ? ' (undeclared)' : ''}`);
     });
-    fastify.addHook('onListen', async () => void (listening = [...names].toSorted()));
+    fastify.addHook('onListen', async () => void (registeredRoutes = [...names].toSorted()));
   };
   subscribe('fastify.initialization', instrument);
   const server = await start().finally(() => unsubscribe('fastify.initialization', instrument));
   await server.stop();
-  return listening;
+  return registeredRoutes;
 }
 
 let node: TestNode;
@@ -70,7 +70,7 @@ test.each([
   '/api/v1/traces?step=never',
   '/api/v1/cluster?consistency=eventual',
   '/api/v1/cluster/holds?consistensy=linearizable',
-])('an invalid parameter that the request does not need is accepted: %s', async (path) => {
+])('an invalid parameter is ignored if the request does not use it: %s', async (path) => {
   expect((await fetch(node.url + path)).status).toBe(200);
 });
 

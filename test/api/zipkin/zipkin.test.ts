@@ -21,6 +21,7 @@ import { TestGateway } from '../../gateway/test-gateway.ts';
 import { TestNode } from '../test-node.ts';
 
 interface ZipkinExchange extends Exchange {
+  /** For a write, a subsequent read and the response that Zipkin gave to it. */
   readonly thenZipkin?: { readonly path: string; readonly status: number; readonly body: Json };
 }
 
@@ -68,7 +69,7 @@ const deliberateDifferences: Readonly<Record<string, RecordedResponse>> = {
   'in-bad-kind': { status: 202 },
   'in-upper-case-id': { status: 202 },
 };
-/** Server-level routes, for which Quorate has its own, and a list that depends on Zipkin's configuration. */
+/** Quorate has its own health, info and root routes, and Zipkin's autocomplete keys depend on its configuration. */
 const skippedExchanges = ['health', 'info', 'root', 'autocomplete-keys'];
 
 const buildUrl = (path: string): string => `${node.url}${path.startsWith('/zipkin/') ? '' : '/zipkin'}${path}`;
@@ -151,7 +152,7 @@ test('accepts null for absent span fields', async () => {
 });
 
 /** Posts the body unchanged, and returns the response status and text. */
-const report = async (body: string | Uint8Array, type = 'application/json'): Promise<readonly [number, string]> => {
+const postSpans = async (body: string | Uint8Array, type = 'application/json'): Promise<readonly [number, string]> => {
   const response = await fetch(buildUrl('/api/v2/spans'), {
     method: 'POST',
     headers: { 'content-type': type },
@@ -180,12 +181,12 @@ describe('an invalid span does not affect the others in its request', () => {
       (await fetchMetric(node.url, 'quorate_otlp_spans_rejected_total{reason="trace-id"}')) +
       (await fetchMetric(node.url, 'quorate_otlp_spans_rejected_total{reason="span-id"}'));
     const before = await countRejected();
-    const [status, text] = await report(JSON.stringify([good, invalid, { ...good, id: 'c' }]));
+    const [status, text] = await postSpans(JSON.stringify([good, invalid, { ...good, id: 'c' }]));
     expect([status, text]).toEqual([202, expect.stringMatching(/^1 of 3 spans were not stored: span 1: \w/)]);
     expect((await fetchTrace(traceId)).map(({ id }) => id)).toEqual(['000000000000000a', '000000000000000c']);
     expect(await countRejected()).toBe(before + 1);
     // If all spans are invalid, the reporter gets an error status.
-    expect(await report(JSON.stringify([invalid]))).toEqual([400, expect.stringMatching(/span 0: \w/)]);
+    expect(await postSpans(JSON.stringify([invalid]))).toEqual([400, expect.stringMatching(/span 0: \w/)]);
   });
 
   test('through a gateway', async () => {
@@ -206,7 +207,7 @@ describe('an invalid span does not affect the others in its request', () => {
     // The name field has the wrong wire type.
     const malformed = Buffer.from([0x0a, 2, 0x28, 1]);
     const body = [encoded({ traceId: firstId ?? '', id }), malformed, encoded({ traceId: secondId ?? '', id })];
-    expect(await report(Buffer.concat(body), 'application/x-protobuf')).toEqual([
+    expect(await postSpans(Buffer.concat(body), 'application/x-protobuf')).toEqual([
       202,
       expect.stringMatching(/^1 of 3/),
     ]);
@@ -218,6 +219,7 @@ describe('an invalid span does not affect the others in its request', () => {
 });
 
 const zeros = '0000000000000000';
+let unusualSpanCount = 0;
 test.each<readonly [name: string, sent: JsonMap, returned: JsonMap]>([
   ['a parent of zeros', { parentId: zeros }, { parentId: undefined }],
   ['an empty parent ID', { parentId: '' }, { parentId: undefined }],
@@ -232,7 +234,7 @@ test.each<readonly [name: string, sent: JsonMap, returned: JsonMap]>([
   ['non-string tags', { tags: { a: 1, b: true, c: ['x'] } }, { tags: { a: '1', b: 'true', c: '["x"]' } }],
   ['a tag named __proto__', { tags: { ['__proto__']: 'x' } }, { tags: { ['__proto__']: 'x' } }],
   ['tags as a list', { tags: ['a'] }, { tags: undefined }],
-  // zipkin-js#276.
+  // zipkin-js can send the port as a string (zipkin-js#276).
   [
     'a port as a string',
     { remoteEndpoint: { serviceName: 'redis', port: '6379' } },
@@ -252,13 +254,13 @@ test.each<readonly [name: string, sent: JsonMap, returned: JsonMap]>([
   unusualSpanCount += 1;
   const traceId = `34${String(unusualSpanCount).padStart(30, '0')}`;
   const span = { traceId, id: '0000000000000001', name: 'odd', timestamp: nowUs };
-  expect(await report(JSON.stringify([{ ...span, ...sent }]))).toEqual([202, '']);
+  expect(await postSpans(JSON.stringify([{ ...span, ...sent }]))).toEqual([202, '']);
   expect(await fetchTrace(traceId)).toEqual([{ ...span, ...returned }]);
 });
-let unusualSpanCount = 0;
 
 test('a search returns the traces that start within its time range, including both bounds', async () => {
-  const startMs = (1_797_523_200 + timeShift) * 1_000;
+  const recordingStartSeconds = 1_797_523_200;
+  const startMs = (recordingStartSeconds + timeShift) * 1_000;
   const find = async (from: number, to: number, service = 'ticker'): Promise<readonly string[]> => {
     const query = `serviceName=${service}&endTs=${startMs + to}&lookback=${to - from}`;
     return listTraceIds((await (await fetch(buildUrl(`/api/v2/traces?${query}`))).json()) as Json);
@@ -281,7 +283,7 @@ test('a bare term in annotationQuery matches annotations and tag keys', async ()
   };
   const annotations = [{ timestamp: nowUs, value: 'cache miss' }];
   const span = { traceId: '36a', id: '1', timestamp: nowUs, annotations, tags: { region: 'eu' } };
-  await report(JSON.stringify([{ ...span, localEndpoint: { serviceName: 'annotated' } }]));
+  await postSpans(JSON.stringify([{ ...span, localEndpoint: { serviceName: 'annotated' } }]));
   const texts = [
     'cache miss',
     'region',

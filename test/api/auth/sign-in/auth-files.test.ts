@@ -26,11 +26,12 @@ beforeEach(async () => {
   });
 });
 
+/** Returns the name of the authorized client, or the error message. */
 async function authorize(token: string, role: Role): Promise<string> {
   const authorization = `Bearer ${token}`;
-  const head = { headers: { authorization }, rawHeaders: ['authorization', authorization], socket: undefined };
+  const request = { headers: { authorization }, rawHeaders: ['authorization', authorization], socket: undefined };
   try {
-    return (await auth.authorizer?.authorize(head, role))?.name ?? 'nobody';
+    return (await auth.authorizer?.authorize(request, role))?.name ?? 'nobody';
   } catch (error) {
     return String(error);
   }
@@ -70,7 +71,7 @@ test.each(['shop.eu.prod.2026.s3cret', 'eyJhbGciOiJub25lIn0.e30.s3cret'])(
   },
 );
 
-test('rejects a token whose issuer cannot be converted to a string as malformed', async () => {
+test('reports a token as malformed if its issuer cannot be converted to a string', async () => {
   const payload = Buffer.from(JSON.stringify({ iss: { toString: 1 } })).toString('base64url');
   expect(await authorize(`eyJhbGciOiJub25lIn0.${payload}.AA`, 'read')).toContain('malformed token');
 });

@@ -1,4 +1,4 @@
-/** Providers differ in what their metadata requires and in how they report errors. Each is a small loopback mock. */
+/** Sign-in against mock OIDC providers that differ in their discovery metadata and in how they report errors. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,9 @@ import { writeOidcFiles } from '../../../support/oidc-files.ts';
 import { TestNode } from '../../test-node.ts';
 
 interface Variant {
+  /** Overrides fields of the provider's discovery document. */
   readonly metadata?: (url: string) => object;
+  /** Extra settings for the node's `--oidc` file. */
   readonly settings?: object;
   readonly tokenError?: readonly [status: number, headers: Record<string, string>, body: object];
 }
@@ -69,11 +71,11 @@ async function start({ metadata = () => ({}), settings, tokenError }: Variant) {
 
 /** Returns the page that the callback shows. */
 async function signIn(url: string): Promise<string> {
-  const visitor = new UserAgent('ada');
-  const state = new URL((await visitor.request(`${url}/sign-in`)).headers.get('location') ?? '').searchParams.get(
+  const browser = new UserAgent('ada');
+  const state = new URL((await browser.request(`${url}/sign-in`)).headers.get('location') ?? '').searchParams.get(
     'state',
   );
-  return (await visitor.request(`${url}/sign-in/callback?code=c&state=${state}`)).text();
+  return (await browser.request(`${url}/sign-in/callback?code=c&state=${state}`)).text();
 }
 
 const post = async (url: string, body: object = {}): Promise<unknown> =>
@@ -88,7 +90,7 @@ test.each([
   { supported: [basic], clientAuth: undefined, expected: basic },
   { supported: [basic, inBody], clientAuth: basic, expected: basic },
 ])(
-  'with metadata $supported and setting $clientAuth, the secret is sent as $expected',
+  'if the provider supports $supported and clientAuth is $clientAuth, the client secret is sent as $expected',
   async ({ supported, clientAuth, expected }) => {
     const metadata = () => ({ token_endpoint_auth_methods_supported: supported });
     const { url, requests } = await start({ metadata, settings: { clientAuth } });
@@ -100,12 +102,13 @@ test.each([
   },
 );
 
+// Unless `clientAuth` selects a method, the node retries with Basic authentication.
 test.each([
   [400, undefined, `Basic ${btoa('quorate:swordfish')}`],
   [401, undefined, `Basic ${btoa('quorate:swordfish')}`],
   [401, inBody, ''],
 ])(
-  'after invalid_client with status %i and the setting %s, the last request has "%s"',
+  'after invalid_client with status %i and clientAuth %s, the last token request has the Authorization header "%s"',
   async (status, clientAuth, authorization) => {
     const { url, requests } = await start({
       settings: { clientAuth },

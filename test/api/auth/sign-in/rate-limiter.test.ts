@@ -1,3 +1,4 @@
+/** The per-minute limit on sign-in attempts, for each client and for each source address. */
 import { expect, test } from 'vitest';
 import { RateLimiter } from '../../../../src/api/auth/sign-in/rate-limiter.ts';
 
@@ -25,6 +26,7 @@ test('limits each client behind a proxy separately, and a forged X-Forwarded-For
     ),
   ).toBe(3);
   expect(countAllowed(proxy, ['198.51.100.8'])).toBe(1);
+  // A direct client that forges the header is still bound by the limit for its address: 20 times the client limit.
   expect(countAllowed('198.51.100.9', addresses)).toBe(60);
   expect(countAllowed(proxy, ['198.51.100.8', '198.51.100.10'])).toBe(2);
   nowMs = 60_000;

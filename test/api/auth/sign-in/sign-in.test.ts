@@ -52,28 +52,28 @@ async function findAuditLine(text: string): Promise<unknown> {
 async function signIn(
   user: string,
   query = '',
-): Promise<{ readonly visitor: UserAgent; readonly url: string; readonly response: Response }> {
-  const visitor = new UserAgent(user);
-  return { visitor, ...(await visitor.followRedirects(`${node.url}/sign-in${query}`)) };
+): Promise<{ readonly browser: UserAgent; readonly url: string; readonly response: Response }> {
+  const browser = new UserAgent(user);
+  return { browser, ...(await browser.followRedirects(`${node.url}/sign-in${query}`)) };
 }
 
 describe('a user with a browser', () => {
   test('signs in, returns to the original view, and gets the roles of their group', async () => {
-    const { visitor, url } = await signIn('ada', `?to=${encodeURIComponent('traces?q=error')}`);
+    const { browser, url } = await signIn('ada', `?to=${encodeURIComponent('traces?q=error')}`);
     expect(url).toBe(`${node.url}/ui/traces?q=error`);
-    expect((await visitor.request(`${node.url}/api/v1/cluster`)).status).toBe(200);
-    const session = await (await visitor.request(`${node.url}/sign-in/session`)).json();
+    expect((await browser.request(`${node.url}/api/v1/cluster`)).status).toBe(200);
+    const session = await (await browser.request(`${node.url}/sign-in/session`)).json();
     expect(session).toMatchObject({ person: { name: 'ada@example.com', roles: ['read', 'admin'] } });
   });
 
   test('without a role sees which claim is missing, and can switch accounts', async () => {
-    const { visitor, response } = await signIn('eva');
+    const { browser, response } = await signIn('eva');
     const html = await response.text();
     expect([response.status, html]).toEqual([403, expect.stringContaining('has no &#34;groups&#34; claim')]);
     expect(html).toContain('&#34;scopes&#34; in the --oidc file');
     expect(html).toContain('Ask your administrator for access');
     const [, link = ''] = /href="([^"]+)"/.exec(html) ?? [];
-    const { url } = await visitor.followRedirects(link.replaceAll('&#38;', '&'), (location) =>
+    const { url } = await browser.followRedirects(link.replaceAll('&#38;', '&'), (location) =>
       location.startsWith(provider.url),
     );
     expect(new URL(url).searchParams.get('prompt')).toBe('login');
@@ -84,14 +84,14 @@ describe('a user with a browser', () => {
     });
   });
 
-  test('signs out', async () => {
-    const { visitor } = await signIn('ada');
-    const { signOutAt } = (await (await visitor.request(`${node.url}/sign-in/session`)).json()) as {
+  test('signs out of Quorate, and separately of the provider', async () => {
+    const { browser } = await signIn('ada');
+    const { signOutAt } = (await (await browser.request(`${node.url}/sign-in/session`)).json()) as {
       signOutAt: string;
     };
     expect(signOutAt).toBe(`${provider.url}/session/end?client_id=quorate`);
-    expect((await visitor.request(`${node.url}/sign-out`, { method: 'POST' })).status).toBe(204);
-    expect((await visitor.request(`${node.url}/api/v1/cluster`)).status).toBe(401);
+    expect((await browser.request(`${node.url}/sign-out`, { method: 'POST' })).status).toBe(204);
+    expect((await browser.request(`${node.url}/api/v1/cluster`)).status).toBe(401);
     for (const kind of ['sign-in', 'sign-out'])
       expect(await findAuditLine(`"${kind}"`)).toMatchObject({
         audit: kind,
@@ -102,13 +102,13 @@ describe('a user with a browser', () => {
     // The user stays signed in at the provider until they sign out there too.
     const followSignIn = async (): Promise<string> =>
       (
-        await visitor.followRedirects(
+        await browser.followRedirects(
           `${node.url}/sign-in`,
           (location) => location.includes('/login/') || location.includes('/ui/'),
         )
       ).url;
     expect(await followSignIn()).toBe(`${node.url}/ui/`);
-    await visitor.submitForms(signOutAt);
+    await browser.submitForms(signOutAt);
     expect(await followSignIn()).toContain(`${provider.url}/login/`);
   });
 });
@@ -149,7 +149,7 @@ describe('an invalid token', () => {
     const unknownProvider = await IdentityProvider.start();
     onTestFinished(() => unknownProvider.stop());
     const claims = { iss: provider.url, aud: audience, sub: 'collector', exp: nowS() + hourS };
-    const invalidTokens: readonly (readonly [why: string, token: string])[] = [
+    const invalidTokens: readonly (readonly [reason: string, token: string])[] = [
       ['has the wrong audience', await provider.fetchClientToken('collector', 'https://other.example')],
       [`unknown issuer "${unknownProvider.url}"`, await unknownProvider.fetchClientToken()],
       ['is invalid (signature verification failed)', await signToken({}, generateSigningKey())],
@@ -175,11 +175,11 @@ describe('an invalid token', () => {
 });
 
 test('an authorization code works only once, and only in the browser that requested it', async () => {
-  const visitor = new UserAgent('ada');
-  const { url } = await visitor.followRedirects(`${node.url}/sign-in`, (location) =>
+  const browser = new UserAgent('ada');
+  const { url } = await browser.followRedirects(`${node.url}/sign-in`, (location) =>
     location.includes('/sign-in/callback'),
   );
-  const originalHeaders = { cookie: visitor.cookie };
+  const originalHeaders = { cookie: browser.cookie };
   const otherBrowser = await fetch(url, { redirect: 'manual' });
   expect([otherBrowser.status, await otherBrowser.text()]).toEqual([
     400,
@@ -197,16 +197,16 @@ test('an authorization code works only once, and only in the browser that reques
 });
 
 test('abandoned sign-ins do not accumulate cookies, and parallel ones all succeed', async () => {
-  const visitor = new UserAgent('ada');
+  const browser = new UserAgent('ada');
   const startSignIn = async (): Promise<string> =>
-    (await visitor.followRedirects(`${node.url}/sign-in`, (location) => location.startsWith(provider.url))).url;
+    (await browser.followRedirects(`${node.url}/sign-in`, (location) => location.startsWith(provider.url))).url;
   for (const providerUrl of [await startSignIn(), await startSignIn(), await startSignIn()])
-    expect((await visitor.followRedirects(providerUrl)).url).toBe(`${node.url}/ui/`);
+    expect((await browser.followRedirects(providerUrl)).url).toBe(`${node.url}/ui/`);
   for (const length of [1_400, 9_000])
-    for (let n = 0; n < 40; n += 1) await visitor.request(`${node.url}/sign-in?to=traces?q=${'x'.repeat(length)}`);
-  expect([...visitor.cookies.keys()].filter((name) => name.includes('sign-in')).length).toBeLessThanOrEqual(6);
-  expect(Math.max(...[...visitor.cookies.values()].map(({ length }) => length))).toBeLessThan(4_000);
-  expect((await visitor.followRedirects(`${node.url}/sign-in`)).url).toBe(`${node.url}/ui/`);
+    for (let n = 0; n < 40; n += 1) await browser.request(`${node.url}/sign-in?to=traces?q=${'x'.repeat(length)}`);
+  expect([...browser.cookies.keys()].filter((name) => name.includes('sign-in')).length).toBeLessThanOrEqual(6);
+  expect(Math.max(...[...browser.cookies.values()].map(({ length }) => length))).toBeLessThan(4_000);
+  expect((await browser.followRedirects(`${node.url}/sign-in`)).url).toBe(`${node.url}/ui/`);
 });
 
 test.each(['/mcp', '/tempo/api/mcp'])('a client of %s discovers the provider from the 401 response', async (path) => {
@@ -251,8 +251,8 @@ test('never redirects outside the web UI after sign-in', async () => {
 });
 
 test('a page from another origin cannot use the session cookie or sign the user out', async () => {
-  const { visitor } = await signIn('ada');
-  const { cookie } = visitor;
+  const { browser } = await signIn('ada');
+  const { cookie } = browser;
   expect((await getCluster({ cookie, 'sec-fetch-site': 'same-origin' })).status).toBe(200);
   // The last case is another port on the same host, to which browsers send the same cookies.
   for (const pageHeaders of [
@@ -269,8 +269,8 @@ test('a page from another origin cannot use the session cookie or sign the user 
 });
 
 test('the session cookie is HttpOnly, and stays small for a user in many groups', async () => {
-  const visitor = new UserAgent('max');
-  const { response } = await visitor.followRedirects(`${node.url}/sign-in`, (location) => location.includes('/ui/'));
+  const browser = new UserAgent('max');
+  const { response } = await browser.followRedirects(`${node.url}/sign-in`, (location) => location.includes('/ui/'));
   const [cookie = ''] = response.headers.getSetCookie().filter((line) => line.startsWith('quorate-session='));
   expect(cookie).toContain('; HttpOnly; SameSite=Strict');
   expect(cookie.length).toBeLessThan(1_000);
@@ -278,8 +278,8 @@ test('the session cookie is HttpOnly, and stays small for a user in many groups'
 });
 
 test('the audit log records the user and the issuer', async () => {
-  const { visitor } = await signIn('ben');
-  expect((await visitor.request(`${node.url}/api/v1/services`)).status).toBe(200);
+  const { browser } = await signIn('ben');
+  expect((await browser.request(`${node.url}/api/v1/services`)).status).toBe(200);
   const ben = { client: 'ben@example.com', issuer: provider.url };
   expect(await findAuditLine('/api/v1/services')).toMatchObject({ ...ben, audit: 'read', status: 200 });
 });
@@ -304,17 +304,17 @@ test('a command-line client signs in through the device flow', async () => {
 });
 
 test('while the provider is down, sessions and static tokens keep working, but new sign-ins fail', async () => {
-  const { visitor } = await signIn('ada');
+  const { browser } = await signIn('ada');
   const machineClientHeaders = bearer(await provider.fetchClientToken());
   provider.isDown = true;
   onTestFinished(() => {
     provider.isDown = false;
   });
-  expect((await visitor.request(`${node.url}/api/v1/cluster`)).status).toBe(200);
+  expect((await browser.request(`${node.url}/api/v1/cluster`)).status).toBe(200);
   // 403, not 401: the token is authenticated, but has only the write role.
   expect((await getCluster(machineClientHeaders)).status).toBe(403);
   expect((await getCluster(bearer(deriveTestToken('ops')))).status).toBe(200);
-  const { response } = await visitor.followRedirects(`${node.url}/sign-in`, (location) =>
+  const { response } = await browser.followRedirects(`${node.url}/sign-in`, (location) =>
     location.startsWith(provider.url),
   );
   expect(response.status).toBe(302);
@@ -334,7 +334,7 @@ test('while the provider is down, sessions and static tokens keep working, but n
   const rejected = await fetch(`${lateNode.url}/api/v1/cluster`, { headers: machineClientHeaders });
   expect(rejected.status).toBe(503);
   // All nodes share the session key, so this node accepts a session that the other one created.
-  expect((await visitor.request(`${lateNode.url}/api/v1/cluster`)).status).toBe(200);
+  expect((await browser.request(`${lateNode.url}/api/v1/cluster`)).status).toBe(200);
   await lateNode.stop();
   rmSync(lateFiles.directory, { recursive: true });
 });

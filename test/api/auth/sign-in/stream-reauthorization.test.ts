@@ -63,9 +63,9 @@ async function expectStreamToEnd(
 }
 
 test('closes the tail and event streams when the session expires', async () => {
-  const visitor = new UserAgent('ada');
-  await visitor.followRedirects(`${node.url}/sign-in`);
-  const send = visitor.request.bind(visitor);
+  const browser = new UserAgent('ada');
+  await browser.followRedirects(`${node.url}/sign-in`);
+  const send = browser.request.bind(browser);
   await Promise.all([expectStreamToEnd('/api/v1/tail', send), expectStreamToEnd('/api/v1/events', send)]);
 });
 
@@ -74,6 +74,7 @@ test('closes a stream when its token is removed from the --auth file', async () 
     readonly tokens: readonly { readonly name: string }[];
   };
   await expectStreamToEnd('/api/v1/events', async (url, { headers } = {}) => {
+    // Only the request that opens the stream passes headers. The later ones poll for the rejection.
     const isStreamOpen = headers === undefined;
     if (isStreamOpen) writeAuthFile(files.auth, { ...file, tokens: file.tokens.filter(({ name }) => name !== 'ops') });
     return fetch(url, { headers: { ...(headers as object), authorization: `Bearer ${deriveTestToken('ops')}` } });

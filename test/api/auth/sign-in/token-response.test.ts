@@ -1,4 +1,7 @@
-/** A revocation can depend on claims that only the UserInfo endpoint returns. */
+/**
+ * Creating a user from the provider's token response. A sign-in must fail while the UserInfo endpoint is unavailable,
+ * because a revocation can depend on claims that only this endpoint returns.
+ */
 import * as client from 'openid-client';
 import { expect, test } from 'vitest';
 import type { SignInContext } from '../../../../src/api/auth/sign-in/sign-in.ts';
@@ -26,7 +29,7 @@ test.each([429, 503])('a sign-in fails if the UserInfo endpoint returns %i', asy
   await expect(signIn(status)).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-test('a response without an ID token fails the sign-in, and is not reported as a bug', async () => {
+test('a response without an ID token fails the sign-in as unauthenticated, not as an internal error', async () => {
   await expect(signIn(200, false)).rejects.toMatchObject({ code: 'unauthenticated' });
 });
 
