@@ -1,9 +1,6 @@
 /**
  * Converts traces from the JSON of Jaeger's v1 API to OTLP, the inverse of src/api/jaeger/v1-trace.ts. Tags that
  * correspond to an OTLP field are moved back into that field. Jaeger's times are in microseconds.
- *
- * Tags with free text are copied instead of moved, because `--redact` recognizes them only as attributes. Each of them
- * must be among the copied attributes in src/otlp/redaction/redactor.ts.
  */
 import { fromJaegerServiceName } from '../../api/jaeger/service-names.ts';
 import { nsPerUs } from '../../common/units.ts';
@@ -117,7 +114,7 @@ function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
   return {
     traceId,
     spanId: span.spanID.padStart(16, '0'),
-    traceState: tags.getStringValue('w3c.tracestate'),
+    traceState: tags.extractString(['w3c.tracestate']),
     parentSpanId: /^0*$/.test(parentSpanId) ? '' : parentSpanId,
     name: span.operationName ?? '',
     kind: Math.max(kind, 0),
@@ -128,11 +125,15 @@ function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
       ...tags.remaining.map(convertTag),
       ...(warnings.length === 0 ? [] : [{ key: warningsAttribute, value: { arrayValue: { values: warnings } } }]),
     ],
-    events: (span.logs ?? []).map(({ timestamp, fields }) => ({
-      timeUnixNano: String(parseMicrosToNs(timestamp) - adjustmentNs),
-      name: new TagList(fields ?? []).getStringValue('event'),
-      attributes: (fields ?? []).map(convertTag),
-    })),
+    events: (span.logs ?? []).map(({ timestamp, fields }) => {
+      const fieldTags = new TagList(fields ?? []);
+      const name = fieldTags.extractString(['event']);
+      return {
+        timeUnixNano: String(parseMicrosToNs(timestamp) - adjustmentNs),
+        name,
+        attributes: fieldTags.remaining.map(convertTag),
+      };
+    }),
     links: links
       .filter((link) => link !== parent || !link.isChild)
       .map(({ isChild, ...ids }) => ({
@@ -164,7 +165,7 @@ function extractStatus(tags: TagList): JsonObject {
   const code = explicitCode ?? (tags.getValueAsString('error') === 'true' ? statusCode.error : statusCode.unset);
   // Jaeger derives this tag from the status.
   if (code === statusCode.error && tags.getValueAsString('error') === 'true') tags.remove('error');
-  return { code, message: code === statusCode.unset ? '' : tags.getStringValue('otel.status_description') };
+  return { code, message: code === statusCode.unset ? '' : tags.extractString(['otel.status_description']) };
 }
 
 /** The tags that have not yet been moved into an OTLP field. */
@@ -175,13 +176,7 @@ class TagList {
     this.remaining = [...tags];
   }
 
-  /** Returns the value of the first tag with this key that becomes a string attribute, or '' if there is none. */
-  getStringValue(key: string): string {
-    const values = this.remaining.filter((tag) => tag.key === key).map((tag) => convertTag(tag)['value'] as JsonObject);
-    return values.map((value) => value['stringValue']).find((text) => typeof text === 'string') ?? '';
-  }
-
-  /** Returns a value of any type as a string, or '' if the tag is absent. */
+  /** Returns '' if the tag is absent. */
   getValueAsString(key: string): string {
     const value = this.remaining.find((tag) => tag.key === key)?.value ?? '';
     return typeof value === 'string' ? value : JSON.stringify(value);

@@ -10,13 +10,19 @@ import { KiB } from '../../common/units.ts';
 import { AttributeNames } from '../attribute-names.ts';
 import { statusCode } from '../constants.ts';
 import { mayContainCardNumber, maskCardNumbers } from './card-numbers.ts';
-import { bodyKey, isRecordScope, recordScopeMarker, withoutRecordMarker } from '../logs/stored-record.ts';
-import { decodeLatin1, readFields, readFieldValues } from '../encoded-fields.ts';
+import {
+  bodyKey,
+  isRecordScope,
+  recordScopeMarker,
+  storedRecordTags,
+  withoutRecordMarker,
+} from '../logs/stored-record.ts';
+import { readFields, readFieldValues } from '../encoded-fields.ts';
 import { isGenAiScope } from './genai-detection.ts';
 import { GenAiFilter, redactedName, type Replacement } from './genai-filter.ts';
 import { computeRedactionHash, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from '../schema.ts';
-import { attributesTag, eventAttributesTag, eventsTag, nameTag, statusTag, traceStateTag } from '../span-tags.ts';
+import { attributesTag, eventAttributesTag, eventsTag, nameTag, statusTag } from '../span-tags.ts';
 import { SpanFields } from '../span-fields.ts';
 import type { SpanTable } from '../span-table.ts';
 import { isPlainKeyValue } from '../structure-validator.ts';
@@ -52,15 +58,9 @@ const maxCachedValueBytes = 256;
 const noBytes = new Uint8Array(0);
 const dot = Buffer.from('.');
 const eventNameKey = Buffer.from('event.name');
-/**
- * The Zipkin and Jaeger tags that become attributes, and are also copied to the status message, the trace state or the
- * name of an event. A rule for such an attribute must cover the copy too.
- */
-const statusSourceKeys = ['error', 'otel.status_description'];
-const traceStateSourceKeys = ['w3c.tracestate'];
-const eventNameSourceKeys = ['event'];
+/** The Zipkin tags whose value is copied to the status message. */
+const statusSourceKeys = ['error', 'otel.status_description'].map((key) => Buffer.from(key));
 const statusMessageTag = makeTag(2, wireTypes.bytes);
-const eventNameTag = makeTag(2, wireTypes.bytes);
 const bodyPrefix = Buffer.from(`${bodyKey}.`);
 /** Field numbers of KeyValue, ArrayValue and AnyValue. */
 const keyField = 1;
@@ -79,8 +79,8 @@ export class Redactor {
   readonly #genAiFilter: GenAiFilter | null;
   /** Attribute paths can be truncated to this size, because no rule matches on later bytes. */
   readonly #maxPathBytes: number;
-  /** For each field, the source keys that match a rule. Usually none do, and the field is not examined. */
-  readonly #copiedKeys: Readonly<Record<'status' | 'traceState' | 'eventName', readonly Buffer[]>>;
+  /** The `statusSourceKeys` that match a rule. Usually empty, in which case no status is examined. */
+  readonly #redactedStatusKeys: readonly Buffer[];
   readonly #hashCache = new Map<string, Uint8Array>();
   readonly #fieldTables = new Map<MessageSchema, readonly (FieldInfo | undefined)[]>();
   readonly #fields = new SpanFields();
@@ -91,13 +91,7 @@ export class Redactor {
     const { remove, hash, hashKey, cards, prompts } = rules;
     this.#namesToRemove = new AttributeNames(remove);
     this.#namesToHash = new AttributeNames(hash);
-    const selectMatching = (keys: readonly string[]): Buffer[] =>
-      keys.map((key) => Buffer.from(key)).filter((key) => this.#matchesRule(key, 0, key.length));
-    this.#copiedKeys = {
-      status: selectMatching(statusSourceKeys),
-      traceState: selectMatching(traceStateSourceKeys),
-      eventName: selectMatching(eventNameSourceKeys),
-    };
+    this.#redactedStatusKeys = statusSourceKeys.filter((key) => this.#matchesRule(key, 0, key.length));
     this.#hashKey = hashKey;
     this.#shouldMaskCards = cards;
     this.#genAiFilter = prompts ? new GenAiFilter(rules, this.counts) : null;
@@ -162,55 +156,25 @@ export class Redactor {
 
   /** Applies the rules that are specific to spans. Returns null if nothing changes. */
   #filterSpan(bytes: Uint8Array, start: number, end: number, isGenAi: boolean): Uint8Array | null {
-    const span = this.#redactCopies(bytes, start, end);
+    const span = this.#redactedStatusKeys.length === 0 ? null : this.#redactCopiedStatus(bytes, start, end);
     if (span === null) return this.#genAiFilter?.filterSpan(bytes, start, end, isGenAi) ?? null;
     return this.#genAiFilter?.filterSpan(span, 0, span.length, isGenAi) ?? span;
   }
 
-  /** Removes or hashes the fields that are copies of a redacted attribute. Returns null if there are none. */
-  #redactCopies(bytes: Uint8Array, start: number, end: number): Uint8Array | null {
-    const { status: statusKeys, traceState: traceStateKeys, eventName: eventNameKeys } = this.#copiedKeys;
-    if (statusKeys.length + traceStateKeys.length + eventNameKeys.length === 0) return null;
-    const original = bytes.subarray(start, end);
-    let span = original;
+  /** Removes or hashes a status message that is a copy of a redacted attribute. Returns null if there is no copy. */
+  #redactCopiedStatus(bytes: Uint8Array, start: number, end: number): Uint8Array | null {
     this.#fields.read(bytes, start, end);
-    if (statusKeys.length > 0 && this.#fields.statusCode !== statusCode.unset) {
-      const redactMessage = this.#createCopyRedactor(span, attributesTag, statusKeys, noBytes);
-      span = mapField(span, statusTag, (status) => mapField(status, statusMessageTag, redactMessage));
-    }
-    if (traceStateKeys.length > 0)
-      span = mapField(span, traceStateTag, this.#createCopyRedactor(span, attributesTag, traceStateKeys, noBytes));
-    if (eventNameKeys.length > 0)
-      span = mapField(span, eventsTag, (event) =>
-        mapField(event, eventNameTag, this.#createCopyRedactor(event, eventAttributesTag, eventNameKeys, redactedName)),
-      );
-    return span === original ? null : span;
-  }
-
-  /**
-   * Returns a function that replaces a text with its hash, or with `removedText`, if `message` has that text as the
-   * value of one of the attributes `keys`. `tag` is the tag of the message's attributes.
-   */
-  #createCopyRedactor(message: Uint8Array, tag: number, keys: readonly Buffer[], removedText: Uint8Array): FieldMapper {
-    let isRemovedByText: Map<string, boolean> | undefined;
-    return (text) => {
-      if (text.length === 0) return text;
-      isRemovedByText ??= this.#findRedactedTexts(readFieldValues(message, tag), keys);
-      const isRemoved = isRemovedByText.get(decodeLatin1(text));
-      return isRemoved === undefined ? text : isRemoved ? removedText : this.#getHash(text);
-    };
-  }
-
-  /** Maps the text of each attribute among `keys` to whether it is removed, as opposed to hashed. */
-  #findRedactedTexts(attributes: readonly Uint8Array[], keys: readonly Buffer[]): Map<string, boolean> {
-    const isRemovedByText = new Map<string, boolean>();
-    for (const attribute of attributes) {
-      const key = findLastValue(attribute, keyField);
-      if (!keys.some((candidate) => candidate.equals(key))) continue;
-      const text = decodeLatin1(readAttributeText(attribute));
-      isRemovedByText.set(text, isRemovedByText.get(text) === true || this.#namesToRemove.has(key));
-    }
-    return isRemovedByText;
+    if (this.#fields.statusCode !== statusCode.error) return null;
+    const span = bytes.subarray(start, end);
+    const [status = noBytes] = readFieldValues(span, statusTag);
+    const [message = noBytes] = readFieldValues(status, statusMessageTag);
+    if (message.length === 0) return null;
+    const attributes = readFieldValues(span, attributesTag);
+    const keys = this.#redactedStatusKeys.filter((key) => hasTextAttribute(attributes, key, message));
+    if (keys.length === 0) return null;
+    const isRemoved = keys.some((key) => this.#namesToRemove.has(key, 0, key.length));
+    const replacement = isRemoved ? noBytes : this.#getHash(message);
+    return replaceField(span, statusTag, replaceField(status, statusMessageTag, replacement));
   }
 
   /** Applies the rules that are specific to log records. Returns null if nothing changes. */
@@ -385,9 +349,12 @@ export class Redactor {
 const findLastValue = (message: Uint8Array, field: number): Uint8Array =>
   readFieldValues(message, makeTag(field, wireTypes.bytes)).at(-1) ?? noBytes;
 
-/** Returns empty bytes if the value of the KeyValue is not a string. */
-const readAttributeText = (attribute: Uint8Array): Uint8Array =>
-  findLastValue(findLastValue(attribute, valueField), valueFields.text);
+const hasTextAttribute = (attributes: readonly Uint8Array[], key: Buffer, text: Uint8Array): boolean =>
+  attributes.some(
+    (attribute) =>
+      key.equals(findLastValue(attribute, keyField)) &&
+      Buffer.compare(findLastValue(findLastValue(attribute, valueField), valueFields.text), text) === 0,
+  );
 
 /**
  * A stored record can have a copy of the attribute `event.name` as the name of its event, which a rule for that
@@ -395,29 +362,23 @@ const readAttributeText = (attribute: Uint8Array): Uint8Array =>
  */
 function redactCopiedEventName(record: Uint8Array): Uint8Array | null {
   const event = readFieldValues(record, eventsTag).at(-1) ?? noBytes;
-  const name = readFieldValues(event, eventNameTag).at(-1) ?? noBytes;
-  const isSource = (attribute: Uint8Array): boolean =>
-    eventNameKey.equals(findLastValue(attribute, keyField)) && Buffer.compare(readAttributeText(attribute), name) === 0;
-  if (!readFieldValues(event, eventAttributesTag).some(isSource)) return null;
-  const renamed = mapField(record, eventsTag, (value) => mapField(value, eventNameTag, () => redactedName));
+  const name = readFieldValues(event, storedRecordTags.eventName).at(-1) ?? noBytes;
+  if (!hasTextAttribute(readFieldValues(event, eventAttributesTag), eventNameKey, name)) return null;
+  const renamed = replaceField(record, eventsTag, replaceField(event, storedRecordTags.eventName, redactedName));
   // SDKs that send both the field and the attribute give them the same value.
-  return mapField(renamed, nameTag, () => redactedName);
+  return replaceField(renamed, nameTag, redactedName);
 }
 
-/** Returns the new value of a field, or its argument to leave the field unchanged. */
-type FieldMapper = (value: Uint8Array) => Uint8Array;
-
-/** Maps every occurrence of a length-delimited field. Returns `message` itself if nothing changes. */
-function mapField(message: Uint8Array, tag: number, map: FieldMapper): Uint8Array {
-  const chunks: Uint8Array[] = [];
-  let copyStart = 0;
-  for (const { tag: fieldTag, fieldOffset, value } of readFields(message)) {
-    const newValue = fieldTag === tag ? map(value) : value;
-    if (newValue === value) continue;
-    chunks.push(message.subarray(copyStart, fieldOffset), encodeBytesField(tag >>> 3, newValue));
-    copyStart = value.byteOffset + value.length - message.byteOffset;
-  }
-  return chunks.length === 0 ? message : Buffer.concat([...chunks, message.subarray(copyStart)]);
+/** Replaces the value of a length-delimited field that occurs at most once. */
+function replaceField(message: Uint8Array, tag: number, value: Uint8Array): Uint8Array {
+  const field = readFields(message).find((candidate) => candidate.tag === tag);
+  if (field === undefined) return message;
+  const end = field.value.byteOffset + field.value.length - message.byteOffset;
+  return Buffer.concat([
+    message.subarray(0, field.fieldOffset),
+    encodeBytesField(tag >>> 3, value),
+    message.subarray(end),
+  ]);
 }
 
 /** Converts a value to a string, so that 42 and "42" have the same hash. A map is hashed in its encoded form. */

@@ -31,18 +31,6 @@ function normalize({ attributes, events, resource, ...span }: DecodedSpan): obje
   };
 }
 
-/** Adds the attributes that the import keeps for the sake of redaction. */
-function addCopiedTags(span: DecodedSpan): DecodedSpan {
-  const addTag = (attributes: DecodedSpan['attributes'], key: string, text: string): DecodedSpan['attributes'] =>
-    text === '' ? attributes : [...attributes, [key, text]];
-  const attributes = addTag(span.attributes, 'otel.status_description', span.status.message);
-  return {
-    ...span,
-    attributes: addTag(attributes, 'w3c.tracestate', span.traceState),
-    events: span.events.map((event) => ({ ...event, attributes: addTag(event.attributes, 'event', event.name) })),
-  };
-}
-
 test.each(['usual', 'errors', 'two-roots', 'unicode', 'short-id-16', 'clock-skew-adjusted', 'child-first-clock-skew'])(
   'converts a recorded Jaeger trace: %s',
   (name) => {
@@ -51,7 +39,7 @@ test.each(['usual', 'errors', 'two-roots', 'unicode', 'short-id-16', 'clock-skew
     const ids = converted.map(({ traceId, spanId }) => traceId + spanId);
     expect(converted.length).toBeGreaterThan(1);
     expect(converted.map(normalize)).toEqual(
-      ids.map((id) => normalize(addCopiedTags(sent.find((span) => span.traceId + span.spanId === id) as DecodedSpan))),
+      ids.map((id) => normalize(sent.find((span) => span.traceId + span.spanId === id) as DecodedSpan)),
     );
   },
 );
@@ -113,16 +101,7 @@ test('maps value types, references, warnings and OpenTracing tags to OTLP', () =
       ['span.kind', 'strange'],
       ['@jaeger@warnings', ['odd clock']],
     ],
-    events: [
-      {
-        name: 'sold',
-        timeUnixNano: 1_797_523_200_000_002_000n,
-        attributes: [
-          ['event', 'sold'],
-          ['n', 1n],
-        ],
-      },
-    ],
+    events: [{ name: 'sold', timeUnixNano: 1_797_523_200_000_002_000n, attributes: [['n', 1n]] }],
     links: [
       { spanId: '0000000000000009', attributes: [] },
       { spanId: '0000000000000003', attributes: [['opentracing.ref_type', 'child_of']] },
