@@ -50,8 +50,9 @@ export class LogSender {
     if (forward === null) return this.#store(logs, client);
     const [stored, forwarded] = [this.#store(logs, client), forward(logs)];
     await awaitAllParts([stored, forwarded]);
-    // The backend has received every record, so only its own rejections are reported.
-    return { mode: (await stored).mode, ...(await forwarded) };
+    // The backend has received every record, so only its own rejections are reported as such.
+    const { mode, rejectedSpans: unstoredRecords } = await stored;
+    return { mode, unstoredRecords, ...(await forwarded) };
   };
 
   async #store(logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {

@@ -74,6 +74,11 @@ export interface Acknowledgement {
   /** For an export of logs, the number of rejected records. */
   readonly rejectedSpans: number;
   readonly message: string;
+  /**
+   * The number of log records that were not stored. Set only by a gateway that also forwards them to `--logs-to`,
+   * because `rejectedSpans` then counts the rejections of that backend instead.
+   */
+  readonly unstoredRecords?: number;
 }
 
 /** Only OTLP JSON has field names that can be misspelled. */

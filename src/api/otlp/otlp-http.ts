@@ -149,9 +149,12 @@ async function ingestExport(
         request.headers[gatewayHeader] === undefined ? principal : { ...principal, origin: getExportOrigin(request) },
     });
     metrics.countExport('http', encoding, acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial');
+    const headers: Record<string, string | number> = { 'quorate-mode': acknowledgement.mode };
+    const { unstoredRecords } = acknowledgement;
+    if (unstoredRecords !== undefined) headers['quorate-unstored-records'] = unstoredRecords;
     return await finalizeResponse(request.headers, encoding, {
       status: 200,
-      headers: { 'quorate-mode': acknowledgement.mode },
+      headers,
       body: encodeExportResponse(encoding, acknowledgement, signal),
     });
   } catch (error) {

@@ -24,6 +24,7 @@ const retryDelayMs = 1_000;
 const logsUnsupportedMessage =
   'the cluster does not accept log records: upgrade it, or start its nodes without --logs off';
 const logsForwardedMessage = 'the gateway sends log records only to its --logs-to backend: set --url to a node';
+const logsUnstoredMessage = 'the gateway or the nodes did not store them: set --url to a node to see the reason';
 const tenantsUnsupportedMessage = 'the cluster does not support tenants: upgrade it';
 const itemNames: Readonly<Record<Signal, string>> = { traces: 'span', logs: 'log record' };
 
@@ -128,6 +129,9 @@ async function sendExport(url: string, { tenant, signal, request, count }: Local
         if (tenant !== defaultTenant && !headers.has(strictTenantsHeader))
           return { count, reason: tenantsUnsupportedMessage };
         if (signal === 'logs' && !headers.has('quorate-mode')) return { count, reason: logsForwardedMessage };
+        // With this header, the body describes only the gateway's --logs-to backend.
+        const unstoredCount = headers.get('quorate-unstored-records');
+        if (unstoredCount !== null) return { count: Number(unstoredCount), reason: logsUnstoredMessage };
         const { rejectedSpans, message } = decodeExportResponse(body);
         return { count: rejectedSpans, reason: message };
       }

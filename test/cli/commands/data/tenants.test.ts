@@ -15,6 +15,7 @@ import { LocalLog } from '../../../../src/replication/ap/local-log.ts';
 import { BlockBuilder } from '../../../../src/store/blocks/block-builder.ts';
 import { TestNode } from '../../../api/test-node.ts';
 import { FakeMember } from '../../../gateway/fake-members.ts';
+import { TestGateway } from '../../../gateway/test-gateway.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { sendLogs } from '../../../support/json-logs.ts';
@@ -208,6 +209,18 @@ test('`export` rejects an empty 200 from a server that is not a node', async () 
   member.onRequest = (_, response) => void response.end();
   const { stdout, stderr } = await runAs('ops', member.url, 'export', '--data', dataDir);
   expect([stdout, stderr]).toEqual(['', expect.stringContaining('not a Quorate node')]);
+});
+
+test('`export` counts only the stored log records if a gateway also forwards them', async () => {
+  const backend = await FakeMember.start('backend');
+  onTestFinished(() => backend.stop());
+  backend.onRequest = (_, response) => void response.writeHead(204).end();
+  const signalForwarding = { metrics: null, logs: backend.url };
+  const gateway = await TestGateway.start({ members: [(await startTarget()).url], logs: 'all', signalForwarding });
+  onTestFinished(() => gateway.stop());
+  const exportAs = (client: string) => runAs(client, gateway.url, 'export', '--data', dataDir, '--tenant', 'default');
+  expect((await exportAs('cart')).stdout).toContain('0 spans and 0 log records');
+  expect((await exportAs('ops')).stdout).toContain('1 span and 1 log record');
 });
 
 test('`export` reports log records that a gateway only forwarded to a log backend', async () => {
