@@ -1,5 +1,5 @@
 /** Sets up the child processes that write and search the archive, and cleans their directories under `--data`. */
-import { existsSync, readdirSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ArchiveOptions } from '../archiver.ts';
@@ -55,8 +55,8 @@ export async function removeTemporaryArchiveFiles(dataDir: string, logger: Logge
  */
 async function clearTempDirectory(path: string, logger: Logger): Promise<void> {
   try {
-    for (const name of existsSync(path) ? readdirSync(path) : [])
-      await rm(join(path, name), { recursive: true, force: true });
+    if (statSync(path, { throwIfNoEntry: false }) === undefined) return;
+    for (const name of readdirSync(path)) await rm(join(path, name), { recursive: true, force: true });
   } catch (error) {
     logger.warn(
       { path, error: toError(error).message },

@@ -44,7 +44,7 @@ export interface WorkerClientOptions {
   readonly toRequestError: (code: ErrorCode, message: string) => Error;
   /** Creates the error for requests that were pending when the process ended. */
   readonly toExitError: (reason: string) => Error;
-  /** Called if the process exits without having been stopped, before another one can start. */
+  /** Called if the process fails or exits without having been stopped, before another one can start. */
   readonly onCrash?: (() => void) | undefined;
 }
 
@@ -108,13 +108,14 @@ export class WorkerClient<Request, Source = never> {
       execArgv: [...heapFlags, ...inheritedFlags, ...nodeFlags],
     });
     child.on('message', (message: MessageFromWorker<Source>) => this.#receive(child, message));
+    const onLost = (reason: string): void => {
+      if (child === this.#child) this.#options.onCrash?.();
+      this.#detach(child, reason);
+    };
     // Use `on` rather than `once`: after a failed fork, every `send` emits an error too, and an unhandled error would
     // crash the node.
-    child.on('error', ({ message }) => this.#detach(child, message));
-    child.once('exit', (code, signal) => {
-      if (child === this.#child) this.#options.onCrash?.();
-      this.#detach(child, signal ?? `exit code ${code}`);
-    });
+    child.on('error', ({ message }) => onLost(message));
+    child.once('exit', (code, signal) => onLost(signal ?? `exit code ${code}`));
     return child;
   }
 
