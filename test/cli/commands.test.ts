@@ -68,7 +68,10 @@ const createJsonTrace = (...numbers: number[]): object => ({
   resourceSpans: [{ scopeSpans: [{ spans: numbers.map(createJsonSpan) }] }],
 });
 
-/** Creates a response with the numbered spans, and a link to the next page if `next` is given. */
+/**
+ * Creates a response with the numbered spans, and a link to the next page if `next` is given. `partial` is the
+ * `quorate-partial` header, which lists why spans are missing: `page`, `expired`, or the name of an unavailable cell.
+ */
 function createPage(
   numbers: readonly number[],
   next?: string,
@@ -91,6 +94,7 @@ describe('quorate trace get', () => {
     expect(stdout).not.toContain('\u001B');
     expect(requests.map((request) => request.url)).toEqual([
       `/api/v1/traces/${traceId}`,
+      // The command also fetches the usual durations of the trace's operations.
       expect.stringContaining('/api/v1/usual?q='),
     ]);
   });
@@ -220,7 +224,7 @@ describe('quorate trace get', () => {
     });
   });
 
-  it('reports an unknown trace', async () => {
+  it('reports an unknown trace as not found', async () => {
     const { url } = await startMockNode({
       status: 404,
       body: { error: { code: 'not-found', message: 'no such trace' } },
@@ -333,6 +337,7 @@ describe('quorate cluster status', () => {
   };
 
   deepTest('reports spans that are not replicated yet', async () => {
+    // `uncopied` is the API's name for a member's unreplicated spans.
     const uncopied = { blocks: 3, spans: 24, bytes: 812_000, ageMs: 112 };
     const members = [n1, { ...n2, uncopied }, n3];
     const { url } = await startMockNode({ status: 200, body: { ...status, mode: 'ap', members } });
@@ -341,7 +346,7 @@ describe('quorate cluster status', () => {
     expect(stdout).toContain('\nn3 may have unreplicated spans, which will be replicated when it reconnects\n');
   });
 
-  deepTest('warns of the unknown backlog of a node that is starting, including before a forced removal', async () => {
+  deepTest('warns that a starting node may have unreplicated spans, as does `cluster remove --force`', async () => {
     const members = [n1, { ...n2, modeEpoch: 0 }, n3];
     const body = { ...status, mode: 'ap', members, voters: ['n1', 'n3'], learners: [] };
     const { url } = await startMockNode({ status: 200, body });
@@ -386,10 +391,10 @@ last leadership transfer: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
 
   deepTest('fits into 100 columns, even with the longest values', async () => {
     const http = 'http://127.0.0.1:14318';
-    const worst = { role: 'follower', peer: '127.0.0.1:14319', connected: false, voter: false, learner: true };
+    const longestValues = { role: 'follower', peer: '127.0.0.1:14319', connected: false, voter: false, learner: true };
     const members = ['n1', 'n2'].map((id) => ({
       ...n1,
-      ...worst,
+      ...longestValues,
       id,
       http,
       replaces: 'n3',
@@ -520,6 +525,7 @@ describe('quorate ready', () => {
 });
 
 describe('quorate cluster mode', () => {
+  // `askedMode` is the member's --mode flag. `unsettled` lists the members that may still have unreplicated spans.
   const member = { id: 'n1', voter: true, connected: true, modeEpoch: 2, askedMode: null, uncopied: null };
   const createStatusResponse = (modeEpoch: number, overrides: object = {}) => ({
     status: 200,
@@ -695,7 +701,7 @@ describe('quorate cluster add, replace and remove', () => {
   });
 });
 
-describe('a usage error prints one message and exits with 1, or with 78 if a node cannot start', () => {
+describe('a usage error prints one message and exits with 1, or with 78 (EX_CONFIG) for a server command', () => {
   it('an unknown environment variable only causes a warning', async () => {
     const { code, stderr } = await runCli(['start', '--data', 'x'], { QUORATE_IDD: 'n1' });
     const warning = 'Warning: QUORATE_IDD is not a known setting and is ignored. Did you mean QUORATE_ID?';
@@ -752,14 +758,14 @@ describe('a usage error prints one message and exits with 1, or with 78 if a nod
       stderr: expect.stringMatching(/^--members is required/),
     });
   });
+});
 
-  it('the launcher works from any directory and through a symlink', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-link-'));
-    symlinkSync(checkoutLauncher, join(folder, 'q'));
-    const stdout = execFileSync(join(folder, 'q'), ['--version'], { cwd: folder, encoding: 'utf8' });
-    rmSync(folder, { recursive: true });
-    expect(stdout).toBe(`${version}\n`);
-  });
+it('the launcher works from any directory and through a symlink', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-link-'));
+  symlinkSync(checkoutLauncher, join(folder, 'q'));
+  const stdout = execFileSync(join(folder, 'q'), ['--version'], { cwd: folder, encoding: 'utf8' });
+  rmSync(folder, { recursive: true });
+  expect(stdout).toBe(`${version}\n`);
 });
 
 describe('malloc settings', () => {

@@ -65,7 +65,7 @@ test.each<[string, object]>([
   expect(() => parse(file)).toThrow(message);
 });
 
-test('holds the maximum number of tenants with three tokens each, but no additional tenant', () => {
+test('accepts the maximum number of tenants with three tokens each, and rejects one more tenant', () => {
   const tokens = Array.from({ length: 3 * maxTenants }, (_, index) =>
     createTokenEntry(`client-${index}`, ['write'], { tenants: [`tenant-${index % maxTenants}`, 'default'] }),
   );

@@ -1,3 +1,4 @@
+/** Parsing and validation of the flags of client commands, such as `quorate trace get` and `quorate backup`. */
 import { describe, expect, it } from 'vitest';
 import { connectionSettings } from '../../src/config/client-flags.ts';
 import { readCommandSettings } from '../../src/config/command-flags.ts';
@@ -33,7 +34,7 @@ describe('client command settings', () => {
     );
   });
 
-  it('name a missing required flag and its value', () => {
+  it('name a missing required flag, and describe the value that it takes', () => {
     expect(() => readCommandSettings(backupSettings, { flags: {}, environment: {} })).toThrow(
       '--to is required. Specify --to DIR, the backup directory.',
     );

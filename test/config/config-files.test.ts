@@ -9,7 +9,10 @@ import { allocateNodePorts } from '../../cluster/local-ports.ts';
 
 const flags = ['config', 'auth', 'oidc', 'prices', 'cells'] as const;
 
-/** Starts a node or a gateway with this file, and returns its error with the flag and the path replaced. */
+/**
+ * Starts a node or a gateway with `--FLAG` set to a file with this content, or to a missing file if it is null. Returns
+ * the startup error, with `FILE` in place of the flag and the path.
+ */
 async function startWith(flag: (typeof flags)[number], content: Uint8Array | null): Promise<string> {
   const directory = createTestDirectory('config-files');
   const [path, auth] = [join(directory, 'file.json'), join(directory, 'auth.json')];

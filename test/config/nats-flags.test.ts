@@ -1,3 +1,4 @@
+/** Parsing and validation of the `--nats` flags. */
 import { expect, test } from 'vitest';
 import { readNodeConfig } from '../../src/config/node-config.ts';
 

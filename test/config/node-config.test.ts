@@ -1,3 +1,4 @@
+/** Parsing and validation of the `quorate start` settings, from flags, the environment and the `--config` file. */
 import { expect, it, describe } from 'vitest';
 import { listVariableWarnings } from '../../src/config/command-flags.ts';
 import { traceGetSettings } from '../../src/config/trace-command-flags.ts';
@@ -32,7 +33,7 @@ function readError(inputs: Inputs): string {
   } catch (error) {
     return (error as Error).message;
   }
-  throw new Error('accepted');
+  throw new Error('expected the configuration to be rejected');
 }
 
 describe('setting sources', () => {
@@ -81,7 +82,8 @@ describe('CORS origins', () => {
 describe('listen and advertised addresses', () => {
   const joining = { cluster: undefined, join: '10.0.0.1:4319' };
   it.each([
-    ['an address that may belong to a router', {}, '[::]:4319', '10.0.0.1:4319', '10.0.0.1:4318'],
+    // Columns: scenario, flags, peer listen address, advertised peer address, advertised HTTP address.
+    ['an address that may belong to a NAT router', {}, '[::]:4319', '10.0.0.1:4319', '10.0.0.1:4318'],
     ['a host name that may resolve to 127.0.1.1 locally', { cluster: 'n1=m1:5' }, '[::]:5', 'm1:5', 'm1:4318'],
     ['a local cluster', { cluster: 'n1=127.0.0.1:5' }, '127.0.0.1:5', '127.0.0.1:5', 'localhost:4318'],
     ['localhost', { cluster: 'n1=localhost:5', http: '[::1]:6' }, 'localhost:5', 'localhost:5', '[::1]:6'],
@@ -100,9 +102,9 @@ describe('listen and advertised addresses', () => {
       'm4:5',
       'm4:4318',
     ],
-  ])('derives them for %s', (_title, flags, listenAddress, reached, http) => {
+  ])('derives them for %s', (_title, flags, listenAddress, peerAddress, http) => {
     const { peer, advertised } = config({ flags: { ...requiredFlags, ...flags } });
-    expect([peer, advertised.peer, advertised.http].map(formatAddress)).toEqual([listenAddress, reached, http]);
+    expect([peer, advertised.peer, advertised.http].map(formatAddress)).toEqual([listenAddress, peerAddress, http]);
   });
 
   it.each([
@@ -475,22 +477,23 @@ it('accepts --tenant-bytes-per-second only with --tenant-header', () => {
 });
 
 describe('valid but risky configurations', () => {
-  const reached = { ...requiredFlags, http: '0.0.0.0:4318', auth: '/etc/quorate/auth.json', 'peer-tls': '/tls' };
+  const securedFlags = { ...requiredFlags, http: '0.0.0.0:4318', auth: '/etc/quorate/auth.json', 'peer-tls': '/tls' };
   it.each([
     ['n1=a:1', /single-node cluster loses its spans/],
     ['n1=a:1,n2=a:2', /2 nodes tolerates no more failures than one of 1/],
     ['n1=a:1,n2=a:2,n3=a:3,n4=a:4', /Use 3 or 5/],
   ])('warns about the cluster size of %s', (members, warning) => {
-    const { warnings } = read({ flags: { ...reached, cluster: members } });
+    const { warnings } = read({ flags: { ...securedFlags, cluster: members } });
     expect(warnings).toEqual([expect.stringMatching(warning)]);
   });
 
   it('does not warn about three nodes', () => {
-    expect(read({ flags: reached }).warnings).toEqual([]);
+    expect(read({ flags: securedFlags }).warnings).toEqual([]);
   });
 
   it('warns if the node is reachable from other hosts without --auth', () => {
-    const listWarnings = (grpc: string): string[] => read({ flags: { ...reached, auth: undefined, grpc } }).warnings;
+    const listWarnings = (grpc: string): string[] =>
+      read({ flags: { ...securedFlags, auth: undefined, grpc } }).warnings;
     const suffix =
       'can read and write all spans and reconfigure the cluster. Use --auth FILE to require authentication (docs/security.md).';
     expect(listWarnings('127.0.0.1:4317')).toEqual([`Anyone who can reach --http 0.0.0.0:4318 ${suffix}`]);
@@ -500,7 +503,7 @@ describe('valid but risky configurations', () => {
   });
 
   it('warns if clients are authenticated but peers are not', () => {
-    expect(read({ flags: { ...reached, 'peer-tls': undefined } }).warnings).toEqual([
+    expect(read({ flags: { ...securedFlags, 'peer-tls': undefined } }).warnings).toEqual([
       expect.stringMatching(/^Anyone who can reach --peer \[::\]:4319 can impersonate a node, .* Use --peer-tls DIR/),
     ]);
   });

@@ -1,3 +1,4 @@
+/** Parsing and validation of the TLS flags for clients and peers. */
 import { expect, test } from 'vitest';
 import { readNodeConfig } from '../../src/config/node-config.ts';
 

@@ -10,7 +10,8 @@ import { saveSession } from '../../../src/cli/client/sessions.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { runCli } from '../run-quorate.ts';
 
-// The module stores the first URL that it is given, so this file needs an instance that no other test has used.
+// credentials.ts treats the first URL that it is given as the user's `--url`. The query string loads a fresh instance
+// of the module, which no other test has used.
 const privateInstance = new URL('../../../src/cli/client/credentials.ts?sessions', import.meta.url);
 const { getAuthHeaders, wasSessionWithheld } = (await import(privateInstance.href)) as typeof Credentials;
 
@@ -20,7 +21,7 @@ const stateDirectory = createTestDirectory('sessions', afterAll);
 beforeAll(() => void vi.stubEnv('XDG_STATE_HOME', stateDirectory));
 afterAll(() => void vi.unstubAllEnvs());
 
-test('a session is sent to its own URL, and to other nodes only over TLS or loopback', async () => {
+test('a session token is sent to the URL of the login, and to other nodes only over TLS or loopback', async () => {
   saveSession('http://traces.example/one/', session);
   const outcomes = [];
   for (const url of [

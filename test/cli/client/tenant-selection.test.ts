@@ -20,6 +20,7 @@ const runAs = (client: string, args: readonly string[], environment: Record<stri
 
 beforeAll(async () => {
   const tokens = [
+    // These two tokens list no tenants, so they can access only the default tenant.
     createTokenEntry('legacy', roles),
     createTokenEntry('admin-only', ['admin']),
     createTokenEntry('team', roles, { tenants: ['prod', 'staging'] }),
@@ -46,7 +47,7 @@ test('`trace get --tenant` shows only that tenant, and names the writer', async 
   expect(stdout).not.toContain('staging');
 });
 
-deepTest('`trace get` marks each span if tenants or writers differ', async () => {
+deepTest('`trace get` labels each span with its tenant and writer if they differ within the trace', async () => {
   const { stdout } = await runAs('ops', ['trace', 'get', traceId], { QUORATE_TENANT: 'prod|staging' });
   expect(stdout).toContain('[1] tenant prod, writer team\n[2] tenant staging, writer ops\n');
   expect(stdout).toMatch(/^\[1\] shop +in-prod /m);
@@ -66,7 +67,7 @@ deepTest('the JSON of `trace get` can be imported into another tenant without a 
   );
 });
 
-deepTest('an invalid or foreign tenant is rejected', async () => {
+deepTest('--tenant is rejected if the name is invalid or the token has no access to it', async () => {
   for (const [tenant, message] of [
     ['a b', 'is not a valid tenant'],
     ['prod|', 'is not a valid tenant'],
@@ -105,7 +106,7 @@ deepTest('commands that change data fail if the server would ignore --tenant', a
   expect((await runAs('legacy', ['trace', 'get', traceId])).stdout).toContain('in-default');
 });
 
-deepTest('a client without the read role cannot change the default tenant by selecting another', async () => {
+deepTest('an admin-only client that selects an inaccessible tenant leaves the default tenant unchanged', async () => {
   for (const args of [
     ['trace', 'delete', traceId],
     ['trace', 'hold', traceId, '--ticket', 'case 12'],

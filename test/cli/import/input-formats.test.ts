@@ -142,9 +142,11 @@ const replaceBigInt = (_: string, value: unknown): unknown => (typeof value === 
 const zipkin = ['a1', 'a2', 'a3'].map((id) => ({ traceId: id, id, name: 'sell', timestamp: 1_797_523_200_000_000 }));
 /** A server span that shares the client's span ID, and has no timestamp of its own. */
 const shared = { traceId: 'a1', id: 'a1', kind: 'SERVER', shared: true };
+/** A Jaeger span as it is stored in Elasticsearch. */
 const elastic = { traceID: 'a1', spanID: 'a1', startTime: 1, process: { serviceName: 'till', tags: [] }, tags: [] };
 
 const containing = (substring: string): string => expect.stringContaining(substring) as string;
+/** Returns a trace as Grafana downloads it, with one span for each set of changed fields. Null yields a null span. */
 const createGrafanaJson = (...changes: readonly unknown[]): string => {
   const [span] = exports[0]?.resourceSpans[0]?.scopeSpans[0]?.spans ?? [];
   const spans = changes.map((change) => (change === null ? null : { ...span, ...(change as object) }));
@@ -201,6 +203,7 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
   ['JSON that Tempo truncated', JSON.stringify({ trace: exports[0], status: 'PARTIAL' }), 1, [containing('truncated')]],
   [
     'protobuf that Tempo truncated',
+    // The last two bytes set field 3, `status`, to PARTIAL.
     Buffer.concat([encodeBytesField(1, Buffer.concat(messages)), Buffer.of(0x18, 1)]),
     3,
     [containing('truncated')],

@@ -55,7 +55,7 @@ const backends: Readonly<Record<string, Handler>> = {
     if (path === '/api/echo') return 'echo';
     const id = /^\/api\/v2\/traces\/(.*)/.exec(path)?.[1];
     if (headers['x-scope-orgid'] !== 'shop') return undefined;
-    // The last trace is marked as partial.
+    // The bytes 18 01 mark the last trace as partial: they set field 3, `status`, to PARTIAL.
     if (id !== undefined) return Buffer.concat([tempoTrace, Buffer.from(id === 'ff06' ? '1801' : '', 'hex')]);
     return path === '/api/search'
       ? {
@@ -234,7 +234,7 @@ test('an interrupted import resumes with the newer and then the older period', (
     { fromMs: 600, toMs: 900 },
     { fromMs: 100, toMs: 400 },
   ]);
-  // The import stopped before it reached the traces that are old enough to be complete.
+  // The checkpoint's period is empty: the import had read back only to 700, and traces after 600 may still grow.
   expect(getRemainingPeriods(fullPeriod, { fromMs: 700, toMs: 600 })).toEqual([
     { fromMs: 600, toMs: 900 },
     { fromMs: 100, toMs: 700 },
@@ -255,14 +255,17 @@ test('reports an unrecognized or unreachable server', async () => {
 test.each<[string, unknown, number]>([
   ['has archived files', { clusterId: 'b', archive: { files: 1 } }, 1],
   ['has no archive', { clusterId: 'b', archive: null }, 0],
-  ['is gone', new RawResponse(400, '{"error":{}}'), 1],
-])('expired traces behind a gateway whose second cell %s', async (_, secondStatus, gapCount) => {
-  const handler: Handler = (path, query) => {
-    if (path === '/api/v1/cluster') return query('cell') === 'b' ? secondStatus : { clusterId: 'a', archive: null };
-    return path === '/api/v1/traces' ? { traces: [], next: null, expired: true } : undefined;
-  };
-  const url = await serve(handler, { 'quorate-skipped-cells': 'b' });
-  const store = await SourceReader.open(new SourceClient(url, {}, 0));
-  await store.readTraces({ fromMs: nowMs - 1_000, toMs: nowMs }, async () => undefined).next();
-  expect(store.gaps.size).toBe(gapCount);
-});
+  ['returns no status', new RawResponse(400, '{"error":{}}'), 1],
+])(
+  'expired traces are a gap only if a cell may have archived them: the second cell %s',
+  async (_, secondStatus, gapCount) => {
+    const handler: Handler = (path, query) => {
+      if (path === '/api/v1/cluster') return query('cell') === 'b' ? secondStatus : { clusterId: 'a', archive: null };
+      return path === '/api/v1/traces' ? { traces: [], next: null, expired: true } : undefined;
+    };
+    const url = await serve(handler, { 'quorate-skipped-cells': 'b' });
+    const store = await SourceReader.open(new SourceClient(url, {}, 0));
+    await store.readTraces({ fromMs: nowMs - 1_000, toMs: nowMs }, async () => undefined).next();
+    expect(store.gaps.size).toBe(gapCount);
+  },
+);

@@ -27,6 +27,7 @@ async function startCluster(options: Partial<StoreClusterOptions> = {}): Promise
   return cluster;
 }
 
+/** Deletes the traces, and returns the cluster's deletion list after a round trip through its file format. */
 async function deleteTraces(
   cluster: StoreCluster,
   { runningStore }: ClusterNode,
@@ -140,7 +141,7 @@ test('a deletion that has expired from the log stays in force after a restore or
   expect(await countSpans(cluster, recovered, [2, 3])).toEqual([0, 1]);
 });
 
-test('a restored node has the deletions before it has replayed its log', async () => {
+test('a restored node knows of the deletions before it has replayed its log', async () => {
   const cluster = await startCluster();
   const [first] = cluster.nodes;
   await cluster.write(first, [1, 2, 3]);
@@ -155,6 +156,7 @@ test('a restored node has the deletions before it has replayed its log', async (
       onFinding: (finding) => findings.push(finding),
     }),
   );
+  // An unclean block still contains a deleted trace.
   expect({ ...verified, findings }).toMatchObject({ deletedTraces: 1, uncleanBlocks: 1, findings: [] });
   const node = new ClusterNode(asNodeId('n7'), cluster, [asNodeId('n7')], disk);
   await cluster.start(node);

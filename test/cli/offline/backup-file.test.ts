@@ -60,7 +60,7 @@ test('a file name encodes the entry range and the hash', () => {
   expect(parseBackupFileName('partial')).toBeNull();
 });
 
-test('detects a missing file', () => {
+test('sorting the files of a backup detects a missing one', () => {
   expect(sortBackupFiles([createFile(5, 9), createFile(1, 4)]).map(({ first }) => first)).toEqual([1, 5]);
   expect(() => sortBackupFiles([createFile(5, 9), createFile(1, 3)])).toThrow(
     /^the backup is incomplete: 000000000005-.* does not follow/,
@@ -135,6 +135,7 @@ test.each<[label: string, files: readonly BackupFile[], until: RestorePoint, fir
   const platform = bootSimPlatform({ scheduler, disk, skew: new ClockSkew() }, random);
   const restored = await scheduler.complete(restoreBackup({ platform, files, node: asNodeId('n7'), until }));
   expect(restored).toMatchObject({ first, lastRetained: { index: last, hash: entries[last - 1]?.hash } });
+  // The new ID consists of the old ID, the recovery epoch and a random suffix.
   expect(restored.clusterId).toMatch(/^abc\.1\.[0-9a-f]{16}$/);
   const log = await scheduler.complete(
     (async () => BlockLog.open({ kvStore: await platform.disk.openKeyValue('log') }))(),

@@ -21,7 +21,7 @@ async function startFixture(options: CrashPointOptions): Promise<Fixture> {
   const cluster = new CrashPointCluster(options);
   await cluster.start();
   const leader = await cluster.findLeader();
-  // Bootstrapping has its own test.
+  // Discard any findings from the bootstrap, which has its own test.
   cluster.findings.clear();
   return { cluster, leader, follower: cluster.nodes.find((node) => node !== leader) as SimNode };
 }
@@ -50,7 +50,7 @@ describe.each(isDeep ? [1, 2, 3, 4] : [1])('verify passes at every crash point (
     const { cluster, leader } = await startFixture({ seed });
     disconnect(cluster.links, leader, cluster.nodes);
     const committed = getLastIndex(leader);
-    // Several blocks, so that the new log is also shorter.
+    // Append several uncommitted blocks, so that replacing them also shortens the log.
     for (let sent = 0; sent < 3; sent += 1) cluster.sendTrace(leader, 2_000);
     await cluster.runUntil(() => getLastIndex(leader) >= committed + 2);
     const newLeader = await cluster.findLeader(cluster.nodes.filter((node) => node !== leader));
@@ -102,6 +102,7 @@ test('verify passes if a kill falls between the two copies of the hard state', a
   const { slotBytes } = hardStateSlots;
   const { offset, bytes } =
     leader.disk.slotFiles.get('hard-state')?.undoLog.at(-1) ?? expect.fail('nothing was written');
+  // Undo the second copy of the last write, as a kill would. Zeroing that copy afterwards is real corruption.
   leader.disk.overwriteSlot('hard-state', offset / slotBytes + 1, bytes.subarray(slotBytes));
   expect(await verifyDisk(leader.disk)).toEqual([]);
   leader.disk.overwriteSlot('hard-state', offset / slotBytes + 1, new Uint8Array(slotBytes));

@@ -1,6 +1,6 @@
 /**
- * Holds, deletions and the archive survive every kind of recovery and restore, and a take-over catches up with the
- * previous cluster.
+ * Legal holds, deletions and the archive survive every kind of recovery and restore. A take-over transfers the archive
+ * to the new cluster, which then also adopts the holds, deletions and files that the previous cluster added later.
  */
 import { describe, expect, test } from 'vitest';
 import { unknownHoldTicket } from '../../../src/archive/compliance-plan.ts';
@@ -20,7 +20,7 @@ import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
 import { startSingleNode, createBackup, bootPlatform } from './simulated-recovery.ts';
 
-const everyMs = 1_000;
+const archiveIntervalMs = 1_000;
 const toHexTraceId = (trace: number): string => Buffer.from(makeTraceId(trace)).toString('hex');
 
 type Backup = Pick<RestoreOptions, 'files' | 'journal' | 'deletions'>;
@@ -33,7 +33,11 @@ class RecoveryCluster extends StoreCluster {
   constructor(location = new MemoryLocation()) {
     super({
       logVerifyBytes: 1e6,
-      archive: { location: 'memory', settings: { everyMs, keep: [{ service: '*', days: 2 }] }, worker: location },
+      archive: {
+        location: 'memory',
+        settings: { everyMs: archiveIntervalMs, keep: [{ service: '*', days: 2 }] },
+        worker: location,
+      },
       retention: { ageMs: 2_000, bytes: null },
       tuning: { archiveMarginMs: 200, archiveExpireEveryMs: 1_000, trimEveryMs: 1_000, retentionWindowBytesMin: 100 },
     });
@@ -42,12 +46,13 @@ class RecoveryCluster extends StoreCluster {
 
   /**
    * Starts a cluster in which trace 1 is held, trace 2 is deleted, and traces 1 and 3 are archived. `earlyBackup` was
-   * taken before those entries expired, and has no `archive` file.
+   * taken before those entries expired from the log, and has no copy of the archive journal.
    */
   static async prepare(): Promise<readonly [cluster: RecoveryCluster, earlyBackup: Backup]> {
     const cluster = new RecoveryCluster();
     await cluster.start(...cluster.nodes);
     await cluster.waitUntilCaughtUp();
+    // Archiving is active once it holds back retention.
     await cluster.runUntil(() => cluster.first.runningStore.archive.status?.holdsBack === true);
     await cluster.write(cluster.first, [1, 2, 3]);
     await cluster.hold(cluster.first, 1);
@@ -61,6 +66,7 @@ class RecoveryCluster extends StoreCluster {
     return this.nodes[0];
   }
 
+  /** Writes the traces, and runs until they have been archived and are older than the log's retention. */
   async archiveAndTrim(node: ClusterNode, ...traces: readonly number[]): Promise<void> {
     await this.write(node, traces);
     await this.runFor(4_000);
@@ -131,7 +137,7 @@ class RecoveryCluster extends StoreCluster {
     await this.runUntil(() => archive.status?.ownership === 'owned');
   }
 
-  /** Takes over, lets the leader publish and purge, and returns the warnings. */
+  /** Takes over the archive, waits for the leader to publish its state and purge files, and returns the warnings. */
   async takeOverAndSettle(node: ClusterNode, acceptLoss = false): Promise<readonly string[] | undefined> {
     await this.takeOver(node, acceptLoss);
     await this.runFor(5_000);
@@ -154,7 +160,7 @@ class RecoveryCluster extends StoreCluster {
     for (const { skew } of [...this.nodes, ...this.joiningNodes]) skew.offsetMs += days * 86_400_000;
     await this.runFor(2_000);
     await this.archiveAndTrim(node, 90 + days);
-    // Restart the leader, which resets the rate-limited expiry clock.
+    // The clock that expires archive files cannot jump ahead by days, so restart the leader to reset that clock.
     const leader = this.leader as ClusterNode;
     leader.crash();
     await this.start(leader);
@@ -165,7 +171,7 @@ class RecoveryCluster extends StoreCluster {
 const listFileNames = ({ runningStore }: ClusterNode): readonly string[] =>
   runningStore.archive.files.map(({ name }) => name).toSorted();
 
-describe('the new cluster keeps the state, and changes the archive only after a take-over', () => {
+describe('the new cluster keeps holds and deletions, and changes the archive only after a take-over', () => {
   const scenarios: Record<string, (cluster: RecoveryCluster, earlyBackup: Backup) => Promise<ClusterNode>> = {
     recover: (cluster) => cluster.recover(),
     'recover twice': async (cluster) => cluster.recover(await cluster.recover()),
@@ -174,7 +180,7 @@ describe('the new cluster keeps the state, and changes the archive only after a 
       const saved = await cluster.backUp();
       return cluster.restore({ ...saved, until: { index: (saved.files[0]?.first ?? 0) + 1 } });
     },
-    'restore of an old backup that has no file `archive`': (cluster, earlyBackup) => cluster.restore(earlyBackup),
+    'restore of an old backup without the archive journal': (cluster, earlyBackup) => cluster.restore(earlyBackup),
   };
 
   test.each(Object.entries(scenarios))('%s', async (_, runScenario) => {
@@ -201,7 +207,7 @@ describe('the new cluster keeps the state, and changes the archive only after a 
   });
 });
 
-test('holds and deletions after --until stay in force, and a released hold returns', async () => {
+test('holds and deletions after --until stay in force, and a later release is undone unless the trace is deleted', async () => {
   const [cluster] = await RecoveryCluster.prepare();
   await cluster.hold(cluster.first, 10);
   const until = { index: (await cluster.write(cluster.first, [4, 5])).get(5) ?? 0 };
@@ -265,8 +271,8 @@ test('a recovery reports the holds as lost if their entry is corrupt, and the no
 
 describe('the previous cluster held a trace after the backup, and its file expired', () => {
   test.each([
-    ['the published hold is added', true, 'case 12'],
-    ['without published state, the copy implies a hold', false, unknownHoldTicket],
+    ['a take-over adopts the hold that the previous cluster published in the archive', true, 'case 12'],
+    ["without published state, a take-over infers the hold from the trace's preserved copy", false, unknownHoldTicket],
   ])('%s', async (_, hasState, ticket) => {
     const [cluster] = await RecoveryCluster.prepare();
     const saved = await cluster.backUp();
@@ -450,7 +456,8 @@ test.each(['holds', 'deletions', 'files'])('a corrupt list of %s is reported unt
   expect(await cluster.takeOverAndSettle(node)).toEqual([]);
 });
 
-test.each([false, true])('a newer revision without a filter is reported (old revision kept: %s)', async (isKept) => {
+// A purge rewrites an archive file as a new revision. A take-over can adopt a file only together with its filter file.
+test.each([false, true])('a new revision without a filter is not adopted (old revision kept: %s)', async (isKept) => {
   const [cluster] = await RecoveryCluster.prepare();
   const { files, namesWithoutFilter } = cluster.location;
   await cluster.archiveAndTrim(cluster.first, 20, 21);

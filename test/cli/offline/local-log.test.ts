@@ -45,6 +45,7 @@ test('recover and verify count the local blocks without a hard state', async () 
   const platform = bootPlatform(cluster, disk);
   const summary = await cluster.scheduler.complete(verifyDirectory({ ...platform, onFinding: () => undefined }));
   const source = await cluster.scheduler.complete(readRecoverySource(platform, id));
+  // `ownBlocks` is the number of blocks in the local log.
   expect([summary.ownBlocks, source.localBlockCount]).toEqual([2, 2]);
 });
 
@@ -97,7 +98,7 @@ test('verify counts the local blocks without a Raft log', async () => {
   expect(await cluster.scheduler.complete(verifyDirectory(options))).toMatchObject({ ownBlocks: 2 });
 });
 
-test('verify counts a local block that contains a deleted trace', async () => {
+test('verify counts a local block that still contains a deleted trace as unclean', async () => {
   const cluster = await createCrashedCluster({ deletedTrace: 1 });
   const options = { ...bootPlatform(cluster, cluster.nodes[0].disk), onFinding: () => undefined };
   expect(await cluster.scheduler.complete(verifyDirectory(options))).toMatchObject({

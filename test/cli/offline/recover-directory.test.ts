@@ -65,7 +65,8 @@ async function readSpanTexts(cluster: StoreCluster, node: ClusterNode): Promise<
 const expectedTexts = traces.map((trace) => `span of ${trace}`);
 
 describe('a cluster recovered from one disk', () => {
-  test('serves all data on that disk, accepts new nodes, and rejects a former voter (invariant W5)', async () => {
+  // Invariant W5 in test/sim/invariants.ts.
+  test('serves all data on that disk, accepts new nodes, and rejects a former voter', async () => {
     const cluster = await createCrashedCluster();
     const { clusterId, replica, lastRetained } = await recover(cluster, cluster.nodes[0]);
     expect(clusterId).toMatch(/^[0-9a-f]{32}\.1\.[0-9a-f]{16}$/);
@@ -85,7 +86,7 @@ describe('a cluster recovered from one disk', () => {
       await cluster.scheduler.complete(first.runningStore.cluster.changeMembers(change));
       await cluster.runUntil(() => node.runningStore.ready);
       expect(await readSpanTexts(cluster, node)).toEqual(expectedTexts);
-      // Event consumers can resume from this index.
+      // The new node also knows where the old cluster's log ended, so event consumers can resume on it.
       const ancestors = await cluster.scheduler.complete(node.runningStore.events.listAncestors());
       expect([...ancestors.values()]).toEqual([lastRetained.index]);
     }
@@ -125,11 +126,11 @@ describe('a cluster recovered from one disk', () => {
     const archive = { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker };
     const cluster = await createCrashedCluster({ archive });
     const [node] = cluster.nodes;
-    // This state occurs after a point-in-time restore.
+    // After a point-in-time restore, the base's log metadata (`facts`) can refer to entries that the log lacks.
     const base = decodeBaseRecord(node.disk.peek('log', baseKey) as Uint8Array);
     const newest = { index: asIndex(1_000), hash: zeroHash };
-    const later = { epoch: 'older', newest, to: asIndex(900), holdsBack: true };
-    const value = encodeBaseRecord({ ...base, facts: { modeEpoch: 0, early: {}, archive: later } });
+    const archiveState = { epoch: 'older', newest, to: asIndex(900), holdsBack: true };
+    const value = encodeBaseRecord({ ...base, facts: { modeEpoch: 0, early: {}, archive: archiveState } });
     node.disk.keyValue('log').apply([{ key: toByteKey(baseKey), value }], true);
     await recover(cluster, node);
     const first = await startSingleNode(cluster, node);
@@ -149,7 +150,7 @@ describe('a cluster recovered from one disk', () => {
     await expect(recover(cluster, cluster.nodes[0])).rejects.toThrow('only voter');
   });
 
-  test('starts a second epoch when it is recovered after another loss', async () => {
+  test('advances the recovery epoch in its cluster ID when it is recovered a second time', async () => {
     const cluster = await createCrashedCluster();
     const { clusterId: before } = await recover(cluster, cluster.nodes[0]);
     const first = await startSingleNode(cluster, cluster.nodes[0]);
@@ -190,7 +191,7 @@ describe('an interrupted recovery', () => {
       const outcomes = new Set<string>();
       let wasInterrupted = true;
       for (let events = 0; wasInterrupted; events += 1) {
-        // What a power failure leaves of a write is random.
+        // A power failure keeps a random part of the unsynced writes, so deep runs try each step several times.
         for (let trial = 0; trial < (isDeep ? 4 : 1); trial += 1) {
           const cluster = await createCrashedCluster();
           const [node] = cluster.nodes;

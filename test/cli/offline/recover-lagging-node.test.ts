@@ -1,6 +1,7 @@
 /**
- * A base carries the leader's log metadata at the time of the trim. On a follower that is still catching up, that
- * metadata refers to entries beyond the end of its log, which a cluster recovered from it will never have.
+ * Recovers a cluster from a follower that was still catching up. A base record, the equivalent of a Raft snapshot,
+ * carries the leader's log metadata (`facts`) as of the trim. On such a follower, the metadata refers to entries beyond
+ * the end of the log, which the recovered cluster will never have.
  */
 import { expect, test } from 'vitest';
 import { planCarryOver } from '../../../src/cli/offline/compliance-state.ts';
@@ -69,7 +70,7 @@ test('keeps a local block that the old cluster committed beyond the end of the l
 });
 
 test.each([true, false])(
-  'keeps the deletions on disk, and accepts new ones (newest one fetched: %s)',
+  'keeps the deletions that the follower has stored, and accepts new ones (it has fetched the newest: %s)',
   async (isFetched) => {
     const [cluster, leader, follower] = await startCluster('cp');
     const deleteTrace = ({ runningStore }: ClusterNode, trace: number): Promise<number> =>
@@ -82,6 +83,7 @@ test.each([true, false])(
     follower.crash();
     await cluster.write(leader, fillerTraces);
     await deleteTrace(leader, 2);
+    // `erased` is the head of the leader's tombstone journal.
     const { erased } = await installMetadata(cluster, leader, follower);
     const key = journalKey(erased?.newest.index ?? expect.fail('the leader has no tombstone'), 'erase');
     if (isFetched)

@@ -1,4 +1,8 @@
-/** Tests the plan that `quorate recover` derives from the provided directories (rule A2). */
+/**
+ * Tests the plan that `quorate recover` derives from the provided directories. A node's durable tail is the last log
+ * position that it acknowledged, and the node votes by that position even if it has lost the entries (rule A2 in
+ * docs/protocol.md).
+ */
 import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asNodeId, asReplicaId, asTerm, type LogPosition } from '../../../src/raft/types.ts';
@@ -61,7 +65,7 @@ test('compares logs by last term, and then by last index', () => {
   expect(plan(sources).longest.directory).toBe('/n3');
 });
 
-test('reports the entry that no disk has if no candidate covers a majority of the durable tails', () => {
+test('reports acknowledged entries as lost if no log reaches the durable tails of a majority', () => {
   const { losses, rejectionReason } = plan([
     createSource(1, { end: position(2, 10) }),
     createSource(2, { end: position(2, 8), promised: position(2, 20) }),
@@ -91,7 +95,7 @@ test('rejects a recovery if the given nodes can elect a leader', () => {
   );
 });
 
-test('also checks a candidate against its own durable tail', () => {
+test('allows a recovery if the only node that could win an election has lost its own durable tail', () => {
   const sources = [
     createSource(1, { end: position(2, 10), promised: position(2, 11) }),
     createSource(2, { end: position(2, 8) }),

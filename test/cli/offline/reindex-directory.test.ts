@@ -1,4 +1,7 @@
-/** An offline rebuild of the index preserves the log metadata (rule H3) and the granularity of retention. */
+/**
+ * An offline rebuild of the index preserves the log metadata (rule H3 in docs/protocol.md), and retention still expires
+ * old traces separately from newer ones.
+ */
 import { describe, expect, test } from 'vitest';
 import { reindexDirectory } from '../../../src/cli/offline/reindex-directory.ts';
 import { KiB, MiB } from '../../../src/common/units.ts';
@@ -47,6 +50,7 @@ describe.each(['cp', 'ap'] as const)('in %s mode', (mode) => {
       );
     const readMetadata = async () => (await readSegment((await createBackup(cluster, first)).read())).base.facts;
     const { archive } = first.runningStore;
+    // Archiving is active once it holds back retention.
     await cluster.runUntil(() => archive.status?.holdsBack === true);
     await cluster.write(first, [1, 2]);
     await cluster.runFor(1_000);
@@ -57,6 +61,7 @@ describe.each(['cp', 'ap'] as const)('in %s mode', (mode) => {
     await cluster.write(second, [3, 4, 5, 6]);
     await cluster.runFor(1_000);
     const metadata = await readMetadata();
+    // `early` records the newest replicated local block of each node that accepted writes in ap mode.
     expect(Object.keys(metadata?.early ?? {})).toHaveLength(mode === 'ap' ? 2 : 0);
 
     const applied = first.runningStore.cluster.replicaStatus?.applied ?? 0;

@@ -6,6 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { idleProgress } from '../../../../src/archive/archive-status.ts';
 import { runCli } from '../../run-quorate.ts';
 
+/** The archive's status in the API. `place` is its location, and `holdsBack` means that retention waits for it. */
 const archive = {
   ...idleProgress,
   place: '/archive',

@@ -1,4 +1,7 @@
-/** Runs `quorate archive write` against one node. Each run adds the new spans, and rejects a foreign location. */
+/**
+ * Runs `quorate archive write` against one node. Each run adds the new spans, and rejects a directory that contains
+ * anything other than this cluster's archive.
+ */
 import { globSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -50,7 +53,7 @@ test('each run adds only the new spans', async () => {
   expect(readdirSync(join(archive, 'unfinished'))).toEqual([]);
 });
 
-test('writes log records to logs/, and repeats a range whose spans an interrupted run did not store', async () => {
+test('writes log records to logs/, and archives a range again if an interrupted run did not write its spans', async () => {
   const location = join(directory, 'with-records');
   const record = { trace: 'pay', span: 'charge', eventName: 'declined' };
   const expectOutput = async (text: string): Promise<void> =>
@@ -59,6 +62,7 @@ test('writes log records to logs/, and repeats a range whose spans an interrupte
   await store(2);
   await sendLogs(node.url, [record]);
   await expectOutput('Added 2 spans and 1 log record to');
+  // Simulate a run that was interrupted after the file of log records, but before the file of spans.
   rmSync(globSync(join(location, 'spans/**/*.parquet')).toSorted().at(-1) ?? '');
   await sendLogs(node.url, [{ ...record, eventName: 'retried' }]);
   await expectOutput('Added 2 spans and 2 log records to');

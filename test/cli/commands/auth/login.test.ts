@@ -50,7 +50,7 @@ test('a user signs in, queries the cluster, and signs out', async () => {
   expect(statSync(join(environment.XDG_STATE_HOME, 'quorate/sessions.json')).mode & 0o777).toBe(0o600);
 
   expect(await runStatus(node.url)).toMatchObject({ code: 0, stderr: '' });
-  // The session would be valid there too, but it is not sent to another address, which may be untrusted.
+  // A session is saved for one URL. It is not sent with a different --url, because that server may be untrusted.
   expect((await runStatus(nodeWithoutOidc.url)).code).toBe(1);
 
   expect((await runCli(['logout', '--url', node.url], environment)).stdout).toBe('Signed out ada@example.com.\n');

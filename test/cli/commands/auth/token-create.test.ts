@@ -29,7 +29,7 @@ test('the entry for --auth contains the hash, not the token', async () => {
   expect(stdout).toMatch(/^qrt_[\w-]{43}\n$/);
   expect(stdout.trim()).not.toBe(token);
   expect(stderr).not.toContain(stdout.trim());
-  // When stdout is not a terminal, the token does not appear after the entry, so no line introduces it.
+  // On a terminal, a line that introduces the token follows the entry. That line is omitted if stdout is redirected.
   expect(stderr).toMatch(/\}\n$/);
 });
 
@@ -47,7 +47,7 @@ test.each([
   expect([code, stdout, stderr]).toEqual([1, '', expect.stringContaining(message)]);
 });
 
-test('a mode switch reports the roles that it requires', async () => {
+test('a mode switch with an admin-only token fails, and names the required roles', async () => {
   const admin = join(directory, 'switch.token');
   writeFileSync(admin, deriveTestToken('switch'));
   const { code, stderr } = await runCli(['cluster', 'mode', 'ap', '--url', node.url, '--token-file', admin]);

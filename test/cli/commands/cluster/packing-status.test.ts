@@ -1,3 +1,4 @@
+/** The table in `quorate cluster status` that shows how far each node has converted its log into columnar packs. */
 import { expect, test } from 'vitest';
 import { formatPacking } from '../../../../src/cli/commands/cluster/packing-status.ts';
 import type { PackingStatus } from '../../../../src/replication/maintenance/packer.ts';

@@ -104,7 +104,7 @@ test('purges the trace even if the backup cannot be extended because the deletio
   expect([await getLookupStatus(deletedId), await getLookupStatus(keptId)]).toEqual([404, 200]);
 });
 
-test('a cluster that was restored to an earlier entry still removes its deleted traces from the backup', async () => {
+test('a cluster whose log has diverged from the backup after a restore still purges its deleted traces from it', async () => {
   const [backup, restored] = [copyOldBackup('diverged'), join(directory, 'earlier')];
   // The last entry of the first file, which contains the trace `keptId`.
   const until = String((await listBackupFiles(backup))[0]?.last);
@@ -135,11 +135,12 @@ test('backs up a node whose release does not support deletions', async () => {
   expect(await runCli(['backup', '--url', url, '--to', join(directory, 'old-release')])).toMatchObject({ code: 0 });
 });
 
-test.each(['backup', 'archive write'])('%s fails if the node was stale when its log was copied', async (command) => {
-  let isCurrent = false;
+test.each(['backup', 'archive write'])('%s fails if the node had no leader before the copy', async (command) => {
+  // The node regains its leader only once its log has been requested, so the copy may be stale.
+  let hasLeader = false;
   const proxy = createServer(({ url: path = '', headers }, response) => {
-    isCurrent ||= path.startsWith('/api/v1/log');
-    if (!isCurrent && path.includes('linearizable'))
+    hasLeader ||= path.startsWith('/api/v1/log');
+    if (!hasLeader && path.includes('linearizable'))
       response
         .writeHead(503, { 'content-type': 'application/json' })
         .end(JSON.stringify({ error: { code: 'unavailable', message: 'no leader' } }));
@@ -160,6 +161,7 @@ test.each(['backup', 'archive write'])('%s fails if the node was stale when its 
 });
 
 test('a backup fails if the node returns none of its new entries, because they expired during the request', async () => {
+  // The proxy raises the reported commit index, so the node appears to have entries that it does not return.
   let expiredEntryCount = 0;
   const proxy = createServer(({ url: path = '', headers }, response) => {
     get(node.url + path, { headers }, (upstream) => {

@@ -33,7 +33,7 @@ const hasTrace = async ({ url }: TestNode, traceId: string): Promise<boolean> =>
   (await fetch(`${url}/api/v1/traces/${traceId}`)).status === 200;
 
 const backUp = (from: TestNode): Promise<CliResult> => runCli(['backup', '--url', from.url, '--to', backup]);
-/** Resolves once the Raft log contains everything that the node has acknowledged. */
+/** Resolves once the node has no unreplicated (`uncopied`) blocks: the Raft log contains all that it acknowledged. */
 async function waitForReplication({ url }: TestNode): Promise<void> {
   await expect
     .poll(async () => {
@@ -44,6 +44,8 @@ async function waitForReplication({ url }: TestNode): Promise<void> {
     })
     .toBe(0);
 }
+
+/** Returns the last log index in the backup. Its files are named `FIRST-LAST.HASH.log`, with 12-digit indexes. */
 const getLastBackupIndex = (): number => Number(readdirSync(backup).toSorted().at(-1)?.slice(13, 25));
 
 async function startRestored(name: string, ...until: readonly string[]): Promise<TestNode> {
@@ -107,6 +109,7 @@ test.each(
 });
 
 test('rejects a concurrent backup to the same directory', async () => {
+  // A running backup writes to a file with this name.
   writeFileSync(join(backup, 'partial'), '');
   onTestFinished(() => rmSync(join(backup, 'partial')));
   expect((await backUp(node)).stderr).toMatch(/^another `quorate backup` is writing to /);

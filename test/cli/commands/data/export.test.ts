@@ -29,6 +29,7 @@ async function updateHardState(dataDir: string, changes: Partial<HardState>): Pr
 
 const cases: Record<string, readonly [damage: (dataDir: string) => unknown, message: string]> = {
   'a missing local log': [
+    // `own` is the recorded end of the local log, which here claims two blocks that do not exist.
     (dataDir) => updateHardState(dataDir, { own: { ...emptyLog, index: asIndex(2) } }),
     '2 blocks missing',
   ],

@@ -39,7 +39,10 @@ interface MockCluster {
   readonly exports: string[][];
 }
 
-/** `getStatus` returns the HTTP status for each export, or null to never respond. */
+/**
+ * Starts a cluster that rejects every span named `odd`. `getStatus` returns the HTTP status for each export, or null to
+ * never respond.
+ */
 async function startMockCluster(
   getStatus: (exportIndex: number) => number | null = () => 200,
   clusterId = 'c1',
@@ -84,6 +87,7 @@ function writeExportFile(name: string, spans: readonly string[], padding = 0): s
 }
 
 const names = Array.from({ length: 12 }, (_, index) => `s${index}`);
+/** Makes the spans large enough that the import sends them in several requests. */
 const largePadding = 600_000;
 
 test('a killed import resumes from its checkpoint, but sends everything to a different cluster', async () => {
@@ -132,7 +136,7 @@ test('resends a replaced file in full, and only the new part of a file that has 
   expect(await importSpans(['x', 'y', 'z'])).toEqual(['x', 'y', 'z']);
 });
 
-test('a resumed import fails if the interrupted one skipped something', async () => {
+test('a resumed import fails if the interrupted run skipped an unreadable line', async () => {
   vi.stubEnv('XDG_STATE_HOME', stateDirectory);
   const { url } = await startMockCluster();
   const path = writeExportFile('damaged.json', ['a', 'b']);
@@ -215,7 +219,10 @@ test('reports an invalid span in a request that must be split', async () => {
   expect([code, stdout]).toEqual([1, expect.stringContaining('Rejected: 1 span')]);
 });
 
-/** A Zipkin that silently returns at most 20 traces, and has more than that in one millisecond two hours ago. */
+/**
+ * Starts a Zipkin whose only traces are 20 in a single millisecond, so the import cannot tell whether a result limit
+ * hides more. Searches that end before `failsBeforeMs` return 404.
+ */
 async function startLimitedZipkin(): Promise<{ readonly url: string; failsBeforeMs: number }> {
   const burstMs = Date.now() - 2 * hourMs;
   const burst = Array.from({ length: 20 }, (_, index) => [{ traceId: `${index + 1}`, id: '1', timestamp: 1 }]);
@@ -232,7 +239,7 @@ async function startLimitedZipkin(): Promise<{ readonly url: string; failsBefore
   return zipkin;
 }
 
-test.each([false, true])('warns about a suspected gap that no search confirms (resumed: %s)', async (isResumed) => {
+test.each([false, true])('warns that Zipkin may have truncated a result (resumed: %s)', async (isResumed) => {
   vi.stubEnv('XDG_STATE_HOME', stateDirectory);
   const [{ url }, zipkin] = [await startMockCluster(), await startLimitedZipkin()];
   const importFromZipkin = async (importRun: ImportRun): Promise<void> =>

@@ -18,6 +18,10 @@ const createMember = (http: string | null, index: number) => ({
 /** Listed in --cluster, but never became a member. */
 const nonMember = { id: 'n9', http: null, voter: false, learner: false };
 
+/**
+ * A node's digest as of entry `index`. Its log is trimmed up to entry `begins`, and its index has `references`
+ * references from traces to blocks. Some tests add `rowsDigest`, the digest of the rollups as `VERSION-HASH`.
+ */
 const digest = { index: 9, begins: 0, logHash: 'aa', indexDigest: 'bb', references: 5 };
 const forbidden = { error: { code: 'forbidden', message: 'team is restricted to specific tenants' } };
 const computing = { error: { code: 'not-ready', message: 'still computing', isComputing: true } };
@@ -70,6 +74,7 @@ async function startMockCluster(
   return urls[0] ?? '';
 }
 
+/** Compares a mock cluster, checks that the verdict is consistent, and returns each node's fault or null. */
 async function compareDigests(
   responses: readonly (DigestResponse | readonly DigestResponse[])[],
   rejections = 0,
@@ -85,7 +90,7 @@ async function compareDigests(
   return faults;
 }
 
-it('reports equal nodes, even if they are not ready at first', async () => {
+it('finds no difference between nodes with equal digests, even if they are not ready at first', async () => {
   expect(await compareDigests([digest, digest, digest])).toEqual([null, null, null]);
   expect(await compareDigests([digest, digest, digest], 1)).toEqual([null, null, null]);
 });

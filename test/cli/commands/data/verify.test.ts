@@ -68,7 +68,7 @@ function hashFiles(directory: string): Record<string, string> {
   );
 }
 
-/** Runs the checks of `verify` in this process. Returns each finding as `part where: what`. */
+/** Runs the checks of `verify` in this process. Returns each finding as `PART LOCATION: PROBLEM`. */
 async function listFindings(): Promise<string[]> {
   const before = hashFiles(data);
   const copy = await copyDirectory(data);
@@ -91,15 +91,16 @@ async function listFindings(): Promise<string[]> {
   return results;
 }
 
-const offsetFromMiddle = 64;
+/** Places the damage to a table inside a value. A corrupt key would make LevelDB abort the test process. */
+const tableOffsetBytes = 64;
 
-function corruptFile(store: 'log' | 'index', suffix: string, method: FileDamage['method'], extent = 0): void {
+/** Damages the middle of the largest file whose name starts or ends with `namePart`. */
+function corruptFile(store: 'log' | 'index', namePart: string, method: FileDamage['method'], extent = 0): void {
   const directory = join(data, store);
   const getSize = (file: string): number => statSync(join(directory, file)).size;
-  const files = readdirSync(directory).filter((file) => file.endsWith(suffix) || file.startsWith(suffix));
+  const files = readdirSync(directory).filter((file) => file.endsWith(namePart) || file.startsWith(namePart));
   const [file = ''] = files.sort((a, b) => getSize(b) - getSize(a));
-  // This offset falls inside a value. A corrupt key would make LevelDB abort the process, which is the test's own.
-  const offset = Math.floor(getSize(file) / 2) + (suffix === '.ldb' ? offsetFromMiddle : 0);
+  const offset = Math.floor(getSize(file) / 2) + (namePart === '.ldb' ? tableOffsetBytes : 0);
   applyDamage(directory, { file, kind: 'table', method, offset, extent });
 }
 
@@ -120,7 +121,8 @@ async function changeEntry(index: number, change: (record: Uint8Array) => Uint8A
 }
 
 describe('verify --data', () => {
-  it('finds nothing in an intact directory, both in process and from the command line (invariant X8)', async () => {
+  // Invariant X8 in test/sim/invariants.ts.
+  it('finds nothing in an intact directory, both in process and from the command line', async () => {
     expect(await listFindings()).toEqual([]);
     const { code, stdout } = await runCli(['verify', '--data', data]);
     expect(stdout).toMatch(/entries 1 to 102, 100 blocks, \d+ bytes; index up to 102: intact\.\n$/);
@@ -233,7 +235,7 @@ describe('verify --data', () => {
     expect(await listFindings()).toEqual(['log entries 30 to 32: records are missing']);
   });
 
-  /** Rewrites the first non-empty bucket of window 0. */
+  /** Changes the postings (the log indexes of the blocks) of the first trace in window 0 of the index. */
   async function changePostings(change: (indices: readonly number[]) => number[]): Promise<void> {
     await rewrite('index', async (keyValue) => {
       for (let bucket = 0; bucket < 256; bucket += 1) {

@@ -9,6 +9,7 @@ import { type CliResult, runCli } from '../../run-quorate.ts';
 
 const ids = ['4bf92f3577b34da6a3ce929d0e0e4736', '4bf92f3577b34da6a3ce929d0e0e4737'];
 const deletedMs = Date.UTC(2026, 10, 25, 13, 52);
+/** A node is `clean` once it has purged the traces, and `away` while it is down. `left` counts unpurged files. */
 const deletion: Deletion = {
   ...{ deletion: 17, traces: 2, spans: 4_870, ticket: 'DSR-812', by: 'ada', atMs: deletedMs },
   nodes: [
@@ -43,6 +44,7 @@ async function handleRequest(request: IncomingMessage, response: ServerResponse)
   const path = request.url ?? '';
   const body = await buffer(request);
   requests.push([`${request.method} ${path}`, body.toString(path.startsWith('/api/v1/deletions?') ? 'hex' : 'utf8')]);
+  // This route finds the traces that a deletion would remove, and deletes nothing.
   const isSearch = path.endsWith('/found');
   response.writeHead(200, { 'content-type': isSearch ? 'application/x-ndjson' : 'application/json' });
   if (isSearch) response.end(searchLines.map((line) => `${JSON.stringify(line)}\n`).join(''));
@@ -77,6 +79,7 @@ describe('quorate trace delete', () => {
     expect(requests.at(-1)).toEqual(['POST /api/v1/deletions?ticket=DSR-812&spans=4870', ids.join('')]);
   });
 
+  // A gap describes data that a search or a deletion could not cover.
   const unreadable = { ...createGap('archive-unreadable', ['a.parquet'], 'a.parquet is corrupt.'), cell: 'b' };
   const down = createGap('node-down', ['n3'], 'Not connected: n3.');
   const behind = createGap('node-behind', ['n3'], 'Not applied on n3.');

@@ -23,6 +23,7 @@ const createTrace = (number: number, overrides: object = {}): object => ({
   ],
   ...overrides,
 });
+/** The last line of a search response that covered the whole time range. */
 const finalTrailer = { searchedTo: null, next: null, truncated: false };
 
 type Responder = (response: ServerResponse) => void;
@@ -194,7 +195,7 @@ There is no term "eror". Did you mean error?
     expect(await search(url, 'x', '--archive')).toEqual({ code: 1, stdout: '', stderr: 'x\n^\nunknown term.\n' });
   });
 
-  it('exits with 1 for an invalid flag, even if the query is the name of a server command', async () => {
+  it('exits with 1 for an invalid flag, not with the 78 of a server command, if the query is "gateway"', async () => {
     const { url } = await startMockNode([]);
     expect((await search(url, 'gateway', '--limit', 'x')).code).toBe(1);
   });
@@ -248,6 +249,7 @@ There is no term "eror". Did you mean error?
       { value: 'elm', ...createGroup(50, [4000, 5000], [0, 3]) },
       { value: 'kes\ntrel', ...createGroup(243, [0, 80], [0, 0]) },
     ];
+    // `without` is the group of spans that lack the attribute.
     const body = { fromMs: startMs, stepMs: 60_000, groups, others: null, without: createGroup(9, [1, 0], [1, 0]) };
     const respond = respondWithJson(200, { ...body, counted: 'all', summarisedFrom: null });
     const { url, requests } = await startMockNode([], { '/api/v1/groups': respond });
@@ -335,10 +337,10 @@ elm         9000   <0.1%  50.0 ms   100 ms   150 ms  ▇█
 });
 
 describe('quorate services', () => {
-  /** Returns a histogram with `calls` calls that each took about 2^`octave` ms. */
-  const createBuckets = (octave: number, calls: number): number[] => [...Array<number>(20 + octave).fill(0), calls];
+  /** Returns a histogram with `calls` calls that each took about 2^`exponent` ms. Bucket 20 is 2^20 ns, or 1.05 ms. */
+  const createBuckets = (exponent: number, calls: number): number[] => [...Array<number>(20 + exponent).fill(0), calls];
   const series = [
-    // The format of nodes before version 0.4.0.
+    // Nodes before version 0.4.0 omit `fineDurations`, the high-resolution histograms.
     { name: 'cart', calls: [0, 36], errors: [0, 0], durations: [[], createBuckets(0, 36)] },
     {
       name: 'check\u001B[31mout',

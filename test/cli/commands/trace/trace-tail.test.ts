@@ -57,7 +57,7 @@ test('prints the header once, even if empty messages precede the first trace', a
   expect(stdout.match(/DURATION/g)).toHaveLength(1);
 });
 
-test('reconnects to a gateway with cells instead of failing over to a node of its first cell', async () => {
+test('reconnects to a multi-cell gateway, and does not fail over to a node that its status lists', async () => {
   const node = await startMockNode('n2', [{ traces: [createTrace('b')], skipped: 0 }], { disconnects: false });
   const gateway = createServer(({ url = '' }, response) => {
     const traces = url.includes('after=') ? [createTrace('a')] : [];

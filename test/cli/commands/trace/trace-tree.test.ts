@@ -1,3 +1,4 @@
+/** The span tree that `quorate trace get` prints. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { formatLocalTime } from '../../../../src/cli/output/local-time.ts';
 import { renderTrace } from '../../../../src/cli/commands/trace/trace-tree.ts';
@@ -121,7 +122,7 @@ describe('a malformed trace still shows every span once', () => {
     expect(getSpanLines(render(json))[0]).toMatch(/^shop {2}orphan \(missing parent\) /);
   });
 
-  it('handles a cycle of parents', () => {
+  it('shows two spans that are parents of each other', () => {
     const json = createTraceJson(
       { id: 'a1', parent: 'b1', name: 'first', startUs: 0, endUs: 10 },
       { id: 'b1', parent: 'a1', name: 'second', startUs: 1, endUs: 9 },
@@ -172,7 +173,7 @@ describe('a malformed trace still shows every span once', () => {
     expect(getSpanLines(text)).toHaveLength(1);
   });
 
-  deepTest('handles a chain of 100,000 spans', () => {
+  deepTest('shows a chain of 100,000 nested spans within the terminal width', () => {
     const toSpanId = (index: number): string => (index + 1).toString(16).padStart(16, '0');
     const chain = Array.from({ length: 100_000 }, (_, index) => ({
       id: toSpanId(index),
@@ -186,7 +187,7 @@ describe('a malformed trace still shows every span once', () => {
     expect(Math.max(...lines.slice(-10).map((line) => line.length))).toBeLessThanOrEqual(80);
   });
 
-  it('handles an empty trace', () => {
+  it('prints a message for an empty trace', () => {
     expect(render('{}')).toBe('The trace is empty.');
   });
 });
@@ -197,6 +198,7 @@ it('aligns columns despite wide and combining characters', () => {
     { id: 'b1', name: 'cafe\u0301', startUs: 0, endUs: 10 },
   );
   const [wide = '', combining = ''] = getSpanLines(render(json));
+  // The three wide characters each take one extra column, and the combining accent takes none.
   expect(wide.indexOf('10.0 µs') + 3).toBe(combining.indexOf('10.0 µs') - 1);
 });
 
