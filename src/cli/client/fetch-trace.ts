@@ -25,6 +25,8 @@ export interface FetchedTrace {
   readonly incompleteReason: 'expired' | 'archive' | null;
   /** The archive files that could not be read. */
   readonly skippedFiles: readonly FileFault[];
+  /** Names the nodes whose unreplicated spans the result may lack. Null if there are none. */
+  readonly replicationWarning: string | null;
 }
 
 export const formatTraceNotFound = (traceId: string): string =>
@@ -43,8 +45,11 @@ export async function fetchTrace(
   { traceId, consistency, includesRecords }: TraceLookup,
 ): Promise<FetchedTrace> {
   let incompleteReason: FetchedTrace['incompleteReason'] = null;
+  let replicationWarning: string | null = null;
   let lastHeaders = new Headers();
   const notFoundMessage = (headers: Headers): string => {
+    const warning = getReplicationWarning(headers);
+    if (warning !== null) return `trace ${traceId} not found, but ${warning}`;
     if (consistency === 'stale')
       return `trace ${traceId} not found on ${url}: retry without --consistency stale, because other nodes may have it`;
     const replicationHint =
@@ -67,6 +72,7 @@ export async function fetchTrace(
       throw createNotANodeError(url, 'a trace');
     pages.push(body);
     lastHeaders = headers;
+    replicationWarning ??= getReplicationWarning(headers);
     skippedFiles.push(...parseSkippedHeader(headers.get('quorate-skipped-files')));
     path = parseNextLink(headers);
     const partialReasons = listPartialReasons(headers);
@@ -84,11 +90,16 @@ export async function fetchTrace(
   try {
     const trace = mergeTraceSync(pages, Buffer.from(traceId, 'hex'));
     if (trace.length === 0) throw new CommandError(notFoundMessage(lastHeaders));
-    return { trace, incompleteReason, skippedFiles };
+    return { trace, incompleteReason, skippedFiles, replicationWarning };
   } catch (error) {
     if (error instanceof WireError) throw createNotANodeError(url, 'a trace');
     throw error;
   }
+}
+
+function getReplicationWarning(headers: Headers): string | null {
+  const nodeIds = headers.get('quorate-unsettled');
+  return nodeIds === null ? null : `${nodeIds} may have spans that are not replicated yet`;
 }
 
 /** Returns the path of the next page from `Link: </path>; rel="next"`, or null on the last page. */

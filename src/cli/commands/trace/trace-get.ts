@@ -46,11 +46,12 @@ export interface ShowTraceOptions {
 
 /** Fetches and prints a trace. Sets the exit code to 1 if part of the archive is unreadable. Throws CommandError. */
 export async function showTrace(url: string, { traceId, consistency, format }: ShowTraceOptions): Promise<void> {
-  const { trace, incompleteReason, skippedFiles } = await fetchTrace(url, {
+  const { trace, incompleteReason, skippedFiles, replicationWarning } = await fetchTrace(url, {
     traceId,
     consistency,
     includesRecords: format !== 'json',
   });
+  if (replicationWarning !== null) process.stderr.write(`This trace may be incomplete: ${replicationWarning}.\n`);
   const message =
     skippedFiles.length > 0
       ? `Part of this trace may be missing: ${describeFaults(skippedFiles)}. ${archiveRepairHint}`
