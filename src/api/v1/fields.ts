@@ -160,6 +160,7 @@ export const readHeaders = {
   'Quorate-Mode': 'The mode of the node: `cp` or `ap`.',
   'Quorate-Consistency': 'The consistency of the read: `linearizable` or `stale`.',
   'Quorate-Applied-Index': 'The last log entry that the node had applied. Absent if several logs were read.',
-  'Quorate-Unsettled': 'Nodes whose spans may be missing after a switch to mode `cp`.',
+  'Quorate-Unsettled':
+    'Nodes whose unreplicated spans may be missing, after a switch to `cp` mode or because a gateway could not query them in `ap` mode.',
   'Quorate-Partial': 'Why the response is incomplete, as a comma-separated list such as `page, expired, archive`.',
 };
