@@ -35,7 +35,7 @@ export function parseDeletionCondition(
   if (typeof where !== 'string' || Object.keys(unknownFields).length > 0) throw badRequest(errorMessage);
   if (where.trim() === '') throw badRequest('the condition must not be empty, because it would match every trace');
   const parseBound = (name: string, value: unknown): bigint | null =>
-    value ? parseOptionalTime(name, value, nowMs) : null;
+    value === null ? null : parseOptionalTime(name, value, nowMs);
   return resolveSearchScope(
     { q: parseQueryParameter(where), to: parseBound('to', to), from: parseBound('from', from) },
     nowMs,
