@@ -5,7 +5,13 @@ import { limits } from '../../common/limits.ts';
 import { statuses } from '../../query/language/keywords.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { parseField } from '../../query/traceql/parse-expression.ts';
-import { intrinsicAliases, type TraceqlField, intrinsics, type Scalar } from '../../query/traceql/ast.ts';
+import {
+  type Expression,
+  intrinsicAliases,
+  type TraceqlField,
+  intrinsics,
+  type Scalar,
+} from '../../query/traceql/ast.ts';
 import { listTagNames } from '../../query/traceql/tag-names.ts';
 import { listTagValues } from '../../query/traceql/tag-values.ts';
 import { TraceqlError } from '../../query/traceql/lexer.ts';
@@ -68,7 +74,7 @@ export async function tagListingRoutes(
     const result = await searches.withSearchView(limits.sampleMs, null, async (view) => {
       const hasNames = scope !== 'trace' && scope !== 'intrinsic';
       const names = hasNames
-        ? await listTagNames(parsePartialCondition(query), time, view, (reason) => markPartial(reply, reason))
+        ? await listTagNames(toCondition(parseFilter(query)), time, view, (reason) => markPartial(reply, reason))
         : [];
       if ([...names].some(([name, tags]) => (scope === 'none' || scope === name) && tags.size > limit))
         markPartial(reply, 'limit');
@@ -88,8 +94,10 @@ export async function tagListingRoutes(
     reply: FastifyReply,
     fields: readonly TraceqlField[],
   ) => {
+    const filter = parseFilter(query);
     const listing = {
-      condition: parsePartialCondition(query) ?? everySpan,
+      filter,
+      condition: toCondition(filter) ?? everySpan,
       time: parseSearchTimeRange(query, clock.nowMs()),
       limit: parseListLimit(query),
       onPartial: (reason: string) => markPartial(reply, reason),
@@ -156,11 +164,13 @@ const parseListLimit = (query: RawParameters): number =>
   Math.min(maxListLength, parseCountParameter(query, 'limit', maxListLength) || maxListLength);
 
 /** Parses the complete part of `q`. Grafana sends the query on every keystroke, so it is often unfinished. */
-function parsePartialCondition(query: RawParameters): SpanCondition | null {
+function parseFilter(query: RawParameters): Expression | null {
   const text = getStringParameter(query, 'q');
-  const condition = text === null ? null : parseIncompleteQuery(text);
-  return condition && (toExactCondition(condition) ?? translateTraceqlExpression(condition).condition);
+  return text === null ? null : parseIncompleteQuery(text);
 }
+
+const toCondition = (filter: Expression | null): SpanCondition | null =>
+  filter && (toExactCondition(filter) ?? translateTraceqlExpression(filter).condition);
 
 /**
  * Returns the name both as given and URL-decoded. Old Grafana versions encode a name twice, but decoding is not always

@@ -9,7 +9,14 @@ import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { type EvalContext, evaluateExpression, createContextExpander, createContext, toElements } from './evaluate.ts';
 import { searchTraces } from './find-traces.ts';
-import { type TraceqlField, isTraceLevelField, type Scalar, toValueKey, allSpansStage } from './ast.ts';
+import {
+  type Expression,
+  type TraceqlField,
+  isTraceLevelField,
+  type Scalar,
+  toValueKey,
+  allSpansStage,
+} from './ast.ts';
 import { buildLogRecordCondition } from './field-projection.ts';
 import { buildExistenceConditions } from './translate.ts';
 
@@ -17,6 +24,8 @@ export interface TagValuesRequest {
   readonly field: TraceqlField;
   /** Only values on spans that meet this condition are listed. */
   readonly condition: SpanCondition;
+  /** The filter from which `condition` was translated, if any. Trace-level fields evaluate it on whole traces. */
+  readonly filter?: Expression | null;
   readonly time: TimeRangeNs;
   /** Maximum number of values. */
   readonly limit: number;
@@ -55,7 +64,8 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
         if (values.size < limit) values.set(toValueKey(element), element);
   };
   if (isTraceLevelField(field)) {
-    const traces = searchTraces(allSpansStage, { time, limit: Infinity }, options, function* (_, sets) {
+    const stage = { ...allSpansStage, expression: request.filter ?? allSpansStage.expression };
+    const traces = searchTraces(stage, { time, limit: Infinity }, options, function* (_, sets) {
       for (const { spans } of sets)
         for (const treeSpan of spans) {
           yield;
