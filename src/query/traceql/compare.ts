@@ -7,14 +7,20 @@
  * values are then correct, but the counts are too low.
  */
 import { limits } from '../../common/limits.ts';
+import { traceIdBytes } from '../../otlp/constants.ts';
+import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { SpanCondition } from '../language/query.ts';
+import type { BlockAddress } from '../read-view.ts';
+import { openBlock } from '../scan/block-cache.ts';
+import { type StoredSpan, visitTraceSpans } from '../scan/block-spans.ts';
 import { sampleSpans } from '../scan/sample.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
+import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
+import { joinSpan } from '../scan/trace-spans.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import { type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
 import { compileExpressionPredicate, toElements, toTraceqlValue, evaluateExpression } from './evaluate.ts';
 import { estimateScanBytes, getGridTimeRange } from './metrics.ts';
 import { compileStages, type TypedAttribute } from './pipeline.ts';
@@ -79,19 +85,65 @@ async function countSpans(
     { side: 'baseline', operands: [filter], time: { fromNs: selectionRange.toNs + 1n, toNs: time.toNs } },
   ] as const;
   let isSample = false;
+  const samples = new Map<SpanSlice, { readonly side: Side; readonly weight: number }>();
   for (const segment of segments) {
     if (segment.time.fromNs > segment.time.toNs) continue;
-    const sampledSpans: { readonly span: DecodedSpan; readonly weight: number }[] = [];
+    const sampledSpans: { readonly span: SpanSlice; readonly weight: number }[] = [];
     const condition: SpanCondition = { kind: 'and', operands: segment.operands };
     const request = { condition, time: segment.time, maxSpans: limits.comparedSpansMax };
     const deadlineMs = Math.min(options.deadlineMs, options.clock.monotonicMs() + limits.sampleMs);
     const sampledFraction = await sampleSpans(request, { ...options, deadlineMs }, (span, weight) =>
-      sampledSpans.push({ span: decodeStoredSpan(span), weight }),
+      sampledSpans.push({ span, weight }),
     );
     isSample ||= sampledFraction < 1 || sampledSpans.some(({ weight }) => weight > 1);
-    for (const { span, weight } of sampledSpans) counts.add(segment.side, span, null, weight / sampledFraction);
+    for (const { span, weight } of sampledSpans)
+      samples.set(span, { side: segment.side, weight: weight / sampledFraction });
   }
+  const spans = [...samples.keys()];
+  const joiner = new RecordJoiner({ mergesExceptions: false });
+  if (options.windows(toRecordTimeRange(time), 'records').length > 0 && !(await loadRecords(spans, joiner, options)))
+    isSample = true;
+  await options.executor.run(
+    visitEachSpan(spans, (scope, bytes, fields, span) => {
+      const { side, weight } = samples.get(span) as { readonly side: Side; readonly weight: number };
+      counts.add(side, decodeStoredSpan(joinSpan(joiner, scope, bytes, fields) ?? span), null, weight);
+    }),
+  );
   return isSample;
+}
+
+/**
+ * Adds the log records of the spans' traces to `joiner`. They are found by trace ID, because a scan would load every
+ * record in the time range. Resolves with false if the deadline or the memory limit left some out.
+ */
+async function loadRecords(spans: readonly SpanSlice[], joiner: RecordJoiner, view: SearchOptions): Promise<boolean> {
+  const traceIds = new Set<string>();
+  await view.executor.run(
+    visitEachSpan(spans, (_, bytes, { traceIdOffset }) =>
+      traceIds.add(bytes.toString('hex', traceIdOffset, traceIdOffset + traceIdBytes)),
+    ),
+  );
+  const visibility = view.visibility.select('records');
+  const addRecord = ({ scope, bytes, fields }: StoredSpan): void =>
+    joiner.add(scope, Buffer.from(bytes.subarray(fields.start, fields.end)));
+  const shouldStop = (): boolean =>
+    view.clock.monotonicMs() >= view.deadlineMs || joiner.bytes > limits.joinedRecordBytesMax;
+  const reads: (BlockAddress & { readonly traceId: Buffer })[] = [];
+  // Sorting mixes the traces of the two sides, so that stopping early does not favor either.
+  for (const hexId of [...traceIds].toSorted()) {
+    if (shouldStop()) return false;
+    const traceId = Buffer.from(hexId, 'hex');
+    for (const address of await view.findBlocks(traceId)) reads.push({ ...address, traceId });
+  }
+  for (const blockReads of Map.groupBy(reads, ({ source, index }) => `${source.log} ${index}`).values()) {
+    if (shouldStop()) return false;
+    const { source, index } = blockReads[0] as BlockAddress;
+    const block = await openBlock(source, index, view.codec);
+    if (block === null) continue;
+    for (const { traceId } of blockReads)
+      await view.executor.run(visitTraceSpans(block, { traceId, visibility }, addRecord));
+  }
+  return true;
 }
 
 /** Resolves with true if only a sample was counted. */
