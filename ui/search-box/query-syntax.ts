@@ -58,9 +58,12 @@ export function unquoteQueryString(text: string): string {
   return content?.replaceAll(/\\(.)/gs, (_, letter: string) => escapes[letter] ?? letter) ?? text;
 }
 
-/** A term includes its quoted strings and regular expressions. A quote inside a word, as in `O'Brien`, is literal. */
-const tokenPattern =
-  /(?:(?<![^\s:=({-])(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')|(?<=[:=])\/(?:\\.|[^\\/])*(?<![:=])\/(?![^\s)}])|\S)+|\s+/g;
+/** Matches quoted strings and regular expressions. A quote inside a word, as in `O'Brien`, does not start a string. */
+export const literalPattern =
+  /(?<![^\s:=({-])(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')|(?<=[:=])\/(?:\\.|[^\\/])*(?<![:=])\/(?![^\s)}])/g;
+
+/** A term includes its literals, which can contain whitespace. */
+const tokenPattern = new RegExp(`(?:${literalPattern.source}|\\S)+|\\s+`, 'g');
 
 /** Splits a query into terms and the whitespace between them. Joining the tokens restores the query. */
 export const splitQuery = (query: string): string[] => query.match(tokenPattern) ?? [];
