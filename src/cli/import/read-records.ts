@@ -116,6 +116,9 @@ async function* readMessageFields(reader: ChunkReader): AsyncGenerator<InputReco
     const wireType = tag % 8;
     const sizeBytes = wireType === wireTypes.bytes ? await reader.readVarint() : { 0: 0, 1: 8, 5: 4 }[wireType];
     const value = wireType === wireTypes.varint ? await reader.readVarint() : null;
+    // A zero tag is padding, which may end without a value.
+    if (wireType === wireTypes.varint && value === null && tag !== 0)
+      throw new SourceError(`is corrupt or truncated (${location})`);
     if (tag === tempoStatusTag && value === 1)
       yield { format: 'protobuf', bytes: Buffer.alloc(0), location, problem: tempoTruncationMessage };
     if (sizeBytes == null || sizeBytes > maxRecordBytes)

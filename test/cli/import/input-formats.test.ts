@@ -271,7 +271,7 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
     2,
     ['message 3: the file ends in the middle of this message'],
   ],
-  ...Object.entries({ tag: 'ff'.repeat(10), 'field length': '12ff7f' }).map(
+  ...Object.entries({ tag: 'ff'.repeat(10), 'field length': '12ff7f', varint: `18${'ff'.repeat(10)}` }).map(
     ([part, hex]): [string, Buffer, number, string[]] => [
       `a corrupt ${part} between two resources`,
       Buffer.concat([...messages.slice(0, 1), Buffer.from(hex, 'hex'), ...messages.slice(1)]),
