@@ -71,7 +71,7 @@ export async function findDifferences(
   // Conditions from the query itself are not worth reporting as differences.
   const isInQuery = baselineQuery === null ? createQueryMembershipTest(traces) : (): boolean => false;
   // `inside` refers to the selected traces, and `outside` to the baseline.
-  const { inside, outside, differences, ...freshness } = await searches.findDifferences(
+  const { inside, outside, isOutsideCapped, differences, ...freshness } = await searches.findDifferences(
     {
       inside: selectedCondition,
       outside: baselineCondition,
@@ -97,6 +97,7 @@ export async function findDifferences(
       ...(calls === null ? {} : { calls }),
     })),
     sampled: !(inside.isComplete && outside.isComplete),
+    ...(isOutsideCapped && { baselineCapped: true }),
   };
 }
 

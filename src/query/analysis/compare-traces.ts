@@ -28,6 +28,8 @@ export interface TraceComparisonRequest {
 export interface TraceComparison {
   readonly inside: TraceSample;
   readonly outside: TraceSample;
+  /** Whether the inside sample is complete, and the outside sample ended at its target size rather than the deadline. */
+  readonly isOutsideCapped: boolean;
   readonly differences: readonly TraceDifference[];
 }
 
@@ -35,15 +37,21 @@ export async function compareTraces(request: TraceComparisonRequest, options: Se
   const { inside, outside, time, isStratified, isImplied } = request;
   const analyzer = new DifferenceAnalyzer();
   const maxTraces = limits.comparedTracesMax;
-  const samples = isStratified
+  const [insideSample, outsideSample] = isStratified
     ? await sampleStratified(request, analyzer, options)
     : await Promise.all([
         sampleTraces({ traces: inside, time, maxTraces, visit: (spans) => analyzer.add('inside', spans) }, options),
         sampleTraces({ traces: outside, time, maxTraces, visit: (spans) => analyzer.add('outside', spans) }, options),
       ]);
   const differences = await options.executor.run(analyzer.compare(isImplied));
-  return { inside: samples[0], outside: samples[1], differences };
+  const targetSize = isStratified ? computeOutsidePerInside(insideSample) * insideSample.traces : maxTraces;
+  const isOutsideCapped = insideSample.isComplete && !outsideSample.isComplete && outsideSample.traces >= targetSize;
+  return { inside: insideSample, outside: outsideSample, isOutsideCapped, differences };
 }
+
+/** A larger control group gives a small inside sample more statistical power. */
+const computeOutsidePerInside = ({ traces }: TraceSample): number =>
+  Math.max(1, Math.floor(limits.comparedTracesMax / Math.max(1, traces)));
 
 async function sampleStratified(
   { inside, outside, time }: TraceComparisonRequest,
@@ -65,8 +73,7 @@ async function sampleStratified(
     // Leave half of the time for the outside sample.
     { ...options, deadlineMs: startMs + (options.deadlineMs - startMs) / 2 },
   );
-  // A larger control group gives a small inside sample more statistical power.
-  const outsidePerInside = Math.max(1, Math.floor(limits.comparedTracesMax / Math.max(1, insideSample.traces)));
+  const outsidePerInside = computeOutsidePerInside(insideSample);
   const seenTraceIds = new Set<string>();
   // Divide the time budget evenly among the operations. Otherwise, on a busy node, the first operation would use all of
   // it and then appear to be the difference.
@@ -90,8 +97,8 @@ async function sampleStratified(
   const targetSize = outsidePerInside * insideSample.traces;
   const fillerSample =
     seenTraceIds.size < targetSize ? await sampleOutside(outside, targetSize - seenTraceIds.size, 1) : null;
-  // The control group counts as complete once it has its target size, even if more traces match.
-  const isComplete = seenTraceIds.size >= targetSize || fillerSample?.isComplete === true;
+  // Only the filler searches all outside traces. An empty inside sample needs no control group.
+  const isComplete = targetSize === 0 || fillerSample?.isComplete === true;
   return [insideSample, { traces: seenTraceIds.size, isComplete }];
 }
 

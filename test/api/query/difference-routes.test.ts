@@ -110,6 +110,7 @@ const request = async (
 interface DifferencesResponse {
   readonly query: string;
   readonly sampled: boolean;
+  readonly baselineCapped?: boolean;
   readonly differences: readonly {
     readonly condition: string | null;
     /** Other conditions that hold for exactly the same traces. */
@@ -121,13 +122,13 @@ interface DifferencesResponse {
 }
 
 /**
- * Retries until the result covers all traces. On a busy machine, the time budget can run out and leave only a sample.
+ * Retries until the samples have their full size. On a busy machine, the time budget can run out first.
  */
 async function findDifferences(parameters: Record<string, string>): Promise<DifferencesResponse> {
   let differences: DifferencesResponse | null = null;
-  await eventually('a sample with every trace', async () => {
+  await eventually('a sample of full size', async () => {
     differences = (await request('traces/differences', parameters)).body as DifferencesResponse;
-    return !differences.sampled;
+    return !differences.sampled || differences.baselineCapped === true;
   });
   return differences as unknown as DifferencesResponse;
 }

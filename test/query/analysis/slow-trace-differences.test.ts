@@ -143,7 +143,7 @@ async function findDifferences(traces: readonly BankTrace[], q: string): Promise
   const time = { fromMs: minutes.first * minuteMs, toMs: minutes.end * minuteMs };
   const baselines = await computeBaselines(createTestView([window]), time, query);
   const slow = buildSlowCallCondition(baselines.operations);
-  const { inside, outside, differences } = await compareTraces(
+  const { inside, outside, isOutsideCapped, differences } = await compareTraces(
     {
       ...{ inside: narrowQuery(query, slow), outside: narrowQuery(query, { kind: 'not', operands: slow }) },
       time: { fromNs: traces[0]?.startNs ?? 0n, toNs: traces.at(-1)?.startNs ?? 0n },
@@ -167,6 +167,7 @@ async function findDifferences(traces: readonly BankTrace[], q: string): Promise
       inside: inside.traces,
       outside: outside.traces,
       sampled: !(inside.isComplete && outside.isComplete),
+      baselineCapped: isOutsideCapped,
     },
     differences: differences.map(({ condition, also, calls, ...counts }) => ({
       ...{

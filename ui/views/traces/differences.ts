@@ -38,6 +38,8 @@ export interface Differences {
   readonly differences: readonly Difference[];
   /** Whether only a sample of the traces was compared. */
   readonly sampled: boolean;
+  /** Present if only the size limit of the baseline made the result a sample. */
+  readonly baselineCapped?: boolean;
 }
 
 /** The node reports no differences if the group or the baseline has fewer traces than this. */
@@ -70,11 +72,13 @@ export async function fetchUntilConclusive(load: () => Promise<Differences>): Pr
 /** Whether a larger sample could change the result. */
 export const isSampleTooSmall = ({
   sampled,
+  baselineCapped,
   inside: groupTotal,
   outside: baselineTotal,
   differences,
 }: Differences): boolean =>
   sampled &&
+  !baselineCapped &&
   (baselineTotal < minBaselineTraces ||
     (differences.length === 0 && Math.min(groupTotal, baselineTotal) < minTracesForNoDifference));
 

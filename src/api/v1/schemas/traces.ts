@@ -123,6 +123,10 @@ export const traceComparison = object({
   outside: [integer, 'The number of baseline traces that were compared.'],
   differences: [z.array(difference), 'The conditions that distinguish the two sets.'],
   sampled: [boolean, 'Whether only a sample of the traces was compared.'],
+  baselineCapped: [
+    boolean.optional(),
+    'Present if all selected traces were compared and the baseline reached its size limit, so a retry would not enlarge the sample.',
+  ],
 });
 
 const tenantTotals = object({
