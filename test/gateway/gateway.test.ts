@@ -78,8 +78,15 @@ test('proxies events over WebSocket and server-sent events', async () => {
   const stream = await fetch(`${gateway.url}/api/v1/events`, { headers: { accept: 'text/event-stream' } });
   const [[message]] = await Promise.all([once(socket, 'message'), send(gateway.url, [span])]);
   const event = JSON.parse(String((message as MessageEvent).data)) as { readonly id: string };
-  for await (const line of stream.body ?? []) if (Buffer.from(line).includes(event.id)) break;
   socket.close();
+  let received = '';
+  for await (const chunk of stream.body ?? []) {
+    received += Buffer.from(chunk).toString();
+    if (received.includes(event.id) && received.endsWith('\n\n')) break;
+  }
+  const streamedEvents = [...received.matchAll(/^data: (.+)$/gm)].map(([, json = '']): unknown => JSON.parse(json));
+  expect(JSON.stringify(event)).toContain(span.traceId);
+  expect(streamedEvents).toContainEqual(event);
 });
 
 test('logs no error when a client disconnects before the response', async () => {
