@@ -15,9 +15,9 @@ import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Random } from '../platform/random.ts';
 import { findClusterMismatch } from '../raft/cluster-epoch.ts';
+import { createArchiveUnreadableError, requireArchiveHeader } from '../service/archive-lookup.ts';
 import { Member, type MemberResponse, type MemberOptions, type MemberRequest, type SocketResponse } from './member.ts';
 import { RetryBudget } from './retry-budget.ts';
-import { createArchiveUnreadableError } from './upstream-errors.ts';
 
 export interface CellRequest extends MemberRequest {
   /**
@@ -30,8 +30,6 @@ export interface CellRequest extends MemberRequest {
    * single member are consistent with each other.
    */
   readonly shouldPreferLeader?: boolean;
-  /** Rejects with `unavailable` rather than using a member that cannot read the cluster's archive. */
-  readonly requiresArchive?: boolean;
   /** Aborts the request, for example when its client disconnects. */
   readonly signal?: AbortSignal;
 }
@@ -186,7 +184,8 @@ export class Cell {
   async #trySend(member: Member, request: CellRequest): Promise<MemberResponse | null> {
     const { signal = null } = request;
     this.#requireDistinctCluster();
-    if (request.requiresArchive === true && member.lacksArchive) throw createArchiveUnreadableError();
+    // Older nodes ignore the header, so enforce it here too, as far as the last probe allows.
+    if (requireArchiveHeader in request.headers && member.lacksArchive) throw createArchiveUnreadableError();
     try {
       return await member.send(request, signal);
     } catch (error) {

@@ -37,12 +37,6 @@ export async function awaitAllParts(parts: readonly Promise<unknown>[]): Promise
   if (errors.length > 0) throw errors.find(isRetryable) ?? errors[0];
 }
 
-export const createArchiveUnreadableError = (): QuorateError =>
-  new QuorateError(
-    'unavailable',
-    'the cluster has an archive, but the available node cannot read it: start all nodes with --archive',
-  );
-
 /** Converts the 404 of a node that runs with `--logs off`, or runs a release that does not store log records. */
 export const toLogsUnsupportedError = (body: Uint8Array): QuorateError =>
   new QuorateError('no-such-path', parseErrorMessage(body) || 'the nodes do not accept log records');

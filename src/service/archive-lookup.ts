@@ -51,6 +51,18 @@ const readConcurrency = 2;
 /** With this header, a gateway asks a node to look up a trace only in its logs. */
 export const skipArchiveHeader = 'quorate-skip-archive';
 
+/**
+ * With this header, a lookup, search or estimate fails with 503 if the cluster is archiving but the node runs without
+ * `--archive`. The gateway can then try another member. Versions before 1.0 ignore it.
+ */
+export const requireArchiveHeader = 'quorate-require-archive';
+
+export const createArchiveUnreadableError = (): QuorateError =>
+  new QuorateError(
+    'unavailable',
+    'the cluster has an archive, but the node that was reached cannot read it: start all nodes with --archive',
+  );
+
 /** With this header, a gateway asks a node for a lookup with `requiresAllFiles`. */
 export const requireAllFilesHeader = 'quorate-require-all-files';
 

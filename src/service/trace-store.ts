@@ -3,6 +3,7 @@
  * traces. The simulator runs this same code.
  */
 import type { ArchiveReader, ReadableArchive } from '../archive/archive-reader.ts';
+import { getAppliedArchiveState } from '../archive/archive-state.ts';
 import { Archive } from '../archive/archive.ts';
 import type { ArchiveOptions } from '../archive/archiver.ts';
 import { type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
@@ -18,7 +19,13 @@ import { emptyLog, type NodeId, toNodeId } from '../raft/types.ts';
 import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
-import { type ArchiveLookupRequest, isArchiveCursor, needsArchiveLookup, addArchivedSpans } from './archive-lookup.ts';
+import {
+  type ArchiveLookupRequest,
+  createArchiveUnreadableError,
+  isArchiveCursor,
+  needsArchiveLookup,
+  addArchivedSpans,
+} from './archive-lookup.ts';
 import { ChangeService } from './changes/change-service.ts';
 import { ChangePublisher } from './changes/change-publisher.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
@@ -84,6 +91,7 @@ export type TraceService = Pick<
   | 'write'
   | 'writeLogs'
   | 'getScopedReadApi'
+  | 'requireArchiveAccess'
   | 'changes'
 >;
 
@@ -91,6 +99,8 @@ export type TraceService = Pick<
 export interface QueryService extends Pick<TraceService, 'id' | 'ready'> {
   readonly getScopedReadApi: (access: ReadAccess) => TraceReadApi;
   readonly changes: Pick<ChangeService, 'read'>;
+  /** Absent on a gateway. */
+  readonly requireArchiveAccess?: TraceStore['requireArchiveAccess'];
 }
 
 export class TraceStore {
@@ -347,6 +357,14 @@ export class TraceStore {
       { traceId, visibility, after, firstIndexedEntry, requiresAllFiles, maxIndex: hasLocalBlocks ? null : maxIndex },
       { ...platform, archive, largeLookupSemaphore: this.#largeLookupSemaphore },
     );
+  }
+
+  /** Rejects with `unavailable` if the cluster is archiving, but this node runs without `--archive`. */
+  async requireArchiveAccess(consistency: Consistency | null): Promise<void> {
+    if (this.#readableArchive !== null) return;
+    // A node that is catching up may not have applied the entry that began archiving.
+    await readWithConsistency(this.#node, consistency, async () => ({}));
+    if (getAppliedArchiveState(this.#node)?.holdsBack === true) throw createArchiveUnreadableError();
   }
 
   /** See `RaftNode.prepareToStop`. */

@@ -8,6 +8,7 @@ import { limits } from '../../common/limits.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { TraceOverview, RankedTrace } from '../../common/api-types.ts';
+import { requireArchiveHeader } from '../../service/archive-lookup.ts';
 import type { TraceStream, SearchPageEnd, SearchPageRequest } from '../../service/searches.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
@@ -29,6 +30,7 @@ export async function searchRoutes(
     const isStreaming = request.headers.accept?.includes(ndjsonContentType) === true;
     if (order !== 'newest' && request.query['after'] !== undefined)
       throw badRequest(`order=${order} returns a single page: raise limit instead of using after`);
+    if (request.headers[requireArchiveHeader] !== undefined) await store.requireArchiveAccess?.(consistency);
     const scope = resolveSearchScope(query, nowMs);
     const baseRequest = { ...scope, after: query.after, limit: query.limit, timeBudgetMs: limits.searchWorkMs };
     const details = createTraceDetails(query, { order, traces: baseRequest.query.traces, prices });
@@ -65,7 +67,9 @@ export async function searchRoutes(
     if ((pageEnd.skippedFiles ?? []).length > 0) void reply.header('quorate-partial', 'archive');
     return { traces: traces.map(formatTrace), ...toPageEnd(pageEnd, search) };
   });
-  serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal }) => {
+  serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal, request }) => {
+    // An estimate does not need a quorum.
+    if (request.headers[requireArchiveHeader] !== undefined) await store.requireArchiveAccess?.('stale');
     const { time } = resolveSearchScope(query, nowMs);
     return store.getScopedReadApi(principal).searches.estimateArchiveSearch(time);
   });

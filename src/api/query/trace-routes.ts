@@ -14,7 +14,7 @@ import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import { LatencyHistogram } from '../../platform/latency-histogram.ts';
 import type { TraceContents } from '../../query/visibility.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { requireAllFilesHeader, skipArchiveHeader } from '../../service/archive-lookup.ts';
+import { requireAllFilesHeader, requireArchiveHeader, skipArchiveHeader } from '../../service/archive-lookup.ts';
 import type { Consistency } from '../../service/consistency.ts';
 import type { PageCursor } from '../../service/lookup.ts';
 import type { TraceReadResult } from '../../service/trace-store.ts';
@@ -57,6 +57,7 @@ export async function traceRoutes(
     const { consistency, after: cursor, asOf: maxIndex } = query;
     const skipsArchive = request.headers[skipArchiveHeader] !== undefined;
     const requiresAllFiles = request.headers[requireAllFilesHeader] !== undefined;
+    if (request.headers[requireArchiveHeader] !== undefined) await store.requireArchiveAccess?.(consistency);
     const startMs = clock.monotonicMs();
     const result = await store.getScopedReadApi(request.principal).read(Buffer.from(traceId, 'hex'), consistency, {
       after: cursor,

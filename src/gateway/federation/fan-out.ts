@@ -84,7 +84,7 @@ export interface CellResponse {
 /** Null values are omitted from the query string. */
 export type CellParameters = Readonly<Record<string, string | number | bigint | readonly string[] | null>>;
 
-interface OpenOptions extends Pick<CellRequest, 'requiresArchive'> {
+interface OpenOptions {
   readonly accept?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
@@ -188,12 +188,11 @@ export class CellFanOut {
     cellName: string,
     path: string,
     parameters: CellParameters,
-    { accept = 'application/json', headers: extraHeaders, signal = this.#client?.signal, ...options }: OpenOptions = {},
+    { accept = 'application/json', headers: extraHeaders, signal = this.#client?.signal }: OpenOptions = {},
   ): Promise<{ readonly headers: IncomingHttpHeaders; readonly body: Readable }> {
     const cell = this.#cells.find((target) => target.name === cellName);
     if (cell === undefined) throw new QuorateError('unavailable', `cell ${cellName} is no longer configured`);
     const { status, headers, body } = await cell.request({
-      ...options,
       kind: 'read',
       method: 'GET',
       path: `${path}?${toSearchParams({ ...parameters, consistency: this.#consistency }).toString()}`,

@@ -32,6 +32,7 @@ import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
+import { createArchiveUnreadableError, requireArchiveHeader } from '../../service/archive-lookup.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import {
   createInvalidTokenError,
@@ -51,7 +52,6 @@ import {
 } from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { MemberStatus } from '../member.ts';
-import { createArchiveUnreadableError } from '../upstream-errors.ts';
 import {
   CellFanOut,
   createCellUnavailableError,
@@ -70,6 +70,7 @@ import { addCellToFaults, readAllPages } from './trace-pages.ts';
 const firstPageSize = 20;
 const maxLagAttempts = 10;
 const lagRetryMs = 100;
+const archiveRequired = { headers: { [requireArchiveHeader]: '1' } };
 
 type NodeSearches = TraceReadApi['searches'];
 
@@ -140,13 +141,11 @@ export class FederatedSearchService implements NodeSearches {
     const responses = await CellFanOut.run(this.#options, null, (fanOut) =>
       Promise.all(
         fanOut.cellNames.map((cell) =>
-          fanOut
-            .fetchFromCell(cell, '/api/v1/traces/archived', parameters, { requiresArchive: true })
-            .catch((error: unknown) => {
-              // Older versions reject the request.
-              if (!isBadRequest(error)) throw error;
-              return null;
-            }),
+          fanOut.fetchFromCell(cell, '/api/v1/traces/archived', parameters, archiveRequired).catch((error: unknown) => {
+            // Older versions reject the request.
+            if (!isBadRequest(error)) throw error;
+            return null;
+          }),
         ),
       ),
     );
@@ -367,18 +366,20 @@ async function fetchPage(
   fanOut: CellFanOut,
   { archivedTraceIds }: SearchState,
 ): Promise<CellResponse | null> {
-  const fetchWith = (extraParameters: CellParameters): Promise<CellResponse | null> =>
-    fanOut.fetchFromCell(cell, '/api/v1/traces', { ...parameters, ...extraParameters });
-  if (archivedTraceIds === null) return fetchWith({});
-  return fetchWith({ archive: 'true' }).catch(async (error: unknown) => {
+  const path = '/api/v1/traces';
+  if (archivedTraceIds === null) return fanOut.fetchFromCell(cell, path, parameters);
+  try {
+    return await fanOut.fetchFromCell(cell, path, { ...parameters, archive: 'true' }, archiveRequired);
+  } catch (error) {
     if (!isBadRequest(error)) throw error;
-    // Other nodes of the cell may have an archive. Health probes may be outdated or unauthorized, so fetch the status.
-    const response = await fanOut.fetchFromCell(cell, '/api/v1/cluster', {});
-    if (response === null) return null;
-    const { archive } = parseJsonBody(response) as MemberStatus;
-    if (archive?.holdsBack !== true) return fetchWith({});
-    throw archive.settings === null ? createCellUnavailableError(cell, createArchiveUnreadableError()) : error;
-  });
+  }
+  // If the request is invalid regardless of `archive`, this rejects with `bad-request` too.
+  const logPage = await fanOut.fetchFromCell(cell, path, parameters);
+  // An older node without `--archive` returns 400 even if its cluster is archiving, which any member can report.
+  const status = await fanOut.fetchFromCell(cell, '/api/v1/cluster', {});
+  if (status === null) return null;
+  if ((parseJsonBody(status) as MemberStatus).archive?.holdsBack !== true) return logPage;
+  throw createCellUnavailableError(cell, createArchiveUnreadableError());
 }
 
 /**

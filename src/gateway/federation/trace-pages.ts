@@ -9,7 +9,7 @@ import {
 import { QuorateError } from '../../common/errors.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { requireAllFilesHeader, skipArchiveHeader } from '../../service/archive-lookup.ts';
+import { requireAllFilesHeader, requireArchiveHeader, skipArchiveHeader } from '../../service/archive-lookup.ts';
 import type { CellFanOut, CellResponse } from './fan-out.ts';
 
 /** The start of each cell's next page, or null for its first page. A cell that is absent has no more pages. */
@@ -45,9 +45,9 @@ export async function readTracePage(
 ): Promise<TracePage> {
   const request = {
     accept: 'application/x-protobuf',
-    requiresArchive: archives === 'required',
     headers: {
       ...(includesRecords && { [storedRecordsHeader]: '1' }),
+      ...(archives === 'required' && { [requireArchiveHeader]: '1' }),
       ...(archives === 'skipped' && { [skipArchiveHeader]: '1' }),
       ...(requiresAllFiles && { [requireAllFilesHeader]: '1' }),
     },

@@ -1,5 +1,9 @@
-/** A gateway never silently skips the archive of a cell in which only some members run with `--archive`. */
+/**
+ * A gateway does not silently skip the archive of a cell in which only some members run with `--archive`. The members
+ * imitate versions before 1.0, which ignore `requireArchiveHeader`.
+ */
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import type { QuorateError } from '../../../src/common/errors.ts';
 import { createFederationOptions, FederatedReads } from '../../../src/gateway/federation/federated-reads.ts';
 import { realCodec as codec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
@@ -83,6 +87,27 @@ test('a search fails if its member has restarted without the archive since the l
   const reads = await connect(archiving);
   archiving.archive = plain.archive;
   await expect(operations.search(reads)).rejects.toMatchObject(unreadableArchive);
+});
+
+test('a search that reaches a member without the archive is retryable, whichever member reports the status', async () => {
+  const { archive } = plain;
+  plain.archive = archiving.archive;
+  const reads = await connect(archiving, plain);
+  plain.archive = archive;
+  const outcomes = new Set<string>();
+  for (let n = 0; n < 24; n += 1) {
+    const [result] = await Promise.allSettled([operations.search(reads)]);
+    outcomes.add(result.status === 'fulfilled' ? 'ok' : (result.reason as QuorateError).code);
+  }
+  expect(outcomes).toEqual(new Set(['ok', 'unavailable']));
+});
+
+test('a search that a cell rejects regardless of its archive is a bad request', async () => {
+  archiving.onRequest = (request, response) =>
+    request.url?.startsWith('/api/v1/cluster') === true
+      ? archiving.onProbe(request, response)
+      : void response.writeHead(400).end(JSON.stringify({ error: { code: 'bad-request' } }));
+  await expect(operations.search(await connect(archiving))).rejects.toMatchObject({ code: 'bad-request' });
 });
 
 test('a search fails if only a member without the archive could look up a candidate', async () => {
