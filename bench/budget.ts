@@ -4,28 +4,32 @@
  */
 import { MiB } from '../src/common/units.ts';
 import type { SystemName } from './harness/system-under-test.ts';
-import type { Phase } from './harness/phases.ts';
+import { type PhaseMetric, phaseMetrics } from './harness/phases.ts';
 import {
   summarizeLatency,
   percentile,
   summarizeRatios,
   summarizeRounds,
   type RoundStats,
+  median,
 } from './harness/statistics.ts';
 import { formatFigure } from './harness/table.ts';
-import type { BenchResult } from './result.ts';
+import type { BenchResult } from './registry.ts';
 import { ackTargetProbeBytes, phaseNames, peakConcurrencies } from './sections/etcd-comparison.ts';
 import type { StorageResult } from './sections/storage.ts';
 
-export interface BudgetRow {
+interface Measurements {
+  readonly ours?: RoundStats;
+  readonly theirs?: RoundStats;
+  /** Ratio of Quorate to etcd, computed per round. */
+  readonly ratio?: RoundStats;
+}
+
+export interface BudgetRow extends Measurements {
   readonly label: string;
   readonly unit: string;
   /** The target, formatted for display. Empty if the row has no target. */
   readonly target: string;
-  readonly ours?: RoundStats;
-  readonly theirs?: RoundStats;
-  /** Ratio of Quorate (`ours`) to etcd (`theirs`), computed per round. */
-  readonly ratio?: RoundStats;
   /** Whether the median meets the target. Absent if there is no target or no measurement. */
   readonly meetsTarget?: boolean;
   /** The reason for a missing measurement, or a caveat. */
@@ -48,195 +52,99 @@ export function buildBudgetRows(result: BenchResult): BudgetRow[] {
 }
 
 function buildLoadRows({ load }: BenchResult): BudgetRow[] {
-  const collect = (name: string, system: SystemName, pick: (phase: Phase) => number): number[] =>
-    (load?.phases ?? []).filter((phase) => phase.name === name && phase.of === system).map(pick);
-  const compareSystems = (
-    name: string,
-    pick: (phase: Phase) => number,
-  ): Pick<BudgetRow, 'ours' | 'theirs' | 'ratio'> => {
-    const [quorateValues, etcdValues] = [collect(name, 'Quorate', pick), collect(name, 'etcd', pick)];
-    return {
-      ours: summarizeRounds(quorateValues),
-      theirs: summarizeRounds(etcdValues),
-      ratio: summarizeRatios(quorateValues, etcdValues),
-    };
-  };
-  const summarizeQuorate = (name: string, pick: (phase: Phase) => number): Pick<BudgetRow, 'ours'> => ({
-    ours: summarizeRounds(collect(name, 'Quorate', pick)),
-  });
-  const getMegabytesPerSecond = (phase: Phase): number => phase.load.bytesPerSecond / 1e6;
-  const getCpuUsPerSpan = (phase: Phase): number => phase.cpuUsPerSpan;
-  const getLoopDelayMs = (phase: Phase): number => phase.leaderLoopDelayP99Ms;
-  const collectPeakMemory = (system: SystemName): number[] => {
-    const byRound = Map.groupBy(
-      (load?.phases ?? []).filter((phase) => phase.of === system),
-      ({ round }) => round,
-    );
-    return [...byRound.values()].map((phases) =>
+  const selectPhases = (system: SystemName) => (load?.phases ?? []).filter(({ of }) => of === system);
+  const collect = (system: SystemName, name: string, metric: PhaseMetric): number[] =>
+    selectPhases(system)
+      .filter((phase) => phase.name === name)
+      .map(metric);
+  const compare = (name: string, metric: PhaseMetric): Measurements =>
+    compareSystems((system) => collect(system, name, metric));
+  const summarize = (name: string, metric: PhaseMetric): Measurements =>
+    summarizeQuorate(collect('Quorate', name, metric));
+  const collectPeakMemory = (system: SystemName): number[] =>
+    Array.from(Map.groupBy(selectPhases(system), ({ round }) => round).values(), (phases) =>
       toMegabytes(Math.max(...phases.flatMap(({ memoryMiB }) => Object.values(memoryMiB)))),
     );
-  };
-  const [inFlight] = peakConcurrencies;
-  const fdatasyncStats = summarizeRounds(
-    (load?.disk ?? [])
-      .flat()
-      .filter(({ bytes }) => bytes === ackTargetProbeBytes)
-      .map(({ p50Ms }) => p50Ms),
-  );
-  const ackTargetMs = 3 * fdatasyncStats.median + 3;
-  const peakMemory = { ours: collectPeakMemory('Quorate'), theirs: collectPeakMemory('etcd') };
+  const { megabytesPerSecond, cpuUsPerSpan, ackP50Ms, ackP99Ms, loopDelayP99Ms } = phaseMetrics;
+  const { half, serial, halfEtcd, largeRead } = phaseNames;
+  const peak = phaseNames.peak(peakConcurrencies[0]);
+  const diskProbes = (load?.disk ?? []).flat().filter(({ bytes }) => bytes === ackTargetProbeBytes);
+  const ackTargetMs = 3 * median(diskProbes.map(({ p50Ms }) => p50Ms)) + 3;
+  const ackP99 = compare(halfEtcd, ackP99Ms);
   const rows: BudgetRow[] = [
     ...peakConcurrencies.map((n): BudgetRow => ({
       label: `CP ingest, ${n} exports in flight`,
       unit: 'MB/s',
       target: '',
-      ...compareSystems(phaseNames.peak(n), getMegabytesPerSecond),
+      ...compare(phaseNames.peak(n), megabytesPerSecond),
     })),
-    buildUpperBoundRow(
-      'CPU per span, all nodes, at peak',
-      'us',
-      6,
-      compareSystems(phaseNames.peak(inFlight), getCpuUsPerSpan),
-    ),
-    buildUpperBoundRow(
-      "CPU per span, at half of Quorate's peak",
-      'us',
-      9,
-      summarizeQuorate(phaseNames.half, getCpuUsPerSpan),
-    ),
-    buildUpperBoundRow('CPU per span, one serial writer', 'us', 12, compareSystems(phaseNames.serial, getCpuUsPerSpan)),
+    buildRow('CPU per span, all nodes, at peak', 'us', 6, compare(peak, cpuUsPerSpan)),
+    buildRow("CPU per span, at half of Quorate's peak", 'us', 9, summarize(half, cpuUsPerSpan)),
+    buildRow('CPU per span, one serial writer', 'us', 12, compare(serial, cpuUsPerSpan)),
     {
-      ...buildUpperBoundRow(
-        "ack p50 at half of etcd's peak",
-        'ms',
-        ackTargetMs,
-        compareSystems(phaseNames.halfEtcd, ({ load: { ack } }) => ack.p50),
-      ),
+      ...buildRow("ack p50 at half of etcd's peak", 'ms', ackTargetMs, compare(halfEtcd, ackP50Ms)),
       target: `<= ${formatFigure(ackTargetMs)} (3 fdatasync + 3)`,
     },
-    ((): BudgetRow => {
-      const measurements = compareSystems(phaseNames.halfEtcd, ({ load: { ack } }) => ack.p99);
-      const verdict = checkUpperBound(measurements.ratio, 0.5);
-      return {
-        label: "ack p99 at half of etcd's peak",
-        unit: 'ms',
-        target: '<= 0.5 x etcd',
-        ...measurements,
-        ...verdict,
-      };
-    })(),
-    buildUpperBoundRow(
-      'leader event-loop delay p99, at peak',
-      'ms',
-      25,
-      summarizeQuorate(phaseNames.peak(inFlight), getLoopDelayMs),
-    ),
-    buildUpperBoundRow(
-      'leader event-loop delay p99, at half load',
-      'ms',
-      8,
-      summarizeQuorate(phaseNames.half, getLoopDelayMs),
-    ),
-    buildUpperBoundRow(
+    {
+      label: "ack p99 at half of etcd's peak",
+      unit: 'ms',
+      target: '<= 0.5 x etcd',
+      ...ackP99,
+      ...checkUpperBound(ackP99.ratio, 0.5),
+    },
+    buildRow('leader event-loop delay p99, at peak', 'ms', 25, summarize(peak, loopDelayP99Ms)),
+    buildRow('leader event-loop delay p99, at half load', 'ms', 8, summarize(half, loopDelayP99Ms)),
+    buildRow(
       'leader event-loop delay p99, at half load with a large read',
       'ms',
       8,
-      summarizeQuorate(phaseNames.largeRead, getLoopDelayMs),
+      summarize(largeRead, loopDelayP99Ms),
     ),
-    buildUpperBoundRow('peak memory per node', 'MB', 200, {
-      ours: summarizeRounds(peakMemory.ours),
-      theirs: summarizeRounds(peakMemory.theirs),
-      ratio: summarizeRatios(peakMemory.ours, peakMemory.theirs),
-    }),
+    buildRow('peak memory per node', 'MB', 200, compareSystems(collectPeakMemory)),
   ];
-  return load === undefined ? rows.map(({ label, unit, target }) => ({ label, unit, target, note: notRunNote })) : rows;
+  return load === undefined ? rows.map(markNotRun) : rows;
 }
 
 function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
   const { spans, otlpBytes = Number.NaN, storedBytes = [], writtenBytes = [] } = storage ?? {};
+  const { warm = [], cold = [], memoryMiB = [], restartMs = { clean: [], killed: [] } } = storage ?? {};
   const sizeSuffix = spans === undefined ? '' : `, ${(spans / 1e6).toFixed(1)} M spans`;
-  const smallStoreNote =
-    spans !== undefined && spans < targetStoreSpans ? { note: 'the target assumes 10 M spans' } : {};
-  const warm = storage?.warm ?? [];
-  const cold = storage?.cold ?? [];
-  const summarizeP50 = (rounds: readonly { p50: number }[]): { ours: RoundStats } => ({
-    ours: summarizeRounds(rounds.map((round) => round.p50)),
+  const buildLatencyRow = (label: string, maxMs: number, rounds: readonly number[]): BudgetRow => ({
+    ...buildRow(label + sizeSuffix, 'ms', maxMs, summarizeQuorate(rounds)),
+    ...(spans !== undefined && spans < targetStoreSpans && { note: 'the target assumes 10 M spans' }),
   });
-  const summarizeP99 = (rounds: readonly { p99: number }[]): { ours: RoundStats } => ({
-    ours: summarizeRounds(rounds.map((round) => round.p99)),
-  });
-  const summarizeValues = (values: readonly number[]): { ours: RoundStats } => ({ ours: summarizeRounds(values) });
-  const rows: BudgetRow[] = [
-    { ...buildUpperBoundRow(`lookup p50, warm${sizeSuffix}`, 'ms', 3, summarizeP50(warm)), ...smallStoreNote },
-    { ...buildUpperBoundRow(`lookup p99, warm${sizeSuffix}`, 'ms', 15, summarizeP99(warm)), ...smallStoreNote },
-    {
-      ...buildUpperBoundRow(`lookup p99, cold${sizeSuffix}`, 'ms', 50, summarizeP99(cold)),
-      ...smallStoreNote,
-      ...(cold.length === 0 ? { note: 'requires write access to /proc/sys/vm/drop_caches' } : {}),
-    },
-    buildUpperBoundRow(
-      'stored bytes relative to OTLP bytes, per node',
-      '%',
-      25.5,
-      summarizeValues(storedBytes.map((bytes) => (100 * bytes) / otlpBytes)),
-    ),
-    buildUpperBoundRow(
-      'bytes written per stored byte, per node',
-      'x',
-      2.2,
-      summarizeValues(storedBytes.map((bytes, node) => (writtenBytes[node] ?? Number.NaN) / bytes)),
-    ),
-    buildUpperBoundRow(
-      `idle memory per node${sizeSuffix}`,
-      'MB',
-      200,
-      summarizeValues((storage?.memoryMiB ?? []).map(toMegabytes)),
-    ),
-    {
-      ...buildUpperBoundRow(
-        `restart to ready, after a clean shutdown${sizeSuffix}`,
-        'ms',
-        1_000,
-        summarizeValues(storage?.restartMs.clean ?? []),
-      ),
-      ...smallStoreNote,
-    },
-    {
-      ...buildUpperBoundRow(
-        `restart to ready, after SIGKILL${sizeSuffix}`,
-        'ms',
-        1_000,
-        summarizeValues(storage?.restartMs.killed ?? []),
-      ),
-      ...smallStoreNote,
-    },
+  const [warmP50, warmP99, coldP99] = [
+    warm.map(({ p50 }) => p50),
+    warm.map(({ p99 }) => p99),
+    cold.map(({ p99 }) => p99),
   ];
-  return storage === undefined
-    ? rows.map(({ label, unit, target }) => ({ label, unit, target, note: notRunNote }))
-    : rows;
+  const storedPercent = storedBytes.map((bytes) => (100 * bytes) / otlpBytes);
+  const writeAmplification = storedBytes.map((bytes, node) => (writtenBytes[node] ?? Number.NaN) / bytes);
+  const rows: BudgetRow[] = [
+    buildLatencyRow('lookup p50, warm', 3, warmP50),
+    buildLatencyRow('lookup p99, warm', 15, warmP99),
+    {
+      ...buildLatencyRow('lookup p99, cold', 50, coldP99),
+      ...(cold.length === 0 && { note: 'requires write access to /proc/sys/vm/drop_caches' }),
+    },
+    buildRow('stored bytes relative to OTLP bytes, per node', '%', 25.5, summarizeQuorate(storedPercent)),
+    buildRow('bytes written per stored byte, per node', 'x', 2.2, summarizeQuorate(writeAmplification)),
+    buildRow(`idle memory per node${sizeSuffix}`, 'MB', 200, summarizeQuorate(memoryMiB.map(toMegabytes))),
+    buildLatencyRow('restart to ready, after a clean shutdown', 1_000, restartMs.clean),
+    buildLatencyRow('restart to ready, after SIGKILL', 1_000, restartMs.killed),
+  ];
+  return storage === undefined ? rows.map(markNotRun) : rows;
 }
 
 /** Returns the rows that compare space and write amplification. They have no targets. */
 export function buildAmplificationRows({ load, storage }: BenchResult): BudgetRow[] {
-  const etcdAmplification = load?.etcdDisk ?? [];
-  const summarizeAmplification = (bytes: readonly number[] | undefined): RoundStats =>
-    summarizeRounds((bytes ?? []).map((nodeBytes) => nodeBytes / (storage?.otlpBytes ?? Number.NaN)));
-  return [
-    {
-      label: 'bytes stored per OTLP byte, per node',
-      unit: 'x',
-      target: '',
-      ours: summarizeAmplification(storage?.storedBytes),
-      theirs: summarizeRounds(etcdAmplification.map(({ storedShare }) => storedShare)),
-    },
-    {
-      label: 'bytes written per OTLP byte, per node',
-      unit: 'x',
-      target: '',
-      ours: summarizeAmplification(storage?.writtenBytes),
-      theirs: summarizeRounds(etcdAmplification.map(({ writtenShare }) => writtenShare)),
-    },
-  ];
+  return (['stored', 'written'] as const).map((kind) => ({
+    label: `bytes ${kind} per OTLP byte, per node`,
+    unit: 'x',
+    target: '',
+    ours: summarizeRounds(storage?.[`${kind}Bytes`].map((bytes) => bytes / storage.otlpBytes) ?? []),
+    theirs: summarizeRounds(load?.etcdDisk.map((amplification) => amplification[`${kind}Share`]) ?? []),
+  }));
 }
 
 function buildFailoverRow({ failover }: BenchResult): BudgetRow {
@@ -249,13 +157,20 @@ function buildFailoverRow({ failover }: BenchResult): BudgetRow {
 }
 
 const toMegabytes = (mebibytes: number): number => (mebibytes * MiB) / 1e6;
+const markNotRun = ({ label, unit, target }: BudgetRow): BudgetRow => ({ label, unit, target, note: notRunNote });
+const summarizeQuorate = (rounds: readonly number[]): Measurements => ({ ours: summarizeRounds(rounds) });
 
-function buildUpperBoundRow(
-  label: string,
-  unit: string,
-  max: number,
-  measurements: Pick<BudgetRow, 'ours' | 'theirs' | 'ratio'>,
-): BudgetRow {
+function compareSystems(collectRounds: (system: SystemName) => readonly number[]): Measurements {
+  const [quorateRounds, etcdRounds] = [collectRounds('Quorate'), collectRounds('etcd')];
+  return {
+    ours: summarizeRounds(quorateRounds),
+    theirs: summarizeRounds(etcdRounds),
+    ratio: summarizeRatios(quorateRounds, etcdRounds),
+  };
+}
+
+/** Builds a row whose target is that Quorate's median is at most `max`. */
+function buildRow(label: string, unit: string, max: number, measurements: Measurements): BudgetRow {
   return {
     label,
     unit,

@@ -6,6 +6,7 @@
  */
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
+import { formatCount } from '../src/common/format.ts';
 import { parsePositiveInteger } from './harness/command-line.ts';
 import { getMachineInfo, type MachineInfo } from './harness/measure.ts';
 import { Testbed } from './harness/testbed.ts';
@@ -74,7 +75,7 @@ function formatReport({ rounds, ...verification }: LeaderKillResult, machineInfo
     ),
     '',
     `elections that took more than one term   ${splitVoteCount}`,
-    `acked spans missing on some node         ${verification.missing.length} of ${verification.spans.toLocaleString('en')}`,
+    `acked spans missing on some node         ${verification.missing.length} of ${formatCount(verification.spans)}`,
     ...verification.missing.slice(0, 10).map((span) => `  ${span}`),
   ].join('\n');
 }

@@ -14,7 +14,8 @@ import { toAnyValue, toKeyValues } from '../test/support/json-logs.ts';
 import { toNs } from '../test/support/json-spans.ts';
 import { packLog } from '../test/support/node-packing.ts';
 import { SeededRandom } from '../test/support/seeded-random.ts';
-import { measureLevelBytes, readCpuUs } from './harness/measure.ts';
+import { measureLevelBytes, getPid, startCpuMeter } from './harness/measure.ts';
+import { sumBy } from './harness/statistics.ts';
 import { formatFigure, formatTable } from './harness/table.ts';
 import { Testbed } from './harness/testbed.ts';
 
@@ -74,26 +75,25 @@ async function sendAll({ http }: LocalNode, bodies: readonly Uint8Array[]): Prom
 }
 
 const measureDiskBytes = ({ data }: LocalNode): number =>
-  ['log', packStoreName, 'index'].reduce((sum, store) => sum + measureLevelBytes(join(data, store)), 0);
+  sumBy(['log', packStoreName, 'index'], (store) => measureLevelBytes(join(data, store)));
 
 await Testbed.run({ parentDirectory: tmpdir(), nodeCount: 1 }, async (testbed) => {
   const rows: string[][] = [];
   for (const [kind, generateFields] of Object.entries(recordKinds)) {
     const bodies = Array.from({ length: warmUpExports + measuredExports }, () => encodeExport(generateFields));
     const recordCount = bodies.length * recordsPerExport;
-    const environment = { QUORATE_SCRUB_BYTES_PER_SECOND: '0', QUORATE_PACK_AFTER: 'off' };
-    const cluster = await testbed.startCluster(environment, `records-${rows.length}`, { nodeCount: 1 });
+    const cluster = await testbed.startCluster({ QUORATE_SCRUB_BYTES_PER_SECOND: '0' }, `records-${rows.length}`);
     const node = cluster.node('n1');
     await sendAll(node, bodies.slice(0, warmUpExports));
-    const startCpuUs = readCpuUs(node.process?.pid ?? 0);
+    const readUsedUs = startCpuMeter([getPid(node)]);
     await sendAll(node, bodies.slice(warmUpExports));
-    const cpuUs = (readCpuUs(node.process?.pid ?? 0) - startCpuUs) / (measuredExports * recordsPerExport);
+    const cpuUs = readUsedUs() / (measuredExports * recordsPerExport);
     await node.stop();
     const unpackedBytes = measureDiskBytes(node);
     await node.start();
     await packLog(node, hourMs);
     await node.stop();
-    const totalBytes = [bodies.reduce((sum, { length }) => sum + length, 0), unpackedBytes, measureDiskBytes(node)];
+    const totalBytes = [sumBy(bodies, ({ length }) => length), unpackedBytes, measureDiskBytes(node)];
     rows.push([kind, formatFigure(cpuUs), ...totalBytes.map((bytes) => formatFigure(bytes / recordCount))]);
     await testbed.removeCluster(cluster);
   }

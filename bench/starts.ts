@@ -9,8 +9,8 @@ import { parseArgs } from 'node:util';
 import { LocalCluster } from '../cluster/local-cluster.ts';
 import { currentProgramPath } from '../cluster/local-process.ts';
 import { parsePositiveInteger } from './harness/command-line.ts';
-import { readCpuUs, readMemoryMiB } from './harness/measure.ts';
-import { summarizeRounds } from './harness/statistics.ts';
+import { readCpuUs, readMemoryMiB, getPid, timeMs } from './harness/measure.ts';
+import { median } from './harness/statistics.ts';
 import { formatTable } from './harness/table.ts';
 
 const { values } = parseArgs({ options: { rounds: { type: 'string', default: '10' } } });
@@ -28,14 +28,12 @@ interface StartupCost {
 
 async function measureStartup(program: string, dataDir: string): Promise<StartupCost> {
   const cluster = await LocalCluster.prepare({ data: dataDir, nodes: 1 });
-  const [node] = cluster.nodes;
-  if (node === undefined) throw new Error('the cluster has no nodes');
+  const node = cluster.node('n1');
   node.program = program;
-  const startedMs = performance.now();
   try {
-    await node.start();
-    const pid = node.process?.pid ?? 0;
-    return { ms: performance.now() - startedMs, cpuMs: readCpuUs(pid) / 1_000, memoryMiB: readMemoryMiB(pid) };
+    const ms = await timeMs(() => node.start());
+    const pid = getPid(node);
+    return { ms, cpuMs: readCpuUs(pid) / 1_000, memoryMiB: readMemoryMiB(pid) };
   } finally {
     await cluster.stop();
   }
@@ -55,8 +53,6 @@ try {
 }
 const rows = results.map(({ name, starts }) => [
   name,
-  ...(['ms', 'cpuMs', 'memoryMiB'] as const).map((field) =>
-    summarizeRounds(starts.map((cost) => cost[field])).median.toFixed(0),
-  ),
+  ...(['ms', 'cpuMs', 'memoryMiB'] as const).map((field) => median(starts.map((cost) => cost[field])).toFixed(0)),
 ]);
 console.log(formatTable(['startup to /readyz, median', 'ms', 'CPU ms', 'MiB'], rows).join('\n'));

@@ -15,6 +15,7 @@ import { allocateNodePorts } from '../../cluster/local-ports.ts';
 import { LoadGenerator } from '../load/generator.ts';
 import { type LoadSpec, type LoadResult, spansPerBatch } from '../load/load-messages.ts';
 import { exitWithUsageError } from './command-line.ts';
+import { sumBy } from './statistics.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
 import { measureStoredBytes, readWrittenBytes } from './measure.ts';
 
@@ -51,6 +52,7 @@ export interface EtcdAmplification {
 export class EtcdCluster implements SystemUnderTest {
   readonly name = 'etcd';
   #generator: LoadGenerator | undefined;
+  #ackedBytes = 0;
   readonly directory: string;
   readonly #members: readonly Member[];
   readonly #processes = new Map<string, ChildProcess>();
@@ -65,8 +67,8 @@ export class EtcdCluster implements SystemUnderTest {
   }
 
   /** Starts the members in an empty `directory` and waits for a leader. Stops them if startup fails. */
-  static async start(directory: string, size = 3): Promise<EtcdCluster> {
-    const ports = await allocateNodePorts(size);
+  static async start(directory: string): Promise<EtcdCluster> {
+    const ports = await allocateNodePorts(3);
     mkdirSync(directory, { recursive: true });
     const members = ports.map(({ grpc, peer }, n) => {
       const id = `e${n + 1}`;
@@ -93,18 +95,20 @@ export class EtcdCluster implements SystemUnderTest {
 
   async runLoad(spec: LoadSpec): Promise<LoadResult> {
     if (this.#generator === undefined) throw new Error('etcd has not started');
-    return this.#generator.run(spec);
+    const result = await this.#generator.run(spec);
+    this.#ackedBytes += result.bytesAcked;
+    return result;
   }
 
   async takeLoopDelayP99Ms(): Promise<number> {
     return Number.NaN;
   }
 
-  measureDisk(otlpBytes: number): EtcdAmplification {
-    const average = (bytes: readonly number[]): number => bytes.reduce((sum, value) => sum + value, 0) / bytes.length;
+  measureDisk(): EtcdAmplification {
+    const copiedBytes = this.#members.length * this.#ackedBytes;
     return {
-      storedShare: average(this.#members.map(({ dataDir }) => measureStoredBytes(dataDir).total)) / otlpBytes,
-      writtenShare: average(this.servers.map(({ pid }) => readWrittenBytes(pid))) / otlpBytes,
+      storedShare: sumBy(this.#members, ({ dataDir }) => measureStoredBytes(dataDir).total) / copiedBytes,
+      writtenShare: sumBy(this.servers, ({ pid }) => readWrittenBytes(pid)) / copiedBytes,
     };
   }
 

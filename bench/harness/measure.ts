@@ -4,10 +4,29 @@ import { existsSync, readdirSync, readFileSync, statfsSync, statSync, writeFileS
 import { cpus, loadavg, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import type { LocalNode } from '../../cluster/local-node.ts';
 import { MiB } from '../../src/common/units.ts';
+import { sumBy } from './statistics.ts';
 
 const execFileAsync = promisify(execFile);
 const ticksPerSecond = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
+
+export function getPid({ id, process: child }: Pick<LocalNode, 'id' | 'process'>): number {
+  if (child?.pid === undefined) throw new Error(`${id} is not running`);
+  return child.pid;
+}
+
+export async function timeMs(operation: () => Promise<unknown>): Promise<number> {
+  const startedMs = performance.now();
+  await operation();
+  return performance.now() - startedMs;
+}
+
+/** Returns a function that reports the CPU time that the processes have used since this call, in microseconds. */
+export function startCpuMeter(pids: readonly number[]): () => number {
+  const startUs = sumBy(pids, readCpuUs);
+  return () => sumBy(pids, readCpuUs) - startUs;
+}
 
 /** Returns the user plus system time of all threads of a process. */
 export function readCpuUs(pid: number): number {
@@ -57,9 +76,8 @@ export function measureStoredBytes(directory: string): { readonly total: number;
 
 /** Returns the size of the tables and write-ahead logs of a LevelDB store, or 0 if the store does not exist. */
 export function measureLevelBytes(directory: string, namePattern = /\.(ldb|log)$/): number {
-  return (existsSync(directory) ? readdirSync(directory) : [])
-    .filter((name) => namePattern.test(name))
-    .reduce((sum, name) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0), 0);
+  const names = (existsSync(directory) ? readdirSync(directory) : []).filter((name) => namePattern.test(name));
+  return sumBy(names, (name) => statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0);
 }
 
 /** Bytes that a process has written to disk since it started, including those of deleted files. */

@@ -2,9 +2,9 @@
 import type { LoadSpec, LoadResult } from '../load/load-messages.ts';
 import { logProgress } from './command-line.ts';
 import type { SystemUnderTest, SystemName } from './system-under-test.ts';
-import { readCpuUs, readMemoryMiB, syncDisk, readWrittenBytes } from './measure.ts';
-import { summarizeRatios, summarizeRounds } from './statistics.ts';
-import { formatRoundStats } from './table.ts';
+import { readMemoryMiB, syncDisk, readWrittenBytes, startCpuMeter } from './measure.ts';
+import { summarizeRatios, sum, sumBy, type RoundStats } from './statistics.ts';
+import { formatRoundStats, formatRounds } from './table.ts';
 
 const memorySampleIntervalMs = 250;
 
@@ -39,12 +39,26 @@ export interface Phase {
   readonly elections: number;
 }
 
+/** One phase per round without the activity under test (`without`), and one with it (`beside`). */
+export interface Comparison {
+  readonly without: Phase[];
+  readonly beside: Phase[];
+}
+
+export type PhaseMetric = (phase: Phase) => number;
+
+export const phaseMetrics = {
+  megabytesPerSecond: ({ load }) => load.bytesPerSecond / 1e6,
+  cpuUsPerSpan: ({ cpuUsPerSpan }) => cpuUsPerSpan,
+  ackP50Ms: ({ load }) => load.ack.p50,
+  ackP99Ms: ({ load }) => load.ack.p99,
+  lookupP50Ms: ({ load }) => load.lookup.p50,
+  lookupP99Ms: ({ load }) => load.lookup.p99,
+  loopDelayP99Ms: ({ leaderLoopDelayP99Ms }) => leaderLoopDelayP99Ms,
+} satisfies Record<string, PhaseMetric>;
+
 export async function runPhase(
-  {
-    name,
-    round = 1,
-    idleSystem,
-  }: { readonly name: string; readonly round?: number; readonly idleSystem?: SystemUnderTest },
+  { name, round = 1, idleSystem }: { name: string; round?: number; idleSystem?: SystemUnderTest },
   system: SystemUnderTest,
   spec: LoadSpec,
 ): Promise<Phase> {
@@ -58,7 +72,7 @@ export async function runPhase(
   const sampleMemory = (): void => {
     for (const { id, pid } of servers) peakMemory[id] = Math.max(peakMemory[id] ?? 0, readMemoryMiB(pid));
   };
-  const sumWrittenBytes = (): number => servers.reduce((sum, { pid }) => sum + readWrittenBytes(pid), 0);
+  const sumWrittenBytes = (): number => sumBy(servers, ({ pid }) => readWrittenBytes(pid));
   const sampleTimer = setInterval(() => {
     try {
       sampleMemory();
@@ -67,18 +81,17 @@ export async function runPhase(
     }
   }, memorySampleIntervalMs);
   const startWrittenBytes = sumWrittenBytes();
-  const sumIdleCpuUs = (): number => (idleSystem?.servers ?? []).reduce((sum, { pid }) => sum + readCpuUs(pid), 0);
-  const startCpuUs = servers.map(({ pid }) => readCpuUs(pid));
-  const idleStartCpuUs = sumIdleCpuUs();
+  const cpuMeters = servers.map(({ pid }) => startCpuMeter([pid]));
+  const readIdleUsedUs = startCpuMeter(idleSystem?.servers.map(({ pid }) => pid) ?? []);
   const startedMs = performance.now();
   const load = await system.runLoad(spec).finally(() => clearInterval(sampleTimer));
   const elapsedMs = performance.now() - startedMs;
-  const usedUs = servers.map(({ pid }, n) => readCpuUs(pid) - (startCpuUs[n] ?? 0));
-  const idleUsedUs = sumIdleCpuUs() - idleStartCpuUs;
+  const usedUs = cpuMeters.map((readUsedUs) => readUsedUs());
+  const idleUsedUs = readIdleUsedUs();
   sampleMemory();
   const leaderLoopDelayP99Ms = await system.takeLoopDelayP99Ms(initialLeader.leader);
   const finalLeader = await system.getLeader();
-  const totalUs = usedUs.reduce((sum, us) => sum + us, 0);
+  const totalUs = sum(usedUs);
   return {
     name,
     of: system.name,
@@ -95,16 +108,17 @@ export async function runPhase(
   };
 }
 
+/** Returns the ratios of the variant to the baseline, round by round. */
+export const comparePhases = (baseline: readonly Phase[], variant: readonly Phase[], metric: PhaseMetric): RoundStats =>
+  summarizeRatios(variant.map(metric), baseline.map(metric));
+
 /** Formats one metric as three table cells: the baseline, the variant, and their per-round ratio. */
-export function formatComparison(
+export const formatComparison = (
   baseline: readonly Phase[],
   variant: readonly Phase[],
-  metric: (phase: Phase) => number,
-): string[] {
-  const [baselineValues, variantValues] = [baseline.map(metric), variant.map(metric)];
-  return [
-    summarizeRounds(baselineValues),
-    summarizeRounds(variantValues),
-    summarizeRatios(variantValues, baselineValues),
-  ].map(formatRoundStats);
-}
+  metric: PhaseMetric,
+): string[] => [
+  formatRounds(baseline.map(metric)),
+  formatRounds(variant.map(metric)),
+  formatRoundStats(comparePhases(baseline, variant, metric)),
+];

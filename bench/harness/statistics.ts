@@ -16,6 +16,12 @@ export interface RoundStats {
   readonly rounds: number;
 }
 
+export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+export const sumBy = <T>(items: readonly T[], pick: (item: T) => number): number => sum(items.map(pick));
+
+/** Unlike the nearest-rank p50, the median of an even number of rounds is the mean of the middle two. */
+export const median = (rounds: readonly number[]): number => summarizeRounds(rounds).median;
+
 /** Returns the nearest-rank percentile. `quantile` is between 0 and 1. */
 export function percentile(samples: readonly number[], quantile: number): number {
   return getNearestRank(Float64Array.from(samples).toSorted(), quantile);
@@ -32,8 +38,12 @@ export function summarizeRounds(rounds: readonly number[]): RoundStats {
   const sorted = Float64Array.from(rounds.filter(Number.isFinite)).toSorted();
   const middle = sorted.length >> 1;
   const upper = sorted[middle] ?? Number.NaN;
-  const median = sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2;
-  return { median, min: sorted[0] ?? Number.NaN, max: sorted.at(-1) ?? Number.NaN, rounds: sorted.length };
+  return {
+    median: sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2,
+    min: sorted[0] ?? Number.NaN,
+    max: sorted.at(-1) ?? Number.NaN,
+    rounds: sorted.length,
+  };
 }
 
 /**

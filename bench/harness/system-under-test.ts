@@ -1,9 +1,11 @@
 /** The interface of a system under test, and its implementation for Quorate. The baseline is in etcd-cluster.ts. */
 import type { LocalCluster } from '../../cluster/local-cluster.ts';
-import { HttpClient } from '../../test/support/http.ts';
+import type { HttpClient } from '../../test/support/http.ts';
 import { fetchMetric } from '../../test/support/metrics.ts';
 import { LoadGenerator } from '../load/generator.ts';
 import type { Credentials, LoadSpec, LoadResult, QuorateTarget } from '../load/load-messages.ts';
+import { withClient, fetchJson } from './clients.ts';
+import { getPid } from './measure.ts';
 
 export type SystemName = 'Quorate' | 'etcd';
 
@@ -31,8 +33,8 @@ export class QuorateUnderTest implements SystemUnderTest {
   readonly generator = new LoadGenerator();
   readonly cluster: LocalCluster;
   readonly #credentials: Credentials | null;
-  #ackedSpans = 0;
-  #ackedOtlpBytes = 0;
+  /** Totals acknowledged since the cluster was bootstrapped, across all senders. */
+  readonly acked = { spans: 0, otlpBytes: 0 };
   #setupCount = 0;
 
   constructor(cluster: LocalCluster, credentials: Credentials | null = null) {
@@ -54,22 +56,12 @@ export class QuorateUnderTest implements SystemUnderTest {
       maxPregeneratedBatches,
       Math.max(minPregeneratedBatches, Math.round(pregeneratedSpans / spansPerBatch)),
     );
-    await this.generator.setUp({
-      target: this.getTarget(),
-      batches,
-      spansPerBatch,
-      seed: baseSeed + this.#setupCount,
-    });
-  }
-
-  /** Totals acknowledged since the cluster was bootstrapped, across all senders. */
-  get acked(): { spans: number; otlpBytes: number } {
-    return { spans: this.#ackedSpans, otlpBytes: this.#ackedOtlpBytes };
+    await this.generator.setUp({ target: this.getTarget(), batches, spansPerBatch, seed: baseSeed + this.#setupCount });
   }
 
   recordAcked({ spans, otlpBytes }: { readonly spans: number; readonly otlpBytes: number }): void {
-    this.#ackedSpans += spans;
-    this.#ackedOtlpBytes += otlpBytes;
+    this.acked.spans += spans;
+    this.acked.otlpBytes += otlpBytes;
   }
 
   async runLoad(spec: LoadSpec): Promise<LoadResult> {
@@ -79,26 +71,15 @@ export class QuorateUnderTest implements SystemUnderTest {
   }
 
   get servers(): { id: string; pid: number }[] {
-    return this.cluster.nodes.map(({ id, process: server }) => {
-      if (server?.pid === undefined) throw new Error(`${id} is not running`);
-      return { id, pid: server.pid };
-    });
+    return this.cluster.nodes.map((node) => ({ id: node.id, pid: getPid(node) }));
   }
 
   async getLeader(): Promise<{ term: number; leader: string }> {
-    const statuses = await Promise.all(
-      this.cluster.nodes.map(async ({ http }) => {
-        const client = new HttpClient(http);
-        try {
-          const { body } = await client.send({ path: '/api/v1/cluster', timeoutMs: 5_000 });
-          const { term, leader } = JSON.parse(body.toString('utf8')) as { term: number; leader: string | null };
-          return { term, leader: leader ?? '' };
-        } finally {
-          client.close();
-        }
-      }),
-    );
-    return statuses.toSorted((a, b) => b.term - a.term)[0] ?? { term: 0, leader: '' };
+    const fetchStatus = (client: HttpClient) =>
+      fetchJson<{ term: number; leader: string | null }>(client, '/api/v1/cluster', 5_000);
+    const statuses = await Promise.all(this.cluster.nodes.map(({ http }) => withClient(http, fetchStatus)));
+    const [newest] = statuses.toSorted((a, b) => b.term - a.term);
+    return { term: newest?.term ?? 0, leader: newest?.leader ?? '' };
   }
 
   async takeLoopDelayP99Ms(id: string): Promise<number> {

@@ -1,5 +1,5 @@
 /** Formats numbers and text tables for benchmark reports. */
-import type { RoundStats } from './statistics.ts';
+import { type RoundStats, median, summarizeRounds } from './statistics.ts';
 
 /**
  * Formats rows as aligned columns. The first column and `textColumn` are left-aligned, and the others right-aligned.
@@ -19,6 +19,15 @@ export function formatTable(
   );
 }
 
+/** Formats a table with one row per item. `columns` maps each heading to the function that formats its cells. */
+export function formatColumns<T>(
+  items: readonly T[],
+  columns: Readonly<Record<string, (item: T) => string>>,
+): string[] {
+  const rows = items.map((item) => Object.values(columns).map((formatCell) => formatCell(item)));
+  return formatTable(Object.keys(columns), rows);
+}
+
 /** Formats with two decimals below 10, one below 100, and none otherwise. */
 export function formatFigure(value: number): string {
   if (!Number.isFinite(value)) return '-';
@@ -26,8 +35,12 @@ export function formatFigure(value: number): string {
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
 }
 
+export const formatRange = ({ min, max }: RoundStats): string => `${formatFigure(min)}..${formatFigure(max)}`;
+
 /** Formats as `median (min..max)`. */
-export const formatRoundStats = ({ median, min, max }: RoundStats): string =>
-  `${formatFigure(median)} (${formatFigure(min)}..${formatFigure(max)})`;
+export const formatRoundStats = (stats: RoundStats): string => `${formatFigure(stats.median)} (${formatRange(stats)})`;
+
+export const formatRounds = (rounds: readonly number[]): string => formatRoundStats(summarizeRounds(rounds));
+export const formatMedian = (rounds: readonly number[]): string => formatFigure(median(rounds));
 
 export const formatVerdict = (meetsTarget: boolean): string => (meetsTarget ? 'met' : 'MISSED');

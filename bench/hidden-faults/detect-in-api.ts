@@ -17,7 +17,7 @@ import { minuteMs, nsPerMs } from '../../src/common/units.ts';
 import { roundMinutes } from '../../test/service/changes/bank-round.ts';
 import type { HiddenFault, ReportedChange } from '../../test/service/changes/hidden-faults.ts';
 import { parsePositiveInteger } from '../harness/command-line.ts';
-import { summarizeRounds } from '../harness/statistics.ts';
+import { sumBy, median } from '../harness/statistics.ts';
 import { Bank, exportIntervalMs } from './bank.ts';
 import { type BankNode, startRealNode, startSimulatedNode } from './bank-node.ts';
 import { HeadlineChecker } from './headline-checker.ts';
@@ -105,6 +105,7 @@ class BankMonitor {
     const { result } = this;
     for (let isReading = true; isReading;) {
       const response = await this.#node.readChanges();
+      // `looked` is the time range that the node has analyzed.
       const { changes, looked, unconfirmed = 0 } = response;
       ({ isReading } = response);
       if (isReading) await this.#node.sleep(200);
@@ -169,19 +170,19 @@ async function runBank(index: number): Promise<BankResult> {
 
 /** Prints the totals, and returns whether they are acceptable. */
 function report(results: readonly BankResult[]): boolean {
-  const sum = (getCount: (result: BankResult) => number): number =>
-    results.reduce((total, result) => total + getCount(result), 0);
   const faults = results.flatMap((result) => result.faults);
   const delays = new Map(results.flatMap((result) => [...result.delays]));
   for (const [name, group] of Map.groupBy(faults, (fault) => fault.name)) {
     const found = group.flatMap((fault) => delays.get(fault) ?? []);
     const hasDelay = feed === 'live' && found.length > 0;
-    const delay = hasDelay ? `, median delay ${summarizeRounds(found).median.toFixed(1)} min` : '';
+    const delay = hasDelay ? `, median delay ${median(found).toFixed(1)} min` : '';
     console.log(`${name}: ${found.length} of ${group.length}${delay}`);
   }
-  const falseCount = sum((result) => result.falseHeadlineCount);
+  const falseCount = sumBy(results, (result) => result.falseHeadlineCount);
+  const headlineCount = sumBy(results, (result) => result.headlineCount);
+  const unconfirmedCount = sumBy(results, (result) => result.unconfirmedCount);
   console.log(
-    `${feed}, ${clock} clock: found ${delays.size} of ${faults.length} faults; ${falseCount} of ${sum((result) => result.headlineCount)} headlines were false; ${sum((result) => result.unconfirmedCount)} were withheld as unconfirmed`,
+    `${feed}, ${clock} clock: found ${delays.size} of ${faults.length} faults; ${falseCount} of ${headlineCount} headlines were false; ${unconfirmedCount} were withheld as unconfirmed`,
   );
   return falseCount === 0 && delays.size >= minFoundFraction * faults.length;
 }

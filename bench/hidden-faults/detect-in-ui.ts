@@ -16,7 +16,7 @@ import { roundMinutes } from '../../test/service/changes/bank-round.ts';
 import type { HiddenFault } from '../../test/service/changes/hidden-faults.ts';
 import { TestBrowser } from '../../test/support/browser.ts';
 import { parsePositiveInteger, logProgress } from '../harness/command-line.ts';
-import { summarizeRounds } from '../harness/statistics.ts';
+import { median } from '../harness/statistics.ts';
 import { type Cause, UiInvestigation } from './ui-investigation.ts';
 import { Bank } from './bank.ts';
 import { type BankNode, startRealNode } from './bank-node.ts';
@@ -27,6 +27,7 @@ const { values } = parseArgs({
     banks: { type: 'string', default: '34' },
     /** Age of each bank when it is investigated. */
     minutes: { type: 'string', default: String(roundMinutes) },
+    /** How many of those minutes run in real time. The rest are backfilled. */
     live: { type: 'string' },
     seed: { type: 'string', default: '1' },
   },
@@ -35,7 +36,7 @@ const bankCount = parsePositiveInteger(values, 'banks');
 const minutes = parsePositiveInteger(values, 'minutes');
 const liveMinutes = parsePositiveInteger({ live: values.live ?? values.minutes }, 'live');
 const firstSeed = parsePositiveInteger(values, 'seed');
-const directory = mkdtempSync(join(tmpdir(), 'quorate-click-hunt-'));
+const directory = mkdtempSync(join(tmpdir(), 'quorate-hidden-faults-'));
 
 interface FaultOutcome {
   readonly fault: HiddenFault;
@@ -72,10 +73,9 @@ function formatReport(allOutcomes: readonly FaultOutcome[]): string {
   const formatLine = (name: string, outcomes: readonly FaultOutcome[]): string => {
     const causes = outcomes.flatMap(({ cause }) => (cause === null ? [] : [cause]));
     if (causes.length === 0) return `${name}: none of ${outcomes.length}`;
-    const [clicks, seconds] = [causes.map((cause) => cause.clicks), causes.map((cause) => cause.seconds)].map(
-      summarizeRounds,
-    );
-    return `${name}: ${causes.length} of ${outcomes.length}, median ${clicks?.median} clicks and ${seconds?.median.toFixed(0)} s`;
+    const clicks = median(causes.map((cause) => cause.clicks));
+    const seconds = median(causes.map((cause) => cause.seconds));
+    return `${name}: ${causes.length} of ${outcomes.length}, median ${clicks} clicks and ${seconds.toFixed(0)} s`;
   };
   const outcomesByFault = Map.groupBy(allOutcomes, ({ fault }) => fault.name);
   return [
@@ -86,12 +86,7 @@ function formatReport(allOutcomes: readonly FaultOutcome[]): string {
 
 // Each cluster registers an exit listener.
 process.setMaxListeners(bankCount + 10);
-const runningBanks: {
-  readonly bank: Bank;
-  readonly node: BankNode;
-  readonly url: string;
-  readonly work: Promise<void>;
-}[] = [];
+const runningBanks: { bank: Bank; node: BankNode; url: string; work: Promise<void> }[] = [];
 let isDone = false;
 const browser = await TestBrowser.start();
 try {

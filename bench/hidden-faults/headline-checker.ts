@@ -80,7 +80,8 @@ export class HeadlineChecker {
     };
     const [during, before] = [selectPeriod(time), selectPeriod(baseline.time)];
     const actual = measure(during, isDescribed);
-    // The baseline of a new or rare attribute value is the whole operation.
+    // `qOf` selects the spans that a rate is relative to. It differs if the attribute value is new or rare, in which
+    // case the baseline is the whole operation.
     const actualBaseline = measure(before, baseline.qOf === change.qOf ? isDescribed : isOperation);
     const tolerance = kind === 'slow' ? maxPercentileError : maxRoundingError;
     const isClose = (stated: number, truth: number): boolean => Math.abs(stated - truth) <= tolerance * truth + 1e-4;

@@ -3,6 +3,7 @@
  * prepared requests over keep-alive connections, and looks up acknowledged traces. generator.ts starts and controls it.
  */
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
+import { toError } from '../../src/common/errors.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { summarizeLatency } from '../harness/statistics.ts';
 import type { Ack, GeneratorResponse, LoadSpec, LoadResult, LoadSetup, GeneratorRequest } from './load-messages.ts';
@@ -27,7 +28,7 @@ class RunStats {
   #spansBeforeDeadline = 0;
   #bytesBeforeDeadline = 0;
 
-  constructor({ recordAcks = false }: { readonly recordAcks?: boolean | undefined } = {}) {
+  constructor({ recordAcks = false }: LoadSpec) {
     this.#recordedAcks = recordAcks ? [] : null;
   }
 
@@ -97,7 +98,7 @@ class LoadRunner {
   async run(spec: LoadSpec): Promise<LoadResult> {
     // Encode the fixed bodies before timing starts.
     if (spec.format !== undefined) this.sender.buildMessage(0, spec.format);
-    const stats = new RunStats({ recordAcks: spec.recordAcks });
+    const stats = new RunStats(spec);
     const startedMs = performance.now();
     const endMs = startedMs + spec.seconds * 1_000;
     const tasks: Promise<void>[] = [];
@@ -157,7 +158,9 @@ class LoadRunner {
           return;
         }
         if (response.status !== 503 && response.status !== 429) {
-          stats.recordError(`export answered ${response.status}: ${response.body.toString('latin1').slice(0, 200)}`);
+          stats.recordError(
+            `an export failed with ${response.status}: ${response.body.toString('latin1').slice(0, 200)}`,
+          );
           return;
         }
         if (noRetry) {
@@ -167,11 +170,11 @@ class LoadRunner {
         stats.recordRetry(String(response.status));
         await delay(1_000 * Math.random());
       } catch (error) {
-        stats.recordError(`export: ${getErrorMessage(error)}`);
+        stats.recordError(`export: ${toError(error).message}`);
         await delay(50);
       }
     }
-    stats.recordError(`an export was given up after ${maxAttempts} attempts`);
+    stats.recordError(`an export still failed after ${maxAttempts} attempts`);
   }
 
   async #lookUpUntil(endMs: number, readerIndex: number, spec: LoadSpec, stats: RunStats): Promise<void> {
@@ -189,9 +192,12 @@ class LoadRunner {
         if (response.status === 200 && response.body.includes(spanId))
           stats.lookupLatenciesMs.push(performance.now() - startMs);
         else if (response.status === 200 || response.status === 404) stats.wrongLookupCount += 1;
-        else stats.recordError(`lookup answered ${response.status}: ${response.body.toString('latin1').slice(0, 200)}`);
+        else
+          stats.recordError(
+            `a lookup failed with ${response.status}: ${response.body.toString('latin1').slice(0, 200)}`,
+          );
       } catch (error) {
-        stats.recordError(`lookup: ${getErrorMessage(error)}`);
+        stats.recordError(`lookup: ${toError(error).message}`);
       }
       if (lookupPauseMs > 0) await delay(lookupPauseMs);
     }
@@ -214,10 +220,6 @@ async function waitUntil(dueMs: number): Promise<void> {
   for (let remainingMs = dueMs - performance.now(); remainingMs > 0; remainingMs = dueMs - performance.now()) {
     await (remainingMs > 2 ? delay(Math.floor(remainingMs) - 1) : nextTurn());
   }
-}
-
-function getErrorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 function reply(message: GeneratorResponse): void {

@@ -3,6 +3,17 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import type { GeneratorResponse, LoadSpec, LoadResult, LoadSetup, GeneratorRequest } from './load-messages.ts';
 
+/** Runs `body` with an additional generator, and then stops the generator. */
+export async function withGenerator<T>(setup: LoadSetup, body: (generator: LoadGenerator) => Promise<T>): Promise<T> {
+  const generator = new LoadGenerator();
+  try {
+    await generator.setUp(setup);
+    return await body(generator);
+  } finally {
+    generator.stop();
+  }
+}
+
 export class LoadGenerator {
   readonly #process: ChildProcess;
   /** Averages for the current setup. */

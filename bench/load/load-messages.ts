@@ -22,11 +22,19 @@ export interface QuorateTarget {
   readonly exportTokens?: readonly string[];
 }
 
+/** Returns a target that sends everything to one gateway. */
+export const toGatewayTarget = ({ http, grpc }: QuorateTarget['nodes'][number]): QuorateTarget => ({
+  kind: 'quorate',
+  nodes: [{ http, grpc }],
+  credentials: null,
+});
+
 export interface LoadSetup {
   readonly target:
     | QuorateTarget
     /** etcd receives the same bytes, split into values. `leader` is a `HOST:PORT` address. */
     | { readonly kind: 'etcd'; readonly leader: string };
+  /** The number of exports to generate in advance. They are then reused with new IDs and timestamps. */
   readonly batches: number;
   readonly spansPerBatch: number;
   /** Must differ between setups that write to the same store, because the same seed generates the same spans. */

@@ -34,18 +34,18 @@ export interface Sender {
 /** HTTP equivalents of the gRPC status OK and of the retryable statuses. */
 const httpStatusByGrpcCode: Readonly<Record<number, number>> = { 0: 200, 8: 429, 14: 503 };
 const exportTimeoutMs = 15_000;
-
-/** Sends one protobuf export, without retrying. Returns the HTTP status. */
-export async function postExport(client: HttpClient, body: Buffer, timeoutMs: number): Promise<number> {
-  return (await client.send({ method: 'POST', path: '/v1/traces', headers: protobufHeaders, body, timeoutMs })).status;
-}
-
 const lookupTimeoutMs = 10_000;
 const protobufHeaders = { 'content-type': 'application/x-protobuf' } as const;
 /** Number of pre-encoded bodies for each of the gzip and JSON formats. */
 const fixedBodyCount = 32;
 /** Each gRPC client is one connection. Use several per node, as the HTTP clients do. */
 const grpcClientsPerNode = 4;
+
+function toHttpStatus({ code, message }: { readonly code: number; readonly message: string }): number {
+  const status = httpStatusByGrpcCode[code];
+  if (status === undefined) throw new Error(`gRPC status ${code}: ${message}`);
+  return status;
+}
 
 /** Sends exports to Quorate in any supported format, and looks up acknowledged traces. */
 export class QuorateSender implements Sender {
@@ -98,17 +98,8 @@ export class QuorateSender implements Sender {
     if (format === 'grpc') {
       const nodeClients = this.#grpcClients[node] ?? [];
       const grpc = nodeClients[Math.floor(connection / this.#clients.length) % nodeClients.length] as GrpcClient;
-      const {
-        code,
-        body,
-        message: errorMessage,
-      } = await grpc.export(message.body, {
-        timeoutMs: exportTimeoutMs,
-        headers: authorization,
-      });
-      const status = httpStatusByGrpcCode[code];
-      if (status === undefined) throw new Error(`gRPC status ${code}: ${errorMessage}`);
-      return { status, body };
+      const response = await grpc.export(message.body, { timeoutMs: exportTimeoutMs, headers: authorization });
+      return { status: toHttpStatus(response), body: response.body };
     }
     const client = this.#clients[node] as HttpClient;
     const { body } = message;
@@ -176,10 +167,8 @@ export class EtcdSender implements Sender {
   async send(message: Message, _format: unknown, connection: number): Promise<{ status: number; body: Buffer }> {
     const client = this.#clients[connection % etcdConnections] as GrpcClient;
     const response = await client.call('/etcdserverpb.KV/Put', message.body, { timeoutMs: exportTimeoutMs });
-    const status = httpStatusByGrpcCode[response.code];
-    if (status === undefined) throw new Error(`etcd returned gRPC status ${response.code}: ${response.message}`);
     // The caller treats a non-empty body as a partial success. A PutResponse is never empty, so discard it.
-    return { status, body: Buffer.alloc(0) };
+    return { status: toHttpStatus(response), body: Buffer.alloc(0) };
   }
 
   close(): void {

@@ -8,11 +8,11 @@ import { currentProgramPath } from '../../cluster/local-process.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { fetchPackingStatus } from '../../test/support/node-packing.ts';
 import { eventually } from '../../test/support/quorate-client.ts';
-import { measureLevelBytes, readCpuUs, readMemoryMiB } from '../harness/measure.ts';
+import { measureLevelBytes, readMemoryMiB, getPid, startCpuMeter } from '../harness/measure.ts';
 import { type Phase, runPhase, type RunOptions } from '../harness/phases.ts';
-import { summarizeRounds } from '../harness/statistics.ts';
+import { sum, sumBy } from '../harness/statistics.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
-import { formatRoundStats, formatTable } from '../harness/table.ts';
+import { formatTable, formatRounds } from '../harness/table.ts';
 import type { Testbed } from '../harness/testbed.ts';
 import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
@@ -68,12 +68,11 @@ async function runVariant(
   { round, seconds, referencePeak }: { round: number; seconds: number; referencePeak: Phase | undefined },
 ): Promise<IngestRun> {
   const { servers, cluster } = quorate;
-  const sumCpuUs = (): number => servers.reduce((sum, { pid }) => sum + readCpuUs(pid), 0);
   const fetchStatuses = async () => (packAfter === 'off' ? [] : Promise.all(cluster.nodes.map(fetchPackingStatus)));
   const fetchPackedBytes = async (): Promise<number> =>
-    (await fetchStatuses()).reduce((sum, { entryBytes }) => sum + entryBytes / servers.length, 0);
+    sumBy(await fetchStatuses(), ({ entryBytes }) => entryBytes / servers.length);
 
-  const startCpuUs = sumCpuUs();
+  const readUsedUs = startCpuMeter(cluster.nodes.map(getPid));
   await quorate.runLoad({ ...peakLoad, seconds: warmUpSeconds });
   const peak = await runPhase({ name: `${name}, peak`, round }, quorate, { ...peakLoad, seconds });
   const packedBytesBefore = await fetchPackedBytes();
@@ -89,7 +88,7 @@ async function runVariant(
     return (await fetchStatuses()).every(({ pendingBytes }) => pendingBytes === 0);
   };
   await eventually('the backlog to be packed', isDrained, { timeoutMs: hourMs, intervalMs: 250 });
-  const totalCpuUsPerSpan = (sumCpuUs() - startCpuUs) / quorate.acked.spans;
+  const totalCpuUsPerSpan = readUsedUs() / quorate.acked.spans;
   const packedBytes = await fetchPackedBytes();
   const unpackedBytes = measureLevelBytes(join(cluster.node('n1').data, 'log'));
   const packedShare = packedBytes / (packedBytes + unpackedBytes);
@@ -97,7 +96,7 @@ async function runVariant(
 }
 
 const countAnomalies = ({ elections, load }: Phase): number =>
-  [...Object.values(load.errors), load.skipped].reduce((sum, count) => sum + count, elections);
+  elections + load.skipped + sum(Object.values(load.errors));
 
 const measures: Readonly<Record<string, (run: IngestRun) => number>> = {
   'peak spans/s': ({ peak }) => peak.load.spansPerSecond,
@@ -120,9 +119,7 @@ export function renderIngest(runs: readonly IngestRun[]): string[] {
       ['', ...runsByVariant.keys()],
       Object.entries(measures).map(([label, read]) => [
         label,
-        ...Array.from(runsByVariant.values(), (variantRuns) =>
-          formatRoundStats(summarizeRounds(variantRuns.map(read))),
-        ),
+        ...Array.from(runsByVariant.values(), (variantRuns) => formatRounds(variantRuns.map(read))),
       ]),
     ),
   ];

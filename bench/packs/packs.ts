@@ -4,6 +4,7 @@ import { basename, resolve } from 'node:path';
 import { currentProgramPath } from '../../cluster/local-process.ts';
 import { exitWithUsageError, logProgress } from '../harness/command-line.ts';
 import type { RunOptions } from '../harness/phases.ts';
+import { sumBy } from '../harness/statistics.ts';
 import type { Testbed } from '../harness/testbed.ts';
 import { loadSpans } from './dataset.ts';
 import { type IngestRun, measureIngest, renderIngest } from './ingest.ts';
@@ -62,7 +63,7 @@ export async function measurePacks(
   return {
     dataset: recording === null ? 'the generator' : basename(recording),
     baseline: baselineProgram === currentProgramPath ? 'this checkout with packing off' : baselineProgram,
-    bytesPerSpan: dataset.reduce((sum, { bytes }) => sum + bytes.length, 0) / dataset.length,
+    bytesPerSpan: sumBy(dataset, ({ bytes }) => bytes.length) / dataset.length,
     sizes: await runPart('size', () => measureSizes(testbed, dataset, baselineProgram), renderSizes),
     queries: await runPart(
       'queries',

@@ -1,18 +1,21 @@
 /** Runs the same queries on an unpacked and a packed node in turn, and fails if their results differ. */
 import { inspect, isDeepStrictEqual } from 'node:util';
 import type { LocalNode } from '../../cluster/local-node.ts';
+import { formatCount } from '../../src/common/format.ts';
 import { iterateSpans } from '../../src/otlp/read-trace.ts';
-import { HttpClient } from '../../test/support/http.ts';
+import type { HttpClient } from '../../test/support/http.ts';
 import { addRawSpans, type RawSpans } from '../../test/support/raw-spans.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
+import { withClient, sendChecked } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
-import { percentile, summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
-import { formatFigure, formatRoundStats, formatTable } from '../harness/table.ts';
+import { getPid, startCpuMeter, timeMs } from '../harness/measure.ts';
+import { percentile, summarizeRatios } from '../harness/statistics.ts';
+import { formatFigure, formatRoundStats, formatTable, formatMedian } from '../harness/table.ts';
 import type { Testbed } from '../harness/testbed.ts';
 import { spansPerBatch } from '../load/load-messages.ts';
 import { encodeExports, replayExports, type SourceSpan } from './dataset.ts';
-import { createQueryCases, type QueryCase, type QueryResult, sendChecked } from './query-cases.ts';
-import { type BySide, readNodeCpuUs, sides, withStores } from './stores.ts';
+import { createQueryCases, type QueryCase, type QueryResult } from './query-cases.ts';
+import { type BySide, sides, withStores } from './stores.ts';
 
 /** One round on one node. */
 interface Sample {
@@ -61,7 +64,7 @@ export async function measureQueries(
       yield body;
     }
   }
-  logProgress(`storing ${spans.toLocaleString('en')} spans on two nodes, and packing one of them`);
+  logProgress(`storing ${formatCount(spans)} spans on two nodes, and packing one of them`);
   const options = { name: 'queries', baselineProgram, createExports, inFlight: 16 };
   return withStores(testbed, options, async ({ nodes, packingCpuUs }) => {
     const rows = [await measureLookups(nodes, [...traceIds], rounds)];
@@ -76,19 +79,13 @@ async function takeSample(
   request: (client: HttpClient, index: number) => Promise<unknown>,
   shouldContinue: (count: number, elapsedMs: number) => boolean,
 ): Promise<Sample> {
-  const client = new HttpClient(node.http);
   const latenciesMs: number[] = [];
-  const [startCpuUs, startMs] = [readNodeCpuUs(node), performance.now()];
-  try {
-    do {
-      const requestStartMs = performance.now();
-      await request(client, latenciesMs.length);
-      latenciesMs.push(performance.now() - requestStartMs);
-    } while (shouldContinue(latenciesMs.length, performance.now() - startMs));
-  } finally {
-    client.close();
-  }
-  const cpuMs = (readNodeCpuUs(node) - startCpuUs) / 1_000 / latenciesMs.length;
+  const [readUsedUs, startMs] = [startCpuMeter([getPid(node)]), performance.now()];
+  await withClient(node.http, async (client) => {
+    do latenciesMs.push(await timeMs(() => request(client, latenciesMs.length)));
+    while (shouldContinue(latenciesMs.length, performance.now() - startMs));
+  });
+  const cpuMs = readUsedUs() / 1_000 / latenciesMs.length;
   return { medianMs: percentile(latenciesMs, 0.5), cpuMs };
 }
 
@@ -118,7 +115,7 @@ async function measureCase(
         if (caveat === undefined) assertEqual(`${label} on the ${side} node`, value, (reference ??= value));
         else if (round > 0) notes.set(side, `${side} is inexact, and was not checked: ${caveat}`);
     }
-  const sizeNote = reference instanceof Set ? [`${reference.size.toLocaleString('en')} traces`] : [];
+  const sizeNote = reference instanceof Set ? [`${formatCount(reference.size)} traces`] : [];
   return { label, samples, notes: [...sizeNote, ...notes.values()] };
 }
 
@@ -152,11 +149,10 @@ async function measureLookups(
 export function renderQueries({ spans, packingCpuUsPerSpan, rows }: QueriesResult): string[] {
   const formatCells = ({ samples }: QueryRow, field: keyof Sample): string[] => {
     const [baseline = [], packed = []] = sides.map((side) => samples[side].map((sample) => sample[field]));
-    const medians = [baseline, packed].map((values) => formatFigure(summarizeRounds(values).median));
-    return [...medians, formatRoundStats(summarizeRatios(baseline, packed))];
+    return [formatMedian(baseline), formatMedian(packed), formatRoundStats(summarizeRatios(baseline, packed))];
   };
   return [
-    `Queries over ${spans.toLocaleString('en')} spans on one node. Packing and verification took ${formatFigure(packingCpuUsPerSpan)} us of CPU time per span.`,
+    `Queries over ${formatCount(spans)} spans on one node. Packing and verification took ${formatFigure(packingCpuUsPerSpan)} us of CPU time per span.`,
     ...formatTable(
       ['', 'p50 ms: baseline', 'packed', 'speedup', 'CPU ms: baseline', 'packed', 'speedup', ''],
       rows.map((row) => [

@@ -5,9 +5,11 @@
 import type { DeletionPreviewChunk, GroupsResponse } from '../../src/common/api-types.ts';
 import { minuteMs, nsPerMs } from '../../src/common/units.ts';
 import { type AttributeValue, iterateSpans } from '../../src/otlp/read-trace.ts';
-import type { BufferedResponse, HttpClient, HttpRequest } from '../../test/support/http.ts';
+import type { HttpClient } from '../../test/support/http.ts';
 import { bytesField, fixed64Field, messageField } from '../../test/support/protobuf-writer.ts';
 import { encodeAttribute } from '../../test/support/shop-model.ts';
+import { sendChecked, fetchJson, postJson } from '../harness/clients.ts';
+import { sum, sumBy } from '../harness/statistics.ts';
 import { runSearch } from '../search/search-client.ts';
 
 export interface QueryResult {
@@ -34,15 +36,6 @@ interface MetricResponse {
 
 const needle = { traceId: 'ab'.repeat(16), text: 'needle-QZQ47110', number: 2_000_000_000_000 };
 const maxGroups = 8;
-
-export async function sendChecked(
-  client: HttpClient,
-  request: Omit<HttpRequest, 'timeoutMs'>,
-): Promise<BufferedResponse> {
-  const response = await client.send({ ...request, timeoutMs: 600_000 });
-  if (response.status !== 200) throw new Error(`${request.path} returned ${response.status}: ${String(response.body)}`);
-  return response;
-}
 
 /** Counts the distinct spans that have each value of each attribute, and finds the oldest start time. */
 function profileSpans(bodies: readonly Buffer[]): {
@@ -134,11 +127,9 @@ export function createQueryCases(
   return { cases, needleExport: messageField(1, [messageField(2, [span])]) };
 }
 
-const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
-
 async function countGroups(client: HttpClient, parameters: Record<string, string>): Promise<QueryResult> {
-  const { body } = await sendChecked(client, { path: `/api/v1/groups?${new URLSearchParams(parameters).toString()}` });
-  const { groups, counted, summarisedFrom } = JSON.parse(String(body)) as GroupsResponse;
+  const path = `/api/v1/groups?${new URLSearchParams(parameters).toString()}`;
+  const { groups, counted, summarisedFrom } = await fetchJson<GroupsResponse>(client, path);
   const isExact = counted === 'all' && summarisedFrom === null;
   return {
     value: new Map(groups.map(({ value, calls }) => [value, sum(calls)])),
@@ -150,8 +141,7 @@ async function countWithTraceql(client: HttpClient, parameters: Record<string, s
   const path = `/tempo/api/metrics/query_range?${new URLSearchParams(parameters).toString()}`;
   const { body, headers } = await sendChecked(client, { path });
   const counts = (JSON.parse(String(body)) as MetricResponse).series.map(
-    ({ labels, samples }) =>
-      [labels[0]?.value.stringValue ?? 'nil', sum(samples.map(({ value = 0 }) => value))] as const,
+    ({ labels, samples }) => [labels[0]?.value.stringValue ?? 'nil', sumBy(samples, ({ value = 0 }) => value)] as const,
   );
   const partial = headers['quorate-partial'];
   return {
@@ -161,12 +151,7 @@ async function countWithTraceql(client: HttpClient, parameters: Record<string, s
 }
 
 async function findDeletable(client: HttpClient, where: string): Promise<QueryResult> {
-  const { body } = await sendChecked(client, {
-    method: 'POST',
-    path: '/api/v1/deletions/found',
-    headers: { 'content-type': 'application/json', accept: 'application/x-ndjson' },
-    body: Buffer.from(JSON.stringify({ where })),
-  });
+  const { body } = await postJson(client, '/api/v1/deletions/found', { where }, 'application/x-ndjson');
   const lines = String(body).trimEnd().split('\n');
   const chunks = lines.map((line) => JSON.parse(line) as DeletionPreviewChunk);
   if (chunks.at(-1)?.complete !== true) throw new Error(`the deletion search is incomplete: ${lines.at(-1)}`);

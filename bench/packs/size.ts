@@ -1,9 +1,11 @@
 /** Measures the bytes per span on one node's disk, with and without packs, after a single pass over the data set. */
 import { join } from 'node:path';
+import { formatCount } from '../../src/common/format.ts';
 import { packStoreName } from '../../src/store/packs/pack-store.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { logProgress } from '../harness/command-line.ts';
 import { measureLevelBytes } from '../harness/measure.ts';
+import { sumBy } from '../harness/statistics.ts';
 import { formatFigure, formatTable } from '../harness/table.ts';
 import type { Testbed } from '../harness/testbed.ts';
 import { spansPerBatch } from '../load/load-messages.ts';
@@ -35,14 +37,14 @@ export async function measureSizes(
   ];
   const rows: SizeRow[] = [];
   for (const { exportSize, spans, drawSize } of cases) {
-    logProgress(`storing ${spans.length.toLocaleString('en')} spans in exports of ${exportSize}`);
+    logProgress(`storing ${formatCount(spans.length)} spans in exports of ${exportSize}`);
     const bodies = encodeExports(spans, drawSize);
     // Exports are sent one at a time, so that the node cannot merge them.
     const options = { name: 'size', baselineProgram, createExports: () => bodies.values(), inFlight: 1 };
     const row = await withStores(testbed, options, async ({ nodes, packingCpuUs }) => {
       await Promise.all([nodes.baseline.stop(), nodes.packed.stop()]);
       const measure = (side: Side, stores = ['log', packStoreName, 'index']): number =>
-        stores.reduce((sum, store) => sum + measureLevelBytes(join(nodes[side].data, store)), 0) / spans.length;
+        sumBy(stores, (store) => measureLevelBytes(join(nodes[side].data, store))) / spans.length;
       return {
         exportSize,
         spans: spans.length,
@@ -62,7 +64,7 @@ export const renderSizes = (rows: readonly SizeRow[]): string[] => [
     ['spans per export', 'spans', 'baseline', 'packed', 'of which index', 'packing CPU us/span, cold'],
     rows.map(({ exportSize, spans, bytesPerSpan: { baseline, packed }, indexBytesPerSpan, packingCpuUsPerSpan }) => [
       exportSize,
-      spans.toLocaleString('en'),
+      formatCount(spans),
       ...[baseline, packed, indexBytesPerSpan, packingCpuUsPerSpan].map(formatFigure),
     ]),
   ),

@@ -5,7 +5,8 @@ import { currentProgramPath } from '../../cluster/local-process.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { packLog } from '../../test/support/node-packing.ts';
 import { eventually, QuorateClient } from '../../test/support/quorate-client.ts';
-import { readCpuUs } from '../harness/measure.ts';
+import { runWorkers } from '../harness/clients.ts';
+import { readCpuUs, getPid } from '../harness/measure.ts';
 import type { Testbed } from '../harness/testbed.ts';
 
 export const sides = ['baseline', 'packed'] as const;
@@ -34,8 +35,6 @@ const settleMs = 1_000;
 /** The scrub would add its CPU time to every measurement. */
 const environment = { QUORATE_SCRUB_BYTES_PER_SECOND: '0' };
 
-export const readNodeCpuUs = (node: LocalNode): number => readCpuUs(node.process?.pid ?? 0);
-
 /** Runs `body` with both stores, and then removes them. */
 export async function withStores<Result>(
   testbed: Testbed,
@@ -53,11 +52,11 @@ export async function withStores<Result>(
   const nodes = { baseline: baseline.node('n1'), packed: packed.node('n1') };
   await packLog(nodes.packed, hourMs);
   await delay(settleMs);
-  const totalCpuUs = readNodeCpuUs(nodes.packed);
+  const totalCpuUs = readCpuUs(getPid(nodes.packed));
   await nodes.packed.stop();
   // Packing begins before the node is ready, so its cost is the difference from a start with nothing to pack.
   await nodes.packed.start();
-  const packingCpuUs = totalCpuUs - readNodeCpuUs(nodes.packed);
+  const packingCpuUs = totalCpuUs - readCpuUs(getPid(nodes.packed));
   await nodes.baseline.start();
   const result = await body({ nodes, packingCpuUs });
   for (const cluster of [baseline, packed]) await testbed.removeCluster(cluster);
@@ -71,8 +70,6 @@ async function sendExports({ id, http }: LocalNode, bodies: IterableIterator<Buf
     if (outcome !== 'ok' && !detail.startsWith('503')) throw new Error(`an export failed: ${detail}`);
     return outcome === 'ok';
   };
-  const runSender = async (): Promise<void> => {
-    for (const body of bodies) await eventually('an acknowledgment', () => send(body), { intervalMs: 100 });
-  };
-  await Promise.all(Array.from({ length: inFlight }, runSender)).finally(() => client.close());
+  const sendUntilAcked = (body: Buffer) => eventually('an acknowledgment', () => send(body), { intervalMs: 100 });
+  await runWorkers(inFlight, bodies, sendUntilAcked).finally(() => client.close());
 }

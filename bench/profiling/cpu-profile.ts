@@ -110,7 +110,7 @@ function packFrame({ name, totalUs, selfUs, children }: Frame, minUs: number): P
 export const inspectorEnvironment = { NODE_OPTIONS: '--inspect-port=127.0.0.1:0' } as const;
 
 /** Profiles the node's main thread while `body` runs. */
-export async function captureCpuProfile(node: LocalNode, body: () => Promise<void>): Promise<CpuProfile> {
+export async function captureCpuProfile(node: LocalNode, body: () => Promise<unknown>): Promise<CpuProfile> {
   const line = node.waitForLine('Debugger listening on ');
   await node.kill('SIGUSR1');
   const url = /ws:\S+/.exec(await line)?.[0] ?? '';

@@ -8,9 +8,10 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { parsePositiveInteger, exitWithUsageError, logProgress } from '../harness/command-line.ts';
-import { getCommit } from '../harness/measure.ts';
+import { getCommit, getPid } from '../harness/measure.ts';
+import { sumBy } from '../harness/statistics.ts';
 import { Testbed } from '../harness/testbed.ts';
-import { formatFigure, formatTable } from '../harness/table.ts';
+import { formatFigure, formatColumns } from '../harness/table.ts';
 import { closedLoop, formats } from '../load/load-messages.ts';
 import {
   buildCallTree,
@@ -63,12 +64,10 @@ async function profileLeader(testbed: Testbed): Promise<void> {
   await quorate.setBatchSize(parsePositiveInteger(values, 'batch'));
   await quorate.runLoad({ ...spec, seconds: warmUpSeconds });
   const { leader } = await quorate.getLeader();
-  const pid = quorate.servers.find(({ id }) => id === leader)?.pid ?? 0;
+  const pid = getPid(quorate.cluster.node(leader));
 
   logProgress(`capturing a V8 profile of the main thread of the leader ${leader}`);
-  const cpuProfile = await captureCpuProfile(quorate.cluster.node(leader), async () => {
-    await quorate.runLoad(spec);
-  });
+  const cpuProfile = await captureCpuProfile(quorate.cluster.node(leader), () => quorate.runLoad(spec));
   logProgress('capturing a native profile of all threads of the leader');
   const startCpuUsByGroup = readCpuUsByGroup(pid);
   const [nativeSamples, load] = await Promise.all([
@@ -85,48 +84,36 @@ async function profileLeader(testbed: Testbed): Promise<void> {
   writeFileSync(path, renderFlameGraph(tree, `${title} (commit ${getCommit()})`));
 
   console.log(`${title}; leader CPU time only, in us per acked span\n`);
-  const groups = [...endCpuUsByGroup].map(([name, us]): [string, number] => [
-    name,
-    us - (startCpuUsByGroup.get(name) ?? 0),
-  ]);
-  const totalUs = groups.reduce((total, [, us]) => total + us, 0);
-  const formatGroupRow = ([name, us]: [string, number]): string[] => [
-    name,
-    formatFigure(us / load.spansAcked),
-    `${((100 * us) / totalUs).toFixed(1)}%`,
-  ];
-  const activeGroups = groups.filter(([, us]) => us > 0).toSorted((a, b) => b[1] - a[1]);
-  print(
-    formatTable(
-      ['threads', 'us/span', 'share'],
-      [...activeGroups, ['all', totalUs] as [string, number]].map(formatGroupRow),
-    ),
-  );
-  print(
-    formatTable(
-      ['main thread, self time by function (V8)', 'share'],
-      sumSelfTimes(tree)
-        .slice(0, maxRows)
-        .map(([name, us]) => [name, `${((100 * us) / tree.totalUs).toFixed(1)}%`]),
-    ),
-  );
-  for (const [group] of activeGroups) {
-    const samples = nativeSamples.filter((sample) => sample.group === group);
-    const groupTotal = samples.reduce((total, { percent }) => total + percent, 0);
+  const groups = Array.from(endCpuUsByGroup, ([name, us]) => ({ name, us: us - (startCpuUsByGroup.get(name) ?? 0) }));
+  const totalUs = sumBy(groups, ({ us }) => us);
+  const activeGroups = groups.filter(({ us }) => us > 0).toSorted((a, b) => b.us - a.us);
+  printTable([...activeGroups, { name: 'all', us: totalUs }], {
+    threads: ({ name }) => name,
+    'us/span': ({ us }) => formatFigure(us / load.spansAcked),
+    share: ({ us }) => formatShare(us, totalUs),
+  });
+  printTable(sumSelfTimes(tree).slice(0, maxRows), {
+    'main thread, self time by function (V8)': ([name]) => name,
+    share: ([, us]) => formatShare(us, tree.totalUs),
+  });
+  for (const { name } of activeGroups) {
+    const samples = nativeSamples.filter(({ group }) => group === name);
+    const groupTotal = sumBy(samples, ({ percent }) => percent);
     if (groupTotal === 0) continue;
-    const rows = samples
-      .slice(0, maxRows)
-      .map(({ symbol, percent }) => [
-        symbol.slice(0, maxSymbolLength),
-        `${((100 * percent) / groupTotal).toFixed(1)}%`,
-      ]);
-    print(formatTable([`${group}, native functions (perf)`, 'share'], rows));
+    printTable(samples.slice(0, maxRows), {
+      [`${name}, native functions (perf)`]: ({ symbol }) => symbol.slice(0, maxSymbolLength),
+      share: ({ percent }) => formatShare(percent, groupTotal),
+    });
   }
   if (nativeSamples.length === 0)
     console.log('native profile unavailable: perf is not installed or lacks permission (apt-get install linux-perf)\n');
   console.log(`flame graph: ${path}`);
 }
 
-function print(lines: readonly string[]): void {
-  console.log(`${lines.join('\n')}\n`);
+function formatShare(part: number, total: number): string {
+  return `${((100 * part) / total).toFixed(1)}%`;
+}
+
+function printTable<T>(items: readonly T[], columns: Readonly<Record<string, (item: T) => string>>): void {
+  console.log(`${formatColumns(items, columns).join('\n')}\n`);
 }

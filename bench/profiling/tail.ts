@@ -10,6 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { parsePositiveInteger, logProgress } from '../harness/command-line.ts';
+import { sumBy } from '../harness/statistics.ts';
 import { Testbed } from '../harness/testbed.ts';
 import { formatFigure, formatTable } from '../harness/table.ts';
 import { type Ack, openLoop, spansPerBatch } from '../load/load-messages.ts';
@@ -73,7 +74,7 @@ async function analyzeTailLatency(testbed: Testbed): Promise<void> {
   const nodes = quorate.servers.map(({ id }) => ({ id, events: readEvents(join(directory, `${id}.jsonl`)) }));
 
   const episodes = groupIntoEpisodes(acks).toSorted((a, b) => b.longestMs - a.longestMs);
-  const slowAckCount = episodes.reduce((sum, episode) => sum + episode.ackCount, 0);
+  const slowAckCount = sumBy(episodes, ({ ackCount }) => ackCount);
   const startMs = Math.min(...acks.map(({ dueMs }) => dueMs));
   console.log(
     `${ack.count} acks: p50 ${formatFigure(ack.p50)} ms, p99 ${formatFigure(ack.p99)}, max ${formatFigure(ack.max)}; ` +

@@ -38,18 +38,8 @@ export interface NativeSample {
 /** Returns the self time of native functions in all threads, or an empty list if perf is unavailable. */
 export async function captureNativeProfile(pid: number, seconds: number, file: string): Promise<NativeSample[]> {
   try {
-    await execFileAsync('perf', [
-      'record',
-      '-F',
-      String(samplesPerSecond),
-      '-p',
-      String(pid),
-      '-o',
-      file,
-      '--',
-      'sleep',
-      String(seconds),
-    ]);
+    const recordFlags = ['-F', String(samplesPerSecond), '-p', String(pid), '-o', file];
+    await execFileAsync('perf', ['record', ...recordFlags, '--', 'sleep', String(seconds)]);
     const fields = ['-F', 'overhead,comm,symbol', '--field-separator', '\t'];
     const { stdout } = await execFileAsync('perf', ['report', '-i', file, '--stdio', ...fields], {
       maxBuffer: maxOutputBytes,

@@ -3,21 +3,26 @@
  * what every query must return.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { formatCount } from '../../src/common/format.ts';
 import { MiB, nsPerMs } from '../../src/common/units.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../../test/support/protobuf-writer.ts';
 import { eventually } from '../../test/support/quorate-client.ts';
 import type { SeededRandom } from '../../test/support/seeded-random.ts';
 import { encodeAttribute } from '../../test/support/shop-model.ts';
+import { runWorkers } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
-import { readMemoryMiB } from '../harness/measure.ts';
+import { readMemoryMiB, getPid } from '../harness/measure.ts';
 import { spansPerBatch } from '../load/load-messages.ts';
 import type { Checkpoint } from './checkpoint.ts';
-import { getPid, longWait, type ScaleCluster } from './scale-cluster.ts';
+import { longWait, type ScaleCluster } from './scale-cluster.ts';
 
 /** The rate at which `OtlpWorkload` spaces its timestamps. */
 export const spansPerMs = 20;
-/** A round of the workload fills four packs, so a pack's dictionaries gain nothing from the repeated rounds. */
+/**
+ * The workload repeats its attribute values in each round of this many exports. A round fills four packs, so the
+ * repetition does not improve a pack's compression.
+ */
 const exportsPerRound = 128;
 export const minSpans = 2 * exportsPerRound * spansPerBatch;
 const exportsInFlight = 8;
@@ -66,16 +71,11 @@ export class Dataset {
     if (state.nextExport === 0) await this.#store(cluster, 0, this.#encodeNeedle(), needle.traceId, needleSpanId);
     while (state.nextExport < countExports(spans)) {
       const end = Math.min(countExports(spans), state.nextExport + exportsPerRound);
-      let next = state.nextExport;
-      const runSender = async (): Promise<void> => {
-        while (next < end) {
-          const index = next;
-          next += 1;
-          const { traceId, spanId } = this.#workload.ids(index, 0);
-          await this.#store(cluster, index, this.#workload.body(index), traceId, spanId);
-        }
-      };
-      await Promise.all(Array.from({ length: exportsInFlight }, runSender));
+      const indexes = Array.from({ length: end - state.nextExport }, (_, n) => state.nextExport + n);
+      await runWorkers(exportsInFlight, indexes.values(), (index) => {
+        const { traceId, spanId } = this.#workload.ids(index, 0);
+        return this.#store(cluster, index, this.#workload.body(index), traceId, spanId);
+      });
       peakMiB = Math.max(peakMiB, readPeakMiB());
       state.nextExport = end;
       // The step's result is saved together with its last round, so that a resumed step always has work to measure.
@@ -83,7 +83,7 @@ export class Dataset {
       await eventually('packing', async () => (await cluster.fetchPendingBytes()) <= maxPendingBytes, longWait);
       if (performance.now() - reportedAtMs < progressIntervalMs) continue;
       reportedAtMs = performance.now();
-      logProgress(`${(end * spansPerBatch).toLocaleString('en')} spans stored`);
+      logProgress(`${formatCount(end * spansPerBatch)} spans stored`);
     }
     return peakMiB;
   }

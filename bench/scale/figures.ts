@@ -1,4 +1,5 @@
 /** The figures of the scale benchmark, how each may grow with the data, and the report that judges them. */
+import { formatCount } from '../../src/common/format.ts';
 import { formatFigure, formatTable, formatVerdict } from '../harness/table.ts';
 
 /**
@@ -85,7 +86,7 @@ export function judgeStages(stages: readonly Stage[]): { readonly lines: string[
   });
   const header = [
     'Spans',
-    ...stages.map(({ spans }) => spans.toLocaleString('en')),
+    ...stages.map(({ spans }) => formatCount(spans)),
     ...dataRatios.map((ratio) => `ratio (${formatFigure(ratio)})`),
     'target',
     '',

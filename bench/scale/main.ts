@@ -6,6 +6,7 @@ import { mkdirSync, readdirSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { formatCount } from '../../src/common/format.ts';
 import { hourMs, MiB } from '../../src/common/units.ts';
 import { exitWithUsageError, logProgress, parsePositiveInteger } from '../harness/command-line.ts';
 import { getCommit, getMachineInfo } from '../harness/measure.ts';
@@ -90,7 +91,7 @@ const largestSpans = state.stages.at(-1)?.spans ?? 0;
 const capNotes =
   largestSpans === requestedSpans.at(-1)
     ? []
-    : [`The largest size was reduced to ${largestSpans.toLocaleString('en')} spans to fit on the disk.`];
+    : [`The largest size was reduced to ${formatCount(largestSpans)} spans to fit on the disk.`];
 for (const note of capNotes) logProgress(note);
 
 const remaining = state.stages.flatMap((stage) =>
@@ -109,7 +110,7 @@ if (remaining.length > 0) {
       if (!('load' in stage.steps || name === 'load') || (failedStage ?? stage) !== stage) break;
       await cluster.local.startAll();
       await cluster.settle();
-      logProgress(`${stage.spans.toLocaleString('en')} spans: ${name}`);
+      logProgress(`${formatCount(stage.spans)} spans: ${name}`);
       try {
         stage.steps[name] = { commit, figures: await step({ directory, cluster, dataset, state, stage }) };
         checkpoint.save();

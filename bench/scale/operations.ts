@@ -12,14 +12,22 @@ import { fetchPackingStatus } from '../../test/support/node-packing.ts';
 import { createSmallExport } from '../../test/support/otlp-workload.ts';
 import { eventually } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
-import { measureStoredBytes, readChildrenCpuUs, readCpuUs, readMemoryMiB } from '../harness/measure.ts';
-import { percentile } from '../harness/statistics.ts';
-import { sendChecked } from '../packs/query-cases.ts';
+import { sendChecked, postJson } from '../harness/clients.ts';
+import {
+  measureStoredBytes,
+  readChildrenCpuUs,
+  readCpuUs,
+  readMemoryMiB,
+  getPid,
+  startCpuMeter,
+  timeMs,
+} from '../harness/measure.ts';
+import { percentile, sum } from '../harness/statistics.ts';
 import { needle } from './dataset.ts';
 import type { Figures } from './figures.ts';
 import { lookUpSpan, measureStatistics } from './queries.ts';
-import { getPid, longWait, packAfterMs } from './scale-cluster.ts';
-import { type StepContext, timeMs } from './step.ts';
+import { longWait, packAfterMs } from './scale-cluster.ts';
+import type { StepContext } from './step.ts';
 
 const idleMs = 5_000;
 const deletedTraceCount = 20;
@@ -54,10 +62,9 @@ export async function measureRestarts({ cluster }: StepContext): Promise<Figures
 export async function measureResources({ cluster }: StepContext): Promise<Figures> {
   const pids = cluster.nodes.map(getPid);
   const memoryMiB = Math.max(...pids.map(readMemoryMiB));
-  const sumCpuUs = (): number => pids.reduce((sum, pid) => sum + readCpuUs(pid), 0);
-  const startCpuUs = sumCpuUs();
+  const readUsedUs = startCpuMeter(pids);
   await delay(idleMs);
-  const idleCpuPercent = (100 * (sumCpuUs() - startCpuUs)) / (1_000 * idleMs * pids.length);
+  const idleCpuPercent = (100 * readUsedUs()) / (1_000 * idleMs * pids.length);
   const sizes = cluster.nodes.map(({ data }) => measureStoredBytes(data));
   return {
     memoryMiB,
@@ -93,12 +100,7 @@ export async function measureReindex({ cluster }: StepContext): Promise<Figures>
 export async function measureDeletion({ cluster, dataset }: StepContext): Promise<Figures> {
   const { api, http } = cluster.getClients(cluster.pickNode(0));
   const deletionSearchMs = await timeMs(async () => {
-    const { body } = await sendChecked(http, {
-      method: 'POST',
-      path: '/api/v1/deletions/found',
-      headers: { 'content-type': 'application/json' },
-      body: Buffer.from(JSON.stringify({ where: `user.id=${needle.userId}` })),
-    });
+    const { body } = await postJson(http, '/api/v1/deletions/found', { where: `user.id=${needle.userId}` });
     assert.equal((JSON.parse(String(body)) as DeletionPreview).traces, 1);
   });
   const random = new SeededRandom(100 + (await cluster.listDeletions()).length);
@@ -111,7 +113,7 @@ export async function measureDeletion({ cluster, dataset }: StepContext): Promis
   const purgeMs = await timeMs(async () => {
     await sendChecked(http, {
       method: 'POST',
-      path: `/api/v1/deletions?spans=${[...spanCounts.values()].reduce((sum, count) => sum + count)}`,
+      path: `/api/v1/deletions?spans=${sum([...spanCounts.values()])}`,
       headers: { 'content-type': 'application/octet-stream' },
       body: Buffer.from([...spanCounts.keys()].join(''), 'hex'),
     });
@@ -129,7 +131,7 @@ export async function measureReplacement(context: StepContext): Promise<Figures>
   const { leader, follower, term } = await cluster.findRoles();
   await follower.stop();
   rmSync(follower.data, { recursive: true });
-  const startCpuUs = readCpuUs(getPid(leader));
+  const readLeaderUsedUs = startCpuMeter([getPid(leader)]);
   follower.spawn();
   let [isDone, failedRequests, newNodeMemoryMiB] = [false, 0, 0];
   const probe = async (request: () => Promise<void>): Promise<number> => {
@@ -161,7 +163,7 @@ export async function measureReplacement(context: StepContext): Promise<Figures>
     }),
     probe(() => lookUpSpan(context, leader, random)),
   ]);
-  const leaderCpuSeconds = (readCpuUs(getPid(leader)) - startCpuUs) / 1e6;
+  const leaderCpuSeconds = readLeaderUsedUs() / 1e6;
   const newNodeCpuSeconds = readCpuUs(getPid(follower)) / 1e6;
   const elections = (await cluster.findRoles()).term - term;
   // The new node must have every span.

@@ -4,13 +4,14 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import type { GroupsResponse } from '../../src/common/api-types.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
-import { percentile, summarizeLatency } from '../harness/statistics.ts';
+import { sendChecked, fetchJson } from '../harness/clients.ts';
+import { timeMs } from '../harness/measure.ts';
+import { percentile, summarizeLatency, sum, sumBy } from '../harness/statistics.ts';
 import { spansPerBatch } from '../load/load-messages.ts';
-import { sendChecked } from '../packs/query-cases.ts';
 import { runSearch, searchLimit } from '../search/search-client.ts';
 import { needle, spansPerMs } from './dataset.ts';
 import type { Figures } from './figures.ts';
-import { type StepContext, timeMs } from './step.ts';
+import type { StepContext } from './step.ts';
 
 const lookupCount = 600;
 
@@ -63,9 +64,9 @@ export async function measureStatistics(context: StepContext): Promise<Figures> 
   const endMs = state.startMs + dataset.spanCount / spansPerMs;
   const countSpans = async (node: LocalNode, fromMs: number, toMs: number): Promise<number> => {
     const path = `/api/v1/groups?by=service&from=${fromMs}&to=${toMs}`;
-    const { groups, summarisedFrom } = await cluster.fetchJson<GroupsResponse>(node, path);
+    const { groups, summarisedFrom } = await fetchJson<GroupsResponse>(cluster.getClients(node).http, path);
     assert.equal(summarisedFrom, null, `${node.id} returned statistics for only a part of the time range`);
-    return groups.flatMap(({ calls }) => calls).reduce((sum, count) => sum + count, 0);
+    return sum(groups.flatMap(({ calls }) => calls));
   };
   const lastMinuteMs = minuteMs * Math.floor(endMs / minuteMs);
   // A complete minute has the same number of spans at every size.
@@ -73,7 +74,7 @@ export async function measureStatistics(context: StepContext): Promise<Figures> 
   const recent = await repeat(context, 30, async (node) => {
     assert((await countSpans(node, recentMs, recentMs + minuteMs)) > 0, 'no recent spans');
   });
-  const deletedSpans = (await cluster.listDeletions()).reduce((sum, { spans }) => sum + spans, 0);
+  const deletedSpans = sumBy(await cluster.listDeletions(), ({ spans }) => spans);
   const expected = dataset.spanCount - deletedSpans;
   const all = await repeat(context, 9, async (node) => {
     const count = await countSpans(node, state.startMs, lastMinuteMs + 2 * minuteMs);

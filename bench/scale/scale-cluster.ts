@@ -6,16 +6,11 @@ import { hourMs } from '../../src/common/units.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import { fetchPackingStatus } from '../../test/support/node-packing.ts';
 import { eventually, QuorateClient, waitForLeader } from '../../test/support/quorate-client.ts';
-import { sendChecked } from '../packs/query-cases.ts';
+import { fetchJson } from '../harness/clients.ts';
 
 /** Far below the default, so that the run does not wait for spans to age. */
 export const packAfterMs = 10_000;
 export const longWait = { timeoutMs: 6 * hourMs, intervalMs: 100 };
-
-export function getPid({ id, process }: LocalNode): number {
-  if (process?.pid === undefined) throw new Error(`${id} is not running`);
-  return process.pid;
-}
 
 export class ScaleCluster {
   readonly local: LocalCluster;
@@ -63,18 +58,14 @@ export class ScaleCluster {
     return clients;
   }
 
-  /** Rejects unless the status is 200. */
-  async fetchJson<Body>(node: LocalNode, path: string): Promise<Body> {
-    return JSON.parse(String((await sendChecked(this.getClients(node).http, { path })).body)) as Body;
-  }
-
   async findRoles(): Promise<{ leader: LocalNode; follower: LocalNode; term: number }> {
     const { id, term } = await waitForLeader(this.nodes.map((node) => this.getClients(node).api));
     return { leader: this.local.node(id), follower: this.nodes.find((node) => node.id !== id) as LocalNode, term };
   }
 
   async listDeletions(): Promise<readonly Deletion[]> {
-    return (await this.fetchJson<{ deletions: Deletion[] }>(this.pickNode(0), '/api/v1/deletions')).deletions;
+    const { http } = this.getClients(this.pickNode(0));
+    return (await fetchJson<{ deletions: Deletion[] }>(http, '/api/v1/deletions')).deletions;
   }
 
   /** Returns the largest packing backlog of any node. Rejects if packing has failed. */
@@ -85,8 +76,8 @@ export class ScaleCluster {
   /** Resolves once all nodes are voters, and have no packing or purging left to do. */
   async settle(): Promise<void> {
     const isSettled = async (): Promise<boolean> => {
-      const { members } = await this.fetchJson<{ members: { learner: boolean; ready: boolean | null }[] }>(
-        this.pickNode(0),
+      const { members } = await fetchJson<{ members: { learner: boolean; ready: boolean | null }[] }>(
+        this.getClients(this.pickNode(0)).http,
         '/api/v1/cluster',
       );
       return (

@@ -13,9 +13,3 @@ export interface StepContext {
 }
 
 export type Step = (context: StepContext) => Promise<Figures>;
-
-export async function timeMs(operation: () => Promise<unknown>): Promise<number> {
-  const startedMs = performance.now();
-  await operation();
-  return performance.now() - startedMs;
-}

@@ -2,15 +2,15 @@
  * Measures Grafana's queries on a large store: the first page of Traces Drilldown, and TraceQL searches compared with
  * their equivalents in Quorate's query language.
  */
-import type { LocalNode } from '../../cluster/local-node.ts';
-import { HttpClient } from '../../test/support/http.ts';
+import type { HttpClient } from '../../test/support/http.ts';
 import { randomFilter, type FilterPair } from '../../test/support/random-filter.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
+import { sendChecked, requestTimeoutMs } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
-import { readCpuUs } from '../harness/measure.ts';
-import { percentile } from '../harness/statistics.ts';
+import { startCpuMeter } from '../harness/measure.ts';
+import { percentile, sumBy } from '../harness/statistics.ts';
 import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
-import { runSearch, searchLimit, requestTimeoutMs } from './search-client.ts';
+import { runSearch, searchLimit } from './search-client.ts';
 
 const pageReloads = 20;
 const pageTargetMs = 1_000;
@@ -42,27 +42,26 @@ export interface GrafanaResult {
 }
 
 /** Expects a node that has just started, so that the first page load is cold. */
-export async function measureGrafana({ http, process: server }: LocalNode, storedMs: number): Promise<GrafanaResult> {
-  const client = new HttpClient(http);
-  const measure = async <Result>(work: () => Promise<Result>): Promise<Timing & { readonly result: Result }> => {
-    const [startedMs, startCpuUs] = [performance.now(), readCpuUs(server?.pid ?? 0)];
-    const result = await work();
-    return { ms: performance.now() - startedMs, cpuMs: (readCpuUs(server?.pid ?? 0) - startCpuUs) / 1_000, result };
-  };
-  try {
-    const endSeconds = Math.ceil(storedMs / 1_000);
-    const pageLoads: (Timing & { readonly result: number })[] = [];
-    for (let page = 0; page <= pageReloads; page += 1)
-      pageLoads.push(await measure(() => openDrilldown(client, endSeconds)));
-    logProgress('opened Traces Drilldown');
-    const filterResults = await measureFilters(client, measure);
-    logProgress('searched with TraceQL');
-    const [firstPage = { ms: Number.NaN, cpuMs: Number.NaN }, ...reloads] = pageLoads;
-    const partialResponses = pageLoads.reduce((sum, { result }) => sum + result, 0);
-    return { firstPage, pages: reloads, partialResponses, ...filterResults };
-  } finally {
-    client.close();
-  }
+export async function measureGrafana(client: HttpClient, pid: number, storedMs: number): Promise<GrafanaResult> {
+  const endSeconds = Math.ceil(storedMs / 1_000);
+  const loadPage = () => measure(pid, () => openDrilldown(client, endSeconds));
+  const firstPage = await loadPage();
+  const pages = [];
+  for (let reload = 0; reload < pageReloads; reload += 1) pages.push(await loadPage());
+  logProgress('opened Traces Drilldown');
+  const filterResults = await measureFilters(client, pid);
+  logProgress('searched with TraceQL');
+  const partialResponses = sumBy([firstPage, ...pages], ({ result }) => result);
+  return { firstPage, pages, partialResponses, ...filterResults };
+}
+
+async function measure<Result>(
+  pid: number,
+  work: () => Promise<Result>,
+): Promise<Timing & { readonly result: Result }> {
+  const [startedMs, readUsedUs] = [performance.now(), startCpuMeter([pid])];
+  const result = await work();
+  return { ms: performance.now() - startedMs, cpuMs: readUsedUs() / 1_000, result };
 }
 
 /**
@@ -83,19 +82,16 @@ async function openDrilldown(client: HttpClient, endSeconds: number): Promise<nu
     metrics.map(async ({ q, start = endSeconds - 3_600, step = '' }) => {
       const params = new URLSearchParams({ q, step, start: `${start}`, end: `${endSeconds}` });
       const path = `/tempo/api/metrics/query_range?${params.toString()}`;
-      const { status, headers, body } = await client.send({ path, timeoutMs: requestTimeoutMs });
-      if (status !== 200) throw new Error(`${q} returned ${status}: ${body.toString('utf8')}`);
+      const { headers } = await sendChecked(client, { path }, requestTimeoutMs);
       return headers['quorate-partial'] !== undefined;
     }),
   );
   return partialFlags.filter(Boolean).length;
 }
 
-type Measure = <Result>(work: () => Promise<Result>) => Promise<Timing & { readonly result: Result }>;
-
 async function measureFilters(
   client: HttpClient,
-  measure: Measure,
+  pid: number,
 ): Promise<Omit<GrafanaResult, 'firstPage' | 'pages' | 'partialResponses'>> {
   const random = new SeededRandom(seed);
   const completedFilters: GrafanaResult['filters'][number][] = [];
@@ -103,8 +99,8 @@ async function measureFilters(
   let [traceqlTimeouts, sharedTimeouts] = [0, 0];
   for (let index = 0; index < filterCount; index += 1) {
     const filter = randomFilter(random);
-    const runNative = () => measure(() => runSearch(client, filter.native, searchTimeoutMs));
-    const runTraceql = () => measure(() => searchTraceql(client, filter.traceql));
+    const runNative = () => measure(pid, () => runSearch(client, filter.native, searchTimeoutMs));
+    const runTraceql = () => measure(pid, () => searchTraceql(client, filter.traceql));
     // Alternate the order, because the second search finds the blocks in cache.
     const nativeFirst = index % 2 === 0 ? await runNative() : null;
     const inTraceql = await runTraceql();
@@ -113,8 +109,7 @@ async function measureFilters(
       sharedTimeouts += 1;
       continue;
     }
-    const isDone = inTraceql.result !== null;
-    if (!isDone) traceqlTimeouts += 1;
+    if (inTraceql.result === null) traceqlTimeouts += 1;
     else if (String(inTraceql.result) !== String(inNative.result.traceIds.toSorted())) mismatches.push(filter.traceql);
     const toTiming = ({ ms, cpuMs }: Timing): Timing => ({ ms, cpuMs });
     completedFilters.push({ ...filter, inTraceql: toTiming(inTraceql), inNative: toTiming(inNative) });
@@ -135,72 +130,48 @@ async function searchTraceql(client: HttpClient, query: string): Promise<readonl
   return traces.map(({ traceID }) => traceID.padStart(32, '0')).toSorted();
 }
 
-export function renderGrafana({
-  firstPage,
-  pages: reloads,
-  partialResponses,
-  filters: completedFilters,
-  wrong: mismatches,
-  late: traceqlTimeouts,
-  lateInBoth: sharedTimeouts,
-}: GrafanaResult): string[] {
-  const formatPageRow = (label: string, pageLoads: readonly Timing[]): string[] => {
-    const p95 = percentile(
-      pageLoads.map(({ ms }) => ms),
-      0.95,
-    );
-    const formatMedian = (pick: (sample: Timing) => number): string =>
-      formatFigure(percentile(pageLoads.map(pick), 0.5));
+export function renderGrafana(result: GrafanaResult): string[] {
+  const { firstPage, pages, partialResponses, filters, wrong } = result;
+  const computePercentile = (timings: readonly Timing[], field: keyof Timing, quantile: number): number => {
+    const values = timings.map((timing) => timing[field]);
+    return percentile(values, quantile);
+  };
+  const formatPageRow = (label: string, timings: readonly Timing[]): string[] => {
+    const p95 = computePercentile(timings, 'ms', 0.95);
     return [
       label,
-      formatMedian(({ ms }) => ms),
+      formatFigure(computePercentile(timings, 'ms', 0.5)),
       formatFigure(p95),
       `< ${pageTargetMs}`,
-      formatMedian(({ cpuMs }) => cpuMs),
+      formatFigure(computePercentile(timings, 'cpuMs', 0.5)),
       formatVerdict(p95 < pageTargetMs && partialResponses === 0),
     ];
   };
-  const computeP95 = (pick: (sample: GrafanaResult['filters'][number]) => number): number =>
-    percentile(completedFilters.map(pick), 0.95);
-  const formatRatioRow = (label: string, traceql: number, native: number): string[] => [
-    label,
-    formatFigure(traceql),
-    formatFigure(native),
-    formatFigure(traceql / native),
-    `<= ${maxRatio}`,
-    formatVerdict(traceql / native <= maxRatio),
-  ];
+  const traceqlTimings = filters.map(({ inTraceql }) => inTraceql);
+  const nativeTimings = filters.map(({ inNative }) => inNative);
+  const formatRatioRow = (label: string, field: keyof Timing): string[] => {
+    const traceql = computePercentile(traceqlTimings, field, 0.95);
+    const native = computePercentile(nativeTimings, field, 0.95);
+    const ratio = traceql / native;
+    return [label, ...[traceql, native, ratio].map(formatFigure), `<= ${maxRatio}`, formatVerdict(ratio <= maxRatio)];
+  };
   return [
     '',
     "Traces Drilldown's first page over one hour, six concurrent metrics queries:",
     ...formatTable(
       ['', 'p50 ms', 'p95 ms', 'target', 'CPU ms', ''],
-      [
-        formatPageRow('first load after node startup', [firstPage]),
-        formatPageRow(`${reloads.length} reloads`, reloads),
-      ],
+      [formatPageRow('first load after node startup', [firstPage]), formatPageRow(`${pages.length} reloads`, pages)],
     ),
     `${partialResponses} responses were sampled or incomplete.`,
     '',
-    `${completedFilters.length} random filters, in TraceQL and in Quorate's query language:`,
+    `${filters.length} random filters, in TraceQL and in Quorate's query language:`,
     ...formatTable(
       ['95th percentile', 'TraceQL', 'Quorate', 'ratio', 'target', ''],
-      [
-        formatRatioRow(
-          'CPU ms',
-          computeP95((sample) => sample.inTraceql.cpuMs),
-          computeP95((sample) => sample.inNative.cpuMs),
-        ),
-        formatRatioRow(
-          'ms',
-          computeP95((sample) => sample.inTraceql.ms),
-          computeP95((sample) => sample.inNative.ms),
-        ),
-      ],
+      [formatRatioRow('CPU ms', 'cpuMs'), formatRatioRow('ms', 'ms')],
     ),
-    mismatches.length === 0
+    wrong.length === 0
       ? 'Both languages returned the same traces.'
-      : `WRONG: ${mismatches.length} filters returned different traces, for example ${mismatches[0]}`,
-    `${traceqlTimeouts} filters timed out after ${searchTimeoutMs / 1_000} s in TraceQL only. ${sharedTimeouts} others timed out in Quorate's query language and are excluded.`,
+      : `WRONG: ${wrong.length} filters returned different traces, for example ${wrong[0]}`,
+    `${result.late} filters timed out after ${searchTimeoutMs / 1_000} s in TraceQL only. ${result.lateInBoth} others timed out in Quorate's query language and are excluded.`,
   ];
 }

@@ -3,6 +3,7 @@
  * 5,000 spans per second). Ingesting that many would take too long, so the search store's index windows are copied with
  * shifted timestamps until they cover that count. Every copy refers to the original blocks.
  */
+import { formatCount } from '../../src/common/format.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 import type { KeyValueStore } from '../../src/platform/key-value.ts';
 import type { Platform } from '../../src/platform/platform.ts';
@@ -12,7 +13,7 @@ import type { SpanCondition } from '../../src/query/language/query.ts';
 import { search } from '../../src/query/search/search.ts';
 import { createReadView, type PinnedLog } from '../../src/query/read-view.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
-import type { TimeRange } from '../../src/store/blocks/block-summary.ts';
+import type { SpanTimes, TimeRange } from '../../src/store/blocks/block-summary.ts';
 import {
   decodeFlushRecord,
   decodeTimes,
@@ -36,16 +37,15 @@ import { Visibility } from '../../src/query/visibility.ts';
 import { logProgress } from '../harness/command-line.ts';
 import { type RoundStats, summarizeRounds } from '../harness/statistics.ts';
 import { formatRoundStats } from '../harness/table.ts';
-import type { SpanTimes } from '../../src/store/blocks/block-summary.ts';
 
 const targetSpans = 3e9;
 const spansPerSecond = 5_000;
 const searchTimeoutMs = 2_000;
 const runCount = 5;
-/** The only filter shard that is copied. */
+/** The only shard of the attribute Bloom filters that is copied. */
 const copiedShard = 0;
 const copyStoreName = 'bench-windows';
-const recordsPerBatch = 64;
+const windowsPerSync = 64;
 
 export interface ReachResult {
   /** Number of spans that the copied windows represent. */
@@ -65,14 +65,8 @@ interface SourceWindow {
   readonly filterShard: Uint8Array;
 }
 
-export interface ReachOptions {
-  /** Data directory of the stopped node whose windows are copied. */
-  readonly dataDir: string;
-  readonly spanCount: number;
-}
-
-/** Creates a temporary key-value store in the node's data directory, and removes it afterward. */
-export async function measureReach({ dataDir, spanCount }: ReachOptions): Promise<ReachResult> {
+/** Copies the windows of a stopped node into a temporary key-value store in its data directory. */
+export async function measureReach(dataDir: string, spanCount: number): Promise<ReachResult> {
   const platform = await openRealPlatform({ dataDir });
   const index = await platform.disk.openKeyValue('index');
   const source = await readWindows(index);
@@ -122,7 +116,7 @@ export async function measureReach({ dataDir, spanCount }: ReachOptions): Promis
 
 export function renderReach({ spans, windows, hours, cpuMs, blocksOpened }: ReachResult): string[] {
   return [
-    `Search for a rare value in ${(spans / 1e9).toFixed(1)} billion spans at ${spansPerSecond.toLocaleString('en')} spans/s (${windows.toLocaleString('en')} copied index windows): ` +
+    `Search for a rare value in ${(spans / 1e9).toFixed(1)} billion spans at ${formatCount(spansPerSecond)} spans/s (${formatCount(windows)} copied index windows): ` +
       `covers ${formatRoundStats(hours)} hours of history in 2 s, with ${formatRoundStats(cpuMs)} ms of CPU time and ${formatRoundStats(blocksOpened)} blocks opened`,
   ];
 }
@@ -171,10 +165,10 @@ async function readWindows(index: KeyValueStore): Promise<SourceWindow[]> {
       summaryKey(windowNumber),
       filterKey(windowNumber, copiedShard),
     ];
-    const [window, ...sealedRecords] = await index.getMany(keys);
+    const [window, ...records] = await index.getMany(keys);
     // The last window may contain no blocks, only the entry that a new leader appends.
-    if (sealedRecords.some((record) => record === undefined || record.length <= checksumBytes)) continue;
-    const [times, summary, filterShard] = sealedRecords.map((bytes, position) =>
+    if (records.some((record) => record === undefined || record.length <= checksumBytes)) continue;
+    const [times, summary, filterShard] = records.map((bytes, position) =>
       verifyRecord(keys[position + 1] as Uint8Array, bytes as Uint8Array, `window ${windowNumber}`),
     );
     windows.push({
@@ -248,7 +242,7 @@ async function copyWindows(
       [filterKey(windowNumber, copiedShard), original.filterShard],
     ] as const;
     const puts = records.map(([key, bytes]) => ({ type: 'put', key, value: addRecordChecksum(key, bytes) }) as const);
-    await store.batch(puts, { sync: windowNumber % recordsPerBatch === 0 });
+    await store.batch(puts, { sync: windowNumber % windowsPerSync === 0 });
   }
   return {
     windows,

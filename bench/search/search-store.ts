@@ -5,10 +5,11 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
-import { HttpClient } from '../../test/support/http.ts';
+import { formatCount } from '../../src/common/format.ts';
+import type { HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
+import { withClient, postExport } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
-import { postExport } from '../load/sender.ts';
 
 export const spansPerBlock = 1_536;
 /** Number of times that the workload repeats its attributes, with new IDs and later timestamps. */
@@ -41,7 +42,7 @@ export async function fillSearchStore(directory: string, spans: number): Promise
   const cluster = await prepareSearchCluster(directory);
   try {
     await cluster.startAll();
-    const store = await fill(cluster.nodes[0]?.http ?? '', spans);
+    const store = await withClient(cluster.node('n1').http, (client) => fill(client, spans));
     await cluster.stop();
     writeFileSync(metadataPath, `${JSON.stringify(store)}\n`);
     return store;
@@ -50,29 +51,24 @@ export async function fillSearchStore(directory: string, spans: number): Promise
   }
 }
 
-async function fill(url: string, targetSpans: number): Promise<SearchStore> {
-  logProgress(`generating ${targetSpans.toLocaleString('en')} spans`);
+async function fill(client: HttpClient, targetSpans: number): Promise<SearchStore> {
+  logProgress(`generating ${formatCount(targetSpans)} spans`);
   const batchCount = Math.ceil(targetSpans / repetitions / spansPerBlock);
   const blockCount = batchCount * repetitions;
   // Make the newest span start now, so that no timestamp is in the future.
   const startMs = Date.now() - (1_000 * blockCount * spansPerBlock) / spansPerSecond;
   const workload = new OtlpWorkload({ seed, batches: batchCount, spansPerBatch: spansPerBlock, startMs });
-  const client = new HttpClient(url);
   let otlpBytes = 0;
-  try {
-    let body = workload.body(0);
-    for (let block = 1; block <= blockCount; block += 1) {
-      // Send one export at a time, so that each becomes its own block.
-      const response = postExport(client, body, timeoutMs);
-      otlpBytes += body.length;
-      body = workload.body(block);
-      const status = await response;
-      if (status !== 200) throw new Error(`an export failed with ${status}`);
-      if (block % batchCount === 0 && (block / batchCount) % 5 === 0)
-        logProgress(`${(block * spansPerBlock).toLocaleString('en')} spans stored`);
-    }
-  } finally {
-    client.close();
+  let body = workload.body(0);
+  for (let block = 1; block <= blockCount; block += 1) {
+    // Send one export at a time, so that each becomes its own block.
+    const response = postExport(client, body, timeoutMs);
+    otlpBytes += body.length;
+    body = workload.body(block);
+    const status = await response;
+    if (status !== 200) throw new Error(`an export failed with ${status}`);
+    if (block % batchCount === 0 && (block / batchCount) % 5 === 0)
+      logProgress(`${formatCount(block * spansPerBlock)} spans stored`);
   }
   return { spans: blockCount * spansPerBlock, otlpBytes, storedMs: Date.now() };
 }

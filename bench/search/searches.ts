@@ -3,14 +3,14 @@
  * pages are followed, because only a complete result counts.
  */
 import { loadavg } from 'node:os';
-import type { LocalNode } from '../../cluster/local-node.ts';
-import { HttpClient } from '../../test/support/http.ts';
+import type { HttpClient } from '../../test/support/http.ts';
+import { withClient, fetchJson, requestTimeoutMs } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
-import { readCpuUs } from '../harness/measure.ts';
+import { getPid, startCpuMeter } from '../harness/measure.ts';
 import { percentile } from '../harness/statistics.ts';
 import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
 import { type GrafanaResult, measureGrafana, renderGrafana } from './grafana.ts';
-import { type SearchOutcome, runSearch, fetchTracesApi, searchLimit } from './search-client.ts';
+import { type SearchOutcome, runSearch, searchLimit } from './search-client.ts';
 import { measureReach, type ReachResult, renderReach } from './search-reach.ts';
 import { fillSearchStore, prepareSearchCluster, type SearchStore } from './search-store.ts';
 
@@ -41,13 +41,8 @@ export interface SearchesResult extends SearchStore {
   readonly grafana: GrafanaResult;
 }
 
-interface SearchCase {
-  /** The row's label. */
-  readonly what: string;
-  /** Target for the p95 latency. Defaults to `defaultTargetMs`. */
-  readonly barMs?: number;
-  /** Minimum number of traces that a correct result contains. Defaults to 0. */
-  readonly tracesMin?: number;
+/** `barMs` defaults to `defaultTargetMs`, and `tracesMin` to 0. */
+interface SearchCase extends Pick<SearchRow, 'what'>, Partial<Pick<SearchRow, 'barMs' | 'tracesMin'>> {
   readonly query: (run: number) => string;
 }
 
@@ -58,57 +53,45 @@ const slowTargetMs = 500;
 export async function measureSearches(directory: string, spans: number): Promise<SearchesResult> {
   const store = await fillSearchStore(directory, spans);
   const cluster = await prepareSearchCluster(directory);
-  const node = cluster.nodes[0] as LocalNode;
+  const node = cluster.node('n1');
   try {
     await cluster.startAll();
-    const grafana = await measureGrafana(node, store.storedMs);
-    const searchResults = await runSearches(node);
+    const grafana = await withClient(node.http, (client) => measureGrafana(client, getPid(node), store.storedMs));
+    const rows = await withClient(node.http, (client) => runSearches(client, getPid(node)));
+    const [loadAverage = Number.NaN] = loadavg();
     await cluster.stop();
-    return {
-      ...store,
-      ...searchResults,
-      grafana,
-      reach: await measureReach({ dataDir: node.data, spanCount: store.spans }),
-    };
+    return { ...store, rows, loadAverage, grafana, reach: await measureReach(node.data, store.spans) };
   } finally {
     await cluster.stop();
   }
 }
 
-async function runSearches({
-  http,
-  process: server,
-}: LocalNode): Promise<Pick<SearchesResult, 'rows' | 'loadAverage'>> {
-  const client = new HttpClient(http);
-  try {
-    const searches = createSearchCases(
-      await fetchRareValues(client, 'order.id'),
-      await fetchRareValues(client, 'request.id'),
-    );
-    // Warm up, because the first search of each kind includes JIT compilation.
-    for (const { query } of searches) await runSearch(client, query(runCount));
-    const rows: SearchRow[] = [];
-    for (const { what, query, ...expected } of searches) {
-      const startCpuUs = readCpuUs(server?.pid ?? 0);
-      const outcomes: SearchOutcome[] = [];
-      for (let run = 0; run < runCount; run += 1) outcomes.push(await runSearch(client, query(run)));
-      rows.push({
-        what,
-        query: query(0),
-        barMs: defaultTargetMs,
-        tracesMin: 0,
-        ...expected,
-        ms: outcomes.map(({ elapsedMs }) => elapsedMs),
-        cpuMs: (readCpuUs(server?.pid ?? 0) - startCpuUs) / 1_000 / runCount,
-        traces: Math.min(...outcomes.map(({ traceIds }) => traceIds.length)),
-        pages: Math.max(...outcomes.map(({ pageCount }) => pageCount)),
-      });
-      logProgress(`searched for ${query(0)}`);
-    }
-    return { rows, loadAverage: loadavg()[0] ?? Number.NaN };
-  } finally {
-    client.close();
+async function runSearches(client: HttpClient, pid: number): Promise<SearchRow[]> {
+  const searches = createSearchCases(
+    await fetchRareValues(client, 'order.id'),
+    await fetchRareValues(client, 'request.id'),
+  );
+  // Warm up, because the first search of each kind includes JIT compilation.
+  for (const { query } of searches) await runSearch(client, query(runCount));
+  const rows: SearchRow[] = [];
+  for (const { what, query, ...expected } of searches) {
+    const readUsedUs = startCpuMeter([pid]);
+    const outcomes: SearchOutcome[] = [];
+    for (let run = 0; run < runCount; run += 1) outcomes.push(await runSearch(client, query(run)));
+    rows.push({
+      what,
+      query: query(0),
+      barMs: defaultTargetMs,
+      tracesMin: 0,
+      ...expected,
+      ms: outcomes.map(({ elapsedMs }) => elapsedMs),
+      cpuMs: readUsedUs() / 1_000 / runCount,
+      traces: Math.min(...outcomes.map(({ traceIds }) => traceIds.length)),
+      pages: Math.max(...outcomes.map(({ pageCount }) => pageCount)),
+    });
+    logProgress(`searched for ${query(0)}`);
   }
+  return rows;
 }
 
 /** Returns typical queries for the workload in test/support/shop-model.ts. */
@@ -155,7 +138,7 @@ function createSearchCases(orderIds: readonly string[], requestIds: readonly str
 async function fetchRareValues(client: HttpClient, key: string): Promise<string[]> {
   const values = new Set<string>();
   for (const traceId of (await runSearch(client, `${key}=*`)).traceIds) {
-    const trace = JSON.stringify(await fetchTracesApi<object>(client, `/${traceId}`));
+    const trace = JSON.stringify(await fetchJson(client, `/api/v1/traces/${traceId}`, requestTimeoutMs));
     for (const [, value = ''] of trace.matchAll(new RegExp(`"key":"${key}","value":\\{"stringValue":"([^"]+)"`, 'g')))
       values.add(value);
   }

@@ -5,12 +5,12 @@
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { performance } from 'node:perf_hooks';
 import { promisify } from 'node:util';
 import { toParquetKey } from '../../src/archive/file-name.ts';
 import { openObjectStore } from '../../src/archive/process/object-store/store-ownership.ts';
 import { readTraceFromFile } from '../../src/archive/process/parquet/read-trace.ts';
 import { createWritingProcess } from '../../src/archive/process/writing-process.ts';
+import { formatCount } from '../../src/common/format.ts';
 import { limits } from '../../src/common/limits.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
@@ -20,7 +20,7 @@ import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { logProgress } from '../harness/command-line.ts';
 import { readCpuUs, readMemoryMiB } from '../harness/measure.ts';
-import { summarizeLatency, type LatencyStats } from '../harness/statistics.ts';
+import { summarizeLatency, type LatencyStats, sumBy } from '../harness/statistics.ts';
 import { formatFigure, formatTable } from '../harness/table.ts';
 import { spansPerBlock } from '../search/search-store.ts';
 
@@ -79,21 +79,20 @@ export async function measureArchive(directory: string, spans: number): Promise<
       files.push(
         ...(await worker.write({ ...task, readBlocks: generateEntries, readAdjacentBlocks: async function* () {} })),
       );
-      logProgress(`${files.reduce((sum, file) => sum + file.spans, 0).toLocaleString('en')} spans archived`);
+      logProgress(`${formatCount(sumBy(files, (file) => file.spans))} spans archived`);
     }
-    cpuUs = listChildPids(process.pid).reduce((sum, pid) => sum + readCpuUs(pid), 0);
+    cpuUs = sumBy(listChildPids(process.pid), readCpuUs);
   } finally {
     await worker.close();
   }
-  const sum = (field: 'spans' | 'bytes' | 'filterBytes'): number =>
-    files.reduce((total, file) => total + file[field], 0);
+  const archivedSpans = sumBy(files, (file) => file.spans);
   return {
-    spans: sum('spans'),
+    spans: archivedSpans,
     files: files.length,
     otlpBytesPerSpan: workload.averageBytes / spansPerBlock,
-    bytesPerSpan: sum('bytes') / sum('spans'),
-    filterBytesPerSpan: sum('filterBytes') / sum('spans'),
-    cpuUsPerSpan: cpuUs / sum('spans'),
+    bytesPerSpan: sumBy(files, ({ bytes }) => bytes) / archivedSpans,
+    filterBytesPerSpan: sumBy(files, ({ filterBytes }) => filterBytes) / archivedSpans,
+    cpuUsPerSpan: cpuUs / archivedSpans,
     memoryMiB: peakMemoryMiB,
     lookupMs: summarizeLatency(await measureLookups(archiveDirectory, files[0] as ArchivedFile, traceIds)),
     queries: await measureQueries(archiveDirectory, traceIds[0]?.toString('hex') ?? ''),
@@ -173,17 +172,17 @@ async function measureQueries(archiveDirectory: string, traceId: string): Promis
 export function renderArchive({ lookupMs, queries, ...result }: ArchiveResult): string[] {
   const rows = [
     ['bytes per span', formatFigure(result.bytesPerSpan)],
-    ['filter bytes per span', formatFigure(result.filterBytesPerSpan)],
+    ['Bloom filter bytes per span', formatFigure(result.filterBytesPerSpan)],
     ['CPU us per span', formatFigure(result.cpuUsPerSpan)],
     ['peak memory of the writer process, MiB', formatFigure(result.memoryMiB)],
     [
       'trace lookup in a known row group, p50 / max, ms',
       `${formatFigure(lookupMs.p50)} / ${formatFigure(lookupMs.max)}`,
     ],
-    ...(queries ?? []).map(({ what: label, ms }) => [`DuckDB with one thread: ${label}, ms`, formatFigure(ms)]),
+    ...(queries ?? []).map(({ what, ms }) => [`DuckDB with one thread: ${what}, ms`, formatFigure(ms)]),
   ];
   return [
-    `Archive of ${result.spans.toLocaleString('en')} spans in ${result.files} files on the local disk:`,
+    `Archive of ${formatCount(result.spans)} spans in ${result.files} files on the local disk:`,
     ...formatTable(['', ''], rows).slice(1),
     ...(queries === null ? ['DuckDB is not on the PATH, so its queries were not measured.'] : []),
   ];

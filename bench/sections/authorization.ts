@@ -11,8 +11,9 @@ import { realClock as clock } from '../../src/platform/real/clock.ts';
 import { IdentityProvider } from '../../test/support/identity-provider.ts';
 import { deriveTestToken } from '../../test/support/secrets.ts';
 import { writeOidcFiles } from '../../test/support/oidc-files.ts';
-import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
-import { formatFigure, formatTable } from '../harness/table.ts';
+import type { SectionContext } from '../harness/section-context.ts';
+import { summarizeRatios } from '../harness/statistics.ts';
+import { formatFigure, formatTable, formatMedian } from '../harness/table.ts';
 
 /**
  * Microseconds per request, one value per round: for a static token (`token`), a cached signed token (`signed`), and a
@@ -28,7 +29,7 @@ const requestCount = 200_000;
 /** Number of requests with a signed token that is not cached (not seen in the last minute). */
 const uncachedRequestCount = 2_000;
 
-export async function measureAuthorization(rounds: number): Promise<AuthorizationResult> {
+export async function measureAuthorization({ rounds }: SectionContext): Promise<AuthorizationResult> {
   const provider = await IdentityProvider.start();
   const files = writeOidcFiles(provider.url, provider.url);
   const warnings = { warn: () => undefined };
@@ -38,10 +39,8 @@ export async function measureAuthorization(rounds: number): Promise<Authorizatio
     const authorization = `Bearer ${token}`;
     return { headers: { authorization }, rawHeaders: ['authorization', authorization], socket: undefined };
   };
-  const [staticRequest, signedRequest] = [
-    createRequest(deriveTestToken('shop')),
-    createRequest(await provider.fetchClientToken()),
-  ];
+  const staticRequest = createRequest(deriveTestToken('shop'));
+  const signedRequest = createRequest(await provider.fetchClientToken());
   const measureMeanUs = async (count: number, authorize: () => unknown): Promise<number> => {
     const startedMs = performance.now();
     for (let n = 0; n < count; n += 1) {
@@ -70,21 +69,12 @@ export async function measureAuthorization(rounds: number): Promise<Authorizatio
   return result;
 }
 
-export function renderAuthorization({ token, signed, first: uncachedUs }: AuthorizationResult): string[] {
-  const formatRow = (name: string, us: readonly number[]): string[] => [
-    name,
-    formatFigure(summarizeRounds(us).median),
+export function renderAuthorization({ token, signed, first }: AuthorizationResult): string[] {
+  const cases = { 'static token': token, 'signed token, cached': signed, 'signed token, uncached': first };
+  const rows = Object.entries(cases).map(([label, us]) => [
+    label,
+    formatMedian(us),
     formatFigure(summarizeRatios(us, token).median),
-  ];
-  return [
-    'authorization only, microseconds per request:',
-    ...formatTable(
-      ['', 'us', 'ratio'],
-      [
-        formatRow('static token', token),
-        formatRow('signed token, cached', signed),
-        formatRow('signed token, uncached', uncachedUs),
-      ],
-    ),
-  ];
+  ]);
+  return ['authorization only, microseconds per request:', ...formatTable(['', 'us', 'ratio'], rows)];
 }

@@ -9,19 +9,16 @@
  */
 import { join } from 'node:path';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
+import { formatCount } from '../../src/common/format.ts';
+import { getJson } from '../../test/support/json-spans.ts';
 import { eventually } from '../../test/support/quorate-client.ts';
 import { logProgress } from '../harness/command-line.ts';
+import type { SectionContext } from '../harness/section-context.ts';
+import { sumBy } from '../harness/statistics.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
-import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
-import type { Testbed } from '../harness/testbed.ts';
+import { formatComparison, type Phase, runPhase, type Comparison, phaseMetrics } from '../harness/phases.ts';
 import { formatTable } from '../harness/table.ts';
 import { type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
-
-/** One phase per round, without an archive (`without`) and with one (`beside`). */
-interface Comparison {
-  readonly without: Phase[];
-  readonly beside: Phase[];
-}
 
 export interface BesideArchiveResult {
   /** The two clusters receive the full load alternately. */
@@ -42,10 +39,7 @@ const createLoad = (bytesPerSecond: number): LoadShape => ({
 const archiveInterval = '5s';
 const warmUpSeconds = 5;
 
-export async function measureBesideArchive(
-  testbed: Testbed,
-  { rounds, seconds }: RunOptions,
-): Promise<BesideArchiveResult> {
+export async function measureBesideArchive({ testbed, rounds, seconds }: SectionContext): Promise<BesideArchiveResult> {
   logProgress('starting a cluster with an archive, and one without');
   const environment = { QUORATE_ARCHIVE: join(testbed.directory, 'files'), QUORATE_ARCHIVE_EVERY: archiveInterval };
   const baselineCluster = await testbed.startQuorate({}, { name: 'plain' });
@@ -61,9 +55,7 @@ export async function measureBesideArchive(
     eventually(
       'all spans to be archived',
       async () => (await fetchArchivedSpanCount(archivingCluster)) >= archivingCluster.acked.spans,
-      {
-        timeoutMs: 120_000,
-      },
+      { timeoutMs: 120_000 },
     );
   const alternating: Comparison = { without: [], beside: [] };
   const concurrent: Comparison = { without: [], beside: [] };
@@ -87,39 +79,30 @@ export async function measureBesideArchive(
 }
 
 async function fetchArchivedSpanCount({ cluster }: QuorateUnderTest): Promise<number> {
-  const response = await fetch(`${cluster.nodes[0]?.http}/api/v1/cluster`);
-  return ((await response.json()) as { readonly archive: ArchiveStatus | null }).archive?.spans ?? 0;
+  const status = await getJson<{ archive: ArchiveStatus | null }>(`${cluster.node('n1').http}/api/v1/cluster`);
+  return status.archive?.spans ?? 0;
 }
 
-export function renderBesideArchive({
-  byTurns: alternating,
-  together: concurrent,
-  archived: archivedSpanCount,
-}: BesideArchiveResult): string[] {
-  const allPhases = [alternating, concurrent].flatMap(({ without: baseline, beside: withArchive }) => [
-    ...baseline,
-    ...withArchive,
-  ]);
-  const sum = (pick: (phase: Phase) => number, phases = allPhases): number =>
-    phases.reduce((total, phase) => total + pick(phase), 0);
-  const ackedSpans = sum(({ load }) => load.spansAcked, [...alternating.beside, ...concurrent.beside]);
+export function renderBesideArchive({ byTurns, together, archived }: BesideArchiveResult): string[] {
+  const archivingPhases = [...byTurns.beside, ...together.beside];
+  const phases = [...byTurns.without, ...together.without, ...archivingPhases];
+  const ackedSpans = sumBy(archivingPhases, ({ load }) => load.spansAcked);
   return [
     `Latency in ms while archiving one file every ${archiveInterval}:`,
-    ...renderComparison('alternating, full load', alternating),
-    ...renderComparison('concurrent, half load each', concurrent),
-    `${archivedSpanCount.toLocaleString('en')} of ${ackedSpans.toLocaleString('en')} spans were archived during the measurement. ` +
-      `${sum(({ elections }) => elections)} elections, ${sum(({ load }) => load.lookupsWrong)} incorrect lookups.`,
+    ...renderComparison('alternating, full load', byTurns),
+    ...renderComparison('concurrent, half load each', together),
+    `${formatCount(archived)} of ${formatCount(ackedSpans)} spans were archived during the measurement. ` +
+      `${sumBy(phases, ({ elections }) => elections)} elections, ${sumBy(phases, ({ load }) => load.lookupsWrong)} incorrect lookups.`,
   ];
 }
 
-function renderComparison(name: string, { without: baseline, beside: withArchive }: Comparison): string[] {
-  const metrics: readonly (readonly [string, (phase: Phase) => number])[] = [
-    ['lookup p50', ({ load }) => load.lookup.p50],
-    ['lookup p99', ({ load }) => load.lookup.p99],
-    ['export p50', ({ load }) => load.ack.p50],
-    ['export p99', ({ load }) => load.ack.p99],
-    ['leader event-loop delay p99', ({ leaderLoopDelayP99Ms }) => leaderLoopDelayP99Ms],
-  ];
-  const rows = metrics.map(([label, pick]) => [label, ...formatComparison(baseline, withArchive, pick)]);
+function renderComparison(name: string, { without, beside }: Comparison): string[] {
+  const rows = Object.entries({
+    'lookup p50': phaseMetrics.lookupP50Ms,
+    'lookup p99': phaseMetrics.lookupP99Ms,
+    'export p50': phaseMetrics.ackP50Ms,
+    'export p99': phaseMetrics.ackP99Ms,
+    'leader event-loop delay p99': phaseMetrics.loopDelayP99Ms,
+  }).map(([label, metric]) => [label, ...formatComparison(without, beside, metric)]);
   return formatTable([name, 'without archiving', 'with archiving', 'ratio'], rows);
 }

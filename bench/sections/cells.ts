@@ -8,13 +8,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalGateway } from '../../cluster/local-gateway.ts';
 import { logProgress } from '../harness/command-line.ts';
-import { readCpuUs } from '../harness/measure.ts';
-import type { RunOptions } from '../harness/phases.ts';
+import { getPid, startCpuMeter } from '../harness/measure.ts';
+import type { SectionContext } from '../harness/section-context.ts';
 import { startGateway } from '../harness/testbed.ts';
-import { summarizeRounds } from '../harness/statistics.ts';
-import { formatRoundStats, formatTable } from '../harness/table.ts';
+import { sum } from '../harness/statistics.ts';
+import { formatTable, formatRounds } from '../harness/table.ts';
 import { LoadGenerator } from '../load/generator.ts';
-import { openLoop, spansPerBatch } from '../load/load-messages.ts';
+import { openLoop, spansPerBatch, toGatewayTarget } from '../load/load-messages.ts';
 
 /** One measurement with a given number of cells. */
 interface Round {
@@ -38,7 +38,7 @@ const warmUpSeconds = 2;
 /** The gateway reloads the cells file every second. */
 const reloadWaitMs = 1_500;
 
-export async function measureCells(directory: string, { rounds, seconds }: RunOptions): Promise<CellsResult> {
+export async function measureCells({ testbed: { directory }, rounds, seconds }: SectionContext): Promise<CellsResult> {
   const file = join(directory, 'cells.json');
   const environment = { QUORATE_PACK_AFTER: 'off', QUORATE_LOG_LEVEL: 'warn' };
   const clusters: LocalCluster[] = [];
@@ -60,12 +60,7 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
     }
     activateCells(maxCells);
     gateway = await startGateway(['--cells', file]);
-    await generator.setUp({
-      target: { kind: 'quorate', nodes: [{ http: gateway.http, grpc: gateway.grpc }], credentials: null },
-      batches: 96,
-      spansPerBatch,
-      seed: 14,
-    });
+    await generator.setUp({ target: toGatewayTarget(gateway), batches: 96, spansPerBatch, seed: 14 });
     const runLoad = (cellCount: number, durationSeconds: number) =>
       generator.run({ seconds: durationSeconds, ...openLoop(cellCount * bytesPerSecond) });
     const results: Round[][] = Array.from({ length: maxCells }, () => []);
@@ -75,14 +70,10 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
         activateCells(cellCount);
         await delay(reloadWaitMs);
         await runLoad(cellCount, warmUpSeconds);
-        const readCellCpuUs = (): number[] =>
-          clusters
-            .slice(0, cellCount)
-            .map(({ nodes }) => nodes.reduce((sum, { process: child }) => sum + readCpuUs(child?.pid ?? 0), 0));
-        const startCpuUs = readCellCpuUs();
+        const cpuMeters = clusters.slice(0, cellCount).map(({ nodes }) => startCpuMeter(nodes.map(getPid)));
         const { spansAcked } = await runLoad(cellCount, seconds);
-        const usedUs = readCellCpuUs().map((us, index) => us - (startCpuUs[index] ?? 0));
-        const totalUs = usedUs.reduce((sum, us) => sum + us, 0);
+        const usedUs = cpuMeters.map((readUsedUs) => readUsedUs());
+        const totalUs = sum(usedUs);
         results[cellCount - 1]?.push({
           spansPerSecond: spansAcked / seconds,
           cpuUsPerSpan: totalUs / spansAcked,
@@ -100,8 +91,6 @@ export async function measureCells(directory: string, { rounds, seconds }: RunOp
 export function renderCells({ rounds }: CellsResult): string[] {
   const [singleCellRounds = []] = rounds;
   const rows = rounds.map((cellRounds, index) => {
-    const formatMetric = (read: (round: Round) => number): string =>
-      formatRoundStats(summarizeRounds(cellRounds.map(read)));
     // Compare each round with the same round of the single-cell run.
     const efficiency = cellRounds.map(
       ({ cpuUsPerSpan, busiest }, round) =>
@@ -109,10 +98,10 @@ export function renderCells({ rounds }: CellsResult): string[] {
     );
     return [
       String(index + 1),
-      formatMetric(({ spansPerSecond }) => spansPerSecond / 1_000),
-      formatMetric(({ cpuUsPerSpan }) => cpuUsPerSpan),
-      formatMetric(({ busiest }) => busiest),
-      `${formatRoundStats(summarizeRounds(efficiency))}%`,
+      formatRounds(cellRounds.map(({ spansPerSecond }) => spansPerSecond / 1_000)),
+      formatRounds(cellRounds.map(({ cpuUsPerSpan }) => cpuUsPerSpan)),
+      formatRounds(cellRounds.map(({ busiest }) => busiest)),
+      `${formatRounds(efficiency)}%`,
     ];
   });
   return [

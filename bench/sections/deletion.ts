@@ -3,21 +3,23 @@
  * Meanwhile, a client sends exports, lookups and statistics queries.
  */
 import { execFile } from 'node:child_process';
-import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { currentProgramPath } from '../../cluster/local-process.ts';
 import type { DeletionPreview, Deletion } from '../../src/common/api-types.ts';
+import { formatCount } from '../../src/common/format.ts';
+import { limits } from '../../src/common/limits.ts';
 import { nsPerMs } from '../../src/common/units.ts';
+import { getJson } from '../../test/support/json-spans.ts';
 import { createSmallExport } from '../../test/support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../../test/support/protobuf-writer.ts';
 import { eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { encodeAttribute } from '../../test/support/shop-model.ts';
 import { logProgress } from '../harness/command-line.ts';
+import type { SectionContext } from '../harness/section-context.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { readMemoryMiB } from '../harness/measure.ts';
-import type { Testbed } from '../harness/testbed.ts';
 import { summarizeLatency, type LatencyStats } from '../harness/statistics.ts';
 import { formatFigure, formatTable } from '../harness/table.ts';
 
@@ -44,12 +46,13 @@ const userFilter = 'user.id=4711';
 const tracesPerExport = 1_000;
 const waitOptions = { timeoutMs: 3_600_000 };
 
-export async function measureDeletion(testbed: Testbed, traceCount: number): Promise<DeletionResult> {
+export async function measureDeletion({ testbed, spans = 2_000_000 }: SectionContext): Promise<DeletionResult> {
+  const traceCount = Math.min(limits.deletionTracesMax, Math.ceil(spans / 2));
   const quorate = await testbed.startQuorate({}, { name: 'deleting' });
   const clients = quorate.cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   const [client] = clients as [QuorateClient];
-  logProgress(`storing ${traceCount.toLocaleString('en')} traces for one user, and an equal number for other users`);
-  const { targeted: targetedIds, unrelated: unrelatedIds } = await storeTraces(client, traceCount);
+  logProgress(`storing ${formatCount(traceCount)} traces for one user, and an equal number for other users`);
+  const { targetedIds, unrelatedIds } = await storeTraces(client, traceCount);
   const { term } = await quorate.getLeader();
   let isDone = false;
   const probing = runProbes(quorate, client, () => isDone);
@@ -60,8 +63,7 @@ export async function measureDeletion(testbed: Testbed, traceCount: number): Pro
   await promisify(execFile)(currentProgramPath, args, { env });
   const hiddenMs = Date.now();
   logProgress('waiting for all nodes to purge the traces');
-  const fetchDeletion = async (): Promise<Deletion> =>
-    (await (await fetch(`${client.url}/api/v1/deletions/1`)).json()) as Deletion;
+  const fetchDeletion = (): Promise<Deletion> => getJson(`${client.url}/api/v1/deletions/1`);
   await eventually(
     'all nodes to purge the traces',
     async () => (await fetchDeletion()).nodes.every(({ state }) => state === 'clean'),
@@ -87,7 +89,7 @@ export async function measureDeletion(testbed: Testbed, traceCount: number): Pro
 async function storeTraces(
   client: QuorateClient,
   traceCount: number,
-): Promise<{ targeted: string[]; unrelated: string[] }> {
+): Promise<{ targetedIds: string[]; unrelatedIds: string[] }> {
   const random = new SeededRandom(40);
   const [targetedIds, unrelatedIds]: [string[], string[]] = [[], []];
   const resource = messageField(1, [encodeAttribute(1, 'service.name', 'shop')]);
@@ -109,7 +111,7 @@ async function storeTraces(
     targetedIds.push(ids[0]?.toString('hex') ?? '');
     unrelatedIds.push(ids[1]?.toString('hex') ?? '');
   }
-  return { targeted: targetedIds, unrelated: unrelatedIds };
+  return { targetedIds, unrelatedIds };
 }
 
 async function runProbes(
@@ -137,12 +139,10 @@ async function runProbes(
     const response = await fetch(`${client.url}/api/v1/services`);
     return (await response.text()).includes('"shop"');
   };
+  const sendExport = async (): Promise<boolean> =>
+    (await client.export(createSmallExport(random, { spans: 1 }).body)).outcome === 'ok';
   const probes = await Promise.all([
-    probe(
-      'export',
-      100,
-      async () => (await client.export(createSmallExport(random, { spans: 1 }).body)).outcome === 'ok',
-    ),
+    probe('export', 100, sendExport),
     probe('lookup', 100, async () => (await client.fetchSpanIds(probeTrace.traceId)).length === 1),
     probe('statistics of all spans', 5_000, queryServices),
   ]);
@@ -164,22 +164,16 @@ async function verifyDeletion(
       throw new Error(`${client.id} is missing trace ${id}, which was not deleted`);
 }
 
-export function renderDeletion({
-  traces: traceCount,
-  seconds,
-  meanwhile: probes,
-  elections,
-  ...result
-}: DeletionResult): string[] {
-  const rows = probes.map(({ what: label, ms, failed: failureCount }) => [
-    label,
-    ...[ms.p50, ms.p99, ms.max].map((value) => formatFigure(value)),
-    `${failureCount} of ${ms.count}`,
+export function renderDeletion({ traces, seconds, meanwhile, elections, memoryMiB }: DeletionResult): string[] {
+  const rows = meanwhile.map(({ what, ms, failed }) => [
+    what,
+    ...[ms.p50, ms.p99, ms.max].map(formatFigure),
+    `${failed} of ${ms.count}`,
   ]);
   return [
-    `Deletion of one user's ${traceCount.toLocaleString('en')} traces, stored with an equal number of other traces: found after ${formatFigure(seconds.found)} s, ` +
+    `Deletion of one user's ${formatCount(traces)} traces, stored with an equal number of other traces: found after ${formatFigure(seconds.found)} s, ` +
       `hidden after ${formatFigure(seconds.hidden)} s, purged from all disks after ${formatFigure(seconds.clean)} s.`,
-    `${elections} elections; peak memory per node ${formatFigure(result.memoryMiB)} MiB. Latency in ms during the deletion:`,
+    `${elections} elections; peak memory per node ${formatFigure(memoryMiB)} MiB. Latency in ms during the deletion:`,
     ...formatTable(['', 'p50', 'p99', 'max', 'failed'], rows),
   ];
 }

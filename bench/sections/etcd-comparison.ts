@@ -9,16 +9,17 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { limits } from '../../src/common/limits.ts';
 import { KiB } from '../../src/common/units.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
-import { type BufferedResponse, HttpClient } from '../../test/support/http.ts';
+import type { BufferedResponse, HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
+import { withClient, sendChecked, postExport, runWorkers, withBackground } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
-import type { SystemUnderTest, QuorateUnderTest } from '../harness/system-under-test.ts';
-import type { EtcdAmplification } from '../harness/etcd-cluster.ts';
-import { type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
-import type { Testbed } from '../harness/testbed.ts';
-import { summarizeLatency, summarizeRounds } from '../harness/statistics.ts';
-import { closedLoop, type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
-import { etcdValueBytes, postExport } from '../load/sender.ts';
+import type { SharedClusterContext } from '../harness/section-context.ts';
+import type { SystemUnderTest } from '../harness/system-under-test.ts';
+import type { EtcdAmplification, EtcdCluster } from '../harness/etcd-cluster.ts';
+import { type Phase, runPhase } from '../harness/phases.ts';
+import { summarizeLatency, sum, median } from '../harness/statistics.ts';
+import { closedLoop, type LoadResult, type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
+import { etcdValueBytes } from '../load/sender.ts';
 
 /** Numbers of exports in flight for the peak phases. */
 export const peakConcurrencies = [16, 32] as const;
@@ -45,95 +46,83 @@ export interface EtcdComparisonResult {
   readonly largeTraceReads: readonly number[];
 }
 
-export async function compareWithEtcd(
-  testbed: Testbed,
-  quorate: QuorateUnderTest,
-  { rounds, seconds }: RunOptions,
-): Promise<EtcdComparisonResult> {
+type Measure = (phaseName: string, load: LoadShape) => Promise<LoadResult>;
+
+/** Returns the number of etcd puts that carry as many bytes as `exportCount` exports. */
+export const toEquivalentPuts = (exportCount: number, bytesPerExport: number): number =>
+  Math.ceil((exportCount * bytesPerExport) / etcdValueBytes);
+
+export async function compareWithEtcd({
+  testbed,
+  quorate,
+  rounds,
+  seconds,
+}: SharedClusterContext): Promise<EtcdComparisonResult> {
   const phases: Phase[] = [];
   const disk: DiskProbeResult[][] = [];
   const etcdDisk: EtcdAmplification[] = [];
   const largeTraceReads: number[] = [];
-  const measure = async (
-    name: string,
+  /** Runs `body` with a new etcd cluster that is warmed up. While one system is measured, the other is idle. */
+  const runRound = (
     round: number,
-    [system, idleSystem]: readonly [SystemUnderTest, SystemUnderTest],
-    spec: LoadShape,
-  ): Promise<Phase> => {
-    const phase = await runPhase({ name, round, idleSystem }, system, { seconds, ...spec });
-    phases.push(phase);
-    return phase;
-  };
+    body: (measureQuorate: Measure, measureEtcd: Measure, etcd: EtcdCluster) => Promise<void>,
+  ) =>
+    testbed.withEtcd(async (etcd) => {
+      const createMeasure =
+        (system: SystemUnderTest, idleSystem: SystemUnderTest): Measure =>
+        async (name, shape) => {
+          const phase = await runPhase({ name, round, idleSystem }, system, { seconds, ...shape });
+          phases.push(phase);
+          return phase.load;
+        };
+      await etcd.runLoad({ seconds: etcdWarmUpSeconds, ...toEtcdLoad(peakConcurrencies[0]) });
+      await body(createMeasure(quorate, etcd), createMeasure(etcd, quorate), etcd);
+    });
+  const toEtcdLoad = (inFlight: number): LoadShape =>
+    closedLoop(toEquivalentPuts(inFlight, quorate.generator.bytesPerRequest));
+  const withLeader = async <T>(body: (client: HttpClient) => Promise<T>): Promise<T> =>
+    withClient(quorate.cluster.node((await quorate.getLeader()).leader).http, body);
 
   await quorate.setBatchSize(spansPerBatch);
   logProgress('warming up and storing a trace of 100,000 spans');
   await quorate.runLoad({ seconds: warmUpSeconds, ...closedLoop(peakConcurrencies[0]) });
-  const leaderUrl = quorate.cluster.node((await quorate.getLeader()).leader).http;
-  quorate.recordAcked(await storeLargeTrace(leaderUrl));
+  quorate.recordAcked(await withLeader(storeLargeTrace));
 
   for (let round = 1; round <= rounds; round += 1) {
     disk.push(probeDisk(testbed.directory, probeAppends));
-    await testbed.withEtcd(async (etcd) => {
-      const quorateActive = [quorate, etcd] as const;
-      const etcdActive = [etcd, quorate] as const;
-      let etcdResult = await etcd.runLoad({
-        seconds: etcdWarmUpSeconds,
-        ...closedLoop(toEquivalentPuts(peakConcurrencies[0])),
-      });
-      let putBytes = etcdResult.bytesAcked;
+    await runRound(round, async (measureQuorate, measureEtcd, etcd) => {
       let peakBytesPerSecond = 0;
       for (const inFlight of peakConcurrencies) {
-        const quoratePhase = await measure(phaseNames.peak(inFlight), round, quorateActive, closedLoop(inFlight));
-        peakBytesPerSecond = Math.max(peakBytesPerSecond, quoratePhase.load.bytesPerSecond);
-        ({ load: etcdResult } = await measure(
-          phaseNames.peak(inFlight),
-          round,
-          etcdActive,
-          closedLoop(toEquivalentPuts(inFlight)),
-        ));
-        putBytes += etcdResult.bytesAcked;
+        const { bytesPerSecond } = await measureQuorate(phaseNames.peak(inFlight), closedLoop(inFlight));
+        peakBytesPerSecond = Math.max(peakBytesPerSecond, bytesPerSecond);
+        await measureEtcd(phaseNames.peak(inFlight), toEtcdLoad(inFlight));
       }
-      await measure(phaseNames.serial, round, quorateActive, closedLoop(1));
-      ({ load: etcdResult } = await measure(phaseNames.serial, round, etcdActive, closedLoop(1)));
-      putBytes += etcdResult.bytesAcked;
-      etcdDisk.push(etcd.measureDisk(putBytes));
-      await measure(phaseNames.half, round, quorateActive, openLoop(peakBytesPerSecond / 2));
-      let isDone = false;
-      const { leader } = await quorate.getLeader();
-      const [durationsMs] = await Promise.all([
-        readLargeTrace(quorate.cluster.node(leader).http, () => isDone),
-        measure(phaseNames.largeRead, round, quorateActive, openLoop(peakBytesPerSecond / 2)).finally(
-          () => (isDone = true),
+      await measureQuorate(phaseNames.serial, closedLoop(1));
+      await measureEtcd(phaseNames.serial, closedLoop(1));
+      etcdDisk.push(etcd.measureDisk());
+      const halfLoad = openLoop(peakBytesPerSecond / 2);
+      await measureQuorate(phaseNames.half, halfLoad);
+      const [durationsMs] = await withLeader((client) =>
+        withBackground(
+          (signal) => readLargeTrace(client, signal),
+          () => measureQuorate(phaseNames.largeRead, halfLoad),
         ),
-      ]);
+      );
       largeTraceReads.push(...durationsMs);
     });
   }
 
-  const etcdPeaks = peakConcurrencies.map(
-    (inFlight) =>
-      summarizeRounds(
-        phases
-          .filter(({ of, name }) => of === 'etcd' && name === phaseNames.peak(inFlight))
-          .map(({ load }) => load.bytesPerSecond),
-      ).median,
-  );
+  const etcdPeaks = peakConcurrencies.map((inFlight) => {
+    const peakPhases = phases.filter(({ of, name }) => of === 'etcd' && name === phaseNames.peak(inFlight));
+    return median(peakPhases.map(({ load }) => load.bytesPerSecond));
+  });
   const halfOfEtcdBytesPerSecond = Math.max(...etcdPeaks) / 2;
-  for (let round = 1; round <= rounds; round += 1) {
-    await testbed.withEtcd(async (etcd) => {
-      const quorateActive = [quorate, etcd] as const;
-      const etcdActive = [etcd, quorate] as const;
-      await etcd.runLoad({ seconds: etcdWarmUpSeconds, ...closedLoop(toEquivalentPuts(peakConcurrencies[0])) });
-      await measure(phaseNames.halfEtcd, round, quorateActive, openLoop(halfOfEtcdBytesPerSecond));
-      await measure(phaseNames.halfEtcd, round, etcdActive, openLoop(halfOfEtcdBytesPerSecond));
+  for (let round = 1; round <= rounds; round += 1)
+    await runRound(round, async (measureQuorate, measureEtcd) => {
+      await measureQuorate(phaseNames.halfEtcd, openLoop(halfOfEtcdBytesPerSecond));
+      await measureEtcd(phaseNames.halfEtcd, openLoop(halfOfEtcdBytesPerSecond));
     });
-  }
   return { phases, disk, halfOfEtcdBytesPerSecond, etcdDisk, largeTraceReads };
-
-  /** Returns the number of etcd puts that carry as many bytes as `inFlight` exports. */
-  function toEquivalentPuts(inFlight: number): number {
-    return Math.ceil((inFlight * quorate.generator.bytesPerRequest) / etcdValueBytes);
-  }
 }
 
 // One trace of 100,000 realistic spans is stored, and then read repeatedly under load (rule D4 in docs/protocol.md).
@@ -145,7 +134,7 @@ const timeoutMs = 30_000;
 const traceId = '7261636520666f722074686520626e68';
 
 /** Sends the trace a few exports at a time, so that it is spread over many blocks. Returns the acknowledged totals. */
-async function storeLargeTrace(url: string): Promise<{ spans: number; otlpBytes: number }> {
+async function storeLargeTrace(client: HttpClient): Promise<{ spans: number; otlpBytes: number }> {
   const exportCount = largeTraceSpans / spansPerExport;
   const workload = new OtlpWorkload({
     seed: 7,
@@ -153,47 +142,30 @@ async function storeLargeTrace(url: string): Promise<{ spans: number; otlpBytes:
     spansPerBatch: spansPerExport,
     startMs: Date.now(),
   });
-  const client = new HttpClient(url);
-  const remaining = Array.from({ length: exportCount }, (_, n) => n).values();
   let otlpBytes = 0;
-  const send = async (): Promise<void> => {
-    for (const index of remaining) {
-      const body = workload.body(index);
-      const { spanCount, spans } = walkExportSync(body, limits);
-      for (const offset of spans.traceIdOffset.subarray(0, spanCount)) body.write(traceId, offset, 'hex');
-      const status = await postExport(client, body, timeoutMs);
-      if (status !== 200) throw new Error(`an export of the large trace failed with ${status}`);
-      otlpBytes += body.length;
-    }
-  };
-  try {
-    await Promise.all(Array.from({ length: senderConcurrency }, send));
-    return { spans: largeTraceSpans, otlpBytes };
-  } finally {
-    client.close();
-  }
+  await runWorkers(senderConcurrency, Array.from({ length: exportCount }).keys(), async (index) => {
+    const body = workload.body(index);
+    const { spanCount, spans } = walkExportSync(body, limits);
+    for (const offset of spans.traceIdOffset.subarray(0, spanCount)) body.write(traceId, offset, 'hex');
+    const status = await postExport(client, body, timeoutMs);
+    if (status !== 200) throw new Error(`an export of the large trace failed with ${status}`);
+    otlpBytes += body.length;
+  });
+  return { spans: largeTraceSpans, otlpBytes };
 }
 
-/**
- * Repeatedly reads all pages of the trace as JSON until `isStopped` returns true. Returns each read's duration in ms.
- */
-async function readLargeTrace(url: string, isStopped: () => boolean): Promise<number[]> {
-  const client = new HttpClient(url);
+/** Repeatedly reads all pages of the trace as JSON until `signal` is aborted. Returns each read's duration in ms. */
+async function readLargeTrace(client: HttpClient, signal: AbortSignal): Promise<number[]> {
   const durationsMs: number[] = [];
-  try {
-    while (!isStopped()) {
-      const startedMs = performance.now();
-      let path: string | undefined = `/api/v1/traces/${traceId}`;
-      while (path !== undefined) {
-        const { status, headers }: BufferedResponse = await client.send({ path, timeoutMs });
-        if (status !== 200) throw new Error(`reading a page of the large trace failed with ${status}`);
-        path = /<([^>]+)>/.exec([headers['link']].join())?.[1];
-      }
-      durationsMs.push(performance.now() - startedMs);
-      await nextTurn();
+  while (!signal.aborted) {
+    const startedMs = performance.now();
+    let path: string | undefined = `/api/v1/traces/${traceId}`;
+    while (path !== undefined) {
+      const { headers }: BufferedResponse = await sendChecked(client, { path }, timeoutMs);
+      path = /<([^>]+)>/.exec([headers['link']].join())?.[1];
     }
-  } finally {
-    client.close();
+    durationsMs.push(performance.now() - startedMs);
+    await nextTurn();
   }
   return durationsMs;
 }
@@ -231,7 +203,6 @@ function probeDisk(directory: string, appendCount: number): DiskProbeResult[] {
       unlinkSync(path);
     }
     const { p50, p99 } = summarizeLatency(samples);
-    const totalMs = samples.reduce((sum, ms) => sum + ms, 0);
-    return { bytes, p50Ms: p50, p99Ms: p99, bytesPerSecond: (bytes * appendCount * 1_000) / totalMs };
+    return { bytes, p50Ms: p50, p99Ms: p99, bytesPerSecond: (bytes * appendCount * 1_000) / sum(samples) };
   });
 }

@@ -1,14 +1,19 @@
 /** Measures the cost of event subscribers: CPU time per span, alternating between ten subscribers and none. */
-import type { QuorateUnderTest } from '../harness/system-under-test.ts';
-import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
-import { summarizeRatios } from '../harness/statistics.ts';
+import { withBackground } from '../harness/clients.ts';
+import {
+  formatComparison,
+  type Phase,
+  runPhase,
+  type Comparison,
+  comparePhases,
+  phaseMetrics,
+} from '../harness/phases.ts';
+import type { SharedClusterContext } from '../harness/section-context.ts';
+import { sum } from '../harness/statistics.ts';
 import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
 import { peakLoad } from '../load/load-messages.ts';
 
-/** One phase per round, without subscribers (`without`) and with them (`beside`). */
-export interface EventsResult {
-  readonly without: readonly Phase[];
-  readonly beside: readonly Phase[];
+export interface EventsResult extends Comparison {
   /** Total bytes received by all subscribers. */
   readonly heardBytes: number;
 }
@@ -17,24 +22,23 @@ const subscriberCount = 10;
 const maxCpuRatio = 1.25;
 const warmUpSeconds = 2;
 
-export async function measureEvents(quorate: QuorateUnderTest, { rounds, seconds }: RunOptions): Promise<EventsResult> {
+export async function measureEvents({ quorate, rounds, seconds }: SharedClusterContext): Promise<EventsResult> {
   await quorate.runLoad({ seconds: warmUpSeconds, ...peakLoad });
-  const [baseline, withSubscribers]: [Phase[], Phase[]] = [[], []];
-  let receivedBytes = 0;
+  const { nodes } = quorate.cluster;
+  const urls = Array.from({ length: subscriberCount }, (_, index) => nodes[index % nodes.length]?.http ?? '');
   const measure = (name: string, round: number): Promise<Phase> =>
     runPhase({ name, round }, quorate, { seconds, ...peakLoad });
+  const result = { without: [] as Phase[], beside: [] as Phase[], heardBytes: 0 };
   for (let round = 1; round <= rounds; round += 1) {
-    baseline.push(await measure('no event subscribers', round));
-    const controller = new AbortController();
-    const subscriptions = Array.from({ length: subscriberCount }, async (_, index) => {
-      const { nodes } = quorate.cluster;
-      receivedBytes += await subscribe(nodes[index % nodes.length]?.http ?? '', controller.signal);
-    });
-    withSubscribers.push(await measure(`${subscriberCount} event subscribers`, round));
-    controller.abort();
-    await Promise.all(subscriptions);
+    result.without.push(await measure('no event subscribers', round));
+    const [receivedBytes, phase] = await withBackground(
+      (signal) => Promise.all(urls.map((url) => subscribe(url, signal))),
+      () => measure(`${subscriberCount} event subscribers`, round),
+    );
+    result.heardBytes += sum(receivedBytes);
+    result.beside.push(phase);
   }
-  return { without: baseline, beside: withSubscribers, heardBytes: receivedBytes };
+  return result;
 }
 
 /** Subscribes until `signal` is aborted. Returns the number of bytes received. */
@@ -49,18 +53,14 @@ async function subscribe(url: string, signal: AbortSignal): Promise<number> {
   return bytes;
 }
 
-export function renderEvents({
-  without: baseline,
-  beside: withSubscribers,
-  heardBytes: receivedBytes,
-}: EventsResult): string[] {
-  const getCpuUsPerSpan = ({ cpuUsPerSpan }: Phase): number => cpuUsPerSpan;
-  const { median } = summarizeRatios(withSubscribers.map(getCpuUsPerSpan), baseline.map(getCpuUsPerSpan));
+export function renderEvents({ without, beside, heardBytes }: EventsResult): string[] {
+  const { cpuUsPerSpan } = phaseMetrics;
+  const verdict = formatVerdict(comparePhases(without, beside, cpuUsPerSpan).median <= maxCpuRatio);
   return [
-    `CPU us per span at peak, with ${subscriberCount} event subscribers that received ${formatFigure(receivedBytes / 1e6)} MB:`,
+    `CPU us per span at peak, with ${subscriberCount} event subscribers that received ${formatFigure(heardBytes / 1e6)} MB:`,
     ...formatTable(
       ['no subscribers', `${subscriberCount} subscribers`, `ratio (target <= ${maxCpuRatio})`, ''],
-      [[...formatComparison(baseline, withSubscribers, getCpuUsPerSpan), formatVerdict(median <= maxCpuRatio)]],
+      [[...formatComparison(without, beside, cpuUsPerSpan), verdict]],
     ),
   ];
 }

@@ -6,24 +6,25 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
 import { createSmallExport } from '../../test/support/otlp-workload.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
+import { postExport, withBackground } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
-import type { QuorateUnderTest } from '../harness/system-under-test.ts';
-import { readCpuUs } from '../harness/measure.ts';
-import type { RunOptions } from '../harness/phases.ts';
+import { getPid, startCpuMeter } from '../harness/measure.ts';
+import type { SharedClusterContext } from '../harness/section-context.ts';
 import { startGateway } from '../harness/testbed.ts';
-import { percentile, type RoundStats, summarizeRounds } from '../harness/statistics.ts';
-import { formatFigure, formatRoundStats, formatVerdict, formatTable } from '../harness/table.ts';
+import { percentile, median } from '../harness/statistics.ts';
+import { formatFigure, formatVerdict, formatTable, formatRounds } from '../harness/table.ts';
 import { LoadGenerator } from '../load/generator.ts';
-import { openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
-import { postExport } from '../load/sender.ts';
+import { openLoop, peakLoad, spansPerBatch, toGatewayTarget } from '../load/load-messages.ts';
 
-/**
- * Medians over all pairs, in milliseconds: latency directly to a node, latency through the gateway, and their
- * difference.
- */
-interface Round {
+/** The latencies of one export sent directly to a node and one sent through the gateway, in milliseconds. */
+interface Pair {
   readonly direct: number;
   readonly through: number;
+}
+
+/** Medians over all pairs. */
+interface Round extends Pair {
+  /** The difference within a pair. */
   readonly added: number;
   /** CPU time of the gateway alone. */
   readonly cpuUsPerSpan: number;
@@ -39,61 +40,43 @@ const probeSpans = 50;
 const pairIntervalMs = 20;
 const maxAddedMs = 3;
 
-export async function measureGateway(
-  quorate: QuorateUnderTest,
-  { rounds, seconds }: RunOptions,
-): Promise<GatewayResult> {
+export async function measureGateway({ quorate, rounds, seconds }: SharedClusterContext): Promise<GatewayResult> {
   const urls = quorate.cluster.nodes.map((node) => node.http);
   logProgress('starting a gateway');
   const gateway = await startGateway(['--members', urls.join()]);
   const generator = new LoadGenerator();
-  const clients = { direct: urls.map((url) => new HttpClient(url)), through: new HttpClient(gateway.http) };
+  const nodeClients = urls.map((url) => new HttpClient(url));
+  const gatewayClient = new HttpClient(gateway.http);
   try {
-    await generator.setUp({
-      target: { kind: 'quorate', nodes: [{ http: gateway.http, grpc: gateway.grpc }], credentials: null },
-      batches: 96,
-      spansPerBatch,
-      seed: 24,
-    });
-    const peak = await generator.run({ seconds, ...peakLoad });
-    const { bytesPerSecond: peakBytesPerSecond } = peak;
+    await generator.setUp({ target: toGatewayTarget(gateway), batches: 96, spansPerBatch, seed: 24 });
+    const peakBytesPerSecond = (await generator.run({ seconds, ...peakLoad })).bytesPerSecond;
     const results: Round[] = [];
-    const pid = gateway.process?.pid ?? 0;
     for (let round = 1; round <= rounds; round += 1) {
       logProgress(`round ${round} of ${rounds}: ${formatFigure(peakBytesPerSecond / 2e6)} MB/s through the gateway`);
-      const startCpuUs = readCpuUs(pid);
-      const controller = new AbortController();
-      const [{ spansAcked }, pairs] = await Promise.all([
-        generator.run({ seconds, ...openLoop(peakBytesPerSecond / 2) }).finally(() => controller.abort()),
-        measurePairs(clients, new SeededRandom(round), controller.signal),
-      ]);
-      const median = (read: (pair: Pair) => number): number => percentile(pairs.map(read), 0.5);
+      const readUsedUs = startCpuMeter([getPid(gateway)]);
+      const [pairs, { spansAcked }] = await withBackground(
+        (signal) => measurePairs(nodeClients, gatewayClient, new SeededRandom(round), signal),
+        () => generator.run({ seconds, ...openLoop(peakBytesPerSecond / 2) }),
+      );
+      const computeP50 = (read: (pair: Pair) => number): number => percentile(pairs.map(read), 0.5);
       results.push({
-        direct: median(({ direct }) => direct),
-        through: median(({ through }) => through),
-        added: median(({ direct, through }) => through - direct),
-        cpuUsPerSpan: (readCpuUs(pid) - startCpuUs) / (spansAcked + pairs.length * probeSpans),
+        direct: computeP50(({ direct }) => direct),
+        through: computeP50(({ through }) => through),
+        added: computeP50(({ direct, through }) => through - direct),
+        cpuUsPerSpan: readUsedUs() / (spansAcked + pairs.length * probeSpans),
       });
     }
     return { peakBytesPerSecond, rounds: results };
   } finally {
     generator.stop();
-    for (const client of [...clients.direct, clients.through]) client.close();
+    for (const client of [...nodeClients, gatewayClient]) client.close();
     await gateway.stop();
   }
 }
 
-/** The latencies of one export sent directly to a node and one sent through the gateway, in milliseconds. */
-interface Pair {
-  readonly direct: number;
-  readonly through: number;
-}
-
 async function measurePairs(
-  {
-    direct: nodeClients,
-    through: gatewayClient,
-  }: { readonly direct: readonly HttpClient[]; readonly through: HttpClient },
+  nodeClients: readonly HttpClient[],
+  gatewayClient: HttpClient,
   random: SeededRandom,
   signal: AbortSignal,
 ): Promise<Pair[]> {
@@ -117,14 +100,13 @@ async function measurePairs(
 }
 
 export function renderGateway({ peakBytesPerSecond, rounds }: GatewayResult): string[] {
-  const summarize = (read: (round: Round) => number): RoundStats => summarizeRounds(rounds.map(read));
-  const added = summarize((round) => round.added);
+  const added = rounds.map((round) => round.added);
   const row = [
-    formatRoundStats(summarize(({ direct }) => direct)),
-    formatRoundStats(summarize(({ through }) => through)),
-    formatRoundStats(added),
-    formatVerdict(added.median < maxAddedMs),
-    formatRoundStats(summarize(({ cpuUsPerSpan }) => cpuUsPerSpan)),
+    formatRounds(rounds.map(({ direct }) => direct)),
+    formatRounds(rounds.map(({ through }) => through)),
+    formatRounds(added),
+    formatVerdict(median(added) < maxAddedMs),
+    formatRounds(rounds.map(({ cpuUsPerSpan }) => cpuUsPerSpan)),
   ];
   const header = [
     'ack ms, direct to a node',

@@ -5,6 +5,10 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import { createSmallExport, type SmallExport } from '../../test/support/otlp-workload.ts';
 import { waitForLeader, eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
+import { runWorkers } from '../harness/clients.ts';
+import { logProgress } from '../harness/command-line.ts';
+import type { SharedClusterContext } from '../harness/section-context.ts';
+import { sumBy } from '../harness/statistics.ts';
 
 /** Pause between the background exports to each node. */
 const exportPauseMs = 10;
@@ -16,10 +20,31 @@ export interface LeaderKillResult {
   readonly missing: readonly string[];
 }
 
+export interface FailoverResult {
+  readonly rounds: readonly Omit<Failover, 'firstAckMs' | 'firstExportMs'>[];
+  /** Time until each survivor's first ack. */
+  readonly firstAckMs: readonly number[];
+  /** Number of acknowledged spans that some node did not return. */
+  readonly missing: number;
+  /** Number of acknowledged spans. */
+  readonly spans: number;
+}
+
+/** The `failover` section. */
+export async function measureFailover({ quorate, kills }: SharedClusterContext): Promise<FailoverResult> {
+  const { rounds, missing, spans } = await killLeaders(quorate.cluster, kills);
+  return {
+    rounds: rounds.map(({ noticedMs, electedMs, terms }) => ({ noticedMs, electedMs, terms })),
+    firstAckMs: rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()]),
+    missing: missing.length,
+    spans,
+  };
+}
+
 export async function killLeaders(
   cluster: LocalCluster,
   killCount: number,
-  onRound: (killed: string, round: Failover) => void,
+  onRound: (killedId: string, round: Failover) => void = (id) => logProgress(`killed the leader ${id}`),
 ): Promise<LeaderKillResult> {
   const random = new SeededRandom(Date.now() % 2 ** 31);
   const ledger = new AckLedger();
@@ -148,33 +173,24 @@ const lookupConcurrency = 8;
 class AckLedger {
   /** Acknowledged span IDs by trace ID. */
   readonly #acked = new Map<string, string[]>();
-  #spans = 0;
 
   get spans(): number {
-    return this.#spans;
+    return sumBy([...this.#acked.values()], ({ length }) => length);
   }
 
   recordAck({ traceId, spanIds }: SmallExport): void {
-    const ackedIds = this.#acked.get(traceId) ?? [];
-    this.#acked.set(traceId, ackedIds);
-    ackedIds.push(...spanIds);
-    this.#spans += spanIds.length;
+    this.#acked.set(traceId, [...(this.#acked.get(traceId) ?? []), ...spanIds]);
   }
 
   /** Returns the acknowledged spans that the node lacks, as `trace/span`. Rejects if the node stays unresponsive. */
   async findMissing(client: QuorateClient): Promise<string[]> {
     const missing: string[] = [];
-    const remaining = this.#acked.entries();
-    const lookUpRemaining = async (): Promise<void> => {
-      for (const [traceId, spanIds] of remaining) {
-        const returnedIds = await eventually(`${client.id} to respond`, async () =>
-          client.fetchSpanIds(traceId).catch(() => undefined),
-        );
-        const stored = new Set(returnedIds);
-        missing.push(...spanIds.filter((id) => !stored.has(id)).map((id) => `${traceId}/${id}`));
-      }
-    };
-    await Promise.all(Array.from({ length: lookupConcurrency }, lookUpRemaining));
+    await runWorkers(lookupConcurrency, this.#acked.entries(), async ([traceId, spanIds]) => {
+      const stored = await eventually(`${client.id} to respond`, () =>
+        client.fetchSpanIds(traceId).catch(() => undefined),
+      );
+      missing.push(...spanIds.filter((id) => !stored.includes(id)).map((id) => `${traceId}/${id}`));
+    });
     return missing;
   }
 }

@@ -4,13 +4,14 @@
  * proxies, so that their CPU time affects both sides of each ratio.
  */
 import { jitterFraction, LinkProxies } from '../../test/support/link-proxies.ts';
-import { eventually, QuorateClient, waitForLeader } from '../../test/support/quorate-client.ts';
+import { eventually, type QuorateClient, waitForLeader } from '../../test/support/quorate-client.ts';
+import { withQuorateClients } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
-import { type Phase, runPhase, type RunOptions } from '../harness/phases.ts';
-import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
+import { type Phase, runPhase } from '../harness/phases.ts';
+import type { SectionContext } from '../harness/section-context.ts';
+import { summarizeRatios, sum } from '../harness/statistics.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
-import { formatRoundStats, formatTable, formatVerdict } from '../harness/table.ts';
-import type { Testbed } from '../harness/testbed.ts';
+import { formatRoundStats, formatTable, formatVerdict, formatRounds } from '../harness/table.ts';
 import { closedLoop, type LoadResult, openLoop, spansPerBatch } from '../load/load-messages.ts';
 import { killLeaders } from './kill-leaders.ts';
 
@@ -20,13 +21,6 @@ const exportsInFlight = 256;
 /** The load under which latencies are measured. */
 const lightLoad = { ...openLoop(4e6), lookupsInFlight: 2, lookupPauseMs: 20 };
 const warmUpSeconds = 2;
-
-export interface LatencyOptions extends RunOptions {
-  /** The number of leaders to kill for each round-trip time. It is rounded up to a multiple of `rounds`. */
-  readonly kills: number;
-  /** The minimum number of spans that a follower misses before it catches up. */
-  readonly backlogSpans: number;
-}
 
 /** The measurements of one cluster. */
 interface Trial {
@@ -49,10 +43,11 @@ export interface LatencyResult {
 }
 
 /** Rejects if an acknowledged span is missing, or if the nodes bypass the proxies. */
-export async function measureLatency(testbed: Testbed, options: LatencyOptions): Promise<LatencyResult> {
+export async function measureLatency(context: SectionContext): Promise<LatencyResult> {
+  const { testbed, rounds } = context;
   const trials: Trial[] = [];
   let bytesPerSpan = Number.NaN;
-  for (let round = 1; round <= options.rounds; round += 1) {
+  for (let round = 1; round <= rounds; round += 1) {
     for (const roundTripMs of roundTripsMs) {
       logProgress(`round ${round}: starting a cluster with round trips of ${roundTripMs} ms`);
       const links = new LinkProxies({ roundTripMs });
@@ -63,7 +58,7 @@ export async function measureLatency(testbed: Testbed, options: LatencyOptions):
         );
         await quorate.setBatchSize(spansPerBatch);
         ({ bytesPerSpan } = quorate.generator);
-        trials.push(await runTrial(quorate, links, { ...options, round, roundTripMs }));
+        trials.push(await runTrial(quorate, links, { ...context, round, roundTripMs }));
         quorate.generator.stop();
         await testbed.removeCluster(quorate.cluster);
       } finally {
@@ -77,9 +72,9 @@ export async function measureLatency(testbed: Testbed, options: LatencyOptions):
 async function runTrial(
   quorate: QuorateUnderTest,
   links: LinkProxies,
-  options: LatencyOptions & { readonly round: number; readonly roundTripMs: number },
+  options: SectionContext & { readonly round: number; readonly roundTripMs: number },
 ): Promise<Trial> {
-  const { round, roundTripMs, seconds } = options;
+  const { round, roundTripMs, seconds, spans: backlogSpans = 1_000_000 } = options;
   const { term: initialTerm } = await quorate.getLeader();
   await quorate.runLoad({ ...closedLoop(exportsInFlight), seconds: warmUpSeconds });
 
@@ -103,12 +98,11 @@ async function runTrial(
   };
   const viaLeader = await measureVia('leader');
   const viaFollower = await measureVia('follower');
-  const catchUpSpansPerSecond = await measureCatchUp(quorate, options.backlogSpans);
+  const catchUpSpansPerSecond = await measureCatchUp(quorate, backlogSpans);
   const elections = (await quorate.getLeader()).term - initialTerm;
 
-  const { rounds, missing } = await killLeaders(quorate.cluster, Math.ceil(options.kills / options.rounds), (id) =>
-    logProgress(`killed the leader ${id}`),
-  );
+  // `--kills` applies to each round-trip time, and is spread over the rounds.
+  const { rounds, missing } = await killLeaders(quorate.cluster, Math.ceil(options.kills / options.rounds));
   if (missing.length > 0) throw new Error(`${missing.length} acknowledged spans are missing after a failover`);
   const failoversMs = rounds.map(({ firstAckMs }) => Math.max(...firstAckMs.values()));
   return { roundTripMs, elections, peak, peerBytesPerSpan, viaLeader, viaFollower, catchUpSpansPerSecond, failoversMs };
@@ -118,10 +112,8 @@ async function runTrial(
  * Stops a follower, writes a backlog and restarts the follower. Returns the spans per second that it applies, timed from
  * its first status response, which excludes the startup of the process.
  */
-async function measureCatchUp(quorate: QuorateUnderTest, backlogSpans: number): Promise<number> {
-  const { nodes } = quorate.cluster;
-  const clients = nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
-  try {
+function measureCatchUp(quorate: QuorateUnderTest, backlogSpans: number): Promise<number> {
+  return withQuorateClients(quorate.cluster.nodes, async (clients) => {
     const { id: leaderId } = await waitForLeader(clients);
     const leader = clients.find(({ id }) => id === leaderId);
     const follower = clients.find(({ id }) => id !== leaderId);
@@ -150,9 +142,7 @@ async function measureCatchUp(quorate: QuorateUnderTest, backlogSpans: number): 
     const elapsedSeconds = (performance.now() - startedMs) / 1_000;
     await node.waitUntilReady();
     return (spans * (lastIndex - startIndex)) / (lastIndex - firstIndex) / elapsedSeconds;
-  } finally {
-    for (const client of clients) client.close();
-  }
+  });
 }
 
 export function renderLatency({ trials }: LatencyResult): string[] {
@@ -160,7 +150,7 @@ export function renderLatency({ trials }: LatencyResult): string[] {
   const [baseline = []] = columns;
   const formatRow = (label: string, pick: (trial: Trial) => number | readonly number[]): string[] => [
     label,
-    ...columns.map((column) => formatRoundStats(summarizeRounds(column.flatMap(pick)))),
+    ...columns.map((column) => formatRounds(column.flatMap(pick))),
   ];
   const formatRatioRow = (pick: (trial: Trial) => number): string[] => [
     '  ratio to 0 ms',
@@ -168,7 +158,7 @@ export function renderLatency({ trials }: LatencyResult): string[] {
   ];
   const formatTotalRow = (label: string, pick: (trial: Trial) => number | readonly number[]): string[] => [
     label,
-    ...columns.map((column) => String(column.flatMap(pick).reduce((sum, count) => sum + count, 0))),
+    ...columns.map((column) => String(sum(column.flatMap(pick)))),
   ];
   const formatLatencyRows = (label: string, kind: 'ack' | 'lookup'): string[][] =>
     (['p50', 'p99'] as const).flatMap((percentile) => [
@@ -197,7 +187,6 @@ export function renderLatency({ trials }: LatencyResult): string[] {
   ];
 }
 
-export const listLatencyPhases = (trials: readonly Trial[]): Phase[] =>
-  trials.flatMap(({ peak, viaLeader, viaFollower }) => [peak, viaLeader, viaFollower]);
+export const listLatencyPhases = ({ peak, viaLeader, viaFollower }: Trial): Phase[] => [peak, viaLeader, viaFollower];
 
-const listLoads = (trial: Trial): LoadResult[] => listLatencyPhases([trial]).map(({ load }) => load);
+const listLoads = (trial: Trial): LoadResult[] => listLatencyPhases(trial).map(({ load }) => load);

@@ -1,8 +1,11 @@
 /**
  * Measures a matrix of loads in one short phase each, varying the format, batch size, concurrency and receiving nodes.
  */
-import type { QuorateUnderTest } from '../harness/system-under-test.ts';
+import { formatCount, pluralize } from '../../src/common/format.ts';
+import type { SharedClusterContext } from '../harness/section-context.ts';
+import type { LatencyStats } from '../harness/statistics.ts';
 import { type Phase, runPhase } from '../harness/phases.ts';
+import { formatColumns, formatFigure } from '../harness/table.ts';
 import { closedLoop, type LoadShape, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
 const manyConnections = 256;
@@ -51,10 +54,9 @@ function createCases(orderedNodeIndexes: readonly number[]): MatrixCase[] {
   ];
 }
 
-const formatBatchSize = (batchSize: number): string =>
-  `${batchSize.toLocaleString('en')} ${batchSize === 1 ? 'span' : 'spans'} per export`;
+const formatBatchSize = (batchSize: number): string => `${pluralize(batchSize, 'span')} per export`;
 
-export async function measureMatrix(quorate: QuorateUnderTest, seconds: number): Promise<Phase[]> {
+export async function measureMatrix({ quorate, seconds }: SharedClusterContext): Promise<Phase[]> {
   const { leader } = await quorate.getLeader();
   const { nodes } = quorate.cluster;
   const leaderIndex = nodes.findIndex(({ id }) => id === leader);
@@ -64,7 +66,24 @@ export async function measureMatrix(quorate: QuorateUnderTest, seconds: number):
   for (const { name, batchSize = spansPerBatch, spec } of createCases(orderedNodeIndexes)) {
     if (batchSize !== currentBatchSize) await quorate.setBatchSize(batchSize);
     currentBatchSize = batchSize;
-    phases.push(await runPhase({ name }, quorate, { seconds, ...spec }));
+    phases.push(await runPhase({ name }, quorate, { seconds: Math.ceil(seconds / 2), ...spec }));
   }
   return phases;
 }
+
+const formatP50P99 = ({ count, p50, p99 }: LatencyStats): string =>
+  count === 0 ? '' : `${formatFigure(p50)} / ${formatFigure(p99)}`;
+
+export const renderMatrix = (phases: readonly Phase[]): string[] =>
+  formatColumns(phases, {
+    load: ({ name }) => name,
+    'spans/s': ({ load }) => (load.spansAcked === 0 ? '' : formatCount(Math.round(load.spansPerSecond))),
+    'MB/s': ({ load }) => (load.spansAcked === 0 ? '' : formatFigure(load.bytesPerSecond / 1e6)),
+    'CPU us/span': ({ load, cpuUsPerSpan }) => (load.spansAcked === 0 ? '' : formatFigure(cpuUsPerSpan)),
+    'ack p50 / p99 ms': ({ load }) => formatP50P99(load.ack),
+    'lookup p50 / p99 ms': ({ load }) => formatP50P99(load.lookup),
+    'loop delay p99 ms': ({ leaderLoopDelayP99Ms }) => formatFigure(leaderLoopDelayP99Ms),
+    'cores: nodes + generator': ({ load, cpuCores }) =>
+      `${formatFigure(cpuCores)} + ${formatFigure(load.generatorCores)}`,
+    'busiest node': ({ cpuSharePerServer }) => `${(100 * Math.max(...Object.values(cpuSharePerServer))).toFixed(0)}%`,
+  });

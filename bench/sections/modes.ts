@@ -4,10 +4,11 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { HttpClient } from '../../test/support/http.ts';
-import type { QuorateUnderTest } from '../harness/system-under-test.ts';
-import { type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
-import { summarizeLatency, type LatencyStats, summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
-import { formatFigure, formatRoundStats, formatVerdict, formatTable } from '../harness/table.ts';
+import { fetchJson, withBackground, postJson } from '../harness/clients.ts';
+import { type Phase, runPhase, comparePhases, phaseMetrics } from '../harness/phases.ts';
+import type { SharedClusterContext } from '../harness/section-context.ts';
+import { summarizeLatency, type LatencyStats } from '../harness/statistics.ts';
+import { formatFigure, formatRoundStats, formatVerdict, formatTable, formatMedian } from '../harness/table.ts';
 import { openLoop, spansPerBatch } from '../load/load-messages.ts';
 
 /** The phases at one load level, one per round. */
@@ -25,17 +26,12 @@ const lagSampleIntervalMs = 250;
 const settleSeconds = 1;
 const targets = { ack: 0.7, cpu: 1.3, lagP99Ms: 1_000 } as const;
 
-export async function measureModes(quorate: QuorateUnderTest, { rounds, seconds }: RunOptions): Promise<ModesResult[]> {
+export async function measureModes({ quorate, rounds, seconds }: SharedClusterContext): Promise<ModesResult[]> {
   await quorate.setBatchSize(spansPerBatch);
   const clients = quorate.cluster.nodes.map(({ http }) => new HttpClient(http));
-  const requestJson = async <Body>(client: HttpClient, path: string, body?: object): Promise<Body> => {
-    const headers = { 'content-type': 'application/json' };
-    const postOptions =
-      body === undefined ? {} : { method: 'POST' as const, headers, body: Buffer.from(JSON.stringify(body)) };
-    return JSON.parse((await client.send({ path, timeoutMs: 10_000, ...postOptions })).body.toString('utf8')) as Body;
-  };
-  const results: ModesResult[] = [];
+  const setMode = (mode: 'cp' | 'ap') => postJson(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode });
   try {
+    const results: ModesResult[] = [];
     for (const bytesPerSecond of offeredBytesPerSecond) {
       const phases = { cp: [] as Phase[], ap: [] as Phase[] };
       const lags: number[] = [];
@@ -43,41 +39,38 @@ export async function measureModes(quorate: QuorateUnderTest, { rounds, seconds 
       for (let round = 1; round <= rounds; round += 1) {
         // Alternate which mode goes first.
         for (const mode of round % 2 === 0 ? (['ap', 'cp'] as const) : (['cp', 'ap'] as const)) {
-          await requestJson(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode });
+          await setMode(mode);
           await quorate.runLoad({ seconds: settleSeconds, ...spec });
-          const controller = new AbortController();
-          const lagSamples = mode === 'ap' ? sampleLag(clients, requestJson, controller.signal) : Promise.resolve([]);
-          const phase = await runPhase({ name: `${mode}, ${bytesPerSecond / 1e6} MB/s`, round }, quorate, {
-            seconds,
-            ...spec,
-          }).finally(() => controller.abort());
-          lags.push(...(await lagSamples));
+          const [lagSamples, phase] = await withBackground(
+            async (signal) => (mode === 'ap' ? sampleLag(clients, signal) : []),
+            () => runPhase({ name: `${mode}, ${bytesPerSecond / 1e6} MB/s`, round }, quorate, { seconds, ...spec }),
+          );
+          lags.push(...lagSamples);
           phases[mode].push(phase);
         }
       }
       results.push({ bytesPerSecond, ...phases, lag: summarizeLatency(lags) });
     }
-    await requestJson(clients[0] as HttpClient, '/api/v1/cluster/mode', { mode: 'cp' });
+    await setMode('cp');
+    return results;
   } finally {
     for (const client of clients) client.close();
   }
-  return results;
 }
 
+/** `uncopied` describes a member's unreplicated spans. */
 interface ClusterView {
   readonly id: string;
   readonly members: readonly { readonly id: string; readonly uncopied: { readonly ageMs: number } | null }[];
 }
 
 /** Polls every node for the age of its oldest unreplicated span, in milliseconds, until `signal` is aborted. */
-async function sampleLag(
-  clients: readonly HttpClient[],
-  requestJson: <Body>(client: HttpClient, path: string) => Promise<Body>,
-  signal: AbortSignal,
-): Promise<number[]> {
+async function sampleLag(clients: readonly HttpClient[], signal: AbortSignal): Promise<number[]> {
   const lags: number[] = [];
   while (!signal.aborted) {
-    const statuses = await Promise.all(clients.map((client) => requestJson<ClusterView>(client, '/api/v1/cluster')));
+    const statuses = await Promise.all(
+      clients.map((client) => fetchJson<ClusterView>(client, '/api/v1/cluster', 10_000)),
+    );
     for (const { id, members } of statuses) lags.push(members.find((member) => member.id === id)?.uncopied?.ageMs ?? 0);
     await delay(lagSampleIntervalMs);
   }
@@ -86,13 +79,10 @@ async function sampleLag(
 
 export function renderModes(results: readonly ModesResult[]): string[] {
   const rows = results.map(({ bytesPerSecond, cp, ap, lag }) => {
-    const getAckLatencies = (phases: readonly Phase[], quantile: 'p50' | 'p99'): number[] =>
-      phases.map(({ load }) => load.ack[quantile]);
-    const getCpuUsPerSpan = (phases: readonly Phase[]): number[] => phases.map(({ cpuUsPerSpan }) => cpuUsPerSpan);
+    const { ackP50Ms, ackP99Ms, cpuUsPerSpan } = phaseMetrics;
     const formatP50P99 = (phases: readonly Phase[]): string =>
-      `${formatFigure(summarizeRounds(getAckLatencies(phases, 'p50')).median)} / ${formatFigure(summarizeRounds(getAckLatencies(phases, 'p99')).median)}`;
-    const ackRatio = summarizeRatios(getAckLatencies(ap, 'p50'), getAckLatencies(cp, 'p50'));
-    const cpuRatio = summarizeRatios(getCpuUsPerSpan(ap), getCpuUsPerSpan(cp));
+      `${formatMedian(phases.map(ackP50Ms))} / ${formatMedian(phases.map(ackP99Ms))}`;
+    const [ackRatio, cpuRatio] = [comparePhases(cp, ap, ackP50Ms), comparePhases(cp, ap, cpuUsPerSpan)];
     return [
       `${bytesPerSecond / 1e6} MB/s`,
       formatP50P99(cp),

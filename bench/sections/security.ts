@@ -8,17 +8,17 @@ import { join } from 'node:path';
 import { TestAuthority, trustAuthorities, writeCertificates } from '../../test/support/certificates.ts';
 import { deriveTestToken, createTokenEntry, writeAuthFile } from '../../test/support/secrets.ts';
 import { logProgress } from '../harness/command-line.ts';
+import type { SharedClusterContext } from '../harness/section-context.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
-import { formatComparison, type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import { formatComparison, type Phase, runPhase, comparePhases, phaseMetrics } from '../harness/phases.ts';
 import type { Testbed } from '../harness/testbed.ts';
-import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
-import { formatFigure, formatRoundStats, formatVerdict, formatTable } from '../harness/table.ts';
-import { LoadGenerator } from '../load/generator.ts';
+import { formatFigure, formatRoundStats, formatVerdict, formatTable, formatMedian } from '../harness/table.ts';
+import { withGenerator } from '../load/generator.ts';
 import { type LoadShape, openLoop, peakLoad, spansPerBatch } from '../load/load-messages.ts';
 
 /** Each list of phases has one entry per round. */
 export interface SecurityResult {
-  /** For each load, the phases without security (`open`) and with it (`locked`). */
+  /** The overhead: for each load, the phases without security (`open`) and with it (`locked`). */
   readonly price: readonly {
     readonly load: string;
     readonly open: readonly Phase[];
@@ -45,11 +45,8 @@ const limitBytesPerSecond = 1e6;
 const overloadFactor = 10;
 const minGoodputRatio = 0.9;
 
-export async function measureSecurity(
-  testbed: Testbed,
-  plain: QuorateUnderTest,
-  { rounds, seconds }: RunOptions,
-): Promise<SecurityResult> {
+export async function measureSecurity(context: SharedClusterContext): Promise<SecurityResult> {
+  const { testbed, quorate: plain, rounds, seconds } = context;
   logProgress('starting a cluster with TLS and tokens');
   const secured = await startSecuredCluster(testbed);
   for (const system of [plain, secured]) {
@@ -65,19 +62,15 @@ export async function measureSecurity(
       overhead[n]?.locked.push(await measure(`${name}, with TLS and a token`, round, secured, spec));
     }
 
-  const greedyGenerator = new LoadGenerator();
   const goodputResults = goodputLoads.map(({ name }) => ({ load: name, within: [] as Phase[], above: [] as Phase[] }));
   let rejectedCount = 0;
   let greedyCores = 0;
-  try {
-    const target = secured.getTarget(deriveTestToken('greedy'));
-    await greedyGenerator.setUp({ target, batches: 96, spansPerBatch, seed: 1 });
+  const target = secured.getTarget(deriveTestToken('greedy'));
+  await withGenerator({ target, batches: 96, spansPerBatch, seed: 1 }, async (greedyGenerator) => {
     for (let round = 1; round <= rounds; round += 1)
       for (const [n, { name, spec }] of goodputLoads.entries())
-        for (const [key, factor] of [
-          ['within', 1],
-          ['above', overloadFactor],
-        ] as const) {
+        for (const key of ['within', 'above'] as const) {
+          const factor = key === 'within' ? 1 : overloadFactor;
           const bytesPerSecond = factor * limitBytesPerSecond * secured.cluster.nodes.length;
           const model = { kind: 'open', bytesPerSecond, isCoarse: true } as const;
           const [phase, greedyResult] = await Promise.all([
@@ -88,16 +81,14 @@ export async function measureSecurity(
           rejectedCount += greedyResult.refused['503'] ?? 0;
           greedyCores = Math.max(greedyCores, greedyResult.generatorCores);
         }
-  } finally {
-    greedyGenerator.stop();
-  }
+  });
   return { price: overhead, others: goodputResults, refused: rejectedCount, greedyCores };
 }
 
 async function startSecuredCluster(testbed: Testbed): Promise<QuorateUnderTest> {
   const authority = await TestAuthority.create();
   trustAuthorities(authority);
-  const directory = join(testbed.directory, 'lock');
+  const directory = join(testbed.directory, 'credentials');
   mkdirSync(directory);
   const getCertificatePath = (id: string): string => join(directory, id);
   for (const id of testbed.nodeIds)
@@ -110,47 +101,31 @@ async function startSecuredCluster(testbed: Testbed): Promise<QuorateUnderTest> 
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens, anonymous: ['read', 'metrics'] });
   return testbed.startQuorate(
     (id) => ({ QUORATE_TLS: getCertificatePath(id), QUORATE_PEER_TLS: getCertificatePath(id), QUORATE_AUTH: auth }),
-    {
-      name: 'locked',
-      credentials: { token: deriveTestToken('shop'), caCertificate: authority.certificate },
-    },
+    { name: 'secured', credentials: { token: deriveTestToken('shop'), caCertificate: authority.certificate } },
   );
 }
 
-const getMegabytesPerSecond = ({ load }: Phase): number => load.bytesPerSecond / 1e6;
-
-export function renderSecurity({
-  price: overhead,
-  others: goodputResults,
-  refused: rejectedCount,
-  greedyCores,
-}: SecurityResult): string[] {
-  const metrics: readonly (readonly [string, (phase: Phase) => number])[] = [
-    ['MB/s', getMegabytesPerSecond],
-    ['CPU us per span', ({ cpuUsPerSpan }) => cpuUsPerSpan],
-    ['ack p50 ms', ({ load }) => load.ack.p50],
-    ['ack p99 ms', ({ load }) => load.ack.p99],
-  ];
-  const rows = overhead.flatMap(({ load, open: plain, locked: secured }) =>
-    metrics.map(([unit, pick]) => [`${load}: ${unit}`, ...formatComparison(plain, secured, pick)]),
+export function renderSecurity({ price, others, refused, greedyCores }: SecurityResult): string[] {
+  const { megabytesPerSecond, cpuUsPerSpan, ackP50Ms, ackP99Ms } = phaseMetrics;
+  const metrics = {
+    'MB/s': megabytesPerSecond,
+    'CPU us per span': cpuUsPerSpan,
+    'ack p50 ms': ackP50Ms,
+    'ack p99 ms': ackP99Ms,
+  };
+  const rows = price.flatMap(({ load, open, locked }) =>
+    Object.entries(metrics).map(([unit, metric]) => [`${load}: ${unit}`, ...formatComparison(open, locked, metric)]),
   );
-  const goodputRows = goodputResults.map(({ load, within, above }) => {
-    const ratio = summarizeRatios(above.map(getMegabytesPerSecond), within.map(getMegabytesPerSecond));
-    const formatMedian = (phases: readonly Phase[]): string =>
-      formatFigure(summarizeRounds(phases.map(getMegabytesPerSecond)).median);
-    return [
-      load,
-      formatMedian(within),
-      formatMedian(above),
-      formatRoundStats(ratio),
-      formatVerdict(ratio.median >= minGoodputRatio),
-    ];
+  const goodputRows = others.map(({ load, within, above }) => {
+    const ratio = comparePhases(within, above, megabytesPerSecond);
+    const medians = [within, above].map((phases) => formatMedian(phases.map(megabytesPerSecond)));
+    return [load, ...medians, formatRoundStats(ratio), formatVerdict(ratio.median >= minGoodputRatio)];
   });
   return [
     'Overhead of TLS (client and peer connections) and token authentication:',
     ...formatTable(['', 'unsecured', 'secured', 'ratio'], rows),
     '',
-    `Goodput of other clients in MB/s, while one client sends at its rate limit and at ${overloadFactor} x that limit (${rejectedCount} exports rejected; that client used up to ${formatFigure(greedyCores)} cores):`,
+    `Goodput of other clients in MB/s, while one client sends at its rate limit and at ${overloadFactor} x that limit (${refused} exports rejected; that client used up to ${formatFigure(greedyCores)} cores):`,
     ...formatTable(['', 'at limit', 'over limit', `ratio (target >= ${minGoodputRatio})`, ''], goodputRows),
   ];
 }

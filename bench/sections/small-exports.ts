@@ -1,20 +1,20 @@
 /**
- * Measures CPU time per export by export size: directly to the nodes, and through a gateway, whose CPU time is included. The
- * baseline is an OpenTelemetry Collector that decodes and drops (see collector/). The targets alternate in short phases, so
- * that background load affects them equally.
+ * Measures CPU time per export by export size: directly to the nodes, and through a gateway, whose CPU time is
+ * included. The baseline is an OpenTelemetry Collector that decodes each export and drops it (see collector/). The
+ * servers alternate in short phases, so that background load affects them equally.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { allocatePort } from '../../cluster/local-ports.ts';
+import { pluralize } from '../../src/common/format.ts';
 import { logProgress } from '../harness/command-line.ts';
-import type { QuorateUnderTest } from '../harness/system-under-test.ts';
-import { readCpuUs } from '../harness/measure.ts';
-import type { RunOptions } from '../harness/phases.ts';
+import { getPid, startCpuMeter } from '../harness/measure.ts';
+import type { SharedClusterContext } from '../harness/section-context.ts';
 import { startGateway } from '../harness/testbed.ts';
-import { summarizeRatios, summarizeRounds } from '../harness/statistics.ts';
-import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
+import { summarizeRatios } from '../harness/statistics.ts';
+import { formatFigure, formatVerdict, formatTable, formatMedian } from '../harness/table.ts';
 import { LoadGenerator } from '../load/generator.ts';
 import { closedLoop } from '../load/load-messages.ts';
 
@@ -46,27 +46,29 @@ const exportSizes = [1, 50, 512];
 const concurrencies = [1, 16, 128];
 const host = '127.0.0.1';
 const startTimeoutMs = 20_000;
-/** A new Node.js process uses twice as much CPU until V8 has optimized its code. */
+/** The first warm-up is long, because a Node.js process uses twice as much CPU until V8 has optimized its code. */
 const warmUp = { firstSeconds: 40, seconds: 5, inFlight: 16 } as const;
 /** A short warm-up before each phase, because a server that has been idle has cold caches. */
 const phaseWarmUpSeconds = 0.7;
 
-export async function measureSmallExports(
-  quorate: QuorateUnderTest,
-  { rounds, seconds }: RunOptions,
-): Promise<SmallExportsResult[]> {
+export async function measureSmallExports(context: SharedClusterContext): Promise<SmallExportsResult[]> {
+  const { quorate, rounds } = context;
+  const seconds = Math.ceil(context.seconds / 4);
   const nodeUrls = quorate.cluster.nodes.map(({ http }) => http);
   const servers: Server[] = [];
+  const addServer = (name: ServerName, urls: readonly string[], pids: readonly number[]): void => {
+    servers.push({ name, urls, pids, generator: new LoadGenerator() });
+  };
   const gateway = await startGateway(['--members', nodeUrls.join()]);
   let collector: ChildProcess | undefined;
   try {
-    const listNodePids = (): number[] => quorate.servers.map(({ pid }) => pid);
-    servers.push(createServer('Quorate', nodeUrls, listNodePids));
-    servers.push(createServer('gateway', [gateway.http], () => [...listNodePids(), gateway.process?.pid ?? 0]));
+    const nodePids = quorate.cluster.nodes.map(getPid);
+    addServer('Quorate', nodeUrls, nodePids);
+    addServer('gateway', [gateway.http], [...nodePids, getPid(gateway)]);
     if (spawnSync('otelcol', ['--version']).error === undefined) {
       const port = await allocatePort();
       collector = await startCollector(port);
-      servers.push(createServer('Collector', [`http://${host}:${port}`], () => [collector?.pid ?? 0]));
+      addServer('Collector', [`http://${host}:${port}`], [collector.pid ?? 0]);
     } else
       logProgress(
         'otelcol was not found, so the Collector column will be empty: build it as described in bench/sections/collector/build.yaml, and add it to the PATH',
@@ -92,15 +94,6 @@ export async function measureSmallExports(
   }
 }
 
-const createServer = (name: ServerName, urls: readonly string[], listPids: () => readonly number[]): Server => ({
-  name,
-  urls,
-  get pids() {
-    return listPids();
-  },
-  generator: new LoadGenerator(),
-});
-
 async function warmUpServer({ name, generator, urls }: Server, spansPerBatch: number, index: number): Promise<void> {
   const nodes = urls.map((http) => ({ http, grpc: new URL(http).host }));
   const seed = 100_000 + 10 * spansPerBatch + index;
@@ -119,12 +112,10 @@ async function measureCpuUsPerExport(
   { generator, pids }: Server,
   { spans, inFlight, seconds }: { readonly spans: number; readonly inFlight: number; readonly seconds: number },
 ): Promise<number> {
-  const sumCpuUs = (): number => pids.reduce((sum, pid) => sum + readCpuUs(pid), 0);
-  const spec = { seconds, ...closedLoop(inFlight) };
-  await generator.run({ ...spec, seconds: phaseWarmUpSeconds });
-  const startCpuUs = sumCpuUs();
-  const { spansAcked } = await generator.run(spec);
-  return ((sumCpuUs() - startCpuUs) * spans) / spansAcked;
+  await generator.run({ seconds: phaseWarmUpSeconds, ...closedLoop(inFlight) });
+  const readUsedUs = startCpuMeter(pids);
+  const { spansAcked } = await generator.run({ seconds, ...closedLoop(inFlight) });
+  return (readUsedUs() * spans) / spansAcked;
 }
 
 /** Resolves once the Collector listens. It is killed when this process exits, at the latest. */
@@ -159,10 +150,8 @@ export function renderSmallExports(results: readonly SmallExportsResult[]): stri
     const ratio = summarizeRatios(Quorate, Collector).median;
     const verdict = maxRatio === undefined || Number.isNaN(ratio) ? '' : formatVerdict(ratio <= maxRatio);
     return [
-      `${spans} ${spans === 1 ? 'span' : 'spans'}, ${inFlight} in flight`,
-      ...[Collector, gateway, Quorate].map((rounds) =>
-        rounds.length === 0 ? '' : formatFigure(summarizeRounds(rounds).median),
-      ),
+      `${pluralize(spans, 'span')}, ${inFlight} in flight`,
+      ...[Collector, gateway, Quorate].map((rounds) => (rounds.length === 0 ? '' : formatMedian(rounds))),
       Number.isNaN(ratio) ? '' : formatFigure(ratio),
       maxRatio === undefined ? '' : String(maxRatio),
       verdict,

@@ -1,26 +1,22 @@
 /**
- * Measures a large store: its size on disk, write amplification, warm and cold lookups of traces that span ten blocks,
- * and restart time.
+ * Measures a large store: its size on disk, write amplification, warm and cold lookups of traces that are spread over ten
+ * blocks, and restart time.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalNode } from '../../cluster/local-node.ts';
+import { formatCount } from '../../src/common/format.ts';
 import { limits } from '../../src/common/limits.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
 import { HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
+import { withClient, postExport } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
+import type { SharedClusterContext } from '../harness/section-context.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
 import { dropPageCache, readMemoryMiB, measureStoredBytes, readWrittenBytes } from '../harness/measure.ts';
-import type { RunOptions } from '../harness/phases.ts';
 import { summarizeLatency, type LatencyStats } from '../harness/statistics.ts';
 import { peakLoad, spansPerBatch } from '../load/load-messages.ts';
-import { postExport } from '../load/sender.ts';
-
-export interface StorageOptions extends RunOptions {
-  /** At least this many spans are stored before the first lookup. */
-  readonly spans: number;
-}
 
 export interface StorageResult {
   readonly spans: number;
@@ -53,13 +49,13 @@ const tailSeconds = 2;
 
 const fillSpec = { seconds: fillSeconds, ...peakLoad };
 
-export async function measureStorage(quorate: QuorateUnderTest, options: StorageOptions): Promise<StorageResult> {
-  const { rounds, seconds } = options;
+export async function measureStorage(context: SharedClusterContext): Promise<StorageResult> {
+  const { quorate, rounds, seconds, spans: minSpans = 2_000_000 } = context;
   const { cluster } = quorate;
   await quorate.setBatchSize(spansPerBatch);
   const traces = new ScatteredTraces(lookupTraceSeed);
   const initialLeader = await quorate.getLeader();
-  await fill(quorate, traces, options);
+  await fill(quorate, traces, minSpans);
   const elections = (await quorate.getLeader()).term - initialLeader.term;
 
   logProgress('waiting for disk usage to stabilize');
@@ -68,7 +64,7 @@ export async function measureStorage(quorate: QuorateUnderTest, options: Storage
   const writtenBytes = quorate.servers.map(({ pid }) => readWrittenBytes(pid));
   const memoryMiB = quorate.servers.map(({ pid }) => readMemoryMiB(pid));
 
-  logProgress(`looking up traces spread over ${passCount} blocks, ${spans.toLocaleString('en')} spans stored`);
+  logProgress(`looking up traces spread over ${passCount} blocks, ${formatCount(spans)} spans stored`);
   const warm: LatencyStats[] = [];
   let lookupsWrong = 0;
   const measureLookups = async (selectedTraces: Iterable<ScatteredTrace>): Promise<LatencyStats> => {
@@ -92,7 +88,7 @@ export async function measureStorage(quorate: QuorateUnderTest, options: Storage
     logProgress(`round ${round + 1} of ${rounds}: restarting ${node.id} after a clean shutdown and after SIGKILL`);
     await node.stop();
     restartMs.clean.push(await measureTimeToReady(node));
-    await quorate.runLoad({ ...fillSpec, seconds: tailSeconds });
+    await quorate.runLoad({ seconds: tailSeconds, ...peakLoad });
     await node.kill('SIGKILL');
     restartMs.killed.push(await measureTimeToReady(node));
     if (!canDropCache) continue;
@@ -103,30 +99,19 @@ export async function measureStorage(quorate: QuorateUnderTest, options: Storage
     // Trace 0 of each group has already been read, so use a different one.
     if (canDropCache) cold.push(await measureLookups(traces.pickFromEachGroup(round + 1)));
   }
-  return {
-    spans,
-    otlpBytes,
-    storedBytes,
-    writtenBytes,
-    memoryMiB,
-    warm,
-    cold,
-    lookupsWrong,
-    elections,
-    restartMs,
-  };
+  return { spans, otlpBytes, storedBytes, writtenBytes, memoryMiB, warm, cold, lookupsWrong, elections, restartMs };
 }
 
-/** Fills the store. The lookup traces are sent in ten passes, spread over that time. */
-async function fill(quorate: QuorateUnderTest, traces: ScatteredTraces, { spans }: StorageOptions): Promise<void> {
+/** Fills the store until it has at least `spans` spans. The lookup traces are sent in ten passes, spread over that time. */
+async function fill(quorate: QuorateUnderTest, traces: ScatteredTraces, spans: number): Promise<void> {
   const initialSpans = quorate.acked.spans;
-  const [first] = quorate.cluster.nodes;
+  const storePass = () => withClient(quorate.cluster.node('n1').http, (client) => traces.storePass(client));
   for (let pass = 1; pass <= passCount; pass += 1) {
-    const [, stored] = await Promise.all([quorate.runLoad(fillSpec), traces.storePass(first?.http ?? '')]);
+    const [, stored] = await Promise.all([quorate.runLoad(fillSpec), storePass()]);
     quorate.recordAcked(stored);
     while (quorate.acked.spans < initialSpans + ((spans - initialSpans) * pass) / passCount)
       await quorate.runLoad(fillSpec);
-    logProgress(`${quorate.acked.spans.toLocaleString('en')} spans stored`);
+    logProgress(`${formatCount(quorate.acked.spans)} spans stored`);
   }
 }
 
@@ -216,25 +201,20 @@ class ScatteredTraces {
   }
 
   /** Sends the next spans of every trace, one group at a time. Returns the acknowledged totals. */
-  async storePass(url: string): Promise<{ spans: number; otlpBytes: number }> {
-    const client = new HttpClient(url);
+  async storePass(client: HttpClient): Promise<{ spans: number; otlpBytes: number }> {
     const acked = { spans: 0, otlpBytes: 0 };
-    try {
-      for (const [groupIndex, group] of this.#groups.entries()) {
-        const index = this.#completedPasses * groupCount + groupIndex;
-        const body = this.#workload.body(index);
-        const { spanCount, spans } = walkExportSync(body, limits);
-        for (const [span, offset] of spans.traceIdOffset.subarray(0, spanCount).entries()) {
-          const trace = group[Math.floor(span / spansPerPass)] as ScatteredTrace;
-          body.write(trace.traceId, offset, 'hex');
-          trace.spanIds.push(this.#workload.ids(index, span).spanId);
-        }
-        await sendWithRetry(client, body);
-        acked.spans += this.#workload.spansPerBatch;
-        acked.otlpBytes += body.length;
+    for (const [groupIndex, group] of this.#groups.entries()) {
+      const index = this.#completedPasses * groupCount + groupIndex;
+      const body = this.#workload.body(index);
+      const { spanCount, spans } = walkExportSync(body, limits);
+      for (const [span, offset] of spans.traceIdOffset.subarray(0, spanCount).entries()) {
+        const trace = group[Math.floor(span / spansPerPass)] as ScatteredTrace;
+        body.write(trace.traceId, offset, 'hex');
+        trace.spanIds.push(this.#workload.ids(index, span).spanId);
       }
-    } finally {
-      client.close();
+      await sendWithRetry(client, body);
+      acked.spans += this.#workload.spansPerBatch;
+      acked.otlpBytes += body.length;
     }
     this.#completedPasses += 1;
     return acked;

@@ -4,34 +4,40 @@ import { loadavg } from 'node:os';
 import { type Browser, type CDPSession, chromium, type Page } from 'playwright-core';
 import { sendLargeTrace } from '../../cluster/sample/sample-load.ts';
 import { createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { formatCount } from '../../src/common/format.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { logProgress } from '../harness/command-line.ts';
 import { readMemoryMiB } from '../harness/measure.ts';
+import type { SharedClusterContext } from '../harness/section-context.ts';
 import { summarizeRounds } from '../harness/statistics.ts';
-import { formatFigure, formatVerdict, formatTable } from '../harness/table.ts';
+import { formatFigure, formatVerdict, formatTable, formatRange } from '../harness/table.ts';
 
 const spanCount = 100_000;
 const frameCount = 120;
 const executablePath = '/usr/bin/chromium';
 
-/** One value per round. */
-export interface UiResult {
+interface UiSample {
   /** Measured from the last byte of the first page of data. */
-  readonly firstRowsMs: readonly number[];
+  readonly firstRowsMs: number;
   /** Time from navigation until the complete trace is shown. */
-  readonly wholeMs: readonly number[];
+  readonly wholeMs: number;
   /** Main-thread CPU time per frame. */
-  readonly scrollFrameMs: readonly number[];
-  readonly zoomFrameMs: readonly number[];
-  readonly memoryMiB: readonly number[];
+  readonly scrollFrameMs: number;
+  readonly zoomFrameMs: number;
+  readonly memoryMiB: number;
+}
+
+/** Each measurement has one value per round. */
+export interface UiResult extends Readonly<Record<keyof UiSample, readonly number[]>> {
   readonly loadAverage: number;
 }
 
 export const isBrowserMissing = (): boolean => !existsSync(executablePath);
 
-export async function measureUi(url: string, rounds: number): Promise<UiResult> {
+export async function measureUi({ quorate, rounds }: SharedClusterContext): Promise<UiResult> {
+  const url = quorate.cluster.node('n1').http;
   const traceId = await sendLargeTrace(url, createSampleShop(new SeededRandom(7)), spanCount);
-  logProgress(`stored a trace of ${spanCount.toLocaleString('en')} spans`);
+  logProgress(`stored a trace of ${formatCount(spanCount)} spans`);
   const samples: UiSample[] = [];
   for (let round = 1; round <= rounds; round += 1) {
     // Launch a new browser for each round, so that its caches are cold.
@@ -52,14 +58,6 @@ export async function measureUi(url: string, rounds: number): Promise<UiResult> 
     memoryMiB: collect((sample) => sample.memoryMiB),
     loadAverage: loadavg()[0] ?? Number.NaN,
   };
-}
-
-interface UiSample {
-  readonly firstRowsMs: number;
-  readonly wholeMs: number;
-  readonly scrollFrameMs: number;
-  readonly zoomFrameMs: number;
-  readonly memoryMiB: number;
 }
 
 const completeMessage = 'Complete as of';
@@ -127,19 +125,12 @@ async function readRendererMemoryMiB(browser: Browser): Promise<number> {
 
 export function renderUi({ loadAverage, ...result }: UiResult): string[] {
   const formatRow = (label: string, unit: string, rounds: readonly number[], target: number): string[] => {
-    const { median, min, max } = summarizeRounds(rounds);
-    const verdict = formatVerdict(median <= target);
-    return [
-      label,
-      unit,
-      `<= ${target.toLocaleString('en')}`,
-      formatFigure(median),
-      `${formatFigure(min)}..${formatFigure(max)}`,
-      verdict,
-    ];
+    const stats = summarizeRounds(rounds);
+    const verdict = formatVerdict(stats.median <= target);
+    return [label, unit, `<= ${formatCount(target)}`, formatFigure(stats.median), formatRange(stats), verdict];
   };
   return [
-    `The web UI with a trace of ${spanCount.toLocaleString('en')} spans, opened ${result.wholeMs.length} times, load average ${loadAverage.toFixed(1)}:`,
+    `The web UI with a trace of ${formatCount(spanCount)} spans, opened ${result.wholeMs.length} times, load average ${loadAverage.toFixed(1)}:`,
     ...formatTable(
       ['', '', 'target', 'median', 'min..max', ''],
       [

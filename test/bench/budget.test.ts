@@ -6,18 +6,15 @@ import type { SystemName } from '../../bench/harness/system-under-test.ts';
 import type { LoadResult } from '../../bench/load/load-messages.ts';
 import type { Phase } from '../../bench/harness/phases.ts';
 import { renderReport } from '../../bench/report.ts';
-import type { BenchResult } from '../../bench/result.ts';
+import type { BenchResult } from '../../bench/registry.ts';
 import { phaseNames, peakConcurrencies } from '../../bench/sections/etcd-comparison.ts';
 
 const MB = 1e6;
 const noLatency = { count: 0, p50: Number.NaN, p99: Number.NaN, max: Number.NaN };
 
-function createPhase(
-  name: string,
-  system: SystemName,
-  round: number,
-  overrides: Omit<Partial<Phase>, 'load'> & { load?: Partial<LoadResult> } = {},
-): Phase {
+type PhaseOverrides = Omit<Partial<Phase>, 'load'> & { load?: Partial<LoadResult> };
+
+function createPhase(name: string, system: SystemName, round: number, overrides: PhaseOverrides = {}): Phase {
   const load: LoadResult = {
     spansPerSecond: 1_000,
     bytesPerSecond: 10 * MB,
@@ -51,11 +48,11 @@ function createPhase(
   };
 }
 
-/** Creates a one-round result. `ours` and `theirs` override fields of the phase called `name`. */
+/** Creates a one-round result. The overrides apply to each system's phase called `name`. */
 function createResult(
   name = '',
-  ours: Parameters<typeof createPhase>[3] = {},
-  theirs: Parameters<typeof createPhase>[3] = {},
+  quorateOverrides: PhaseOverrides = {},
+  etcdOverrides: PhaseOverrides = {},
 ): BenchResult {
   const names = [
     ...peakConcurrencies.map(phaseNames.peak),
@@ -83,8 +80,8 @@ function createResult(
     spansPerBatch: 512,
     load: {
       phases: names.flatMap((phaseName) => [
-        createPhase(phaseName, 'Quorate', 1, phaseName === name ? ours : {}),
-        createPhase(phaseName, 'etcd', 1, phaseName === name ? theirs : {}),
+        createPhase(phaseName, 'Quorate', 1, phaseName === name ? quorateOverrides : {}),
+        createPhase(phaseName, 'etcd', 1, phaseName === name ? etcdOverrides : {}),
       ]),
       disk: [[{ bytes: 24 * 1024, p50Ms: 1, p99Ms: 2, bytesPerSecond: 20 * MB }]],
       halfOfEtcdBytesPerSecond: 5 * MB,
@@ -140,8 +137,8 @@ describe('budget targets', () => {
   });
 
   test('reports the memory of the largest node in the worst phase, in MB', () => {
-    const { ours } = findRow(createResult(phaseNames.half, { memoryMiB: { n1: 10, n2: 250 } }), 'peak memory');
-    expect(ours?.median).toBeCloseTo(262.1, 1);
+    const row = findRow(createResult(phaseNames.half, { memoryMiB: { n1: 10, n2: 250 } }), 'peak memory');
+    expect(row.ours?.median).toBeCloseTo(262.1, 1);
   });
 
   test('gives a row without a measurement a note and no verdict', () => {
@@ -172,8 +169,9 @@ describe('budget targets', () => {
     });
     expect(findRow(result, 'lookup p99, cold')).not.toHaveProperty('meetsTarget');
     expect(findRow(result, 'restart to ready, after SIGKILL')).toMatchObject({ meetsTarget: false });
-    expect(findRow(result, 'stored bytes')).toMatchObject({ ours: { median: 25 }, meetsTarget: true });
-    expect(findRow(result, 'bytes written')).toMatchObject({ ours: { median: 2 }, meetsTarget: true });
+    const [stored, written] = [findRow(result, 'stored bytes'), findRow(result, 'bytes written')];
+    expect([stored.ours?.median, stored.meetsTarget]).toEqual([25, true]);
+    expect([written.ours?.median, written.meetsTarget]).toEqual([2, true]);
   });
 
   test('fails the failover target if an acknowledged span is missing, regardless of speed', () => {
@@ -183,10 +181,8 @@ describe('budget targets', () => {
       missing: 1,
       spans: 10,
     };
-    expect(findRow({ ...createResult(), failover }, 'leader killed')).toMatchObject({
-      meetsTarget: false,
-      ours: { median: 500 },
-    });
+    const row = findRow({ ...createResult(), failover }, 'leader killed');
+    expect([row.ours?.median, row.meetsTarget]).toEqual([500, false]);
     expect(findRow({ ...createResult(), failover: { ...failover, missing: 0 } }, 'leader killed')).toMatchObject({
       meetsTarget: true,
     });

@@ -5,20 +5,22 @@
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { currentProgramPath } from '../cluster/local-process.ts';
-import { HttpClient } from '../test/support/http.ts';
-import { OtlpWorkload } from '../test/support/otlp-workload.ts';
-import { createTokenEntry, deriveTestToken, writeAuthFile } from '../test/support/secrets.ts';
-import { logProgress } from './harness/command-line.ts';
-import { type Phase, type RunOptions, runPhase } from './harness/phases.ts';
-import { type LatencyStats, summarizeLatency, summarizeRatios, summarizeRounds } from './harness/statistics.ts';
-import type { QuorateUnderTest } from './harness/system-under-test.ts';
-import { formatRoundStats, formatTable, formatVerdict } from './harness/table.ts';
-import type { Testbed } from './harness/testbed.ts';
-import { LoadGenerator } from './load/generator.ts';
-import { closedLoop, type LoadResult, type LoadSetup, peakLoad, spansPerBatch } from './load/load-messages.ts';
-import { requestTimeoutMs, searchLimit } from './search/search-client.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
+import { HttpClient } from '../../test/support/http.ts';
+import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
+import { createTokenEntry, deriveTestToken, writeAuthFile } from '../../test/support/secrets.ts';
+import { sendChecked, runWorkers, requestTimeoutMs } from '../harness/clients.ts';
+import { logProgress } from '../harness/command-line.ts';
+import { type Phase, type RunOptions, runPhase } from '../harness/phases.ts';
+import { type LatencyStats, summarizeLatency, summarizeRatios, sum, sumBy } from '../harness/statistics.ts';
+import type { QuorateUnderTest } from '../harness/system-under-test.ts';
+import { formatRoundStats, formatTable, formatVerdict, formatRounds } from '../harness/table.ts';
+import type { Testbed } from '../harness/testbed.ts';
+import { withGenerator } from '../load/generator.ts';
+import { closedLoop, type LoadResult, type LoadSetup, peakLoad, spansPerBatch } from '../load/load-messages.ts';
+import { searchLimit } from '../search/search-client.ts';
 
+/** `plain` is this checkout without tenants. */
 const variants = ['baseline', 'plain', 'tenants'] as const;
 type Variant = (typeof variants)[number];
 type Clusters = Readonly<Record<Variant, QuorateUnderTest>>;
@@ -119,24 +121,17 @@ async function storeExports(
 ): Promise<void> {
   logProgress(`storing spans to search: ${variant}`);
   const client = connect(clusters[variant]);
-  let nextIndex = 0;
-  const sendExports = async (): Promise<void> => {
-    while (nextIndex < count) {
-      const index = nextIndex;
-      nextIndex += 1;
-      const tenant = variant === 'tenants' ? tenants[index % tenants.length] : undefined;
-      const headers = { 'content-type': 'application/x-protobuf', ...getHeaders(tenant) };
-      const request = { path: '/v1/traces', headers, body: workload.body(index), timeoutMs: requestTimeoutMs };
-      const { status, body } = await client.send({ method: 'POST', ...request });
-      if (status !== 200) throw new Error(`an export failed with ${status}: ${body.toString()}`);
-    }
-  };
-  await Promise.all(Array.from({ length: 8 }, sendExports)).finally(() => client.close());
+  await runWorkers(8, Array.from({ length: count }).keys(), (index) => {
+    const tenant = variant === 'tenants' ? tenants[index % tenants.length] : undefined;
+    const headers = { 'content-type': 'application/x-protobuf', ...getHeaders(tenant) };
+    const request = { method: 'POST', path: '/v1/traces', headers, body: workload.body(index) } as const;
+    return sendChecked(client, request, requestTimeoutMs);
+  }).finally(() => client.close());
 }
 
 interface SearchLoad {
   readonly query: string;
-  /** Undefined on a cluster without tenants. */
+  /** The name of the token to send. Undefined on a cluster without tenants. */
   readonly client: string | undefined;
   readonly seconds: number;
   readonly inFlight?: number;
@@ -238,10 +233,8 @@ async function measureIsolation(
       system.runLoad({ ...spec, ingest: { kind: 'open', bytesPerSecond: quietLoad.bytesPerSecond, isCoarse: true } }),
       { query: quietQuery, client: quietTenant, pauseMs: quietLoad.searchPauseMs },
     );
-  const floodGenerator = new LoadGenerator();
-  try {
-    await system.generator.setUp(createSetup(system, [quietTenant], quietLoad.spansPerExport, 2));
-    await floodGenerator.setUp(createSetup(system, [floodingTenant], spansPerBatch, 3));
+  await system.generator.setUp(createSetup(system, [quietTenant], quietLoad.spansPerExport, 2));
+  await withGenerator(createSetup(system, [floodingTenant], spansPerBatch, 3), async (floodGenerator) => {
     for (let round = 1; round <= rounds; round += 1) {
       logProgress(`round ${round}: a quiet tenant, alone and during a flood`);
       result.alone.push(await runQuietTenant());
@@ -256,18 +249,14 @@ async function measureIsolation(
       result.flood.push(flood);
       result.flooded.push(flooded);
     }
-  } finally {
-    floodGenerator.stop();
-  }
+  });
   return result;
 }
-
-const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
 export function renderTenants({ baseline, spans, costs, ingestPhases, isolation }: TenantsResult): string[] {
   const costRows = costs.map((row) => [
     row.label,
-    ...variants.map((variant) => formatRoundStats(summarizeRounds(row[variant]))),
+    ...variants.map((variant) => formatRounds(row[variant])),
     ...(['plain', 'tenants'] as const).flatMap((variant) => {
       const ratios = summarizeRatios(row[variant], row.baseline);
       return [formatRoundStats(ratios), formatVerdict(ratios.median <= maxRatios[variant])];
@@ -276,28 +265,20 @@ export function renderTenants({ baseline, spans, costs, ingestPhases, isolation 
   const columns = [isolation.alone, isolation.flooded, isolation.flood];
   const formatMedians = (label: string, pick: (run: TenantRun) => number): string[] => [
     label,
-    ...columns.map((runs) => formatRoundStats(summarizeRounds(runs.map(pick)))),
+    ...columns.map((runs) => formatRounds(runs.map(pick))),
   ];
   const formatTotals = (label: string, pick: (run: TenantRun) => number): string[] => [
     label,
     ...columns.map((runs) => String(sum(runs.map(pick)))),
   ];
-  const elections = sum(ingestPhases.map((phase) => phase.elections));
+  const withTenants = `${tenants.length} tenants`;
+  const elections = sumBy(ingestPhases, (phase) => phase.elections);
   const errors = sum(ingestPhases.flatMap(({ load }) => Object.values(load.errors)));
   return [
     `Tenants. The baseline is ${baseline}. Searches cover ${spans} spans. Ingest had ${elections} elections and ${errors} errors.`,
     `The target ratio to the baseline is at most ${maxRatios.plain} without tenants, and ${maxRatios.tenants} with ${tenants.length} tenants:`,
     ...formatTable(
-      [
-        '',
-        'baseline',
-        'no tenants',
-        `${tenants.length} tenants`,
-        'ratio: no tenants',
-        '',
-        `ratio: ${tenants.length} tenants`,
-        '',
-      ],
+      ['', 'baseline', 'no tenants', withTenants, 'ratio: no tenants', '', `ratio: ${withTenants}`, ''],
       costRows,
     ),
     '',

@@ -1,0 +1,139 @@
+/**
+ * The sections of `make bench`, in the order in which they run. A section's key is the key of its result in the JSON
+ * file, and its `name` is the value of `--only`.
+ */
+import { join } from 'node:path';
+import type { MachineInfo } from './harness/measure.ts';
+import type { RunOptions } from './harness/phases.ts';
+import type { SectionContext, SharedClusterContext } from './harness/section-context.ts';
+import { measurePacks, type PacksSettings, renderPacks } from './packs/packs.ts';
+import { spansPerBlock } from './search/search-store.ts';
+import { measureSearches, renderSearches } from './search/searches.ts';
+import { measureArchive, renderArchive } from './sections/archive.ts';
+import { measureAuthorization, renderAuthorization } from './sections/authorization.ts';
+import { measureBadSearch, renderBadSearch } from './sections/bad-search.ts';
+import { measureBesideArchive, renderBesideArchive } from './sections/beside-archive.ts';
+import { measureCells, renderCells } from './sections/cells.ts';
+import { measureDeletion, renderDeletion } from './sections/deletion.ts';
+import { compareWithEtcd } from './sections/etcd-comparison.ts';
+import { measureEvents, renderEvents } from './sections/events.ts';
+import { measureGateway, renderGateway } from './sections/gateway.ts';
+import { measureFailover } from './sections/kill-leaders.ts';
+import { measureLatency, renderLatency } from './sections/latency.ts';
+import { measureMatrix, renderMatrix } from './sections/matrix.ts';
+import { measureModes, renderModes } from './sections/modes.ts';
+import { measureSecurity, renderSecurity } from './sections/security.ts';
+import { measureSmallExports, renderSmallExports } from './sections/small-exports.ts';
+import { measureStorage } from './sections/storage.ts';
+import { measureTenants, renderTenants } from './sections/tenants.ts';
+import { measureUi, renderUi } from './sections/ui.ts';
+
+export interface StandaloneContext extends SectionContext {
+  /** The value of `--dir`, in which the search section keeps its store for the next run. */
+  readonly persistentDirectory: string | undefined;
+  readonly packs: PacksSettings;
+}
+
+interface Workload {
+  readonly nodes: number;
+  readonly bytesPerSpan: number;
+  readonly spansPerBatch: number;
+}
+
+export interface Section<Result, Context> {
+  readonly name: string;
+  measure(context: Context): Promise<Result>;
+  /** Absent if the result appears only in the budget table. */
+  render?(result: Result): string[];
+  /** Describes the section's own workload, which heads the report if no other section runs. */
+  getWorkload?(result: Result): Partial<Workload> & Pick<Workload, 'bytesPerSpan'>;
+}
+
+const defineStandalone = <Result>(section: Section<Result, StandaloneContext>) => section;
+const defineShared = <Result>(section: Section<Result, SharedClusterContext>) => section;
+
+/** These sections start their own nodes, and run before the shared cluster starts. */
+export const standaloneSections = {
+  // Runs first, because no other node may be running at the same time.
+  searches: defineStandalone({
+    name: 'search',
+    measure: ({ testbed, persistentDirectory, spans = 10_000_000 }) =>
+      measureSearches(join(persistentDirectory ?? testbed.directory, `quorate-searches-${spans}`), spans),
+    render: renderSearches,
+    getWorkload: ({ otlpBytes, spans }) => ({
+      nodes: 1,
+      bytesPerSpan: otlpBytes / spans,
+      spansPerBatch: spansPerBlock,
+    }),
+  }),
+  cells: defineStandalone({
+    name: 'cells',
+    measure: measureCells,
+    render: renderCells,
+    getWorkload: ({ bytesPerSpan }) => ({ nodes: 3, bytesPerSpan }),
+  }),
+  archive: defineStandalone({
+    name: 'archive',
+    measure: ({ testbed, spans = 10_000_000 }) => measureArchive(testbed.directory, spans),
+    render: renderArchive,
+    getWorkload: ({ otlpBytesPerSpan }) => ({ nodes: 0, bytesPerSpan: otlpBytesPerSpan, spansPerBatch: spansPerBlock }),
+  }),
+  packs: defineStandalone({
+    name: 'packs',
+    measure: ({ testbed, packs, spans = 1_000_000, ...options }) => measurePacks(testbed, packs, { ...options, spans }),
+    render: renderPacks,
+    getWorkload: ({ bytesPerSpan }) => ({ bytesPerSpan }),
+  }),
+  tenants: defineStandalone({
+    name: 'tenants',
+    measure: ({ testbed, packs, spans = 200_000, ...options }) =>
+      measureTenants(testbed, packs.baselineProgram, { ...options, spans }),
+    render: renderTenants,
+    getWorkload: ({ bytesPerSpan }) => ({ bytesPerSpan }),
+  }),
+  latency: defineStandalone({
+    name: 'latency',
+    measure: measureLatency,
+    render: renderLatency,
+    getWorkload: ({ bytesPerSpan }) => ({ bytesPerSpan }),
+  }),
+  besideArchive: defineStandalone({
+    name: 'beside-archive',
+    measure: measureBesideArchive,
+    render: renderBesideArchive,
+  }),
+  deletion: defineStandalone({ name: 'deletion', measure: measureDeletion, render: renderDeletion }),
+};
+
+/** These sections share one cluster. */
+export const sharedSections = {
+  load: defineShared({ name: 'load', measure: compareWithEtcd }),
+  storage: defineShared({ name: 'storage', measure: measureStorage }),
+  matrix: defineShared({ name: 'matrix', measure: measureMatrix, render: renderMatrix }),
+  small: defineShared({ name: 'small', measure: measureSmallExports, render: renderSmallExports }),
+  modes: defineShared({ name: 'modes', measure: measureModes, render: renderModes }),
+  badSearch: defineShared({ name: 'bad-search', measure: measureBadSearch, render: renderBadSearch }),
+  lock: defineShared({ name: 'lock', measure: measureSecurity, render: renderSecurity }),
+  authorizer: defineShared({ name: 'door', measure: measureAuthorization, render: renderAuthorization }),
+  events: defineShared({ name: 'events', measure: measureEvents, render: renderEvents }),
+  gateway: defineShared({ name: 'gateway', measure: measureGateway, render: renderGateway }),
+  failover: defineShared({ name: 'failover', measure: measureFailover }),
+  ui: defineShared({ name: 'ui', measure: measureUi, render: renderUi }),
+};
+
+type Sections = typeof standaloneSections & typeof sharedSections;
+type SectionEntry = [key: keyof Sections, section: Section<unknown, never>];
+
+export const sections = Object.entries({ ...standaloneSections, ...sharedSections }) as SectionEntry[];
+
+/** Sections that were not selected are absent. */
+export type SectionResults = { readonly [Key in keyof Sections]?: Awaited<ReturnType<Sections[Key]['measure']>> };
+
+/** The result of a benchmark run, as written to the JSON file. */
+export interface BenchResult extends RunOptions, Workload, SectionResults {
+  readonly commit: string;
+  readonly startedAt: string;
+  readonly machine: MachineInfo;
+  /** The version of etcd. */
+  readonly etcd?: string | undefined;
+}
