@@ -5,28 +5,17 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { join } from 'node:path';
 import { styleText } from 'node:util';
+import { currentProgramPath } from '../cluster/local-process.ts';
+import { formatCount, pluralize } from '../src/common/format.ts';
 import { waitForLeader, eventually, QuorateClient } from '../test/support/quorate-client.ts';
-import { FailoverExporter } from './failover-exporter.ts';
-import type { Ack } from './failover-exporter.ts';
+import { type Ack, FailoverExporter } from './failover-exporter.ts';
 import { Ledger } from './ledger.ts';
-import { services, Shop } from './shop.ts';
-import type { Order } from './shop.ts';
-import {
-  formatCount,
-  dim,
-  ordersPerSecond,
-  runDemo,
-  printLines,
-  printStep,
-  reportVerification,
-  placeOrders,
-} from './runner.ts';
+import { type Order, services, Shop } from './shop.ts';
+import { dim, ordersPerSecond, runDemo, printLines, printStep, reportVerification, placeOrders } from './runner.ts';
 
 const secondsBeforeKill = 3;
 const secondsAfterKill = 4;
-const quorateBin = join(import.meta.dirname, '../bin/quorate');
 
 await runDemo(async (prepare) => {
   printLines('', styleText('bold', 'Failover demo: three nodes ingest spans while the leader is killed.'), '');
@@ -47,13 +36,11 @@ await runDemo(async (prepare) => {
     if (ack.sentMs > killedMs && nodeId !== leader.id) failover ??= { ms: ack.ackedMs - killedMs, nodeId };
   };
   const urls = clients.map(({ url }) => url);
-  const exporters = services.map(
-    (service, n) => [service, new FailoverExporter({ urls, firstNode: n, onAck })] as const,
-  );
-  const exporterByService = new Map(exporters);
-  const shop = new Shop((service) => {
-    const exporter = exporterByService.get(service);
-    if (exporter === undefined) throw new Error(`${service} has no exporter`);
+  const exporters: FailoverExporter[] = [];
+  // Each service has its own exporter, and they start on different nodes.
+  const shop = new Shop(() => {
+    const exporter = new FailoverExporter({ urls, firstNode: exporters.length, onAck });
+    exporters.push(exporter);
     return exporter;
   });
   printStep('Traffic started', `${services.join(', ')}: ${ordersPerSecond} orders/s, exported to all three nodes`);
@@ -68,21 +55,21 @@ await runDemo(async (prepare) => {
   printStep(`kill -9 ${leader.id}`, 'the leader is killed while traffic continues', 'red');
   await placeOrders(shop, ledger, secondsAfterKill);
   await shop.flush();
-  await Promise.all(exporters.map(async ([, exporter]) => exporter.forceFlush()));
+  await Promise.all(exporters.map((exporter) => exporter.forceFlush()));
   if (failover === undefined)
     throw new Error(
       'No span was acknowledged after the leader was killed. Run the demo again when this machine is less busy.',
     );
   const survivors = clients.filter(({ id }) => id !== leader.id);
   const successor = await waitForLeader(survivors);
-  const resendCount = exporters.reduce((sum, [, exporter]) => sum + exporter.resendCount, 0);
+  const resendCount = exporters.reduce((total, exporter) => total + exporter.resendCount, 0);
   printStep(
     `${failover.ms.toFixed(0)} ms later`,
     `first acknowledgement after the kill, from ${failover.nodeId}; ${successor.id} is the leader in term ${successor.term}`,
   );
   printStep(
     'Traffic stopped',
-    `${formatCount(ledger.spansAcked)} of ${formatCount(ledger.spansSent)} spans acknowledged, ${formatCount(ledger.tracesAcked)} complete traces; ${resendCount} ${resendCount === 1 ? 'export' : 'exports'} retried on another node`,
+    `${formatCount(ledger.spansAcked)} of ${formatCount(ledger.spansSent)} spans acknowledged, ${formatCount(ledger.tracesAcked)} complete traces; ${pluralize(resendCount, 'export')} retried on another node`,
   );
   if (ledger.spansAcked < ledger.spansSent)
     printLines(
@@ -113,5 +100,5 @@ async function printTrace(order: Order | undefined, url: string): Promise<void> 
   if (order === undefined) return;
   const command = `bin/quorate trace get ${order.traceId} --url ${url}`;
   printLines('', `A trace that was acknowledged after the leader was killed:  ${dim(command)}`, '');
-  await once(spawn(quorateBin, ['trace', 'get', order.traceId, '--url', url], { stdio: 'inherit' }), 'exit');
+  await once(spawn(currentProgramPath, ['trace', 'get', order.traceId, '--url', url], { stdio: 'inherit' }), 'exit');
 }

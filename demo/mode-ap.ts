@@ -3,12 +3,13 @@
  * partition heals, every node has every span. The cluster is then switched to CP mode while spans are arriving.
  */
 import { styleText } from 'node:util';
+import { formatCount } from '../src/common/format.ts';
 import { LinkProxies } from '../test/support/link-proxies.ts';
 import { waitForLeader, eventually, QuorateClient } from '../test/support/quorate-client.ts';
 import { FailoverExporter } from './failover-exporter.ts';
 import { Ledger, type Verification } from './ledger.ts';
 import { Shop } from './shop.ts';
-import { formatCount, dim, runDemo, printLines, printStep, reportVerification, placeOrders } from './runner.ts';
+import { dim, runDemo, printLines, printStep, reportVerification, placeOrders } from './runner.ts';
 
 const partitionSeconds = 3;
 /** An address with no listener, so that the nodes can reach one another only through the proxies. */
@@ -65,6 +66,7 @@ await runDemo(async (prepare) => {
   let discrepancies = 0;
   discrepancies += reportVerification('n1', await majority.verify(n1, 'stale'), majority);
   discrepancies += reportVerification('n3', await minority.verify(n3, 'stale'), minority);
+  // The API reports a member's unreplicated spans as `uncopied`.
   const unreplicated = (await n3.fetchClusterView())?.members.find(({ id }) => id === n3.id)?.uncopied;
   if (!unreplicated) throw new Error('n3 did not report its unreplicated spans');
   printStep('At risk', `${formatCount(unreplicated.spans)} spans exist only on the disk of n3`);

@@ -9,6 +9,8 @@ import type { LocalNode } from '../cluster/local-node.ts';
 import { runSteadyLoad } from '../cluster/sample/sample-load.ts';
 import { createSampleShop } from '../cluster/sample/sample-traces.ts';
 import { SupportAgent } from '../cluster/sample/support-agent.ts';
+import { toError } from '../src/common/errors.ts';
+import { formatCount } from '../src/common/format.ts';
 import { waitForLeader, QuorateClient } from '../test/support/quorate-client.ts';
 import { SeededRandom } from '../test/support/seeded-random.ts';
 import type { Ledger, Verification } from './ledger.ts';
@@ -70,7 +72,7 @@ export async function runDemo(
     process.exit();
   } catch (error) {
     // Cleanup makes all pending operations fail, and the original reason has already been printed.
-    if (cleanup === undefined) await abort(error instanceof Error ? error.message : String(error));
+    if (cleanup === undefined) await abort(toError(error).message);
   }
 }
 
@@ -121,10 +123,6 @@ export function dim(text: string): string {
   return styleText('dim', text);
 }
 
-export function formatCount(n: number): string {
-  return n.toLocaleString('en');
-}
-
 // With `make demo KEEP=1`, the cluster keeps running under a steady load, so that the user can explore it and kill
 // nodes.
 
@@ -158,7 +156,7 @@ async function restartNode(node: LocalNode, { nodes }: LocalCluster, isShuttingD
     const leader = await findLeader(nodes);
     console.log(`${node.id} has restarted. To kill the current leader:  ${formatKillCommand(leader)}`);
   } catch (error) {
-    if (!isShuttingDown()) console.error(error instanceof Error ? error.message : String(error));
+    if (!isShuttingDown()) console.error(toError(error).message);
   }
 }
 

@@ -4,7 +4,7 @@
  * placing an order takes no real time.
  */
 import { ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
-import type { Attributes, Context, Span, SpanContext } from '@opentelemetry/api';
+import type { Attributes, Context, Span } from '@opentelemetry/api';
 import { resourceFromAttributes } from '@opentelemetry/resources';
 import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base';
 import type { SpanExporter } from '@opentelemetry/sdk-trace-base';
@@ -34,7 +34,6 @@ const products = ['espresso machine', 'milk jug', 'grinder', 'cups', 'scale'];
 export class Shop {
   readonly #providers: Record<Service, BasicTracerProvider>;
   #orderCount = 0;
-  #lastPayment: SpanContext | undefined;
 
   constructor(getExporter: (service: Service) => SpanExporter) {
     const createProvider = (service: Service): BasicTracerProvider =>
@@ -71,7 +70,7 @@ export class Shop {
       parent: Context,
       spec: SpanSpec,
       body: (context: Context, span: Span) => void = () => undefined,
-    ): void => {
+    ): Span => {
       const tracer = this.#providers[spec.service].getTracer('shop', '1.4.2');
       const { name, kind, attributes } = spec;
       const span = tracer.startSpan(
@@ -82,6 +81,7 @@ export class Shop {
       spans.push(span);
       body(trace.setSpan(parent, span), span);
       span.end(startMs + spec.endOffsetMs * timeScale);
+      return span;
     };
     const fail = (span: Span, message: string): void => {
       span.setStatus({ code: SpanStatusCode.ERROR, message });
@@ -109,41 +109,43 @@ export class Shop {
       withSpan(pageContext, createRpcSpec('checkout', 'PlaceOrder', 18, 90), (orderContext, orderSpan) => {
         orderSpan.setAttributes({ 'order.number': orderNumber, 'order.product': product });
         withSpan(orderContext, createQuerySpec('checkout', 'INSERT orders', 'postgresql', 20, 27));
-        withSpan(orderContext, createRpcSpec('payment', 'Charge', 30, 62), (chargeContext, chargeSpan) => {
-          this.#lastPayment = chargeSpan.spanContext();
-          withSpan(
-            chargeContext,
-            {
-              service: 'payment',
-              name: 'POST bank.example/charges',
-              kind: SpanKind.CLIENT,
-              startOffsetMs: 33,
-              endOffsetMs: 60,
-              attributes: {
-                'server.address': 'bank.example',
-                'http.response.status_code': hasFailed ? 402 : 201,
-                'payment.amount': 19.5 + (orderNumber % 80),
+        const payment = withSpan(
+          orderContext,
+          createRpcSpec('payment', 'Charge', 30, 62),
+          (chargeContext, chargeSpan) => {
+            withSpan(
+              chargeContext,
+              {
+                service: 'payment',
+                name: 'POST bank.example/charges',
+                kind: SpanKind.CLIENT,
+                startOffsetMs: 33,
+                endOffsetMs: 60,
+                attributes: {
+                  'server.address': 'bank.example',
+                  'http.response.status_code': hasFailed ? 402 : 201,
+                  'payment.amount': 19.5 + (orderNumber % 80),
+                },
               },
-            },
-            (_, bankSpan) => {
-              if (!hasFailed) return;
-              bankSpan.recordException(
-                { name: 'CardDeclined', message: 'the bank refused the card' },
-                startMs + 58 * timeScale,
-              );
-              fail(bankSpan, 'card declined');
-            },
-          );
-          if (hasFailed) fail(chargeSpan, 'card declined');
-        });
+              (_, bankSpan) => {
+                if (!hasFailed) return;
+                bankSpan.recordException(
+                  { name: 'CardDeclined', message: 'the bank refused the card' },
+                  startMs + 58 * timeScale,
+                );
+                fail(bankSpan, 'card declined');
+              },
+            );
+            if (hasFailed) fail(chargeSpan, 'card declined');
+          },
+        );
         if (hasFailed) {
           fail(orderSpan, 'payment failed');
           return;
         }
         withSpan(orderContext, createRpcSpec('shipping', 'ShipOrder', 65, 84), (shippingContext, shippingSpan) => {
           // Link the shipment to the payment that released it, which is in another branch of the trace.
-          if (this.#lastPayment !== undefined)
-            shippingSpan.addLink({ context: this.#lastPayment, attributes: { reason: 'paid by' } });
+          shippingSpan.addLink({ context: payment.spanContext(), attributes: { reason: 'paid by' } });
           shippingSpan.addEvent(
             'label printed',
             { carrier: orderNumber % 2 === 0 ? 'bike' : 'van' },
@@ -180,14 +182,7 @@ export class Shop {
 
 function createRpcSpec(service: Service, method: string, startOffsetMs: number, endOffsetMs: number): SpanSpec {
   const attributes = { 'rpc.system': 'grpc', 'rpc.service': `shop.${service}`, 'rpc.method': method };
-  return {
-    service,
-    name: `${service}/${method}`,
-    kind: SpanKind.SERVER,
-    attributes,
-    startOffsetMs,
-    endOffsetMs,
-  };
+  return { service, name: `${service}/${method}`, kind: SpanKind.SERVER, attributes, startOffsetMs, endOffsetMs };
 }
 
 function createQuerySpec(

@@ -46,7 +46,7 @@ const levelLoaderPlugin: Plugin = {
  * imports another.
  */
 const minimalHttpPlugin: Plugin = {
-  name: 'http-parts',
+  name: 'minimal-http',
   resolveId: {
     filter: { id: /^node:http$/ },
     // The AWS credential providers need more exports, but are loaded only on demand.
@@ -78,7 +78,7 @@ const bundle = await rolldown({
   },
   platform: 'node',
   plugins: [levelLoaderPlugin, minimalHttpPlugin],
-  // Optional native accelerators that their packages work without. The first one does not speed up exports.
+  // Optional native accelerators that their packages work without. msgpackr-extract does not speed up ingest.
   external: ['msgpackr-extract', 'bufferutil', 'utf-8-validate'],
   logLevel: 'warn',
 });
