@@ -19,8 +19,8 @@ import { ackTargetProbeBytes, phaseNames, peakConcurrencies } from './sections/e
 import type { StorageResult } from './sections/storage.ts';
 
 interface Measurements {
-  readonly ours?: RoundStats;
-  readonly theirs?: RoundStats;
+  readonly quorate?: RoundStats;
+  readonly etcd?: RoundStats;
   /** Ratio of Quorate to etcd, computed per round. */
   readonly ratio?: RoundStats;
 }
@@ -153,18 +153,18 @@ function buildFailoverRow({ failover }: BenchResult): BudgetRow {
   const { p50, p99, max } = summarizeLatency(failover.firstAckMs);
   const stats = { median: p99, min: percentile(failover.firstAckMs, 0), max, rounds: failover.rounds.length };
   const note = `${failover.rounds.length} kills, p50 ${formatFigure(p50)}; ${failover.missing} of ${failover.spans} acked spans missing`;
-  return { ...row, ours: stats, meetsTarget: p99 < 1_000 && failover.missing === 0, note };
+  return { ...row, quorate: stats, meetsTarget: p99 < 1_000 && failover.missing === 0, note };
 }
 
 const toMegabytes = (mebibytes: number): number => (mebibytes * MiB) / 1e6;
 const markNotRun = ({ label, unit, target }: BudgetRow): BudgetRow => ({ label, unit, target, note: notRunNote });
-const summarizeQuorate = (rounds: readonly number[]): Measurements => ({ ours: summarizeRounds(rounds) });
+const summarizeQuorate = (rounds: readonly number[]): Measurements => ({ quorate: summarizeRounds(rounds) });
 
 function compareSystems(collectRounds: (system: SystemName) => readonly number[]): Measurements {
   const [quorateRounds, etcdRounds] = [collectRounds('Quorate'), collectRounds('etcd')];
   return {
-    ours: summarizeRounds(quorateRounds),
-    theirs: summarizeRounds(etcdRounds),
+    quorate: summarizeRounds(quorateRounds),
+    etcd: summarizeRounds(etcdRounds),
     ratio: summarizeRatios(quorateRounds, etcdRounds),
   };
 }
@@ -176,7 +176,7 @@ function buildRow(label: string, unit: string, max: number, measurements: Measur
     unit,
     target: `<= ${max.toLocaleString('en')}`,
     ...measurements,
-    ...checkUpperBound(measurements.ours, max),
+    ...checkUpperBound(measurements.quorate, max),
   };
 }
 

@@ -59,7 +59,7 @@ function renderBudget(result: BenchResult): string[] {
     row.label,
     row.unit,
     row.target,
-    ...[row.ours, row.theirs, row.ratio].flatMap(formatCells),
+    ...[row.quorate, row.etcd, row.ratio].flatMap(formatCells),
     row.meetsTarget === undefined ? '' : formatVerdict(row.meetsTarget),
     row.note ?? '',
   ]);

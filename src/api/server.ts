@@ -15,14 +15,14 @@ import { strictServicesHeader } from './auth/strict-services.ts';
 import { ConnectionTracker } from './http/connection-tracker.ts';
 import { limitConnections } from './http/connections.ts';
 import { assertRouteHasRole } from './auth/authorizer.ts';
-import { hasExportContentType, otlpHttpRoutes, sendOtlpError, tryFastPathExport } from './otlp/otlp-http.ts';
+import { hasProtobufContentType, otlpHttpRoutes, sendOtlpError, tryFastPathExport } from './otlp/otlp-http.ts';
 import { runInSpan } from './self-traces/request-span.ts';
 import { requireTls } from './http/tls.ts';
 import { OriginPolicy } from './http/origin-policy.ts';
 import { checkRouteAccess } from './v1/route.ts';
 import { acceptsEventStream } from './query/event-stream.ts';
 import { acceptWebSockets, isUpgrade } from './http/web-sockets.ts';
-import { sendRawResponse, noSuchPathError, rejectOtherProtocol } from './http/wrong-endpoint.ts';
+import { sendRawResponse, createNoSuchPathError, rejectOtherProtocol } from './http/wrong-endpoint.ts';
 
 /** Interval at which Node.js checks for requests that have timed out. */
 const timeoutCheckIntervalMs = 1_000;
@@ -97,7 +97,7 @@ export async function createHttpServer(
     metrics,
   });
   server.setErrorHandler((error, { is404, headers }, reply) =>
-    is404 && hasExportContentType(headers) ? sendOtlpError(reply, error, options) : sendError(reply, error, logger),
+    is404 && hasProtobufContentType(headers) ? sendOtlpError(reply, error, options) : sendError(reply, error, logger),
   );
   limitJsonBodies(server);
   const originPolicy = new OriginPolicy(options);
@@ -116,7 +116,7 @@ export async function createHttpServer(
   server.decorateRequest('span', null);
   server.decorateRequest('outcome', null);
   server.addHook('onRequest', async (request, reply) => {
-    if (request.is404) throw noSuchPathError(request, options);
+    if (request.is404) throw createNoSuchPathError(request, options);
     const { role, isAudited = role === 'read' || role === 'admin', isTraced = true } = request.routeOptions.config;
     const { declaration } = request.routeOptions.config;
     request.principal = await audit.runAuthorization(

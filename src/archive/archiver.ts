@@ -24,7 +24,7 @@ import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { Sleeper } from '../platform/timers.ts';
 import { type ArchiveState, asIndex, emptyLog, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts';
-import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
+import { isRecovered, isSameLineage } from '../raft/cluster-id.ts';
 import { minFormatLevelForProofs, minFormatLevelForTakeOver, minFormatLevelForTenants } from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { getClusterEpoch } from '../store/epoch.ts';

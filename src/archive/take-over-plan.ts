@@ -2,7 +2,7 @@
 import { QuorateError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
-import { isSameLineage } from '../raft/cluster-epoch.ts';
+import { isSameLineage } from '../raft/cluster-id.ts';
 import { minFormatLevelForTenants, firstReleaseByFormatLevel } from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { decodeArchiveRecord, type Hold, type SkippedFile } from '../store/log/archive-record.ts';

@@ -17,9 +17,9 @@ import { clusterOkToStop } from './commands/cluster/cluster-ok-to-stop.ts';
 import { clusterTransfer } from './commands/cluster/cluster-transfer.ts';
 import { deletionsCommand } from './commands/trace/deletions.ts';
 import { devCommand } from './commands/server/dev.ts';
-import { exportSpans } from './commands/data/export.ts';
+import { exportCommand } from './commands/data/export.ts';
 import { gatewayCommand } from './commands/server/gateway.ts';
-import { importTraces } from './commands/data/import.ts';
+import { importCommand } from './commands/data/import.ts';
 import { loginCommand, logoutCommand } from './commands/auth/login.ts';
 import { registerCredentialFlags } from './client/credentials.ts';
 import { proofVerify } from './commands/archive/proof-verify.ts';
@@ -147,8 +147,8 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
   .command(verifyCommand)
   .command(reindexCommand)
   .command(recoverCommand)
-  .command(exportSpans)
-  .command(importTraces)
+  .command(exportCommand)
+  .command(importCommand)
   .command(archiveCommand)
   .command(checkpointCommand)
   .command(

@@ -32,7 +32,7 @@ export interface AuthFile {
   /** The permissions of users that an identity provider authenticates (`people` in the file). */
   readonly userRules: readonly UserRule[];
   /** Keyed by client name. A name without an entry has no limit. */
-  readonly byteLimits: ReadonlyMap<string, IngestRateLimit>;
+  readonly clientLimits: ReadonlyMap<string, IngestRateLimit>;
   /** Keyed by tenant. The limit of `anyTenant` applies to each tenant that has none of its own. */
   readonly tenantLimits: ReadonlyMap<string, IngestRateLimit>;
   /** All tenants that the file names, including `anyTenant` if an entry has it. Empty if it names none. */
@@ -55,7 +55,7 @@ export const parseAuthFile = (text: string): AuthFile => parseJsonFile(text, dec
 
 function decodeAuthFile(value: unknown): AuthFile {
   const file = expectObject(value, 'the file', ['tokens', 'certificates', 'anonymous', 'people', 'tenantLimits']);
-  const byteLimits = new Map<string, IngestRateLimit>();
+  const clientLimits = new Map<string, IngestRateLimit>();
   /** Parses a list of clients, keyed by the credential in their field `credentialKey`. */
   const parseClients = (
     listName: string,
@@ -74,7 +74,7 @@ function decodeAuthFile(value: unknown): AuthFile {
       if (clients.has(credential))
         throw new ConfigError(`${path} has the same ${credentialKey} as an earlier entry: remove one of them`);
       clients.set(credential, client);
-      addByteLimit(byteLimits, { name: client.name, limit: parseByteLimit(entry, path), path });
+      addByteLimit(clientLimits, { name: client.name, limit: parseByteLimit(entry, path), path });
     }
     return clients;
   };
@@ -93,7 +93,7 @@ function decodeAuthFile(value: unknown): AuthFile {
   const tenantCount = tenants.difference(new Set([anyTenant, defaultTenant])).size;
   if (tenantCount > maxTenants)
     throw new ConfigError(`the file names ${tenantCount} tenants, but the limit is ${maxTenants}`);
-  return { tokens, certificates, anonymous, userRules, byteLimits, tenantLimits, tenants };
+  return { tokens, certificates, anonymous, userRules, clientLimits, tenantLimits, tenants };
 }
 
 function parseTenantLimits(value: unknown): ReadonlyMap<string, IngestRateLimit> {

@@ -14,7 +14,7 @@ import type { CellConfig, CellState } from '../config/cells-file.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Random } from '../platform/random.ts';
-import { findClusterMismatch } from '../raft/cluster-epoch.ts';
+import { findClusterMismatch } from '../raft/cluster-id.ts';
 import { createArchiveUnreadableError, requireArchiveHeader } from '../service/archive-lookup.ts';
 import { Member, type MemberResponse, type MemberOptions, type MemberRequest, type SocketResponse } from './member.ts';
 import { RetryBudget } from './retry-budget.ts';

@@ -10,7 +10,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { type Authorizer, gatewayHeader, type Principal } from '../api/auth/authorizer.ts';
 import { digestServices, strictServicesHeader } from '../api/auth/strict-services.ts';
-import { withStrictTenants } from '../api/auth/strict-tenants.ts';
+import { withStrictAccessCheck } from '../api/auth/strict-tenants.ts';
 import type { UserResolver } from '../api/auth/users.ts';
 import { badRequest, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
@@ -35,7 +35,7 @@ export function createGatewayAuthorizer(
   baseAuthorizer: Authorizer,
   { hasAuthFile, userResolver }: GatewayAuthOptions,
 ): Authorizer {
-  const authorizer = hasAuthFile ? withStrictTenants(baseAuthorizer) : baseAuthorizer;
+  const authorizer = hasAuthFile ? withStrictAccessCheck(baseAuthorizer) : baseAuthorizer;
   return {
     authorize: (request, role) => {
       // A gateway that is listed among its own members would forward requests to itself forever.
@@ -53,9 +53,10 @@ export function createGatewayAuthorizer(
         const tenantHeaders = hasAuthFile ? createTenantHeaders(principal) : copyTenantHeaders(request.headers);
         // Only reads need the nodes to enforce the client's services. The gateway itself enforces `writes`, and rejects
         // admin routes that expose spans.
-        if (role !== 'read' || principal.services === null) return { ...principal, authorization, tenantHeaders };
+        if (role !== 'read' || principal.services === null)
+          return { ...principal, authorization, accessHeaders: tenantHeaders };
         const strictHeaders = { ...tenantHeaders, [strictServicesHeader]: digestServices(principal.services) };
-        return { ...principal, authorization, tenantHeaders: strictHeaders };
+        return { ...principal, authorization, accessHeaders: strictHeaders };
       };
       return result instanceof Promise ? result.then(withCredentials) : withCredentials(result);
     },
@@ -85,14 +86,14 @@ function copyTenantHeaders(headers: IncomingHttpHeaders): UpstreamHeaders {
 export function getUpstreamCredentials(
   {
     authorization,
-    tenantHeaders = {},
+    accessHeaders = {},
     services = null,
-  }: Partial<Pick<Principal, 'authorization' | 'tenantHeaders' | 'services'>>,
+  }: Partial<Pick<Principal, 'authorization' | 'accessHeaders' | 'services'>>,
   gatewayToken: string | null,
 ): UpstreamHeaders {
-  if (authorization !== undefined) return { ...tenantHeaders, authorization };
-  if (gatewayToken === null && !(strictServicesHeader in tenantHeaders)) return tenantHeaders;
-  if (services === null) return { ...tenantHeaders, authorization: `Bearer ${gatewayToken}` };
+  if (authorization !== undefined) return { ...accessHeaders, authorization };
+  if (gatewayToken === null && !(strictServicesHeader in accessHeaders)) return accessHeaders;
+  if (services === null) return { ...accessHeaders, authorization: `Bearer ${gatewayToken}` };
   throw new QuorateError(
     'forbidden',
     'a client that is restricted to specific services must use a token to read through a gateway: send "Authorization: Bearer TOKEN"',

@@ -21,7 +21,7 @@ import type { TraceRouter } from './trace-router.ts';
 /** A specific cell, or the set of all cells. */
 export type Destination = Pick<CellPool, 'request'>;
 
-type ForwardedClient = Pick<ExportingClient, 'authorization' | 'tenantHeaders'>;
+type ForwardedClient = Pick<ExportingClient, 'authorization' | 'accessHeaders'>;
 
 export interface ExportSenderOptions {
   readonly clock: Clock;
@@ -72,10 +72,10 @@ export class ExportSender {
 
   #getBatcher(
     destination: Destination,
-    { authorization, tenantHeaders }: ForwardedClient,
+    { authorization, accessHeaders }: ForwardedClient,
     isResend: boolean,
   ): ExportBatcher {
-    const key = JSON.stringify([authorization, tenantHeaders, isResend]);
+    const key = JSON.stringify([authorization, accessHeaders, isResend]);
     const batchers = this.#batchers.get(destination) ?? new Map<string, ExportBatcher>();
     let batcher = batchers.get(key);
     if (batcher === undefined) {
@@ -84,7 +84,7 @@ export class ExportSender {
       batcher = new ExportBatcher({
         clock: this.#options.clock,
         send: (batch) =>
-          this.#send(destination, { signal: 'traces', request: batch }, { authorization, tenantHeaders }, isResend),
+          this.#send(destination, { signal: 'traces', request: batch }, { authorization, accessHeaders }, isResend),
       });
       this.#batchers.set(destination, batchers.set(key, batcher));
     }
@@ -94,7 +94,7 @@ export class ExportSender {
   async #send(
     destination: Destination,
     { signal, request }: { readonly signal: Signal; readonly request: Uint8Array },
-    { authorization, tenantHeaders }: ForwardedClient,
+    { authorization, accessHeaders }: ForwardedClient,
     isResend: boolean,
   ): Promise<Acknowledgement> {
     const { clock, token } = this.#options;
@@ -104,7 +104,7 @@ export class ExportSender {
       controller.abort(createTimeoutError(signal)),
     );
     // Omit the client's service restrictions, which apply only to reads.
-    const credentials = getUpstreamCredentials({ authorization, tenantHeaders }, token);
+    const credentials = getUpstreamCredentials({ authorization, accessHeaders }, token);
     try {
       const response = await destination.request({
         kind: 'export',
@@ -141,8 +141,8 @@ export class ExportSender {
 }
 
 /** Identifies the client's tenant. If only the nodes resolve tenants, the header and the token stand in for it. */
-const getTenantKey = ({ tenant, tenantHeaders, authorization }: ExportingClient): string =>
-  tenant ?? JSON.stringify([tenantHeaders?.[tenantHeader], authorization]);
+const getTenantKey = ({ tenant, accessHeaders, authorization }: ExportingClient): string =>
+  tenant ?? JSON.stringify([accessHeaders?.[tenantHeader], authorization]);
 
 const itemNames: Readonly<Record<Signal, string>> = { traces: 'spans', logs: 'log records' };
 

@@ -33,7 +33,7 @@ const unknownEntryBytes = 64 * 1024;
 export interface StoredLog {
   readonly base: LogBase;
   readonly last: LogPosition;
-  readonly runs: readonly TermRun[];
+  readonly termRuns: readonly TermRun[];
   readonly commit: LogIndex;
   /** The configurations that may be in effect: a committed one, followed by all later ones in the log. */
   readonly configurations: readonly IndexedConfiguration[];
@@ -68,7 +68,7 @@ export class RaftLog {
     this.#base = stored.base;
     this.#last = stored.last;
     this.#durable = stored.last.index;
-    this.#termRuns = [...stored.runs];
+    this.#termRuns = [...stored.termRuns];
     const { position } = stored.base;
     this.#commit = asIndex(Math.max(position.index, Math.min(stored.commit, stored.last.index)));
     this.formatLevels.commitTo(this.#commit);

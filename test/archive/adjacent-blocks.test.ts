@@ -65,7 +65,7 @@ class FakeLeader {
   async expire(): Promise<void> {
     const { archivedTo, base, read, windows } = this;
     const retention = new RetentionEnforcer({
-      limits: { ageMs: 1, bytes: null },
+      retention: { ageMs: 1, bytes: null },
       trimIntervalMs: 0,
       clock: { monotonicMs: () => 0 },
       index: { windows },

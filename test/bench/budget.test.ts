@@ -138,7 +138,7 @@ describe('budget targets', () => {
 
   test('reports the memory of the largest node in the worst phase, in MB', () => {
     const row = findRow(createResult(phaseNames.half, { memoryMiB: { n1: 10, n2: 250 } }), 'peak memory');
-    expect(row.ours?.median).toBeCloseTo(262.1, 1);
+    expect(row.quorate?.median).toBeCloseTo(262.1, 1);
   });
 
   test('gives a row without a measurement a note and no verdict', () => {
@@ -170,8 +170,8 @@ describe('budget targets', () => {
     expect(findRow(result, 'lookup p99, cold')).not.toHaveProperty('meetsTarget');
     expect(findRow(result, 'restart to ready, after SIGKILL')).toMatchObject({ meetsTarget: false });
     const [stored, written] = [findRow(result, 'stored bytes'), findRow(result, 'bytes written')];
-    expect([stored.ours?.median, stored.meetsTarget]).toEqual([25, true]);
-    expect([written.ours?.median, written.meetsTarget]).toEqual([2, true]);
+    expect([stored.quorate?.median, stored.meetsTarget]).toEqual([25, true]);
+    expect([written.quorate?.median, written.meetsTarget]).toEqual([2, true]);
   });
 
   test('fails the failover target if an acknowledged span is missing, regardless of speed', () => {
@@ -182,7 +182,7 @@ describe('budget targets', () => {
       spans: 10,
     };
     const row = findRow({ ...createResult(), failover }, 'leader killed');
-    expect([row.ours?.median, row.meetsTarget]).toEqual([500, false]);
+    expect([row.quorate?.median, row.meetsTarget]).toEqual([500, false]);
     expect(findRow({ ...createResult(), failover: { ...failover, missing: 0 } }, 'leader killed')).toMatchObject({
       meetsTarget: true,
     });

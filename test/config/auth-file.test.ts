@@ -25,7 +25,7 @@ test('parses tokens, certificates, roles and rate limits', () => {
     'spiffe://mesh/team': { name: 'team', roles: new Set(['read']), services: new Set(['cart']) },
   });
   expect(file.anonymous).toEqual({ name: 'anybody', roles: new Set(['metrics']), services: null });
-  expect(Object.fromEntries(file.byteLimits)).toEqual({
+  expect(Object.fromEntries(file.clientLimits)).toEqual({
     shop: { bytesPerSecond: 1e7, burstBytes: 2e7 },
     batch: { bytesPerSecond: 1e6, burstBytes: 64 * 1024 * 1024 },
   });

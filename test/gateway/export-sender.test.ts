@@ -147,7 +147,7 @@ test('batches small exports only if they are for the same tenant', () => {
     ...createSmallExport(random, { spans: 1 }),
   }));
   for (const { tenant, body } of exports)
-    void sender.write(body, { quota: null, tenantHeaders: { [tenantHeader]: tenant } });
+    void sender.write(body, { quota: null, accessHeaders: { [tenantHeader]: tenant } });
   clock.advance(limits.joinMsMax);
   expect(requests).toHaveLength(2 * tenants.length);
   for (const tenant of tenants)
@@ -160,8 +160,8 @@ test.each([
   ['the gateway authorizes clients', { tenant: 'prod' }, { tenant: 'staging' }],
   [
     'the gateway knows only the tenant header',
-    { tenantHeaders: { [tenantHeader]: 'prod' } },
-    { tenantHeaders: { [tenantHeader]: 'staging' } },
+    { accessHeaders: { [tenantHeader]: 'prod' } },
+    { accessHeaders: { [tenantHeader]: 'staging' } },
   ],
   ['the gateway knows only the token', { authorization: 'Bearer prod' }, { authorization: 'Bearer staging' }],
 ])("does not mark a copy of another tenant's export as resent if %s", async (_, first, second) => {

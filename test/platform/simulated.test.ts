@@ -49,8 +49,8 @@ describePipeConformance('simulated', () => {
   const network = new SimPipeNetwork(scheduler, new SimRandom('pipes'));
   return {
     drive,
-    server: network.view('n1', platform.process),
-    client: network.view('n2', platform.process),
+    server: network.createInterface('n1', platform.process),
+    client: network.createInterface('n2', platform.process),
     host: 'n1',
   };
 });

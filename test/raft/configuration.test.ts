@@ -122,7 +122,7 @@ describe('configurations in the log', () => {
         formatLevel: 1,
       },
       last: { ...emptyLog, hash: asHash('0') },
-      runs: [],
+      termRuns: [],
       commit: asIndex(0),
       configurations: [{ index: asIndex(committedIndex), configuration: configurationAt(committedIndex) }],
       formatLevel: { level: 1, written: 1, raises: [] },

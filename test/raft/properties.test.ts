@@ -76,7 +76,7 @@ const openLog = (entries: readonly Entry[], base: LogPosition = emptyLog, commit
       formatLevel: 1,
     },
     last: entries.length === 0 ? base : getTail(entries),
-    runs: listTermRuns(entries),
+    termRuns: listTermRuns(entries),
     commit: asIndex(commit),
     configurations: [{ index: base.index, configuration: createVoterConfiguration([]) }],
     formatLevel: { level: 2, written: 2, raises: [] },

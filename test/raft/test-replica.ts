@@ -373,7 +373,7 @@ export class TestReplica {
       log: {
         base,
         last: retained.at(-1) ?? base.position,
-        runs: listTermRuns(retained),
+        termRuns: listTermRuns(retained),
         commit,
         configurations: [
           { index: base.configurationIndex, configuration: base.configuration },

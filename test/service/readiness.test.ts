@@ -90,7 +90,7 @@ test('a leader that is rebuilding its index accepts writes, and serves reads aft
   await cluster.scheduler.complete(behind.stop());
   for (let bit = 0; bit < 40; bit += 1) behind.disk.flipBit('index', { gte: Uint8Array.of(0), lt: Uint8Array.of(255) });
   // Fail index writes as well, so that the rebuild cannot finish yet.
-  behind.disk.fail('index', 'full');
+  behind.disk.failWrites('index', 'full');
   await cluster.start(behind);
   await cluster.runUntil(() => behind.runningStore.cluster.status.waiting === 'this node is rebuilding its index');
   await cluster.scheduler.complete(otherFollower.runningStore.cluster.transferLeadership(behind.id));

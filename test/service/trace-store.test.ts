@@ -187,7 +187,7 @@ describe('an index rebuild on a full disk', () => {
       for (let bit = 0; bit < 40; bit += 1) node.machine.disk.flipBit('index', range);
     };
     if (atStart) damage(0);
-    node.machine.disk.fail('index', 'full');
+    node.machine.disk.failWrites('index', 'full');
     const store = await node.open(['n1']);
     await node.runFor(2_000);
     if (!atStart) damage(1);

@@ -66,7 +66,7 @@ export interface CampaignTotals {
 }
 
 /** Minimum fraction of seeds that must reach each coverage mark. */
-export const minMarkShare = 0.05;
+export const minCoverageShare = 0.05;
 
 export async function runSeed(seed: number, fixedOptions: CampaignOptions['fixedOptions']): Promise<SeedOutcome> {
   try {
@@ -162,7 +162,7 @@ export function findRareMarks(
   { modes }: CampaignOptions['fixedOptions'] = {},
 ): CoverageMark[] {
   const reachableMarks = coverageMarks.filter((mark) => modes !== true || mark !== 'format upgrade');
-  return seeds < 100 ? [] : reachableMarks.filter((mark) => (marks.get(mark) ?? 0) < seeds * minMarkShare);
+  return seeds < 100 ? [] : reachableMarks.filter((mark) => (marks.get(mark) ?? 0) < seeds * minCoverageShare);
 }
 
 /**

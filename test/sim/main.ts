@@ -10,7 +10,7 @@ import {
   type CampaignTotals,
   describeTotals,
   formatFailures,
-  minMarkShare,
+  minCoverageShare,
   runCampaign,
 } from './campaign.ts';
 import { parseFeatures } from './features.ts';
@@ -151,7 +151,7 @@ async function runManySeeds(): Promise<boolean> {
   }
   const rareMarks = findRareMarks(totals, fixedOptions);
   if (rareMarks.length > 0)
-    print(`coverage marks reached by fewer than ${100 * minMarkShare}% of seeds: ${rareMarks.join(', ')}`);
+    print(`coverage marks reached by fewer than ${100 * minCoverageShare}% of seeds: ${rareMarks.join(', ')}`);
   return rareMarks.length === 0;
 }
 

@@ -345,7 +345,7 @@ class Simulation {
       holdHistory: this.#archive.holdHistory,
       hasRecords: this.#hasRecords,
       hasTenants,
-      isUpgraded: this.#isUpgrading,
+      startsAtOldFormat: this.#isUpgrading,
       hasLargeBlocks: this.#hasLargeBlocks,
       getDurableState: (id) => {
         const node = this.#getNode(asNodeId(id));
@@ -572,7 +572,7 @@ class Simulation {
       ['read in AP mode', this.#workload.counts.staleReads > 0],
       ['search', this.#workload.searches.counts.searches > 0],
       ['paged search', this.#workload.searches.counts.pagedSearches > 0],
-      ['counted spans', this.#workload.counters.counts.responses > 0],
+      ['counted spans', this.#workload.countClients.counts.responses > 0],
       ['published change', this.#workload.changes.counts.published > 0],
       ['archived file', this.#archive.fileCount > 0],
       ['deleted trace', this.#workload.deletions.counts.lookups > 0],
@@ -623,14 +623,14 @@ class Simulation {
         () => members().every(({ store }) => store?.cluster.unreplicated.blocks === 0) && haveConverged(),
       );
     for (const node of isWholeCluster ? nodes : [this.#random.pick(nodes)]) {
-      const { searches, counters, changes, deletions, tenants } = this.#workload;
+      const { searches, countClients, changes, deletions, tenants } = this.#workload;
       // A node that is being replaced can leave the cluster now, and then rejects every page.
       const others = (): readonly ClientTarget[] => toTargets(nodes).filter((other) => this.#isMember(other));
       for (const tenant of tenants.names)
         await this.#retryFinalCheck(node, 'search', (target) =>
           searches.listAll(finalCheckClient, tenant, target, others),
         );
-      await this.#retryFinalCheck(node, 'count spans', (target) => counters.countAll(target));
+      await this.#retryFinalCheck(node, 'count spans', (target) => countClients.countAll(target));
       await this.#retryFinalCheck(node, 'list its events', (target) => changes.checkEvents(target));
       await this.#retryFinalCheck(node, 'query deleted traces', (target) => deletions.checkAllHidden(target));
       for (const contents of this.#hasRecords ? (['spans', 'records'] as const) : (['spans'] as const))
@@ -873,8 +873,8 @@ class Simulation {
   #recordCounter(from: NodeId, to: NodeId, message: PeerMessage): void {
     if (message.kind !== 'report') return;
     const boot = this.#getNode(to).boot?.name ?? '';
-    const counters = this.#observedCounters.get(boot) ?? new Map<NodeId, number>();
-    this.#observedCounters.set(boot, counters.set(from, message.hardStateCounter));
+    const countClients = this.#observedCounters.get(boot) ?? new Map<NodeId, number>();
+    this.#observedCounters.set(boot, countClients.set(from, message.hardStateCounter));
   }
 
   #getObservedCounter(node: SimNode): number {

@@ -39,7 +39,7 @@ export class TcpLinks implements SimLinks {
       self: node,
       ...(join === null ? {} : { join: { host: join, port } }),
       listen: { host: node, port },
-      network: this.#pipes.view(node, process),
+      network: this.#pipes.createInterface(node, process),
       clock: new SimClock(process, this.#getSkew(node)),
       random,
     });

@@ -45,7 +45,7 @@ export interface WorkloadOptions
   readonly hasRecords: boolean;
   readonly hasTenants: boolean;
   /** Whether the cluster starts at an older format level. */
-  readonly isUpgraded: boolean;
+  readonly startsAtOldFormat: boolean;
   /** Whether the nodes use the production block size. */
   readonly hasLargeBlocks: boolean;
 }
@@ -89,7 +89,7 @@ export class SimWorkload {
   readonly #pendingRetries: ExportRequest[] = [];
   readonly tenants: SimTenants;
   readonly searches: SearchClients;
-  readonly counters: CountClients;
+  readonly countClients: CountClients;
   readonly changes: ChangeClients;
   readonly deletions: DeletionClients;
   readonly #holds: HoldClients;
@@ -126,7 +126,7 @@ export class SimWorkload {
       records: this.#records,
       tenants: this.tenants,
     });
-    this.counters = new CountClients({
+    this.countClients = new CountClients({
       ...options,
       random: options.random.fork('counters'),
       awaitResponse: (target, response) => this.#withTimeout(response.catch(ignoreRejection), null, target),
@@ -177,7 +177,7 @@ export class SimWorkload {
 
   async #runClient(client: string): Promise<void> {
     const { random } = this.#options;
-    const { searches, counters, changes, deletions } = this;
+    const { searches, countClients, changes, deletions } = this;
     while (this.#isRunning) {
       for (let remaining = 1 + random.below(6); remaining > 0 && this.#isRunning; remaining -= 1) {
         await (random.below(3) === 0 ? this.#readRandom(client) : this.#writeRandom(client));
@@ -185,7 +185,7 @@ export class SimWorkload {
         // checks.
         if (!this.#isRunning) return;
         if (searches.isDue) await searches.runRandomSearch(client);
-        if (this.#isRunning && counters.isDue) await counters.sendOrCount(client);
+        if (this.#isRunning && countClients.isDue) await countClients.sendOrCount(client);
         if (this.#isRunning && changes.isDue) this.#pollChanges();
         if (this.#isRunning && deletions.isDue) await deletions.runRandomOperation(client);
         if (this.#isRunning && this.#holds.isDue) await this.#holds.changeRandomHold();
@@ -390,7 +390,7 @@ export class SimWorkload {
     for (const { id, sentTenant, provenance } of items) {
       const isKnownWriter = this.#writers.get(id)?.has(provenance.writer ?? '') === true;
       // Below the format level for tenants, no writer is recorded.
-      const mayLackWriter = this.#options.isUpgraded && tenant === defaultTenant && provenance.writer === null;
+      const mayLackWriter = this.#options.startsAtOldFormat && tenant === defaultTenant && provenance.writer === null;
       if (sentTenant !== tenant || provenance.tenant !== tenant || !(isKnownWriter || mayLackWriter))
         this.#options.reportViolation(
           `R14: a lookup of ${trace} on ${target.id} returned ${id}, which was sent to tenant ${sentTenant}, as ${JSON.stringify(provenance)}`,

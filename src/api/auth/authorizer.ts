@@ -27,7 +27,7 @@ export interface Principal extends ReadAccess, Omit<ExportSource, 'origin'> {
   /** The client's Authorization header. Only a gateway keeps it, to forward it to the nodes. */
   readonly authorization?: string | undefined;
   /** The headers that tell the nodes which tenants and services the request may use. Only a gateway sets them. */
-  readonly tenantHeaders?: Readonly<Record<string, string>> | undefined;
+  readonly accessHeaders?: Readonly<Record<string, string>> | undefined;
 }
 
 /** Fastify options for a route that needs no credentials, and for one that needs the `read` role. */

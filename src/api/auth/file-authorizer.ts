@@ -206,7 +206,7 @@ function buildClientTable(file: AuthFile, clock: Clock, previousQuotas?: ClientT
   const createClient = (entry: Identity): AuthenticatedClient => {
     const { name, services, roles, writableServices } = entry;
     const quota = quotas.get(name) ?? previousQuotas?.get(name) ?? new TokenBucket(name, clock);
-    quota.limit = file.byteLimits.get(name) ?? null;
+    quota.limit = file.clientLimits.get(name) ?? null;
     quotas.set(name, quota);
     const writer = entry === file.anonymous ? undefined : name;
     const principal = { name, services, quota, writer, writableServices };

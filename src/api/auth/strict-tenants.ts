@@ -12,7 +12,7 @@ import { checkStrictServices, strictServicesHeader } from './strict-services.ts'
 import { isSameSet, parseTenantHeader } from './tenant-access.ts';
 
 /** Wraps `authorizer` so that it rejects a strict request whose tenants or services it would not apply. */
-export const withStrictTenants = (authorizer: Authorizer): Authorizer => ({
+export const withStrictAccessCheck = (authorizer: Authorizer): Authorizer => ({
   authorize: (request, role) => {
     const result = authorizer.authorize(request, role);
     const { headers } = request;

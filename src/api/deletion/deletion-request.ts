@@ -1,6 +1,6 @@
 /** Parses deletion requests, and resolves them to trace IDs. */
 import type { DeletionCommand } from '../../service/deletion/deletions.ts';
-import { readGaps, summarizeGaps } from './gaps.ts';
+import { getReportedGaps, summarizeGaps } from './gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type {
   DeletionPreviewChunk,
@@ -91,7 +91,7 @@ export async function resolveDeletion(
   // A trace that has expired from the cluster can still exist in backups, from which only a tombstone removes it.
   if (traceId !== null && traceIds.size === 0) traceIds.add([traceId]);
   const coverage = summarizeGaps(
-    readGaps(totals).filter((gap) => traceId === null || !gapsCoveredByTombstone.has(gap.reason)),
+    getReportedGaps(totals).filter((gap) => traceId === null || !gapsCoveredByTombstone.has(gap.reason)),
   );
   if (traceIds.size === 0 && totals.unfinished === undefined) throw noMatchError(coverage);
   if (confirmedCount === undefined || confirmedCount === traceIds.size || confirmedCount === totals.unfinished?.confirm)
@@ -164,5 +164,12 @@ export async function collectTotals(
 
 export function pickTotals(preview: DeletionPreview): DeletionPreview {
   const { traces, spans, matching, uncopied, unfinished } = preview;
-  return { traces, spans, matching, uncopied, ...(unfinished && { unfinished }), ...summarizeGaps(readGaps(preview)) };
+  return {
+    traces,
+    spans,
+    matching,
+    uncopied,
+    ...(unfinished && { unfinished }),
+    ...summarizeGaps(getReportedGaps(preview)),
+  };
 }

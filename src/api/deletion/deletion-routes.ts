@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
-import { readGaps, summarizeGaps } from './gaps.ts';
+import { getReportedGaps, summarizeGaps } from './gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionResult } from '../../common/api-types.ts';
 import type { ApiOptions } from '../api-options.ts';
@@ -64,7 +64,11 @@ export async function deletionRoutes(
     request.outcome = { traces: traceCount, spans: resolvedDeletion.spans };
     const deletion = await deletionBackend.deleteTraces({ ...resolvedDeletion, by: actor }, principal);
     request.outcome = { deletion: deletion.deletion, traces: traceCount, spans: resolvedDeletion.spans };
-    return { ...deletion, ...(found !== undefined && { found }), ...summarizeGaps([...gaps, ...readGaps(deletion)]) };
+    return {
+      ...deletion,
+      ...(found !== undefined && { found }),
+      ...summarizeGaps([...gaps, ...getReportedGaps(deletion)]),
+    };
   });
 
   // The web UI calls this route to decide whether to show its delete button. Probing with a real deletion request would

@@ -35,7 +35,7 @@ export function createGap(reason: DeletionGapReason, names: readonly string[], m
 }
 
 /** Returns the gaps of a response, or an `old-version` gap if the server did not report any. */
-export function readGaps({ gaps }: Partial<Pick<DeletionCoverage, 'gaps'>>): readonly DeletionGap[] {
+export function getReportedGaps({ gaps }: Partial<Pick<DeletionCoverage, 'gaps'>>): readonly DeletionGap[] {
   const message =
     'The server is older than Quorate 0.7.0 and does not report what a deletion misses. Upgrade it, then repeat the deletion.';
   return gaps ?? [createGap('old-version', [], message)];

@@ -19,7 +19,7 @@ interface EndpointOptions {
 }
 
 /** Returns the error for an unknown path, with a hint at the correct one. */
-export function noSuchPathError(
+export function createNoSuchPathError(
   { method, url, ip }: FastifyRequest,
   { ingestPipeline, warnings, ports }: EndpointOptions,
 ): QuorateError {

@@ -59,7 +59,7 @@ export interface IncomingExport {
 
 export type TranslatedExport = Pick<DecodedExport, 'request'> & Pick<WalkedExport, 'rejected'>;
 
-export type ExportingClient = Pick<Principal, 'quota' | 'authorization' | 'tenantHeaders'> & ExportSource;
+export type ExportingClient = Pick<Principal, 'quota' | 'authorization' | 'accessHeaders'> & ExportSource;
 
 /** Identifies the sender of an export in the log. */
 export interface ClientInfo {

@@ -25,7 +25,7 @@ import {
   type ContentCoding,
   fillBuffer,
 } from './request-body.ts';
-import { noSuchPathError } from '../http/wrong-endpoint.ts';
+import { createNoSuchPathError } from '../http/wrong-endpoint.ts';
 
 const gzipAsync = promisify(gzip);
 /** Compression does not shrink smaller responses. */
@@ -67,7 +67,7 @@ export async function otlpHttpRoutes(server: FastifyInstance, options: ServerOpt
 
   // Other signals, and misconfigured exporter paths.
   server.all('/v1/*', { config: { role: 'open' } }, (request) => {
-    throw noSuchPathError(request, options);
+    throw createNoSuchPathError(request, options);
   });
 }
 
@@ -169,7 +169,7 @@ const getExportOrigin = ({ headers }: IncomingMessage): ExportOrigin => ({
 });
 
 /** Returns true for OTLP protobuf, regardless of the path. JSON does not count, because other clients send it too. */
-export const hasExportContentType = (headers: IncomingHttpHeaders): boolean => parseEncoding(headers) === 'protobuf';
+export const hasProtobufContentType = (headers: IncomingHttpHeaders): boolean => parseEncoding(headers) === 'protobuf';
 
 export async function sendOtlpError(
   reply: FastifyReply,

@@ -19,7 +19,7 @@ import type { EventFeed } from '../../service/events.ts';
 import type { TraceStore } from '../../service/trace-store.ts';
 import type { ApiResources } from './api-resources.ts';
 import { createServerOptions, bindServers } from './servers.ts';
-import { withStrictTenants } from '../auth/strict-tenants.ts';
+import { withStrictAccessCheck } from '../auth/strict-tenants.ts';
 
 export interface NodeApiDeps {
   readonly platform: Pick<Platform, 'clock' | 'executor' | 'random'>;
@@ -97,7 +97,7 @@ function createApiOptions(
   const serverOptions = createServerOptions(config, serverDeps);
   return {
     ...serverOptions,
-    authorizer: withStrictTenants(serverOptions.authorizer),
+    authorizer: withStrictAccessCheck(serverOptions.authorizer),
     store,
     cluster: store.cluster,
     archive: store.archive,

@@ -3,7 +3,7 @@ import { limits } from '../../common/limits.ts';
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import { countResentSpans } from '../../query/aggregate/resent-spans.ts';
 import {
-  estimateMeasureBytes,
+  estimateMetricScanBytes,
   estimateScanBytes,
   type BaseMetric,
   type MetricResult,
@@ -91,7 +91,7 @@ const createCounterWithoutResendCheck =
       const maxBytes = subMinuteScanBudgetFactor * limits.countedBytesMax;
       const { measured, ...scanFreshness } = await scanUnless(
         limits.searchStreamMs - limits.sampleMs,
-        (view) => estimateMeasureBytes(spans, metric, grid, view) > maxBytes,
+        (view) => estimateMetricScanBytes(spans, metric, grid, view) > maxBytes,
       );
       if (measured?.searchedToNs === null)
         return { ...scanFreshness, ...measured, isByMinute: false, wholeFromNs: null };

@@ -10,7 +10,7 @@ import { builtUiUrl } from '../../common/program-files.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { publicRoute } from '../auth/authorizer.ts';
 import { negotiateCoding } from '../http/compression.ts';
-import { noSuchPathError } from '../http/wrong-endpoint.ts';
+import { createNoSuchPathError } from '../http/wrong-endpoint.ts';
 import { getContentSecurityPolicy } from './security-policy.ts';
 import { readdir, readFile } from 'node:fs/promises';
 import { extname, join, relative, sep } from 'node:path';
@@ -92,7 +92,7 @@ export async function uiRoutes(
   });
 
   server.get('/', publicRoute, async (request, reply) => {
-    if (request.headers.accept?.includes('text/html') !== true) throw noSuchPathError(request, options);
+    if (request.headers.accept?.includes('text/html') !== true) throw createNoSuchPathError(request, options);
     // A proxy also maps `/quorate`, without a trailing slash, to `/`. Only this header, which Traefik and others set,
     // reveals the prefix.
     const [, path = ''] = /^((?:\/[\w.~%:@-]+)+)\/?$/.exec(String(request.headers['x-forwarded-prefix'])) ?? [];

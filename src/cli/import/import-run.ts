@@ -155,7 +155,7 @@ export class ImportRun {
     });
   }
 
-  async importStore(sourceReader: SourceReader, sourceUrl: string, lookbackMs: number): Promise<void> {
+  async importFromServer(sourceReader: SourceReader, sourceUrl: string, lookbackMs: number): Promise<void> {
     const { name } = sourceReader;
     const checkpointFile = this.#openCheckpointFile<Checkpoint<SearchPeriod>>(qualify(sourceUrl, sourceReader.tenant));
     const checkpoint = checkpointFile.read();
@@ -311,9 +311,9 @@ export class ImportRun {
         }
       }
     }
-    for (const { rejected, otherSignalCounts, warnings, truncated, tenants } of translatedBatches) {
+    for (const { rejected, otherSignalCounts, warnings, truncatedTraceIds, tenants } of translatedBatches) {
       this.#checkSourceTenants(tenants);
-      for (const traceId of truncated)
+      for (const traceId of truncatedTraceIds)
         reportProblem(`trace ${traceId}`, 'Jaeger truncated this trace, so part of it is missing');
       for (const [warning, spans] of warnings) incrementCount(this.#warningCounts, warning, spans);
       for (const [reason, spans] of rejected) incrementCount(this.#sender.rejectedSpanCounts, reason, spans);

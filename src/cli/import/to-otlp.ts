@@ -29,7 +29,7 @@ interface TranslationReport {
   /** The number of spans that are sent with a modified value, by modification. */
   readonly warnings: Map<string, number>;
   /** IDs of traces that their source marked as truncated. */
-  readonly truncated: Set<string>;
+  readonly truncatedTraceIds: Set<string>;
   /** The tenants that the spans had in Quorate. Spans from other programs count as the default tenant. */
   readonly tenants: Set<string>;
 }
@@ -54,7 +54,7 @@ export function translateRecords(records: readonly InputRecord[]): TranslatedRec
     rejected: new Map(),
     otherSignalCounts: new Map(),
     warnings: new Map(),
-    truncated: new Set(),
+    truncatedTraceIds: new Set(),
     tenants: new Set(),
   };
   const toTranslation = (requests: readonly Uint8Array[]): TranslatedRecords => {
@@ -186,7 +186,7 @@ function handleValueWithoutSpans(value: JsonObject, { otherSignalCounts }: Colle
 function addJaegerTrace(trace: JaegerTrace, collectedSpans: CollectedSpans): void {
   try {
     collectedSpans.otlp.push(...convertJaegerTrace(trace));
-    for (const span of trace.spans) if (isMarkedTruncated(span)) collectedSpans.truncated.add(span.traceID);
+    for (const span of trace.spans) if (isMarkedTruncated(span)) collectedSpans.truncatedTraceIds.add(span.traceID);
   } catch (error) {
     // Retry the spans individually, so that only the invalid ones are rejected.
     if (trace.spans.length === 1) {

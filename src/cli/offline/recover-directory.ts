@@ -17,7 +17,7 @@
 import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { deriveRecoveredClusterId } from '../../raft/cluster-epoch.ts';
+import { deriveRecoveredClusterId } from '../../raft/cluster-id.ts';
 import { createVoterConfiguration } from '../../raft/configuration.ts';
 import {
   encodeFormatLevel,

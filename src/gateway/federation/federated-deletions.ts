@@ -13,7 +13,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../api/deletion/deletion-backend.ts';
-import { createGap, readGaps, requireDecidable } from '../../api/deletion/gaps.ts';
+import { createGap, getReportedGaps, requireDecidable } from '../../api/deletion/gaps.ts';
 import { findFileGaps } from '../../api/deletion/location-gaps.ts';
 import { latestNs } from '../../api/query/time-range.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
@@ -215,7 +215,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         ...firstResult,
         nodes: results.flatMap(({ nodes }) => nodes),
         archive: mergePurgeProgress(results),
-        gaps: [...listGoneGaps(admin), ...holdGaps, ...results.flatMap(readGaps)],
+        gaps: [...listGoneGaps(admin), ...holdGaps, ...results.flatMap(getReportedGaps)],
       };
     },
 
@@ -320,7 +320,7 @@ function createPartialError(
 }
 
 const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): DeletionGap[] =>
-  readGaps(response).map((gap) => ({ ...gap, cell }));
+  getReportedGaps(response).map((gap) => ({ ...gap, cell }));
 
 const isSameGap = (a: DeletionGap, b: DeletionGap): boolean =>
   a.cell === b.cell && a.reason === b.reason && isDeepStrictEqual(a.names, b.names);

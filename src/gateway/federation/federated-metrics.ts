@@ -51,7 +51,7 @@ export async function federatedMetricRoutes(
         if (hasSubMinuteGrid && isByMinute && !responses.every((response) => response.isByMinute))
           responses = await fetchCounts(true);
         const series = new MetricSeries(metric, getGrid(isByMinute));
-        for (const { counts } of responses) series.addCounts(counts);
+        for (const { counts } of responses) series.mergeCounts(counts);
         return {
           ...fanOut.freshness,
           series,

@@ -168,7 +168,7 @@ export async function addRollups(
   const uncountedWindows = await visitRollups(
     view,
     windows,
-    steps === undefined ? null : WholeHours.forSteps(steps),
+    steps === undefined ? null : WholeHours.fromSteps(steps),
     addBatch,
   );
   if (!areRollupsSufficient) return null;

@@ -13,7 +13,7 @@ import type { ReadView, RollupWindow } from '../read-view.ts';
 import type { StoredSpan } from '../scan/block-spans.ts';
 import { computeCompleteFromMs } from '../scan/rollups.ts';
 import type { BlockSpans } from '../scan/sample.ts';
-import { createAttributeNameReader, sampleListing } from '../scan/summaries.ts';
+import { createAttributeNameReader, sampleSpansForListing } from '../scan/summaries.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import {
   compareStrings,
@@ -66,7 +66,9 @@ export async function listAttributeValues(
   { key, service, prefix, limit }: AttributeValueRequest,
 ): Promise<AttributeValueList> {
   const counter = new AttributeValueCounter(key, prefix);
-  const sample = await sampleListing(view, { time, service, key }, (spans, timeMs) => counter.add(spans, timeMs));
+  const sample = await sampleSpansForListing(view, { time, service, key }, (spans, timeMs) =>
+    counter.add(spans, timeMs),
+  );
   const { values, hasMore } = counter.getTopValues(limit);
   return { values, sample, ...toMoreFlag(hasMore) };
 }
@@ -225,7 +227,7 @@ export async function listAttributeNames(
   const collector = new AttributeNameCollector();
   const readAttributeNames = service === null ? createAttributeNameReader(view) : null;
   if (readAttributeNames === null) {
-    const sample = await sampleListing(view, { time, service }, (spans) =>
+    const sample = await sampleSpansForListing(view, { time, service }, (spans) =>
       visitAttributes(spans, (bytes, attributes) => collectNames(bytes, attributes, collector)),
     );
     return { attributes: collector.attributes, sample, ...toMoreFlag(collector.hasMore) };

@@ -23,7 +23,7 @@ import type { GroupKey } from '../language/group-key.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import type { BatchVisitor } from '../scan/pack-scan.ts';
-import type { SpanTimes } from '../scan/span-times.ts';
+import type { SpanBatchTimes } from '../scan/span-times.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
 import {
@@ -156,7 +156,7 @@ class SeriesAccumulator {
   }
 
   /** Adds the spans that start in one of the steps, and returns their number. */
-  addTimes(times: SpanTimes, steps: TimeSteps, isError: boolean): number {
+  addTimes(times: SpanBatchTimes, steps: TimeSteps, isError: boolean): number {
     const countBefore = this.spanCount;
     const durations = new DurationCounter();
     // Consecutive spans usually start in the same step.
@@ -193,7 +193,7 @@ class SeriesAccumulator {
   }
 }
 
-function hasSpanInSteps(times: SpanTimes, steps: TimeSteps): boolean {
+function hasSpanInSteps(times: SpanBatchTimes, steps: TimeSteps): boolean {
   for (let span = 0; span < times.length; span += 1) if (findStepIndex(steps, times.getStartMs(span)) >= 0) return true;
   return false;
 }

@@ -9,7 +9,7 @@ import { formatSpanQuery } from '../language/format-query.ts';
 import { type SpanCondition, matchName, matchAttribute } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import type { BlockSpans, Sample } from '../scan/sample.ts';
-import { readLabels, sampleListing } from '../scan/summaries.ts';
+import { readLabels, sampleSpansForListing } from '../scan/summaries.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { formatCanonicalValue, readCanonicalKey, visitAttributes } from './attribute-values.ts';
 import { mergeByKey, mergeMoreFlags, mergeOptionalSamples, type MoreFlag, toMoreFlag } from './merge.ts';
@@ -50,7 +50,7 @@ export async function suggestConditions(
   for (const window of await view.rollupWindows(time))
     await view.executor.run(collector.addNames(await readLabels(view, window)));
   const sample = collector.canSearchValues
-    ? await sampleListing(view, { time, service: null }, (spans) => collector.addValues(spans))
+    ? await sampleSpansForListing(view, { time, service: null }, (spans) => collector.addValues(spans))
     : null;
   return {
     conditions: collector.getTopSuggestions(limit),

@@ -191,7 +191,7 @@ export class CallGraphBuilder {
     const isCounted = mayCount && startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
     this.#join.setTrace(bytes, traceIdOffset, this.#getLastSegment(computeFingerprintAt(view, traceIdOffset)));
     this.#join.add(view, spanIdOffset, parentSpanIdLength === spanIdBytes ? parentSpanIdOffset : spanIdOffset);
-    this.#join.describe(this.#getRole(span), Number(startNs & 0xffff_ffffn), fields.durationNs, isCounted);
+    this.#join.setDetails(this.#getRole(span), Number(startNs & 0xffff_ffffn), fields.durationNs, isCounted);
     return isCounted;
   }
 
@@ -260,7 +260,7 @@ export class CallGraphBuilder {
           (high < toHigh || (high === toHigh && low <= toLow));
         const parent = rowParent[row] as number;
         this.#join.add(spanIds, spanIdBytes * row, spanIdBytes * (parent < 0 ? row : parent));
-        this.#join.describe(role, low | 0, Math.max(0, durationNs), isCounted);
+        this.#join.setDetails(role, low | 0, Math.max(0, durationNs), isCounted);
         hasCounted ||= isCounted;
       }
       return hasCounted;
@@ -349,7 +349,7 @@ export class CallGraphBuilder {
       const toGroup = (durations: HistogramAccumulator, roles: readonly SpanRole[]): CallGroup => ({
         isError,
         durations,
-        weight: weights?.getWeight(roles.flatMap(({ series }) => series ?? [])) ?? 1,
+        weight: weights?.getCallWeight(roles.flatMap(({ series }) => series ?? [])) ?? 1,
       });
       if (role.spanCount > 0) services.add(service);
       for (const [caller, durations] of role.byCaller) {

@@ -79,7 +79,7 @@ export class SpanJoin<Role extends JoinRole> {
   }
 
   /** `startLow` is the low word of the start time. A span that is not counted serves only as a caller or callee. */
-  describe(role: Role, startLow: number, durationNs: number, isCounted: boolean): void {
+  setDetails(role: Role, startLow: number, durationNs: number, isCounted: boolean): void {
     const start = wordsPerRow * (this.size - 1);
     this.#words[start + roleWord] = role.id;
     this.#words[start + startWord] = startLow;

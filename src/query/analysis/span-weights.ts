@@ -110,7 +110,7 @@ export class SpanWeights implements Aggregator<SpanWeights> {
    * Returns the number of calls that one sampled call represents. `endpointSeries` holds the series of its caller and
    * callee spans. The rarer of the two series gives the better estimate.
    */
-  getWeight(endpointSeries: readonly SampledSeries[]): number {
+  getCallWeight(endpointSeries: readonly SampledSeries[]): number {
     const [rarest] = endpointSeries
       .filter(({ group, spanCount }) => spanCount > 0 && !group.hasLongName)
       .map((series) => ({ series, stored: this.#storedCounts.get(series) ?? 0 }))

@@ -23,7 +23,7 @@ import type { TimeRangeNs } from '../time-range.ts';
 import { computeKeyHigh, computeKeyLow } from './block-spans.ts';
 import { type CandidateBlock, findPack } from './candidate-blocks.ts';
 import type { SpanVisitor } from './span-slice.ts';
-import { SpanTimes } from './span-times.ts';
+import { SpanBatchTimes } from './span-times.ts';
 
 /** Receives spans that have the same scope and the same values in `projection`, and differ only in their times. */
 export interface BatchVisitor {
@@ -31,7 +31,7 @@ export interface BatchVisitor {
   /**
    * `fields` describes a partial span in `bytes`, without IDs or times. All arguments are valid only during the call.
    */
-  addBatch(scope: BlockScope, bytes: Buffer, fields: SpanFields, times: SpanTimes): void;
+  addBatch(scope: BlockScope, bytes: Buffer, fields: SpanFields, times: SpanBatchTimes): void;
 }
 
 export interface SpanKeyRecorder {
@@ -105,7 +105,7 @@ export class PackScan {
   }
 
   /** Opens the pack of a block without caching it. It is valid until the next call of this method or of `mayMatch`. */
-  async openOnce({ window, index }: CandidateBlock): Promise<Pack | null> {
+  async openUncached({ window, index }: CandidateBlock): Promise<Pack | null> {
     return (await window.packs?.open(index, this.#arena)) ?? null;
   }
 
@@ -115,7 +115,7 @@ export class PackScan {
     if (range === null) return true;
     let result = this.#mayMatchByPack.get(range);
     if (result === undefined) {
-      const pack = await this.openOnce(block);
+      const pack = await this.openUncached(block);
       const isSamePack = pack?.first === range.first && pack.last === range.last;
       result = !isSamePack || (await executor.run(this.#getState(pack))).verdicts !== no;
       this.#mayMatchByPack.set(range, result);
@@ -260,7 +260,7 @@ function* visitBatches(
     if (end === start) continue;
     const sample = classes.createSample(spanClass);
     fields.read(sample.bytes, sample.start, sample.end);
-    const times = new SpanTimes(pack.rows, sortedRows.subarray(start, end));
+    const times = new SpanBatchTimes(pack.rows, sortedRows.subarray(start, end));
     visitor.addBatch(getScope(pack.scopes, sample.scopeNumber), sample.bytes, fields, times);
     start = end;
     batchCount += 1;

@@ -169,7 +169,7 @@ export class SpanScan {
   async #openPack(block: CandidateBlock, isNeededOnce: boolean): Promise<Pack | null> {
     if (findPack(block) === null) return null;
     return isNeededOnce
-      ? this.#blockScan.packScan.openOnce(block)
+      ? this.#blockScan.packScan.openUncached(block)
       : ((await block.window.packs?.open(block.index)) ?? null);
   }
 

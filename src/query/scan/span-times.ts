@@ -5,7 +5,7 @@ import type { PackRows } from '../../store/packs/pack-rows.ts';
 const msPerHighWord = 4_294;
 const remainingNsPerHighWord = 967_296;
 
-export class SpanTimes {
+export class SpanBatchTimes {
   readonly length: number;
   readonly #startTimes: Uint32Array;
   readonly #endTimes: Uint32Array;

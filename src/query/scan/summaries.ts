@@ -41,7 +41,7 @@ export interface ListingFilter {
  * Samples the spans that pass the filter, as `sampleBlocks` does. Blocks with only hidden spans are eligible only if
  * their labels are unknown, and if the client may read unlabeled spans.
  */
-export async function sampleListing(
+export async function sampleSpansForListing(
   view: ReadView,
   { time, service, key }: ListingFilter,
   visit: Parameters<typeof sampleBlocks>[3],

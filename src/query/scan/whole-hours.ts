@@ -25,7 +25,7 @@ export class WholeHours {
   }
 
   /** Returns null if most hours are partial, so that hourly rollups would not help. */
-  static forSteps(steps: TimeSteps): WholeHours | null {
+  static fromSteps(steps: TimeSteps): WholeHours | null {
     const { fromMs, stepMs, count, time } = steps;
     const partialHours = new Set<number>();
     for (const ns of [time.fromNs, time.toNs + 1n]) if (ns % nsPerHour !== 0n) partialHours.add(Number(ns / nsPerHour));

@@ -184,11 +184,11 @@ function lookUpAttribute(
     case 'link':
       return link === null ? undefined : findAttributeValue(link.attributes, name);
     default:
-      return findAttributeValue((hasAttribute(span, name) ? span : span.resource).attributes, name);
+      return findAttributeValue((containsAttribute(span, name) ? span : span.resource).attributes, name);
   }
 }
 
-export const hasAttribute = ({ attributes }: Pick<DecodedSpan, 'attributes'>, name: string): boolean =>
+export const containsAttribute = ({ attributes }: Pick<DecodedSpan, 'attributes'>, name: string): boolean =>
   attributes.some(([key]) => key === name);
 
 /** If a key occurs twice, the last value wins. */

@@ -92,7 +92,7 @@ export async function measureSpans(
 }
 
 /** Estimates the cost of `measureSpans`, as the number of unpacked bytes that take equally long to scan. */
-export function estimateMeasureBytes(stage: Stage, metric: Metric, grid: SampleGrid, view: ReadView): number {
+export function estimateMetricScanBytes(stage: Stage, metric: Metric, grid: SampleGrid, view: ReadView): number {
   const time = getGridTimeRange(grid);
   const condition = getMetricSpanCondition(stage, metric);
   const isInBatches =
@@ -266,7 +266,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     }));
     this.spanCount += sumCounts(row.counts);
     // A step includes its end, so a minute is assigned to the step that contains the minute's end.
-    this.#series.addRow(BigInt(row.minute + 1) * nsPerMinute, row, seriesLabels);
+    this.#series.addRollup(BigInt(row.minute + 1) * nsPerMinute, row, seriesLabels);
     return true;
   }
 

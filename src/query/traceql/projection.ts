@@ -3,7 +3,7 @@
  * An attribute in a comparison is included only if that comparison holds for the span.
  */
 import {
-  hasAttribute,
+  containsAttribute,
   testScalar,
   createContextExpander,
   evaluateExpression,
@@ -99,7 +99,7 @@ export function compileProjection(
 /** Returns the level at which the value was found, or '' for an intrinsic. */
 function resolveLevel(field: TraceqlField, { span }: EvalContext): string {
   if (field.kind !== 'attribute') return '';
-  return field.level === '' && hasAttribute(span, field.name) ? 'span' : field.level || 'resource';
+  return field.level === '' && containsAttribute(span, field.name) ? 'span' : field.level || 'resource';
 }
 
 /** For an array, returns the first element for which the comparison holds. */

@@ -6,7 +6,7 @@ import { nsPerMs } from '../../common/units.ts';
 import { toCoarseBucket, type Rollup } from '../../store/blocks/rollups.ts';
 import { getDurationBucket } from '../../store/blocks/summarizer.ts';
 import { computeMaxSeries } from '../counts.ts';
-import type { SpanTimes } from '../scan/span-times.ts';
+import type { SpanBatchTimes } from '../scan/span-times.ts';
 import { compareScalars } from './arithmetic.ts';
 import type { TypedAttribute } from './pipeline.ts';
 import { type SeriesFilter, type Metric, toValueKey } from './ast.ts';
@@ -121,7 +121,7 @@ export class MetricSeries {
   }
 
   /** Like `add`, for spans with the same labels. If `value` is null, each span's duration is measured. */
-  addBatch(times: SpanTimes, value: number | null, labels: readonly TypedAttribute[], weight: number): void {
+  addBatch(times: SpanBatchTimes, value: number | null, labels: readonly TypedAttribute[], weight: number): void {
     let step: StepAccumulator | undefined;
     // The milliseconds that lie entirely within `step`. Consecutive spans usually start in the same step.
     let [firstMs, lastMs] = [Infinity, -Infinity];
@@ -151,7 +151,7 @@ export class MetricSeries {
   }
 
   /** Adds the spans of a rollup row as if all of them started at `startNs`. */
-  addRow(
+  addRollup(
     startNs: bigint,
     { buckets, counts }: Pick<Rollup, 'buckets' | 'counts'>,
     labels: readonly TypedAttribute[],
@@ -179,7 +179,7 @@ export class MetricSeries {
     return { series, hasMore: this.hasMore };
   }
 
-  addCounts({ series, hasMore }: SeriesCounts): void {
+  mergeCounts({ series, hasMore }: SeriesCounts): void {
     this.hasMore ||= hasMore;
     for (const { labels, cells } of series) {
       const steps = this.#getSeries(labels)?.steps;

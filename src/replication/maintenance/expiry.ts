@@ -82,7 +82,7 @@ export class ExpiryCoordinator {
     const { clock, logReader, index, log, retention, limits } = this.#options;
     this.#replica = replica;
     this.#retention = new RetentionEnforcer({
-      limits: retention,
+      retention: retention,
       trimIntervalMs: limits.trimEveryMs,
       archiveLookbackMs: limits.archiveMarginMs,
       clock,

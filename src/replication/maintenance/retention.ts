@@ -31,7 +31,7 @@ import { buildBase } from './build-base.ts';
 import { hasBlockWithin } from './archive-lookback.ts';
 
 export interface RetentionEnforcerOptions {
-  readonly limits: RetentionLimits;
+  readonly retention: RetentionLimits;
   /** The minimum interval between trims. */
   readonly trimIntervalMs: number;
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -71,7 +71,7 @@ export class RetentionEnforcer {
    * with the end of the proposed trim, or null. Failed reads are retried by a later poll.
    */
   async poll(): Promise<LogIndex | null> {
-    const { ageMs, bytes } = this.#options.limits;
+    const { ageMs, bytes } = this.#options.retention;
     if ((ageMs === null && bytes === null) || this.#isPolling || !this.#isLeader) return null;
     this.#isPolling = true;
     try {
@@ -129,7 +129,7 @@ export class RetentionEnforcer {
 
   /** Returns the end of the newest window that is too old, or 0 if there is none. */
   #findExpiredByAge(windows: readonly WindowInfo[]): number {
-    const { ageMs } = this.#options.limits;
+    const { ageMs } = this.#options.retention;
     const nowMs = ageMs === null ? null : this.#options.getExpiryTimeMs();
     if (ageMs === null || nowMs === null) return 0;
     return windows.findLast(({ timeMs }) => timeMs < nowMs - ageMs)?.last ?? 0;
@@ -140,7 +140,7 @@ export class RetentionEnforcer {
    * if it never does. The newest window is exempt.
    */
   #findExpiredBySize(windows: readonly WindowInfo[]): number {
-    const { bytes } = this.#options.limits;
+    const { bytes } = this.#options.retention;
     if (bytes === null) return 0;
     let totalBytes = 0;
     for (const [newerWindowCount, window] of windows.toReversed().entries()) {

@@ -5,7 +5,7 @@
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock, ClockReading } from '../../platform/clock.ts';
-import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
+import { findClusterMismatch } from '../../raft/cluster-id.ts';
 import { getQuorumSize } from '../../raft/quorum.ts';
 import {
   asTerm,

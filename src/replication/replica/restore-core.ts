@@ -30,7 +30,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
     log: {
       base,
       last: log.last,
-      runs: options.termRuns,
+      termRuns: options.termRuns,
       configurations: restoreConfigurations(base, state, log.recoveryResult),
       formatLevel: restoreFormatLevel(base, state, log.recoveryResult),
       commit: hasTail ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,

@@ -6,7 +6,7 @@
  */
 import { formatCertificateNames } from '../../platform/certificates.ts';
 import type { TlsIdentity } from '../../platform/pipe.ts';
-import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
+import { findClusterMismatch } from '../../raft/cluster-id.ts';
 import { firstReleaseByFormatLevel } from '../../raft/format-level.ts';
 import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
 import { oneOf, nodeId, nullable, type Read, shortString, variants } from '../../store/shape.ts';

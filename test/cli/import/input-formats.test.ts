@@ -78,9 +78,14 @@ async function read(file: Uint8Array | string, chunkBytes = 1_000): Promise<Read
     for await (const record of readRecords(decodeInput(chunks()))) {
       if (record.problem === null) {
         try {
-          const { requests, rejected, otherSignalCounts, warnings, truncated } = translateRecords([record]);
+          const { requests, rejected, otherSignalCounts, warnings, truncatedTraceIds } = translateRecords([record]);
           result.spans.push(...requests.flatMap((request) => [...iterateSpans(request)]));
-          result.problems.push(...rejected.keys(), ...otherSignalCounts.keys(), ...warnings.keys(), ...truncated);
+          result.problems.push(
+            ...rejected.keys(),
+            ...otherSignalCounts.keys(),
+            ...warnings.keys(),
+            ...truncatedTraceIds,
+          );
         } catch (error) {
           if (!(error instanceof RecordError)) throw error;
           result.problems.push(`${record.location}: ${error.message}`);

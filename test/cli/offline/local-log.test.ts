@@ -67,7 +67,7 @@ test.each([
   const cluster = await createCrashedCluster();
   const [{ id, disk }] = cluster.nodes;
   if (condition === 'missing') disk.keyValues.delete(localStoreNames.log);
-  else disk.cutLog(localStoreNames.log, 1);
+  else disk.truncateWal(localStoreNames.log, 1);
   const platform = bootPlatform(cluster, disk);
   const findings: Finding[] = [];
   await cluster.scheduler.complete(verifyDirectory({ ...platform, onFinding: (finding) => findings.push(finding) }));

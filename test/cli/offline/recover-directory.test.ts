@@ -57,12 +57,12 @@ async function startSingleNode(cluster: StoreCluster, { id, disk }: ClusterNode)
   return node;
 }
 
-async function readSpanTexts(cluster: StoreCluster, node: ClusterNode): Promise<string[]> {
+async function readAllSpanNames(cluster: StoreCluster, node: ClusterNode): Promise<string[]> {
   const texts: string[] = [];
   for (const trace of traces) texts.push(...(await cluster.readSpanNames(node, trace)));
   return texts;
 }
-const expectedTexts = traces.map((trace) => `span of ${trace}`);
+const expectedSpanNames = traces.map((trace) => `span of ${trace}`);
 
 describe('a cluster recovered from one disk', () => {
   // Invariant W5 in test/sim/invariants.ts.
@@ -74,7 +74,7 @@ describe('a cluster recovered from one disk', () => {
     await cluster.runUntil(() => first.runningStore.ready);
     expect(first.runningStore.cluster.status.clusterId).toBe(clusterId);
     expect(first.runningStore.cluster.replicaStatus?.configuration.configuration.voters).toEqual([replica]);
-    expect(await readSpanTexts(cluster, first)).toEqual(expectedTexts);
+    expect(await readAllSpanNames(cluster, first)).toEqual(expectedSpanNames);
 
     for (const id of ['n4', 'n5']) {
       const node = cluster.createJoiningNode(id);
@@ -85,7 +85,7 @@ describe('a cluster recovered from one disk', () => {
       const change = { kind: 'add', node: asNodeId(id), replaces: null, expected: null } as const;
       await cluster.scheduler.complete(first.runningStore.cluster.changeMembers(change));
       await cluster.runUntil(() => node.runningStore.ready);
-      expect(await readSpanTexts(cluster, node)).toEqual(expectedTexts);
+      expect(await readAllSpanNames(cluster, node)).toEqual(expectedSpanNames);
       // The new node also knows where the old cluster's log ended, so event consumers can resume on it.
       const ancestors = await cluster.scheduler.complete(node.runningStore.events.listAncestors());
       expect([...ancestors.values()]).toEqual([lastRetained.index]);
@@ -209,7 +209,7 @@ describe('an interrupted recovery', () => {
           if (outcome !== 'after') await recover(cluster, node);
           const first = await startSingleNode(cluster, node);
           await cluster.runUntil(() => first.runningStore.ready);
-          expect(await readSpanTexts(cluster, first)).toEqual(expectedTexts);
+          expect(await readAllSpanNames(cluster, first)).toEqual(expectedSpanNames);
         }
       }
       expect([...outcomes].toSorted()).toEqual(['after', 'before', 'interrupted']);

@@ -68,7 +68,7 @@ function injectFault(disk: SimDiskState, fault: Fault): void {
       disk.loseStore(storeName);
       return;
     case 'cutLog':
-      disk.cutLog(storeName, fault.count);
+      disk.truncateWal(storeName, fault.count);
       return;
     case 'vanish':
       state.retainBatches(({ number }) => number !== fault.batch + 1);

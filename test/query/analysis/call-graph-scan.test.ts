@@ -12,7 +12,7 @@ import {
 import { CallGraphScanner } from '../../../src/query/analysis/call-graph-scan.ts';
 import type { PackSource, ReadView, RollupWindow } from '../../../src/query/read-view.ts';
 import { allTime, type TimeRangeNs } from '../../../src/query/time-range.ts';
-import { estimateMeasureBytes, listBaseMetrics } from '../../../src/query/traceql/metrics.ts';
+import { estimateMetricScanBytes, listBaseMetrics } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import { emptyLog, type Entry } from '../../../src/raft/types.ts';
@@ -306,7 +306,7 @@ test('a TraceQL metric has a lower estimated cost over packs, unless it needs wh
     const scanWindows = windows.map((window) => ({ ...window, boundNs: 0n, hasDeletedSpans: async () => false }));
     const view = { ...createTestView(windows), windows: () => scanWindows };
     return listBaseMetrics(parseTraceql(query)).map(({ spans: stage, metric }) =>
-      Math.round(totalBytes / estimateMeasureBytes(stage, metric, grid, view)),
+      Math.round(totalBytes / estimateMetricScanBytes(stage, metric, grid, view)),
     );
   };
   expect(estimateSpeedups('{ kind = server } | rate() by (name)', unpacked)).toEqual([1]);

@@ -101,5 +101,5 @@ test.each([
 ])('the default steps of $hours hours use hourly rollups: $usesHourlyRollups', ({ hours, usesHourlyRollups }) => {
   const toNs = BigInt(nowMs + 7 * minuteMs) * 1_000_000n;
   const steps = createDefaultSteps({ fromNs: toNs - BigInt(hours * hourMs) * 1_000_000n, toNs: toNs - 1n });
-  expect(WholeHours.forSteps(steps) !== null).toBe(usesHourlyRollups);
+  expect(WholeHours.fromSteps(steps) !== null).toBe(usesHourlyRollups);
 });

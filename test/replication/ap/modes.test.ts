@@ -153,7 +153,7 @@ describe('in AP mode', () => {
     await write(cluster, n3, [3]);
     await cluster.runFor(1_000);
     n3.crash();
-    n3.disk.forget(localStoreNames.log, { gte: entryKey(0), lt: entriesEndKey });
+    n3.disk.loseTable(localStoreNames.log, { gte: entryKey(0), lt: entriesEndKey });
     n3.disk.loseStore(localStoreNames.log);
     await cluster.start(n3);
     expect(n3.logLines.filter((line) => line.includes('missing its newest blocks'))).toHaveLength(1);

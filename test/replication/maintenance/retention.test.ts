@@ -65,7 +65,7 @@ class FakeLeader {
   constructor(retentionLimits: RetentionLimits, initialLastIndex = 0) {
     this.retentionLimits = retentionLimits;
     this.retention = new RetentionEnforcer({
-      limits: retentionLimits,
+      retention: retentionLimits,
       trimIntervalMs: limits.trimEveryMs,
       clock: { monotonicMs: () => this.monotonicMs },
       index: this,

@@ -26,7 +26,7 @@ class Fixture {
         return new TcpTransport({
           self: id,
           listen,
-          network: this.#pipes.view(listen.host, process),
+          network: this.#pipes.createInterface(listen.host, process),
           clock,
           random,
           ...join,

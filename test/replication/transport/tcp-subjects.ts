@@ -107,7 +107,7 @@ export function createSimSubject(seed: number | string = 1): SimSubject {
         self,
         listen: { host: self, port: 4319 },
         ...(join === undefined ? {} : { join }),
-        network: pipes.view(self, process),
+        network: pipes.createInterface(self, process),
         clock: new SimClock(process),
         random: random.fork(`${self} ${bootCount++}`),
         log: (line) => log.push(`${self}: ${line}`),

@@ -138,7 +138,7 @@ describe('admission', () => {
       listener.admit = ({ clusterId }) =>
         clusterId === listener.hello.clusterId ? null : { code: 'other-cluster', sentence: 'another cluster' };
       const listen = { host: 'elsewhere', port: 4319 };
-      const network = subject.pipes.view('elsewhere', subject.processes.get(n1) ?? throwNoProcess());
+      const network = subject.pipes.createInterface('elsewhere', subject.processes.get(n1) ?? throwNoProcess());
       const { clock } = subject;
       const transport = new TcpTransport({ self: n2, listen, network, clock, random: realRandom });
       transport.setPeers(new Map([[n1, ['n1:4319']]]));
@@ -275,7 +275,7 @@ describe('malformed input', () => {
     await subject.drive(async () => {
       const listener = createPeer(subject, 'n1');
       await listener.start();
-      const dialer = subject.pipes.view('n9', subject.processes.get(n1) ?? throwNoProcess());
+      const dialer = subject.pipes.createInterface('n9', subject.processes.get(n1) ?? throwNoProcess());
       const pipes: Pipe[] = [];
       const closed: number[] = [];
       // `strangersMax` limits the connections that have not completed the handshake.

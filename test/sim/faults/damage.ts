@@ -26,7 +26,7 @@ const rejectionTimeoutMs = 3_000;
 export function restoreReplacedEntries(ctx: FaultContext, node: SimNode): void {
   if (!ctx.random.chance(0.8)) return;
   ctx.schedule(ctx.random.between(5, 60), () =>
-    damageIfAllowed(ctx, 'replaced entries back', node, () => node.disk.cutLog('log', 1 + ctx.random.below(6))),
+    damageIfAllowed(ctx, 'replaced entries back', node, () => node.disk.truncateWal('log', 1 + ctx.random.below(6))),
   );
 }
 
@@ -44,10 +44,10 @@ export function damageIfAllowed(ctx: FaultContext, description: string, node: Si
 export function damageLog(ctx: FaultContext): void {
   const node = pickNode(ctx);
   const [description, damage] = ctx.random.pick<[string, () => void]>([
-    ['log cut', () => node.disk.cutLog('log')],
+    ['log cut', () => node.disk.truncateWal('log')],
     ['batch of the log vanished', () => node.disk.dropBatch('log')],
     ['bit of the log flipped', () => node.disk.flipBit('log')],
-    ['table of the log lost', () => node.disk.forget('log', entryRange)],
+    ['table of the log lost', () => node.disk.loseTable('log', entryRange)],
     ['value of the log garbled', () => node.disk.garble('log', entryRange)],
   ]);
   damageIfAllowed(ctx, description, node, damage);
@@ -155,13 +155,13 @@ function destroySlot({ random }: FaultContext, node: SimNode, slot: number): voi
 export function damageIndex(ctx: FaultContext): void {
   const node = pickNode(ctx);
   const [description, damage] = ctx.random.pick<[string, () => void]>([
-    ['index cut', () => node.disk.cutLog('index')],
+    ['index cut', () => node.disk.truncateWal('index')],
     ['batch of the index vanished', () => node.disk.dropBatch('index')],
     ['bit of the index flipped', () => node.disk.flipBit('index')],
-    ['table of the index lost', () => node.disk.forget('index')],
+    ['table of the index lost', () => node.disk.loseTable('index')],
     ['value of the index garbled', () => node.disk.garble('index')],
     ['value of the index misplaced', () => node.disk.misplace('index')],
-    ['part of the index hidden', () => node.disk.hide('index')],
+    ['part of the index hidden', () => node.disk.hideKeys('index')],
     ['part of the index unreadable', () => node.disk.failReads('index')],
     ['index refuses to open', () => node.disk.failOpen('index')],
     ['index lost', () => node.disk.loseStore('index')],

@@ -20,7 +20,7 @@ export function failWrites(ctx: FaultContext): void {
   const node = pickNode(ctx);
   const store = ctx.random.pick(['log', 'hard-state', '*']);
   ctx.record(`writes of ${store} fail`, node);
-  node.disk.fail(store, 'io');
+  node.disk.failWrites(store, 'io');
   ctx.schedule(ctx.random.between(100, 1_500), () => {
     node.disk.heal();
     ctx.startNode(node);
@@ -40,7 +40,7 @@ export function fillDisk(ctx: FaultContext): void {
   const node = ctx.random.chance(0.5) ? pickNode(ctx) : (findLeader(ctx) ?? pickNode(ctx));
   const freeBytes = ctx.random.pick([null, ...freeSpaceLevels]);
   ctx.record(freeBytes === null ? 'disk full' : `disk filled but for ${freeBytes} bytes`, node);
-  if (freeBytes === null) node.disk.fail('*', 'full');
+  if (freeBytes === null) node.disk.failWrites('*', 'full');
   else node.disk.space.fillTo(freeBytes);
   ctx.schedule(ctx.random.between(50, 1_000), () => ctx.startNode(node));
   ctx.schedule(ctx.random.between(1_000, 10_000), () => {
@@ -63,6 +63,6 @@ function slowDownDisk(ctx: FaultContext): void {
 export function failIndexWrites(ctx: FaultContext): void {
   const node = pickNode(ctx);
   ctx.record('index not writable', node);
-  node.disk.fail('index', ctx.random.pick(['io', 'full']));
+  node.disk.failWrites('index', ctx.random.pick(['io', 'full']));
   ctx.schedule(ctx.random.between(500, 8_000), () => node.disk.heal());
 }

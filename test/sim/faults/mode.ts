@@ -74,10 +74,10 @@ function damageLocalLog(ctx: FaultContext): void {
   const { log } = localStoreNames;
   if (!node.disk.keyValues.has(log) || ctx.isSuppressed()) return;
   const [description, damage] = ctx.random.pick<[string, () => void]>([
-    ['own log cut', () => node.disk.cutLog(log)],
+    ['own log cut', () => node.disk.truncateWal(log)],
     ['batch of the own log vanished', () => node.disk.dropBatch(log)],
     ['bit of the own log flipped', () => node.disk.flipBit(log)],
-    ['table of the own log lost', () => node.disk.forget(log)],
+    ['table of the own log lost', () => node.disk.loseTable(log)],
     ['value of the own log garbled', () => node.disk.garble(log)],
     ['own log lost', () => node.disk.loseStore(log)],
   ]);
@@ -93,7 +93,7 @@ function damageLocalIndex(ctx: FaultContext): void {
   const { index } = localStoreNames;
   if (!node.disk.keyValues.has(index) || ctx.isSuppressed()) return;
   const [description, damage] = ctx.random.pick<[string, () => void]>([
-    ['own index cut', () => node.disk.cutLog(index)],
+    ['own index cut', () => node.disk.truncateWal(index)],
     ['bit of the own index flipped', () => node.disk.flipBit(index)],
     ['own index refuses to open', () => node.disk.failOpen(index)],
     ['own index lost', () => node.disk.loseStore(index)],

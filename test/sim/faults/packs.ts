@@ -46,7 +46,7 @@ function failWritesWhilePacking(ctx: FaultContext): void {
   atStep(ctx, 1 + ctx.random.below(20), packingSteps, (node, step) => {
     const store = step.endsWith(packStoreName) ? packStoreName : 'log';
     ctx.record(`writes of ${store} fail ${step}`, node);
-    node.disk.fail(store, ctx.random.pick(['io', 'io', 'full']));
+    node.disk.failWrites(store, ctx.random.pick(['io', 'io', 'full']));
     ctx.schedule(ctx.random.between(100, 800), () => {
       node.disk.heal();
       ctx.startNode(node);
@@ -60,7 +60,7 @@ function damageCatalog(ctx: FaultContext): void {
   const [description, damage] = ctx.random.pick<[string, () => void]>([
     ['bit of the pack catalog flipped', () => node.disk.flipBit('log', catalogKeyRange)],
     ['record of the pack catalog garbled', () => node.disk.garble('log', catalogKeyRange)],
-    ['table of the pack catalog lost', () => node.disk.forget('log', catalogKeyRange)],
+    ['table of the pack catalog lost', () => node.disk.loseTable('log', catalogKeyRange)],
   ]);
   if (node.view.packs.packs.length > 0) damageIfAllowed(ctx, description, node, damage);
 }

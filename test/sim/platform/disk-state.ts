@@ -100,7 +100,7 @@ export class SimDiskState {
   }
 
   /** Makes all further writes to `name` (or `*`) fail with an I/O error or a full disk. */
-  fail(name: string, errorCode: 'io' | 'full'): void {
+  failWrites(name: string, errorCode: 'io' | 'full'): void {
     this.writeErrors.set(name, errorCode);
   }
 
@@ -134,7 +134,7 @@ export class SimDiskState {
   }
 
   /** Truncates the write-ahead log by its newest `count` batches. Returns null if it has none. */
-  cutLog(name: string, count?: number): Damage | null {
+  truncateWal(name: string, count?: number): Damage | null {
     const state = this.keyValues.get(name);
     if (state === undefined || state.history.length === 0) return null;
     const keptCount =
@@ -163,7 +163,7 @@ export class SimDiskState {
    * Simulates a lost table: adjacent keys in [gte, lt) revert to older values or disappear. Returns null if the range
    * is empty.
    */
-  forget(name: string, range?: KeyRange): Damage | null {
+  loseTable(name: string, range?: KeyRange): Damage | null {
     return this.#damage(name, (state) => loseTable(state, this.#random, range));
   }
 
@@ -178,7 +178,7 @@ export class SimDiskState {
   }
 
   /** Makes some keys in [gte, lt) stale, corrupt or invisible either to `get` or to scans in one direction. */
-  hide(name: string, range?: KeyRange): Damage | null {
+  hideKeys(name: string, range?: KeyRange): Damage | null {
     return this.#damage(name, (state) => addReadFault(state, this.#random, 'hides', range));
   }
 

@@ -197,7 +197,7 @@ describe('damage', () => {
   });
 
   it('truncates the newest batches', async () => {
-    const truncateLog = afterWrites((machine) => (machine.state.cutLog('store'), machine.dump()));
+    const truncateLog = afterWrites((machine) => (machine.state.truncateWal('store'), machine.dump()));
     expect(await collectOutcomes(40, truncateLog)).toEqual(['', 'a=1', 'a=2 b=2']);
   });
 
@@ -269,7 +269,7 @@ describe('table damage', () => {
   it('a lost table restores old values and deleted keys, and can undo part of a batch', async () => {
     const seen = await collectOutcomes(300, async (machine) => {
       await openPopulatedStore(machine);
-      const damage = machine.state.forget('store');
+      const damage = machine.state.loseTable('store');
       expect(damage?.keys.every((key) => ['a', 'b', 'c'].includes(toLatin1(key)))).toBe(true);
       return machine.dump();
     });
@@ -291,7 +291,7 @@ describe('table damage', () => {
     await collectOutcomes(40, async (machine) => {
       const store = await machine.disk.openKeyValue('store');
       for (let n = 0; n < 100; n += 1) await store.batch([put(`a${n % 50}`, '1'), put('b', `${n}`)], { sync: true });
-      machine.state.forget('store', { gte: toBytes('a'), lt: toBytes('b') });
+      machine.state.loseTable('store', { gte: toBytes('a'), lt: toBytes('b') });
       expect(machine.dump()).toMatch(/b=99$/);
       return '';
     });
@@ -329,7 +329,7 @@ describe('table damage', () => {
     const inverted = toLatin1(toBytes('2').map((byte) => byte ^ 0xff));
     const seen = await collectOutcomes(200, async (machine) => {
       const store = await openPopulatedStore(machine);
-      machine.state.hide('store', { gte: toBytes('a'), lt: toBytes('b') });
+      machine.state.hideKeys('store', { gte: toBytes('a'), lt: toBytes('b') });
       return `${await readKey(store, 'a')} | ${await scan(store)} | ${await scan(store, true)}`;
     });
     const expected = [
@@ -386,10 +386,10 @@ describe('table damage', () => {
 
   it('returns null when there is nothing to damage', async () => {
     const { state } = new Machine(1);
-    expect(state.forget('store')).toBeNull();
+    expect(state.loseTable('store')).toBeNull();
     expect(state.garble('store')).toBeNull();
     expect(state.misplace('store')).toBeNull();
-    expect(state.hide('store')).toBeNull();
+    expect(state.hideKeys('store')).toBeNull();
     expect(state.failReads('store')).toBeNull();
   });
 });
@@ -399,7 +399,7 @@ describe('a failing disk', () => {
     const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1')], { sync: true });
-      machine.state.fail('store', 'io');
+      machine.state.failWrites('store', 'io');
       await expectRejection(store.batch([put('b', '1')], { sync: true }), { code: 'io' });
       machine.state.heal();
       await expectRejection(store.batch([put('c', '1')], { sync: true }), { code: 'io' });
@@ -415,7 +415,7 @@ describe('a failing disk', () => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1')], { sync: true });
       await store.compact({ gte: toBytes('a'), lt: toBytes('b') });
-      machine.state.fail('store', 'io');
+      machine.state.failWrites('store', 'io');
       const compacted = await store.compact({ gte: toBytes('a'), lt: toBytes('b') }).then(
         () => 'resolved',
         () => 'rejected',
@@ -431,7 +431,7 @@ describe('a failing disk', () => {
     const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       const file = await machine.disk.openSlotFile('slots', { slotBytes: 512, slotCount: 1 });
-      machine.state.fail('*', 'full');
+      machine.state.failWrites('*', 'full');
       await expectRejection(store.batch([put('b', '1')], { sync: true }), { code: 'full' });
       await expectRejection(file.write(0, new Uint8Array(512)), { code: 'full' });
       await expectRejection(file.write(0, new Uint8Array(512)), { code: 'full' });

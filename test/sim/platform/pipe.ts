@@ -47,7 +47,7 @@ export class SimPipeNetwork {
   }
 
   /** Returns the network interface for one process on `host`. */
-  view(host: string, process: SimProcess): PipeNetwork {
+  createInterface(host: string, process: SimProcess): PipeNetwork {
     this.#poweredOffHosts.delete(host);
     return {
       listen: (address, onPipe) => this.#listen(address, { process, onPipe }),

@@ -38,7 +38,7 @@ test('rebuilds the index if an expired window is unreadable, so that a deletion 
 test('resumes deleting expired windows after a failed write, although nothing new is indexed', async () => {
   const node = await startWithExpiredWindows();
   await node.machine.wait(node.indexer.maybeFlush());
-  node.machine.disk.fail('index', 'io');
+  node.machine.disk.failWrites('index', 'io');
   await poll(node, 1_000);
   expect(await node.machine.wait(node.indexer.compactDroppedWindows())).toBe(false);
   node.machine.disk.heal();

@@ -247,7 +247,7 @@ describe('trace index', () => {
     applyBlocks(index, sampleBlocks, 10);
     await machine.wait(index.flush());
     applyBlocks(index, sampleBlocks, 25);
-    machine.disk.fail('index', 'full');
+    machine.disk.failWrites('index', 'full');
     await expect(machine.wait(index.flush())).rejects.toThrow('full');
     await expectLookupsMatchScan(machine, index, sampleBlocks, 25);
     expect(index.flushed?.applied).toBe(10);
@@ -349,7 +349,7 @@ describe('corrupt trace index', () => {
       else expect(index.corruption).not.toBeNull();
     }
     const machine = await createFlushedIndex(9);
-    machine.disk.cutLog('index', 2);
+    machine.disk.truncateWal('index', 2);
     const { index } = await reopen(machine);
     expect([index.corruption, index.flushed]).toEqual([null, { applied: 16, hash: makeHash(16) }]);
   });
@@ -522,7 +522,7 @@ describe('trimmed trace index', () => {
               await expectLookupsAboveBase(machine, index, blocks, base);
               break;
             case 'full':
-              machine.disk.fail('index', 'full');
+              machine.disk.failWrites('index', 'full');
               break;
             case 'heal':
               machine.disk.heal();
@@ -646,7 +646,7 @@ describe('trimmed trace index', () => {
 
   test('tolerates a full disk, and drops the windows when space returns', async () => {
     const { machine, index } = await createTenWindows();
-    machine.disk.fail('index', 'full');
+    machine.disk.failWrites('index', 'full');
     index.trimTo(asIndex(20));
     await expect(machine.wait(index.maybeFlush())).rejects.toThrow('full');
     await expectLookupsAboveBase(machine, index, sampleBlocks, 20);

@@ -127,7 +127,7 @@ describe('corrupt index', () => {
   test('rejects lookups but keeps the node running if a full disk prevents the rebuild (rule A5)', async () => {
     const { machine, indexer, next } = await createIndexer(30);
     corruptIndex(machine);
-    machine.disk.fail('index', 'full');
+    machine.disk.failWrites('index', 'full');
     await expect(machine.wait(indexer.lookup(fingerprintTrace(1)))).rejects.toMatchObject({ code: 'not-ready' });
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_000 });
     indexer.apply(next);

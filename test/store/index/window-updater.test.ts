@@ -204,7 +204,7 @@ test('a purge deletes an hourly rollup whose write was already in progress', asy
 test('an hour is not rolled up after a failed write of one of its purged windows, which may have reached the disk', async () => {
   const node = await startNode(1);
   await node.runBackgroundWork();
-  node.machine.disk.fail('index', 'io');
+  node.machine.disk.failWrites('index', 'io');
   await expect(node.machine.wait(node.purge(2))).rejects.toMatchObject({ code: 'io' });
   node.machine.disk.heal();
   await node.machine.wait(node.indexer.purgeTraces([]));

@@ -224,7 +224,7 @@ describe('block log model', () => {
           }
           const range = { gte: entryKey(0), lt: entriesEndKey };
           if (fault === 'dropBatch') machine.disk.dropBatch('log', machine.random.below(batches));
-          else if (fault === 'cutLog') machine.disk.cutLog('log', machine.random.below(batches + 1));
+          else if (fault === 'cutLog') machine.disk.truncateWal('log', machine.random.below(batches + 1));
           else machine.disk.flipBit('log', range);
           machine.crash('process');
           const reopened = await open(machine);

@@ -226,7 +226,7 @@ describe('block log', () => {
     'rejects every call after a failed write (rule A5, invariant Z7)',
     withMachine(async (machine) => {
       const { log } = await createLog(machine, makeChain(2));
-      machine.disk.fail('log', 'io');
+      machine.disk.failWrites('log', 'io');
       log.stage({ sequence: 2, truncateFrom: null, entries: makeEntriesAfter(makeChain(2)[1] as Entry, [1]) });
       await expect(log.flush()).rejects.toThrow('failed to write the log');
       await expect(log.flush()).rejects.toThrow('failed to write the log');
@@ -409,7 +409,7 @@ describe('repair', () => {
     withMachine(async (machine) => {
       const log = await openUncachedLog(machine, entries);
       corruptEntry(machine, 3);
-      machine.disk.fail('log', 'io');
+      machine.disk.failWrites('log', 'io');
       await expect(log.repair(third)).rejects.toThrow('failed to write the log');
       await expect(log.read(asIndex(1))).rejects.toThrow('failed to write the log');
     }),

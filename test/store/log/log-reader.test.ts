@@ -440,7 +440,7 @@ describe('a waiting read', () => {
     fixture.corrupt(5);
     const pendingRead = fixture.read(5);
     await fixture.runFor(settleMs);
-    fixture.machine.disk.fail('log', 'io');
+    fixture.machine.disk.failWrites('log', 'io');
     fixture.reader.handleFetchResponse(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect(fixture.failure?.message).toContain('failed to write the log');

@@ -61,7 +61,7 @@ test.each(
       const log = await openTrimmedLog(machine);
       const reported: Error[] = [];
       log.onWriteFailure((error) => reported.push(error));
-      machine.disk.fail('log', fault);
+      machine.disk.failWrites('log', fault);
       await expect(write(log)).rejects.toMatchObject({ code: 'unavailable' });
       await expect(log.read(second.index)).rejects.toMatchObject({ code: 'unavailable' });
       expect(reported).toHaveLength(1);
@@ -77,7 +77,7 @@ test('a node stops when a background cleanup fails to write, without waiting for
   );
   const { last } = leader.runningStore.cluster.replicaStatus ?? {};
   await cluster.runUntil(() => follower.runningStore.cluster.replicaStatus?.applied === last);
-  follower.disk.fail('log', 'io');
+  follower.disk.failWrites('log', 'io');
   await cluster.runFor(30_000);
   expect(leader.runningStore.cluster.replicaStatus?.last).toBe(last);
   expect(follower.failure?.message).toContain('failed to write the log');

@@ -63,7 +63,7 @@ async function forEachSeed(body: (machine: SimulatedMachine) => Promise<void>): 
 test('keeps a pack whose catalog write failed, because that write may be on disk', () =>
   forEachSeed(async (machine) => {
     const store = await createStore(machine);
-    machine.disk.fail('log', 'io');
+    machine.disk.failWrites('log', 'io');
     await expect(install(store, createCandidate(1, 8))).rejects.toMatchObject({ code: 'io' });
     await store.collectGarbage().catch(() => undefined);
     expect(await listReadable(await restart(machine))).toEqual(allIndexes);
@@ -75,7 +75,7 @@ test(
     const store = await createStore(machine);
     const failure = new Error('stop the node');
     store.onLogWriteFailure = () => failure;
-    machine.disk.fail(packStoreName, 'full');
+    machine.disk.failWrites(packStoreName, 'full');
     await expect(install(store, createCandidate(1, 8))).rejects.toBe(failure);
   }),
 );
@@ -85,7 +85,7 @@ test('does not consider a pack erased if its compaction failed', () =>
     const store = await createStore(machine);
     await install(store, createCandidate(1, 8));
     await store.unpack(asIndex(1));
-    machine.platform.process.armCrashPoint(1, () => machine.disk.fail(packStoreName, 'io'), /compaction/);
+    machine.platform.process.armCrashPoint(1, () => machine.disk.failWrites(packStoreName, 'io'), /compaction/);
     await expect(store.collectGarbage()).rejects.toMatchObject({ code: 'io' });
     expect((await restart(machine)).hasGarbage).toBe(true);
   }));

@@ -28,7 +28,7 @@ import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
 import { readSegment } from '../../../store/log/log-segment.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { awaitCurrentLog } from '../data/backup-deletions.ts';
+import { waitUntilLogIsCurrent } from '../data/backup-deletions.ts';
 import { formatRowCounts } from './row-counts.ts';
 import { LogDownload } from '../../client/log-download.ts';
 
@@ -38,7 +38,7 @@ import { LogDownload } from '../../client/log-download.ts';
  */
 const maxLogBytesPerFile = 128 * MiB;
 
-export async function addNewSpans(url: string, location: string): Promise<void> {
+export async function archiveNewSpans(url: string, location: string): Promise<void> {
   const store = openObjectStore(location);
   for (const signal of ['SIGINT', 'SIGTERM'])
     process.on(signal, () => {
@@ -49,7 +49,7 @@ export async function addNewSpans(url: string, location: string): Promise<void> 
   const bar = new ProgressBar();
   const files: ArchivedFile[] = [];
   const describeRows = (): string => formatRowCounts(countRows(files, 'spans'), countRows(files, 'records'));
-  await awaitCurrentLog(url, 'archive');
+  await waitUntilLogIsCurrent(url, 'archive');
   let afterIndex = await findResumeIndex(url, store);
   let [targetIndex, mode] = [Number.POSITIVE_INFINITY, ''];
   for (;;) {

@@ -19,8 +19,8 @@ const archiveWrite = defineCommand({
   run: async ({ url, to: location }) => {
     warnIfTenantIsSelected('archive');
     // Loaded on demand, because every command imports this file.
-    const { addNewSpans } = await import('./archive-new-spans.ts');
-    await addNewSpans(url, location);
+    const { archiveNewSpans } = await import('./archive-new-spans.ts');
+    await archiveNewSpans(url, location);
   },
 });
 

@@ -15,7 +15,7 @@ import { BackupPurger } from '../../offline/backup-purger.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
 import { toDiskError, ignoreNotFound } from '../../../platform/real/system-error.ts';
-import { isSameLineage } from '../../../raft/cluster-epoch.ts';
+import { isSameLineage } from '../../../raft/cluster-id.ts';
 import type { LogIndex } from '../../../raft/types.ts';
 import { CorruptionError } from '../../../store/storage-errors.ts';
 import {
@@ -76,7 +76,7 @@ async function fetchDeletions(url: string, consequence = staleBackupConsequence)
  * Waits until the node has every committed entry, or warns as `fetchLatest` does. The log route has no read barrier, so
  * this makes a linearizable read of the deletions, which requires the same role. It also reports skipped cells.
  */
-export async function awaitCurrentLog(url: string, destination: 'backup' | 'archive'): Promise<void> {
+export async function waitUntilLogIsCurrent(url: string, destination: 'backup' | 'archive'): Promise<void> {
   await fetchDeletions(url, `the ${destination} may lack recent spans`);
 }
 

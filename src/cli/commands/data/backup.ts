@@ -15,7 +15,7 @@ import { readSegment } from '../../../store/log/log-segment.ts';
 import { backUpJournal, readBackupJournal } from './backup-archive.ts';
 import { addBackupFile, listBackupFiles, requireBackupFiles } from './backup-directory.ts';
 import {
-  awaitCurrentLog,
+  waitUntilLogIsCurrent,
   markBackupDirty,
   purgeBackup,
   purgeDiscontinuedBackup,
@@ -103,7 +103,7 @@ export const backupCommand = defineCommand({
         reportPurgedFiles(await purgeDiscontinuedBackup(directory, purgeOptions).finally(() => bar.clear()));
       throw failure;
     };
-    await awaitCurrentLog(url, 'backup');
+    await waitUntilLogIsCurrent(url, 'backup');
     for (let targetIndex = Number.POSITIVE_INFINITY; ;) {
       const addedFile = await downloadNextFile(url, directory, (writtenBytes) =>
         bar.showStatus(`${formatBytes(bytes + writtenBytes)} written`),

@@ -28,7 +28,7 @@ const logsUnstoredMessage = 'the gateway or the nodes did not store them: set --
 const tenantsUnsupportedMessage = 'the cluster does not support tenants: upgrade it';
 const itemNames: Readonly<Record<Signal, string>> = { traces: 'span', logs: 'log record' };
 
-export const exportSpans = defineCommand({
+export const exportCommand = defineCommand({
   command: 'export',
   describe: "Send a stopped node's unreplicated spans and log records (ap mode) to a cluster",
   settings: exportSettings,

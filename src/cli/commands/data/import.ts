@@ -13,7 +13,7 @@ import { readHeadersFile, SourceClient } from '../../import/source-client.ts';
 import { assertServerHonorsTenant, fetchSelectedTenants } from '../../client/tenant-selection.ts';
 import { hasErrorCode } from '../../client/fetch-json.ts';
 
-export const importTraces = defineCommand({
+export const importCommand = defineCommand({
   command: 'import [file..]',
   describe: 'Import traces from the OpenTelemetry Collector, Jaeger, Tempo, Zipkin or Quorate',
   args: { file: 'Files or directories to import; use - for standard input' },
@@ -45,7 +45,7 @@ export const importTraces = defineCommand({
       if (sourceUrl === null) await importRun.importFiles(files);
       else {
         const reader = await SourceReader.open(new SourceClient(sourceUrl, headers, maxOutageMs));
-        await importRun.importStore(reader, sourceUrl, lookbackMs);
+        await importRun.importFromServer(reader, sourceUrl, lookbackMs);
       }
     } catch (error) {
       importRun.saveCheckpoints();

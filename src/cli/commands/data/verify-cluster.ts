@@ -154,7 +154,7 @@ function describeDifference(digest: NodeDigest | null, reference: NodeComparison
   return null;
 }
 
-export function renderVerdict({ index, nodes, sound }: ClusterVerdict): string {
+export function renderClusterVerdict({ index, nodes, sound }: ClusterVerdict): string {
   const rows = nodes.map(({ id, digest, fault }) => [
     id,
     digest?.logHash ?? '-',

@@ -19,7 +19,7 @@ import { defineCommand, CommandError } from '../../command.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTable } from '../../output/table.ts';
 import { renderArchiveVerdict, verifyArchive } from './verify-archive.ts';
-import { compareCluster, renderVerdict } from './verify-cluster.ts';
+import { compareCluster, renderClusterVerdict } from './verify-cluster.ts';
 import type { WorkerMessage } from './verify-worker.ts';
 
 export const verifyCommand = defineCommand({
@@ -50,7 +50,7 @@ async function verifyCluster(url: string, json: boolean, shouldSkipArchive: bool
   const skippedCells = reportSkippedCells((await fetchResponse(url, '/api/v1/cluster')).headers);
   const verdict = { ...(await compareCluster(url)), ...(skippedCells.length > 0 && { skippedCells }) };
   // Print this now, because verifying the archive can take hours.
-  if (!json) process.stdout.write(`${renderVerdict(verdict)}\n`);
+  if (!json) process.stdout.write(`${renderClusterVerdict(verdict)}\n`);
   const archive = shouldSkipArchive ? null : await verifyArchive(url);
   const isSound = verdict.sound && archive?.sound !== false && skippedCells.length === 0;
   if (json) process.stdout.write(`${JSON.stringify({ ...verdict, sound: isSound, ...(archive && { archive }) })}\n`);

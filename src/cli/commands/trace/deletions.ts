@@ -20,7 +20,7 @@ export const formatTraceCount = (traceCount: number, spanCount: number | null = 
   `${pluralize(traceCount, 'trace')}${spanCount === null ? '' : ` with ${pluralize(spanCount, 'span')}`}`;
 
 /** Returns a phrase such as ` in tenant staging`, or nothing for the default tenant. */
-export const formatTenantSuffix = ({ tenant }: Pick<Deletion, 'tenant'>): string =>
+export const formatInTenantPhrase = ({ tenant }: Pick<Deletion, 'tenant'>): string =>
   tenant === undefined ? '' : ` in tenant ${sanitizeForTerminal(tenant)}`;
 
 export const deletionsCommand = defineCommand({
@@ -85,7 +85,7 @@ function formatDeletion(deletion: Deletion): string {
   if (archive !== null) locations.push(['archive', formatArchivePurge(archive)]);
   const width = Math.max(0, ...locations.map(([name]) => name.length));
   return [
-    `${formatTraceCount(traces, spans)}${formatTenantSuffix(deletion)}, deleted${attribution} and no longer readable${cellSuffix}.`,
+    `${formatTraceCount(traces, spans)}${formatInTenantPhrase(deletion)}, deleted${attribution} and no longer readable${cellSuffix}.`,
     ...locations.map(([name, text]) => `${name.padEnd(width)}  ${text}`),
     ...(cell === undefined ? [] : [otherCellsNote]),
     uncoveredCopiesNote,

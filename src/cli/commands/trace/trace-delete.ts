@@ -5,7 +5,7 @@
  */
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { pluralize } from '../../../common/format.ts';
-import { readGaps, summarizeGaps } from '../../../api/deletion/gaps.ts';
+import { getReportedGaps, summarizeGaps } from '../../../api/deletion/gaps.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
 import { deleteSettings } from '../../../config/trace-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
@@ -14,7 +14,7 @@ import { limits } from '../../../common/limits.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { formatTenantSuffix, formatTraceCount } from './deletions.ts';
+import { formatInTenantPhrase, formatTraceCount } from './deletions.ts';
 import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -58,14 +58,14 @@ export const traceDelete = defineCommand({
     const notFoundMessage = formatTraceNotFound(traceId);
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
     const result = (await fetchJson(url, deletionsPath, { body, notFoundMessage, idleTimeoutMs })) as DeletionResult;
-    // An older server does not report gaps, so `readGaps` assumes one. Without an archive, there cannot be any.
+    // An older server does not report gaps, so `getReportedGaps` assumes one. Without an archive, there cannot be any.
     const { complete: isComplete, gaps } = summarizeGaps(
-      result.archive === null ? (result.gaps ?? []) : readGaps(result),
+      result.archive === null ? (result.gaps ?? []) : getReportedGaps(result),
     );
     if (result.found ?? result.spans > 0) printResult(result, isComplete);
     else
       process.stdout.write(
-        `Trace ${traceId} was not found${formatTenantSuffix(result)}. Its ID was recorded as deletion ${result.deletion}, so the trace will be purged from backups and its new spans will be rejected. If you expected it to exist, check the ID.\n`,
+        `Trace ${traceId} was not found${formatInTenantPhrase(result)}. Its ID was recorded as deletion ${result.deletion}, so the trace will be purged from backups and its new spans will be rejected. If you expected it to exist, check the ID.\n`,
       );
     printGaps(gaps);
     requireCompleteDeletion(gaps);
@@ -80,7 +80,7 @@ async function deleteWhere(condition: string, settings: DeleteSettings): Promise
   if (preview === undefined) return;
   const { traces, spans, unfinished: unfinishedDeletion } = preview;
   const { url, ticket, confirm: confirmedCount } = settings;
-  const searchGaps = readGaps(preview);
+  const searchGaps = getReportedGaps(preview);
   const isEmpty = traces === 0 && unfinishedDeletion === undefined;
   if (confirmedCount !== null && confirmedCount !== traces && confirmedCount !== unfinishedDeletion?.confirm) {
     printGaps(searchGaps);
@@ -97,7 +97,7 @@ async function deleteWhere(condition: string, settings: DeleteSettings): Promise
   }
   const requestPath = `${deletionsPath}${formatQueryString({ ticket, spans: String(spans) })}`;
   const result = (await fetchJson(url, requestPath, { body: traceIds.bytes, idleTimeoutMs })) as DeletionResult;
-  const { complete: isComplete, gaps } = summarizeGaps([...searchGaps, ...readGaps(result)]);
+  const { complete: isComplete, gaps } = summarizeGaps([...searchGaps, ...getReportedGaps(result)]);
   printResult(result, isComplete);
   const printedMessages = new Set(searchGaps.map(formatGap));
   printGaps(gaps.filter((gap) => !printedMessages.has(formatGap(gap))));
@@ -181,7 +181,7 @@ function printResult(result: DeletionResult, isComplete: boolean): void {
   // Each cell numbers its own deletions, so a number is ambiguous at a gateway.
   const statusCommand = `quorate deletions${cell === undefined ? ` ${deletion}` : ''}${tenantFlag}`;
   process.stdout.write(
-    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted${formatTenantSuffix(result)}${unreadableNote}. Run \`${statusCommand}\` to check the purge status.\n`,
+    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted${formatInTenantPhrase(result)}${unreadableNote}. Run \`${statusCommand}\` to check the purge status.\n`,
   );
 }
 

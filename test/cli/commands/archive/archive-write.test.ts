@@ -22,28 +22,31 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-async function store(spans: number, { url } = node): Promise<void> {
+async function sendSpans(spans: number, { url } = node): Promise<void> {
   const { body } = createSmallExport(random, { spans });
   const headers = { 'content-type': 'application/x-protobuf' };
   const { status } = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
   expect(status).toBe(200);
 }
 
-const write = (to = archive, from = node): Promise<CliResult> =>
+const runArchiveWrite = (to = archive, from = node): Promise<CliResult> =>
   runCli(['archive', 'write', '--url', from.url, '--to', to]);
 const listFiles = (folder: string): string[] =>
   readdirSync(join(archive, folder), { recursive: true, encoding: 'utf8' }).filter((name) => /\.\w+$/.test(name));
 
 test('each run adds only the new spans', async () => {
-  await store(3);
-  expect(await write()).toMatchObject({
+  await sendSpans(3);
+  expect(await runArchiveWrite()).toMatchObject({
     code: 0,
     stderr: '',
     stdout: expect.stringMatching(/^Added 3 spans to .* \(1 file, /),
   });
-  await store(1);
-  expect(await write()).toMatchObject({ code: 0, stdout: expect.stringMatching(/^Added 1 span to .* \(1 file, /) });
-  expect(await write()).toMatchObject({ code: 0, stdout: expect.stringContaining('has no new spans for') });
+  await sendSpans(1);
+  expect(await runArchiveWrite()).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^Added 1 span to .* \(1 file, /),
+  });
+  expect(await runArchiveWrite()).toMatchObject({ code: 0, stdout: expect.stringContaining('has no new spans for') });
   expect(listFiles('spans')).toHaveLength(2);
   expect(
     listFiles('filters')
@@ -57,9 +60,9 @@ test('writes log records to logs/, and archives a range again if an interrupted 
   const location = join(directory, 'with-records');
   const record = { trace: 'pay', span: 'charge', eventName: 'declined' };
   const expectOutput = async (text: string): Promise<void> =>
-    expect(await write(location)).toMatchObject({ code: 0, stdout: expect.stringContaining(text) });
-  await write(location);
-  await store(2);
+    expect(await runArchiveWrite(location)).toMatchObject({ code: 0, stdout: expect.stringContaining(text) });
+  await runArchiveWrite(location);
+  await sendSpans(2);
   await sendLogs(node.url, [record]);
   await expectOutput('Added 2 spans and 1 log record to');
   // Simulate a run that was interrupted after the file of log records, but before the file of spans.
@@ -75,8 +78,8 @@ test('writes log records to logs/, and archives a range again if an interrupted 
 deepTest('leaves the archive of another cluster, and a directory with other files, unchanged', async () => {
   const otherNode = await TestNode.start();
   try {
-    await store(1, otherNode);
-    expect(await write(archive, otherNode)).toMatchObject({
+    await sendSpans(1, otherNode);
+    expect(await runArchiveWrite(archive, otherNode)).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('contains the archive of cluster'),
     });
@@ -86,8 +89,14 @@ deepTest('leaves the archive of another cluster, and a directory with other file
   const home = join(directory, 'home');
   mkdirSync(home);
   writeFileSync(join(home, 'letter.txt'), '');
-  expect(await write(home)).toMatchObject({ code: 1, stderr: expect.stringContaining('contains unrelated files') });
+  expect(await runArchiveWrite(home)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('contains unrelated files'),
+  });
   expect(readdirSync(home)).toEqual(['letter.txt']);
   rmSync(join(archive, 'quorate-archive.json'));
-  expect(await write()).toMatchObject({ code: 1, stderr: expect.stringContaining('contains unrelated files') });
+  expect(await runArchiveWrite()).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('contains unrelated files'),
+  });
 });

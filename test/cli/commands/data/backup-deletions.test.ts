@@ -16,11 +16,11 @@ import { type CliResult, runCli } from '../../run-quorate.ts';
 
 const directory = createTestDirectory('backup-deletions', afterAll);
 const data = join(directory, 'n1');
-const [secret, survivorWord] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
+const [deletedKeyword, keptKeyword] = ['Ada-Lovelace-4711', 'Charles-Babbage-12'];
 const [deletedId, keptId] = ['1'.repeat(32), '2'.repeat(32)];
 let node: TestNode;
 
-async function store({ url }: TestNode, traceId: string, word: string): Promise<void> {
+async function sendTrace({ url }: TestNode, traceId: string, word: string): Promise<void> {
   const headers = { 'content-type': 'application/x-protobuf' };
   const body = new Uint8Array(createKeywordExport(traceId, word));
   expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
@@ -49,10 +49,10 @@ beforeAll(async () => {
   mkdirSync(data);
   node = await TestNode.start({}, data);
   for (const [traceId, word] of [
-    [keptId, survivorWord],
-    [deletedId, secret],
+    [keptId, keptKeyword],
+    [deletedId, deletedKeyword],
   ] as const) {
-    await store(node, traceId, word);
+    await sendTrace(node, traceId, word);
     expect((await backUp(join(directory, 'old'))).code).toBe(0);
   }
   await deleteTrace(node, deletedId);
@@ -64,7 +64,7 @@ test('a corrupt file does not prevent purging the others', async () => {
   const [first = ''] = readdirSync(backup).toSorted();
   corruptFile(join(backup, first));
   const { code, stderr } = await backUp(backup);
-  expect(await findStoredKeywords(backup, [secret])).toEqual([]);
+  expect(await findStoredKeywords(backup, [deletedKeyword])).toEqual([]);
   expect([code, stderr]).toEqual([1, expect.stringContaining(`${first} is corrupt`)]);
   expect(stderr).toContain('corrupt files may still contain them');
 });
@@ -84,7 +84,7 @@ deepTest('names the flag if the deletion list cannot be written', async () => {
 });
 
 test('purges the trace even if the backup cannot be extended because the deletion has expired from the log', async () => {
-  await store(node, '3'.repeat(32), 'later');
+  await sendTrace(node, '3'.repeat(32), 'later');
   const { appliedIndex } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { appliedIndex: number };
   await node.stopAndKeepData();
   await trimLog(data, appliedIndex);
@@ -92,13 +92,13 @@ test('purges the trace even if the backup cannot be extended because the deletio
   const backup = copyOldBackup('behind');
   const { code, stderr } = await backUp(backup);
   expect([code, stderr]).toEqual([1, expect.stringContaining('that follow have expired')]);
-  expect(await findStoredKeywords(backup, [secret, survivorWord])).toEqual([survivorWord]);
+  expect(await findStoredKeywords(backup, [deletedKeyword, keptKeyword])).toEqual([keptKeyword]);
 
   const restored = join(directory, 'restored');
   expect((await runCli(['restore', '--from', backup, '--data', restored])).code).toBe(0);
   const restoredNode = await TestNode.start({}, restored);
   onTestFinished(async () => restoredNode.stop());
-  await store(restoredNode, deletedId, secret);
+  await sendTrace(restoredNode, deletedId, deletedKeyword);
   const getLookupStatus = async (id: string): Promise<number> =>
     (await fetch(`${restoredNode.url}/api/v1/traces/${id}`)).status;
   expect([await getLookupStatus(deletedId), await getLookupStatus(keptId)]).toEqual([404, 200]);
@@ -111,13 +111,13 @@ test('a cluster whose log has diverged from the backup after a restore still pur
   expect((await runCli(['restore', '--from', backup, '--data', restored, '--until', until])).code).toBe(0);
   const restoredNode = await TestNode.start({}, restored);
   onTestFinished(async () => restoredNode.stop());
-  await store(restoredNode, '4'.repeat(32), 'later');
+  await sendTrace(restoredNode, '4'.repeat(32), 'later');
   await deleteTrace(restoredNode, keptId);
   expect(await backUp(backup, restoredNode)).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('differs from the backup'),
   });
-  expect(await findStoredKeywords(backup, [secret, survivorWord])).toEqual([secret]);
+  expect(await findStoredKeywords(backup, [deletedKeyword, keptKeyword])).toEqual([deletedKeyword]);
   expect((await runCli(['restore', '--from', backup, '--data', join(directory, 'earlier-again')])).code).toBe(0);
 });
 
@@ -184,9 +184,9 @@ test('purges nothing from the backup of another cluster', async () => {
   const otherCluster = await TestNode.start();
   onTestFinished(async () => otherCluster.stop());
   const backup = join(directory, 'other');
-  await store(otherCluster, deletedId, secret);
+  await sendTrace(otherCluster, deletedId, deletedKeyword);
   expect((await backUp(backup, otherCluster)).code).toBe(0);
   const before = readdirSync(backup);
   expect(await backUp(backup)).toMatchObject({ code: 1, stderr: expect.stringContaining('that follow have expired') });
-  expect([readdirSync(backup), await findStoredKeywords(backup, [secret])]).toEqual([before, [secret]]);
+  expect([readdirSync(backup), await findStoredKeywords(backup, [deletedKeyword])]).toEqual([before, [deletedKeyword]]);
 });

@@ -21,7 +21,7 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-async function store({ url }: TestNode): Promise<string> {
+async function sendTrace({ url }: TestNode): Promise<string> {
   const { traceId, body } = createSmallExport(random, { spans: 1 });
   const headers = { 'content-type': 'application/x-protobuf' };
   const { status } = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
@@ -57,7 +57,7 @@ async function startRestored(name: string, ...until: readonly string[]): Promise
 }
 
 test('backups are incremental, and a restore can stop at any entry', async () => {
-  const early = await store(node);
+  const early = await sendTrace(node);
   await waitForReplication(node);
   expect((await backUp(node)).stdout).toMatch(
     /Added and verified .* contains entries 1 to \d+, last written at .*\nIn ap mode, spans .* are not backed up\./,
@@ -65,7 +65,7 @@ test('backups are incremental, and a restore can stop at any entry', async () =>
   expect((await runCli(['backup', 'verify', backup])).stdout).toContain(', 1 file, ');
   const end = getLastBackupIndex();
   expect((await backUp(node)).stdout).toMatch(/ has no new entries\. .* contains entries 1 to \d+\./);
-  const late = await store(node);
+  const late = await sendTrace(node);
   await waitForReplication(node);
   expect((await backUp(node)).code).toBe(0);
 
@@ -76,7 +76,7 @@ test('backups are incremental, and a restore can stop at any entry', async () =>
 
   // The restored log is first shorter than the backup, and then diverges from it.
   expect((await backUp(past)).stderr).toMatch(/has not committed entry \d+ yet|differs from the backup/);
-  for (let entries = 0; entries < 6; entries += 1) await store(past);
+  for (let entries = 0; entries < 6; entries += 1) await sendTrace(past);
   await waitForReplication(past);
   expect((await backUp(past)).stderr).toMatch(
     /entry \d+ on \S+ differs from the backup in .*: the node belongs to another cluster/,

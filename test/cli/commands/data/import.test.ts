@@ -243,7 +243,7 @@ test.each([false, true])('warns that Zipkin may have truncated a result (resumed
   vi.stubEnv('XDG_STATE_HOME', stateDirectory);
   const [{ url }, zipkin] = [await startMockCluster(), await startLimitedZipkin()];
   const importFromZipkin = async (importRun: ImportRun): Promise<void> =>
-    importRun.importStore(await SourceReader.open(new SourceClient(zipkin.url, {}, 0)), zipkin.url, 24 * hourMs);
+    importRun.importFromServer(await SourceReader.open(new SourceClient(zipkin.url, {}, 0)), zipkin.url, 24 * hourMs);
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => stderr.mockRestore());
   if (isResumed) {

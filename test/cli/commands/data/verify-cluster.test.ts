@@ -1,7 +1,7 @@
 /** Tests `quorate verify --url`, which compares the digests that the nodes of a cluster report. */
 import { createServer, type Server } from 'node:http';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
-import { compareCluster, renderVerdict } from '../../../../src/cli/commands/data/verify-cluster.ts';
+import { compareCluster, renderClusterVerdict } from '../../../../src/cli/commands/data/verify-cluster.ts';
 import { limits } from '../../../../src/common/limits.ts';
 
 const servers: Server[] = [];
@@ -83,10 +83,12 @@ async function compareDigests(
   const verdict = await compareCluster(await startMockCluster(responses, rejections), timeoutMs);
   const faults = verdict.nodes.map(({ fault }) => fault);
   expect(verdict.sound).toBe(faults.every((fault) => fault === null));
-  expect(renderVerdict(verdict)).toMatch(
+  expect(renderClusterVerdict(verdict)).toMatch(
     verdict.sound ? /entry 9: no differences\./ : /entry 9: (they differ|n\d could not be compared)\./,
   );
-  expect(renderVerdict(verdict).includes('they differ')).toBe(faults.some((fault) => fault?.includes('differs')));
+  expect(renderClusterVerdict(verdict).includes('they differ')).toBe(
+    faults.some((fault) => fault?.includes('differs')),
+  );
   return faults;
 }
 

@@ -29,7 +29,7 @@ let intact = '';
 let data = '';
 const traces: { readonly traceId: string; readonly spanIds: readonly string[] }[] = [];
 
-async function fill(node: TestNode, count: number, random: SeededRandom): Promise<void> {
+async function sendTraces(node: TestNode, count: number, random: SeededRandom): Promise<void> {
   const client = new QuorateClient({ id: 'n1', url: node.url });
   for (let written = 0; written < count; written += 1) {
     const { body, ...sent } = createSmallExport(random, { spans: 2 });
@@ -46,7 +46,7 @@ beforeAll(async () => {
   const random = new SeededRandom(1);
   for (const count of [60, 40]) {
     const node = await TestNode.start({}, intact);
-    await fill(node, count, random);
+    await sendTraces(node, count, random);
     await node.stopAndKeepData();
   }
 });
