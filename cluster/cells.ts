@@ -11,7 +11,6 @@ import { LocalGateway } from './local-gateway.ts';
 
 export interface LocalCellsOptions extends Pick<LocalClusterOptions, 'environment'> {
   readonly dataDir: string;
-  /** The node IDs of each cell. */
   readonly nodeIdsByCell: readonly (readonly string[])[];
   /** The gateway's gRPC port. Its HTTP port is the next one. */
   readonly basePort: number;

@@ -15,7 +15,7 @@ export interface NodePorts {
 
 /**
  * The ranges lie below the ephemeral ports, which start at 32768, so a port is still free when its node restarts. They
- * lie above 10080, which `fetch` blocks.
+ * lie above 10080, the highest port that `fetch` blocks.
  */
 const portRanges = { first: 10_100, size: 300, count: 72 } as const;
 

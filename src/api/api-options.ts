@@ -41,7 +41,7 @@ export interface ServerOptions {
   readonly logger: Logger;
   /** Origins of the web pages that may use this node; `*` allows every origin. */
   readonly corsOrigins: readonly string[];
-  /** Rate-limited log of client errors. */
+  /** Logs client errors, subject to a rate limit. */
   readonly warnings: ClientWarnings;
   /** The sign-in routes. Undefined if sign-in is not configured. */
   readonly signInRoutes?: FastifyPluginAsync<{ readonly audit: AuditLog }> | undefined;

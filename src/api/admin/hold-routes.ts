@@ -28,7 +28,7 @@ export async function holdRoutes(
     return trace !== null;
   };
 
-  /** Returns false if the client's tenant lacks the trace, because the index would reveal traces of other tenants. */
+  /** Returns false if the client's tenant lacks the trace, because the trace index also covers other tenants. */
   const hasUnprotectedSpans = async (traceId: string, principal: Principal): Promise<boolean> => {
     const tenant = requireOneTenant(principal);
     const result = await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'), tenant).catch(toError);

@@ -13,7 +13,7 @@ import { requireOneTenant } from '../auth/tenant-access.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
-/** Returns the identities of all stored spans and log records of a trace, or null if there are none. */
+/** Returns the IDs of a trace's stored spans and the hashes of its log records, or null if it has neither. */
 async function readIdentities(reads: Pick<TraceReadApi, 'read'>, traceId: Uint8Array) {
   const [spanIds, recordHashes] = [new Set<string>(), new Set<string>()];
   const skippedFiles: FileFault[] = [];

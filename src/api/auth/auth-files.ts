@@ -16,7 +16,7 @@ interface AuthFlags {
   /** The paths of the `--auth` and `--oidc` files. Each is null if its flag is not set. */
   readonly auth: string | null;
   readonly oidc: string | null;
-  /** This flag and the next configure tenants on a server without `--auth`. */
+  /** Together with `tenantBytesPerSecond`, configures tenants on a server without `--auth`. */
   readonly trustsTenantHeader?: boolean;
   readonly tenantBytesPerSecond?: number | null;
 }

@@ -18,7 +18,7 @@ export interface Principal extends ReadAccess, Omit<ExportSource, 'origin'> {
   readonly grantedTenants?: ReadonlySet<string>;
   /** Whether the client's role is limited to listed tenants, so that it may not act on the whole cluster. */
   readonly isTenantBound?: boolean;
-  /** Like `services`, for requests that cover the whole cluster. Absent if the server has no tenants. */
+  /** The services that the client may read in requests that cover the whole cluster. Absent without tenants. */
   readonly clusterServices?: ServiceSet;
   /** The client's ingest rate limit, or null if its bytes are not metered. */
   readonly quota: TokenBucket | null;
@@ -72,8 +72,8 @@ declare module 'fastify' {
     /** False if the route reads no spans and is therefore excluded from the audit log. */
     isAudited?: false;
     /**
-     * False to exclude the route from `--self-traces`. On a route that streams the log, the request's own span would
-     * produce a new event.
+     * False to exclude the route from `--self-traces`. On a route that streams the Raft log, the request's own span
+     * would produce a new event.
      */
     isTraced?: false;
     /** Marks an admin route that changes nothing. It is audited as a read, and a gateway may retry it. */

@@ -19,6 +19,7 @@ export interface TenantUsage {
   /** Enforces the ingest rate limit, and counts the received bytes and rejected requests. */
   readonly quota: TokenBucket;
   readonly spans: { accepted: number; rejected: number };
+  /** OTLP log records. */
   readonly records: { accepted: number; rejected: number };
   storedBytes: number;
   shedExportCount: number;

@@ -48,7 +48,7 @@ export function computePermissions(user: User, rules: readonly UserRule[]): Perm
   };
 }
 
-/** The prefix distinguishes a user from a token of the same name. */
+/** Returns the writer recorded for a user's spans. The prefix distinguishes a user from a token of the same name. */
 export const formatWriter = ({ name, issuer, isFromFirstIssuer }: User): string =>
   isFromFirstIssuer ? `user:${name}` : `user:${name} (${issuer})`;
 

@@ -115,8 +115,8 @@ const maskFailure = (status: Deletion['archive'], client: Principal): Deletion['
     : status;
 
 /**
- * Searches the newest spans for values that appear to be hashed, and returns a gap if there are any. This probe is
- * needed because the redaction flags of other nodes and earlier runs are not recorded.
+ * Searches the newest spans for foreign hashes (values that other nodes or earlier runs appear to have hashed), and
+ * returns a gap if there are any. This probe is needed because their redaction flags are not recorded.
  */
 async function probeForeignHashes(
   { foreignHashProbe: probe }: DeletionSearchPlan,

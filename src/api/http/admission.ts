@@ -9,8 +9,8 @@
  * then limited within each tenant, because a proxy sends the exports of many tenants with one token.
  *
  * The largest request needs the whole budget, so the limit of a client or tenant does not apply while it has only one
- * request. To keep such a request from blocking other tenants, those that have reserved little may exceed the budget by
- * a fixed headroom.
+ * request. To keep such a request from blocking other tenants, a tenant that has reserved little may exceed the budget
+ * by a fixed headroom.
  */
 
 /** A tenant that has reserved at most this fraction of the budget may use the headroom. */

@@ -1,5 +1,5 @@
 /**
- * Rate-limited log of client errors. A misconfigured client repeats its error with every export, so each error is
+ * Rate-limited logging of client errors. A misconfigured client repeats its error with every export, so each error is
  * logged once a minute. The number of lines per minute is also limited, both per client and in total.
  */
 import { limits } from '../../common/limits.ts';

@@ -1,6 +1,6 @@
 /**
- * Compresses large responses for clients that accept it. Compression shares the thread pool with log writes, so it uses
- * the lowest level, processes one chunk at a time, and respects backpressure from the client.
+ * Compresses large responses for clients that accept it. Compression shares the thread pool with Raft log writes, so it
+ * uses the lowest level, processes one chunk at a time, and respects backpressure from the client.
  */
 import { pipeline, Readable } from 'node:stream';
 import { constants, createGzip, createZstdCompress } from 'node:zlib';

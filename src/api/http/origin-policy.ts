@@ -1,8 +1,8 @@
 /**
  * The policy for cross-origin browser requests (`--cors-origins`). CORS keeps a disallowed origin from reading
  * responses and sending exports. Browsers send no preflight for a POST without a body, so the node itself rejects
- * cross-origin requests that would change the cluster (CSRF). Clients other than browsers do not send these headers,
- * and are not restricted.
+ * cross-origin requests that would change the cluster (CSRF). Clients other than browsers send neither Origin nor
+ * Sec-Fetch-Site, and are not restricted.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';

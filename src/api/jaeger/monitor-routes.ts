@@ -130,9 +130,9 @@ function sumSlidingWindows(
 }
 
 /**
- * Merges every run of `size` consecutive histograms in linear time (van Herk's algorithm). Cut into blocks of `size`,
- * each run consists of a suffix of one block and a prefix of the next. Merging each run from scratch could block the
- * event loop for seconds.
+ * Merges every run of `size` consecutive histograms in linear time (van Herk's algorithm). If the list is cut into
+ * chunks of `size`, each run consists of a suffix of one chunk and a prefix of the next. Merging each run from scratch
+ * could block the event loop for seconds.
  */
 function mergeSlidingWindows(histograms: CallSeries['fineDurations'], size: number): DurationHistogram[] {
   const suffixes = [...histograms];

@@ -65,7 +65,7 @@ function* countOrphans(spans: readonly SpanSlice[]): Generator<void, number, voi
   const parentKeys: number[] = [];
   for (const [index, { scope, bytes, start, end }] of spans.entries()) {
     if (index % spansPerYield === 0) yield;
-    // The children of a placeholder are orphans.
+    // Skip placeholders, which only hold the log records of a missing span, so that their children count as orphans.
     if (isRecordScope(scope)) continue;
     fields.read(bytes, start, end);
     spanKeys.add(computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
@@ -157,8 +157,8 @@ const failedSpanCondition: SpanCondition = {
 };
 
 /**
- * Jaeger displays arrays and maps as JSON, and bytes as base64, but the index holds neither form. Only padded base64 is
- * recognized: without padding it could be any word, and searches for ordinary words must stay fast.
+ * Jaeger displays arrays and maps as JSON, and bytes as base64, but the trace index holds neither form. Only padded
+ * base64 is recognized: without padding it could be any word, and searches for ordinary words must stay fast.
  */
 const isJsonOrBase64 = (text: string): boolean => /^(\[.*\]|\{.*\}|[\w+/]+==?)$/s.test(text);
 

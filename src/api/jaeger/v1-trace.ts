@@ -200,7 +200,7 @@ function* findSpanWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<strin
   for (let row = 0; row < spanCount; row += 1) {
     if (row % spansPerYield === 0) yield;
     const [start, end] = [spans.start[row] as number, spans.end[row] as number];
-    // A placeholder starts at its first record, so comparing it with its children would report clock skew.
+    // A placeholder starts at its first log record, so comparing it with its children would report clock skew.
     if (mayHavePlaceholders && isEncodedPlaceholder(bytes.subarray(start, end))) continue;
     fields.read(bytes, start, end);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs } = fields;

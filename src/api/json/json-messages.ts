@@ -9,6 +9,7 @@ export interface DecodeLimits {
 }
 
 export interface WorkerData {
+  /** The Unix niceness by which the thread lowers its priority. */
   readonly nice: number;
 }
 
@@ -21,6 +22,7 @@ export type JsonWorkerRequest =
       readonly traces: Uint8Array;
       readonly options: JsonEncodeOptions;
     }
+  /** Requests the next chunk of a stream. */
   | { readonly kind: 'more'; readonly requestId: number; readonly streamId: number }
   /** Discards the rest of a stream. */
   | { readonly kind: 'cancel'; readonly streamId: number }

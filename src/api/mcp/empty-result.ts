@@ -14,7 +14,7 @@ import { createSingleStep } from '../../query/scan/time-steps.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { quoteName } from './outline.ts';
 
-/** Maximum number of names to look up, and of alternatives to list. */
+/** Maximum number of a query's names to look up, and of alternatives to list for an unknown name. */
 const maxLookups = 3;
 const maxAlternatives = 8;
 

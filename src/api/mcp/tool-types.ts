@@ -17,6 +17,7 @@ export type AddTool = <Shape extends z.ZodRawShape>(
 
 export interface LoadedTrace {
   readonly spans: readonly DecodedSpan[];
+  /** The encoded size of the pages that were read. */
   readonly bytes: number;
   /** Caveats to include in the tool's output. */
   readonly notes: readonly string[];

@@ -26,7 +26,7 @@ interface TrieNode {
 /** A duration histogram with one series for each combination of label values. The cardinality must be low. */
 export class LabeledHistogram {
   readonly labelNames: readonly string[];
-  /** A trie with one level per label. Concatenating the values into one key would cost 0.3 µs more. */
+  /** A trie with one level per label. Concatenating the values into one key would cost 0.3 µs more per lookup. */
   readonly #root: TrieNode = { children: new Map(), series: null };
   readonly series: Series[] = [];
 

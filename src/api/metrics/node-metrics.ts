@@ -1,5 +1,5 @@
 /**
- * The metrics of a node, other than request metrics: disk space, log writes, retention, packing, replication and
+ * The metrics of a node, other than request metrics: disk space, Raft log writes, retention, packing, replication and
  * repairs. Metric names are a compatibility contract: `uncopied` means unreplicated, and `hand_over` means leadership
  * transfer. See rules A5, E3, F4 and G3 in docs/protocol.md.
  */

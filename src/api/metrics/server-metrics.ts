@@ -153,7 +153,7 @@ export class ServerMetrics {
       else this.registerGauge(name, help, read);
   }
 
-  /** Registers a histogram of durations that are recorded elsewhere. `read` returns null until it exists. */
+  /** Registers a histogram of durations that are recorded elsewhere. `read` returns null until there is one. */
   registerHistogram(name: string, help: string, read: () => LatencyHistogram | null): void {
     registerHistogram(this.registry, {
       name,

@@ -26,7 +26,7 @@ const pollIntervalMs = 250;
 interface EnsureConsumerOptions {
   readonly events: Pick<EventFeed, 'listAncestors'>;
   readonly clock: Clock;
-  /** Consumers that this node has seen in use. It never deletes them, because their cluster may only be restarting. */
+  /** Consumers that this node has seen in use. They are never deleted, because their cluster may just be restarting. */
   readonly activeConsumers: Set<string>;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Finds the position from which this cluster resumes publishing. Each message lists the last event of every other
- * cluster that has published to the subject, so any of them can resume from the newest message.
+ * Finds the position (a log index) from which this cluster resumes publishing. Each message lists the last event of
+ * every other cluster that has published to the subject, so any of them can resume from the newest message.
  *
  * Invariant: the stream contains each event exactly once, even if clusters share the subject by mistake, or one is
  * restored from another.

@@ -30,7 +30,7 @@ export const pauseMs = 200;
 
 export class TurnScheduler {
   readonly #options: { readonly clock: Clock; readonly logger: Logger; readonly subject: string };
-  /** The foreign events seen since this cluster last published, and when it began to wait. Null if there are none. */
+  /** The foreign events seen since this cluster last published, and when its wait began. Null if there are none. */
   #currentWait: { readonly firstSequence: number; lastSequence: number; sinceMs: number } | null = null;
   #legacySilenceMs = turnDurationMs / 2;
   /** When the current period of uninterrupted publishing started. */

@@ -61,7 +61,7 @@ export type TranslatedExport = Pick<DecodedExport, 'request'> & Pick<WalkedExpor
 
 export type ExportingClient = Pick<Principal, 'quota' | 'authorization' | 'accessHeaders'> & ExportSource;
 
-/** Identifies the sender of an export in the log. */
+/** Identifies the sender of an export in logged warnings. */
 export interface ClientInfo {
   readonly address: string | undefined;
   readonly userAgent: string | undefined;
@@ -89,7 +89,7 @@ const noRejections: WalkedExport['rejected'] = { count: 0, firstMessage: null, c
 const translationMemoryFactor = 8;
 /** Converting log records to their stored form needs a buffer of up to roughly this multiple of the request size. */
 const recordMemoryFactor = 2;
-/** A longer User-Agent is truncated in the log. */
+/** A longer User-Agent is truncated in logged warnings. */
 const maxUserAgentLength = 200;
 
 const joinMessages = (...parts: readonly (string | null)[]): string =>
@@ -230,7 +230,7 @@ export class IngestPipeline {
       return { mode, rejectedSpans: 0, message: formatNoRecordsMessage(decoded) };
     const message = joinMessages(firstMessage, hint, unselected.firstMessage, warning);
     if (warning !== null) this.#warn(client, 'received timestamps in the wrong unit', { why: warning });
-    // Do not warn about records that the log policy excludes (`unselected`): most applications send them constantly.
+    // Do not warn about log records that `--logs` excludes (`unselected`): most applications send them constantly.
     if (rejected > (countsByReason.get('deleted') ?? 0))
       this.#warn(client, 'rejected invalid log records', { records: rejected, why: message });
     return { mode, rejectedSpans: rejected + unselected.count, message };

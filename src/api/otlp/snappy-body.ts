@@ -1,7 +1,7 @@
 /**
- * Decodes Snappy request bodies. The name covers two formats: a single block, and a stream of frames with checksums
- * (google/snappy, framing_format.txt). The OpenTelemetry Collector sends the framed format under either name, so the
- * format is detected from the first bytes.
+ * Decodes Snappy request bodies. Snappy has two formats: a single block, and a stream of frames with checksums
+ * (google/snappy, framing_format.txt). The OpenTelemetry Collector sends the framed format as both `snappy` and
+ * `x-snappy-framed`, so the format is detected from the first bytes.
  */
 import { maskedCrc32c } from '../../platform/crc32c.ts';
 import { snappyDecompressInto, parseSnappyHeader } from '../../platform/snappy.ts';
@@ -15,6 +15,7 @@ const maxFrames = 4 * 1024;
 const [compressedKind, uncompressedKind, firstSkippableKind] = [0x00, 0x01, 0x80];
 
 interface Frame {
+  /** The size after decompression. */
   readonly rawBytes: number;
   readonly bytes: Uint8Array;
   readonly isCompressed: boolean;

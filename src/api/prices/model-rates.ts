@@ -47,6 +47,7 @@ function flattenTieredPricing(tiers: unknown): readonly (readonly [string, unkno
   });
 }
 
+/** Returns the base rates. `read` is for input tokens, `cached` for cache reads, and `written` for output tokens. */
 export function getStandardPrice({ fields }: ModelRates): Price {
   const inputRate = fields[rateFields.input] ?? 0;
   return {

@@ -10,7 +10,7 @@ export async function changeRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.listChanges, async ({ query, principal }, reply) => {
-    // The value is validated but has no effect, because changes are computed only for completed minutes.
+    // `consistency` is validated but has no effect, because changes are computed only for completed minutes.
     void query.consistency;
     void reply.header('quorate-node', store.id);
     return store.changes.read(principal);

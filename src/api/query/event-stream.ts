@@ -1,5 +1,5 @@
 /**
- * Streams updates about the log as server-sent events or over a WebSocket. A client can reconnect to any node and
+ * Streams updates about the Raft log as server-sent events or over a WebSocket. A client can reconnect to any node and
  * resume after the last ID that it received. A client that stops reading costs no memory, because backpressure stops
  * the node from reading the log for it.
  */

@@ -1,7 +1,7 @@
 /**
  * Reads all pages of a trace lookup in sequence, for protocols that have no pagination. Log records appear as events of
- * their spans. A record can be on a later page than its span, so the records of a trace with several pages are read in
- * a separate pass.
+ * their spans. A log record can be on a later page than its span, so if a trace has several pages, its log records are
+ * read in a separate pass.
  */
 import { ArchiveFileError, deduplicateFaults, describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';

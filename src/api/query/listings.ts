@@ -81,9 +81,9 @@ export class ListingService {
   }
 
   /**
-   * Returns the values of `peer.service` on a service's spans. A sample can miss a rare value, but the index has the
-   * address of every call. For each address that is not among the sampled values, this method therefore searches for a
-   * span with that `peer.service`.
+   * Returns the values of `peer.service` on a service's spans. A sample can miss a rare value, but the trace index has
+   * the address of every call. For each address that is not among the sampled values, this method therefore searches
+   * for a span with that `peer.service`.
    */
   async listRemoteServices(service: string): Promise<string[]> {
     const key = 'peer.service';

@@ -7,6 +7,7 @@ import { latestNs, resolveRange } from './time-range.ts';
 
 interface SearchParameters {
   readonly q: Query;
+  /** `over` (exclusive) and `upTo` (inclusive) bound the span duration. They and the time range are in nanoseconds. */
   readonly over?: bigint | null;
   readonly upTo?: bigint | null;
   readonly from: bigint | null;

@@ -17,6 +17,7 @@ export const maxReadBytes = 32 * 1024 * 1024;
 
 export interface DecodedSpans {
   readonly spans: readonly DecodedSpan[];
+  /** The encoded size of the pages that were read. */
   readonly bytes: number;
   /** Whether the trace has more spans. */
   readonly isTruncated: boolean;

@@ -92,7 +92,7 @@ export async function traceRoutes(
   serve(routes.getTrace, async (lookup, reply) => {
     const { headers } = lookup.request;
     const isJson = !prefersProtobuf(headers.accept);
-    // JSON cannot represent the marker that distinguishes a stored record from a span.
+    // JSON cannot represent the marker that distinguishes a stored log record from a span.
     const contents = !isJson && headers[storedRecordsHeader] !== undefined ? 'both' : 'spans';
     const { trace, consistency } = await readPage(lookup, reply, { contents, suffix: '' });
     const { traceId } = lookup.params;

@@ -22,7 +22,7 @@ export interface UnpagedSearchResult extends Freshness {
   readonly isTruncated: boolean;
 }
 
-/** See `SearchOptions` for `visit`. Rejects with `unavailable` if the search times out without finding any trace. */
+/** `visit` receives the spans of each match. Rejects with `unavailable` if the search times out without any match. */
 export async function searchUnpaged(
   searches: Pick<TraceReadApi['searches'], 'withSearchView'>,
   { limit, ...criteria }: Omit<SearchRequest, 'after'>,

@@ -34,7 +34,8 @@ interface Options {
   readonly write: (request: Uint8Array) => Promise<unknown>;
   /**
    * Whether a span may join the trace in `traceparent`. The default is true. The node stores its own spans in the
-   * default tenant. With tenants, joining would reveal their trace IDs there, and let them add spans to its traces.
+   * default tenant, so joining would reveal the trace IDs of other tenants there, and let those tenants add spans to
+   * the default tenant's traces.
    */
   readonly canJoinTraces?: () => boolean;
 }

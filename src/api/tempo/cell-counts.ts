@@ -3,7 +3,8 @@
  * cannot be merged: the quantiles of two cells do not determine the combined quantile.
  *
  * The gateway calls the normal metrics route with `counts=N`, which selects the Nth metric of the query from the left.
- * With `minutes=1`, the steps are whole minutes. The keys of this type are part of the wire format.
+ * With `minutes=1`, the steps are whole minutes. The keys of `CellCounts` are part of the wire format:
+ * `wholeFromNs` is the time from which samples are complete, and `repeated` counts spans that may be counted twice.
  */
 import { Packr } from 'msgpackr';
 import { badRequest } from '../../common/errors.ts';

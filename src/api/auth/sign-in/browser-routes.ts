@@ -43,6 +43,7 @@ const maxReturnUrlLength = 1_500;
 
 /** The content of the cookie between the redirect to the issuer and the callback. The keys are serialized. */
 interface PendingSignIn {
+  /** The PKCE code verifier. */
   readonly verifier: string;
   readonly nonce: string;
   /** The URL to return to after sign-in. */
@@ -221,8 +222,8 @@ const getStateCookieName = ({ url }: SignInContext, state: string): string =>
   `${getCookieNames(url).signIn}-${state.replaceAll(/[^\w-]/g, '').slice(0, 12)}`;
 
 /**
- * Returns the prefix of the OAuth state, which selects the cookie. It picks a random free slot, so that parallel tabs
- * rarely collide.
+ * Returns the prefix of the OAuth state, which selects one of the cookie slots. A free slot is picked at random, so
+ * that parallel tabs rarely collide.
  */
 function chooseSlot(headers: IncomingHttpHeaders, context: SignInContext): string {
   const slots = Array.from({ length: cookieSlotCount }, (_, slot) => `slot-${slot}`.padEnd(12, '-'));

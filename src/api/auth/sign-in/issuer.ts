@@ -282,7 +282,7 @@ function describeNonAccessToken(
   { idTokens }: IssuerConfig,
 ): string | null {
   if (/^(?:application\/)?logout\+jwt$/i.test(typ) || claims['events'] !== undefined) return 'a logout token';
-  // See RFC 9068.
+  // RFC 9068 marks an access token with the type `at+jwt`.
   if (idTokens || /^(?:application\/)?at\+jwt$/i.test(typ)) return null;
   // Keycloak records the token type in a claim.
   const isIdToken =

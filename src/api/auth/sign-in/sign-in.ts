@@ -96,6 +96,7 @@ export class SignInService implements UserResolver {
   }
 
   resolveUser(token: string): Promise<User> | null {
+    // A session is a JWE, which has five segments. An access token is a signed JWT, which has three.
     const segmentCount = token.split('.').length;
     if (segmentCount === 5 && this.context !== null) return this.#openSession(token, this.context);
     return segmentCount === 3 && token.startsWith('eyJ') ? this.#verify(token) : null;
@@ -123,7 +124,7 @@ export class SignInService implements UserResolver {
   async #verify(token: string): Promise<User> {
     let issuerName: string;
     try {
-      // The claim is not verified yet, and converting it throws for some objects.
+      // The claim is not verified yet, so it may be an object for which `String` throws.
       issuerName = String(decodeJwt(token).iss);
     } catch {
       throw new QuorateError('unauthenticated', 'malformed token: request a new one');
