@@ -32,7 +32,7 @@ export async function* readAdjacentBlocks(
   if (settings.keep.length === 0) return;
   if (await hasBlockWithin(first, last, marginMs, readEntries)) {
     const fromMs = ((await readEntries(first, first))[0]?.timeMs ?? 0) - marginMs;
-    // Index windows differ between nodes, so they are used only to skip reads and never affect the result.
+    // Trace index windows differ between nodes, so they are used only to skip reads and never affect the result.
     const lastSkippedIndex = windows.findLast((window) => window.last < first && window.timeMs <= fromMs)?.last ?? 0;
     for await (const batch of readBlocks(
       asIndex(Math.max(archiveStartIndex, baseIndex, lastSkippedIndex) + 1),

@@ -1,6 +1,6 @@
 /**
- * Compares the journal with the files in the object store, and decides what a take-over does with each file. Performs
- * no I/O.
+ * Compares the archive journal with the files in the object store, and decides what a take-over does with each file.
+ * Performs no I/O.
  *
  * The previous cluster may have run long after the restored log ends. It may have added files, purged deleted traces
  * from files, expired files, and copied held traces out of them. If a file has several revisions, the highest one is
@@ -49,6 +49,7 @@ export interface AdoptionInput {
   readonly survey: LocationSurvey;
   /** File records from an abandoned archive journal. */
   readonly abandonedRecords: readonly ArchivedFile[];
+  /** The cluster epoch of this cluster. */
   readonly epoch: string;
   /** Whether another cluster owned the location before the take-over. */
   readonly hadOtherOwner: boolean;

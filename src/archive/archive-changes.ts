@@ -63,7 +63,7 @@ export async function proposeArchiveChange(
       'conflict',
       'some members run an older version that does not support archive take-over: upgrade them first',
     );
-  // Archiving is not active yet (`holdsBack`), but the leader is about to append its `begin` entry.
+  // Archiving is not active yet (`holdsBack` is not set), but the leader is about to append its `begin` entry.
   if ((isTakeOver || change.what === 'hold') && archiver !== null && archive?.holdsBack !== true) return busyResult;
   const isHoldChange = change.what === 'hold' || change.what === 'release';
   // A no-op or a rejection commits no entry, so it could come from a deposed leader. Before returning one, wait for a
@@ -122,7 +122,7 @@ export async function proposeArchiveChange(
 
 /**
  * Throws `unavailable` unless the journal reflects a change that was proposed at `index`. Having applied that index
- * proves nothing, because a new leader may have overwritten the entry (rule G5).
+ * proves nothing, because a new leader may have overwritten the entry (rule G5 in docs/protocol.md).
  */
 export function checkChangeApplied(
   { entries, holds }: Pick<ArchiveJournal, 'entries' | 'holds'>,

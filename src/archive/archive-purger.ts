@@ -97,7 +97,7 @@ export class ArchivePurger {
     const acceptanceStep = await this.#rewriteAcceptedFile(group, archive);
     if (acceptanceStep !== null || group.tombstones.isEmpty) return acceptanceStep;
     // After a restart, the tombstones can be ahead of the applied index. Files are purged only through that index, so
-    // they would appear to be free of the newer deletions.
+    // purging now would wrongly mark them as free of the newer deletions.
     if (group.replica.status.applied < group.tombstones.newestIndex) return null;
     // A new deletion does not wait for the backoff that a faulty file has caused.
     const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedThrough !== group.tombstones.newestIndex;
@@ -199,8 +199,8 @@ export class ArchivePurger {
     liveFiles: readonly ArchivedFile[],
     deletionIndex: LogIndex,
   ): Promise<Pick<PurgeStep, 'names' | 'files'>> {
-    // This index is at or after the latest `archive` entry, as sweep.ts requires. It is read before the deletions are
-    // loaded, so that the loaded list includes every deletion through this index.
+    // The applied index is at or after the latest `archive` entry, as sweep.ts requires. It is read before the
+    // deletions are loaded, so that the loaded list includes every deletion up to that index.
     const purgedThrough = group.replica.status.applied;
     const deletions = await this.#loadDeletions(group);
     const names: string[] = [];
@@ -266,7 +266,8 @@ export class ArchivePurger {
     const lowestWatermark = uncheckedFiles.reduce((min, { cleanTo }) => (cleanTo < min ? cleanTo : min), deletionIndex);
     const deletedTraces =
       reader === null ? [] : collectDeletedIds(deletions, { afterIndex: lowestWatermark, lastIndex: deletionIndex });
-    // The index has no tenants. A file that has only another tenant's trace with the same ID is read, but not replaced.
+    // The trace index does not record tenants. A file that has only another tenant's trace with the same ID is read,
+    // but not replaced.
     for (const { tenant = defaultTenant, traceIds } of deletedTraces) {
       const tenants = new Set([tenant]);
       for (let offset = 0; offset < traceIds.length && affectedNames.size < files.length; offset += traceIdBytes) {

@@ -1,5 +1,5 @@
 /**
- * The interface through which a node reads its archive. It is implemented by an index on the node's own disk, plus a
+ * The interface through which a node reads its archive. It is implemented by a trace index on the node's disk, plus a
  * child process for everything that needs the files. Searches never share a process with the writer.
  */
 import { QuorateError } from '../common/errors.ts';
@@ -10,6 +10,7 @@ import { toParquetKey } from './file-name.ts';
 /** A file that may contain spans of a trace, and the candidate row groups within it. */
 export interface TraceLocation {
   readonly file: ArchivedFile;
+  /** Parquet row group numbers. */
   readonly groups: readonly number[];
 }
 
@@ -97,7 +98,7 @@ export interface ArchiveReader {
 export interface ReadableArchive {
   /** Returns all live files, oldest first. Rejects while this node's journal is incomplete. */
   readonly files: () => Promise<readonly ArchivedFile[]>;
-  /** See `findCompleteFromMs`. Call `files` first. */
+  /** Returns the time since which every span is in the archive or the log, or 0 if all are. Call `files` first. */
   readonly getCompleteFromMs: () => number;
   readonly reader: ArchiveReader;
 }

@@ -10,7 +10,7 @@ import type { FileFault } from '../common/archive-faults.ts';
 
 /** The part of the status that is available only on the leader. */
 export interface ArchiverProgress {
-  /** When the next file becomes due, or null if there are no unarchived spans that are not due yet. */
+  /** When the next file becomes due, or null if all spans are already archived or due. */
   readonly nextMs: number | null;
   /** How long the oldest due file has been waiting, or 0 if no file is due. */
   readonly lagMs: number;

@@ -116,7 +116,7 @@ export class Archive {
     return archive === null ? [] : this.files;
   }
 
-  /** See `findCompleteFromMs`. Call `loadFiles` first. */
+  /** The time since which every span is in the archive or the log, or 0 if all are. Call `loadFiles` first. */
   get completeFromMs(): number {
     const { archiveJournal, log } = this.#node.context;
     return log.base === null ? 0 : findCompleteFromMs(archiveJournal.entries, log.base);

@@ -10,7 +10,7 @@
  * Deleted traces are not archived, and are purged from existing files (archive-purger.ts). Files expire when their
  * retention period ends (file-expirer.ts).
  *
- * A cluster that has inherited the archive does not change it until it has taken it over (rule J8; see take-over.ts).
+ * A restored or recovered cluster does not change its inherited archive before a take-over (rule J8; take-over.ts).
  *
  * When more than one file is due, followers write some of them (write-delegator.ts).
  *
@@ -389,8 +389,8 @@ export class Archiver {
   }
 
   /**
-   * Sets `hasTenants` if this node has tenants, or rules that name one. It stays set, because the archive may still
-   * have their data.
+   * Sets `hasTenants` if this node has tenants, or retention rules that name one. Once set, the flag is never cleared,
+   * because the archive may still contain the data of tenants.
    */
   #withTenantFlag(settings: ArchiveSettings): ArchiveSettings {
     const { formatLevel } = this.#node.requireGroup().replica.status;
@@ -434,7 +434,7 @@ export class Archiver {
 
   /**
    * Proposes an entry that only advances the log's time. Without new spans, no entry would otherwise mark the end of
-   * the period, or of the minute after it.
+   * the archive period (--archive-every), or of the one-minute margin after it.
    */
   #advanceLogTimeIfIdle({ expiry, replica }: LogGroup, { nextIndex, awaitedTimeMs }: RangeSplitter): void {
     const { lastTimeMs } = this.#node.context.log;
@@ -442,7 +442,7 @@ export class Archiver {
     if (isIdle && expiry.computeEntryTimeMs(lastTimeMs) >= awaitedTimeMs) replica.controlProposer.proposeNoop();
   }
 
-  /** Whether the log has never listed a file. */
+  /** True if the log has never listed a file. */
   get #isNewArchive(): boolean {
     return !hasEverListedFiles(this.#node.context.archiveJournal.entries);
   }

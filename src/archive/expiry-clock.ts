@@ -11,6 +11,7 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { computeExpiryMs } from './live-files.ts';
 
 export class ArchiveExpiryClock {
+  /** This clock showed `timeMs` at the monotonic time `atMs`. */
   #lastReading: { readonly timeMs: number; readonly atMs: number } | null = null;
 
   /**

@@ -25,7 +25,9 @@ import { verifyChecksum, checksumBytes, toDataView, writeChecksum } from '../sto
 /** Describes one row group in the header, which is serialized as JSON. */
 interface GroupHeader {
   readonly spans: number;
+  /** The size of the row group's trace fingerprints. */
   readonly traceBytes: number;
+  /** The size of each shard of the row group's value filter. */
   readonly shardBytes: number;
 }
 

@@ -112,7 +112,7 @@ export interface ArchivedBlocks {
   readonly blocks: readonly LogIndex[];
   readonly entries: readonly JournalEntry[];
   readonly reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace'> | null;
-  /** Reads a block from the log. See `findContentKinds`. */
+  /** Reads a block from the log, and returns whether the trace has spans or log records in it. */
   readonly readBlockKinds: (block: LogIndex) => Promise<ReadonlySet<FileContentKind>>;
 }
 
@@ -134,8 +134,8 @@ export function findContentKinds(
 
 /**
  * Whether one of the blocks is in no archive file, because its range was skipped, or its file has expired or is lost. A
- * hold copies spans only from files, so it cannot keep that block from expiring. Throws `unavailable` if only the
- * contents of the files can tell, and there is no reader.
+ * hold copies spans only from files, so it cannot keep that block from expiring. Throws `unavailable` if the check
+ * must read the files, and there is no reader.
  */
 export async function hasUnarchivedBlock(trace: ArchivedBlocks): Promise<boolean> {
   // Spans and log records are in separate files, and either file can be lost without the other.

@@ -1,5 +1,5 @@
 /**
- * Derives from the journal which archive files are live, which still need purging, and which have expired
+ * Derives from the archive journal which files are live, which still need purging, and which have expired
  * (--archive-keep).
  */
 import { dayMs } from '../common/units.ts';
@@ -37,7 +37,7 @@ export interface UnpurgedFile {
   readonly cleanTo: LogIndex;
 }
 
-/** Returns the highest index up to which a `clean` entry declared all earlier files purged. */
+/** Returns the highest log index up to which a `clean` entry declared deletions purged from all earlier files. */
 export const getPurgeWatermark = memoizeByJournal((entries): LogIndex =>
   asIndex(entries.reduce((max, entry) => (entry.what === 'clean' ? Math.max(max, entry.cleanTo) : max), 0)),
 );

@@ -10,7 +10,7 @@ import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { OwnerClaim } from './location-control.ts';
 import type { AdoptedFiles } from './sweep.ts';
 
-/** A cluster changes the archive only while it is `owned`, apart from the take-over itself. */
+/** Apart from the take-over itself, a cluster changes the archive only in the state `owned`. */
 export type Ownership = 'owned' | 'inherited' | 'taking-over';
 
 export const getOwnership = memoizeByJournal((entries): Ownership => {

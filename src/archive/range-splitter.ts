@@ -66,7 +66,7 @@ export class RangeSplitter {
     return this.#pendingRanges[0]?.dueAtMs ?? this.#periodEndMs;
   }
   /**
-   * The next entry time at which something changes, or null if there are no entries. Normally this is `nextDueMs`. If
+   * The log time that the archive is waiting for, or null if there are no entries. Normally this is `nextDueMs`. If
    * the open range has no spans, it is the time after which the margin before that range is no longer needed, and can
    * expire (src/replication/maintenance/archive-lookback.ts).
    */

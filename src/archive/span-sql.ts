@@ -22,7 +22,7 @@ export const kindNames = ['Unspecified', 'Internal', 'Server', 'Client', 'Produc
 export const statusNames = ['Unset', 'Ok', 'Error'];
 /** The columns contain this character in place of invalid UTF-8. */
 const replacementCharacter = '\ufffd';
-/** The column clamps durations at 2^63 - 1 ns. Thresholds from this value up are not translated to SQL. */
+/** The `Duration` column is clamped at 2^63 - 1 ns. Thresholds from this value up are not translated to SQL. */
 const maxDurationNs = 1n << 62n;
 
 const trivialBounds: SqlBounds = { may: 'true', must: 'false' };
@@ -148,7 +148,7 @@ function computeEnumBounds(column: string, names: readonly string[], value: numb
   const name = names[value];
   if (name === undefined) return trivialBounds;
   const sql = `(${column} = '${name}')`;
-  // An unknown value is stored under the name of value 0, and its span has no form (span-form.ts).
+  // An unknown value is stored under the name of value 0, and its span has an empty `Form` column (span-form.ts).
   return value === 0 ? { may: sql, must: sqlAnd([sql, "Form <> ''"]) } : createExactBounds(sql);
 }
 

@@ -29,9 +29,9 @@ import { FilterReader } from './filter-file.ts';
 
 export interface SweepTask {
   readonly epoch: string;
-  /** The log is archived up to this index. */
+  /** The log is archived up to this entry. */
   readonly archivedThrough: LogIndex;
-  /** The index of the latest `archive` entry. */
+  /** The log index of the latest `archive` entry. */
   readonly latestEntryIndex: LogIndex;
   /** The names of all live files. */
   readonly liveNames: ReadonlySet<string>;

@@ -89,7 +89,7 @@ const formatLostHold = (hold: Hold): string =>
 
 /** The response of `GET /api/v1/cluster/archive/take-over`. */
 export interface TakeOverPreview {
-  /** The cluster that owns the location now, or null if it has no marker. */
+  /** The cluster that owns the location now, or null if the location has no ownership marker. */
   readonly owner: string | null;
   readonly isOwner: boolean;
   /** Why a take-over would be rejected, or null. */

@@ -2,7 +2,8 @@
  * Carries out a requested take-over of the archive on the leader (rule J8 in docs/protocol.md), in this order:
  *
  *   1. fence the previous owner, so that the location stops changing
- *   2. add its later holds, and then its later deletions, so that no adopted file expires or exposes a deleted trace
+ *   2. add the holds, and then the deletions, that the previous owner made after the end of this cluster's inherited
+ *      log, so that no adopted file expires or exposes a deleted trace
  *   3. adopt files, and drop absent ones from the journal
  *
  * Every step is derived from the journal and the location, so after a failure or a change of leader the take-over
@@ -197,7 +198,7 @@ export class TakeOverAttempt {
    */
   #findResumeIndex(archivedThrough: LogIndex, missingFiles: readonly ArchivedFile[]): LogIndex {
     const { entries } = this.#deps.node.context.archiveJournal;
-    // Do not rewind past files that this cluster wrote, because they would get the same names again.
+    // Do not rewind past files that this cluster wrote, because the new files would reuse their names.
     if (entries.some(({ what, epoch }) => what === 'files' && epoch === this.#epoch)) return archivedThrough;
     const baseIndex = this.#group.replica.base.position.index;
     return missingFiles

@@ -1,8 +1,8 @@
 /**
  * Delegates due archive ranges to followers when the leader alone cannot keep up. Every node computes the same
- * boundaries and writes the same bytes (rule J1 in docs/protocol.md), and the leader appends the records in order (rule
- * J2). A follower that is down, slow or faulty therefore costs only time: the leader verifies the files in the object
- * store, and writes the range itself if that fails.
+ * boundaries and writes the same bytes (rule J1 in docs/protocol.md), and the leader appends the `archive` entries in
+ * order (rule J2). A follower that is down, slow or faulty therefore costs only time: the leader verifies the files in
+ * the object store, and writes the range itself if that fails.
  */
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';

@@ -80,7 +80,7 @@ function validateRange(query: RawParameters, time: TempoTimeRange): TempoTimeRan
  */
 export function parseSearchTimeRange(query: RawParameters, nowMs: number): TimeRangeNs {
   const time = parseOptionalTimeRange(query, nowMs);
-  // The range must not end now, because a sender's clock can be hours ahead.
+  // The range must not end at the current time, because a sender's clock can be hours ahead.
   if (time === null) return allTime;
   return { fromNs: time.startNs, toNs: (time.endNs / nsPerSecond + 1n) * nsPerSecond - 1n };
 }

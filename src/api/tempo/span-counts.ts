@@ -23,6 +23,7 @@ import { createSearchTimeoutError } from './progress.ts';
 
 /** A parsed metrics query, with its time range and sample grid. */
 export interface MetricRequest {
+  /** The pipeline that selects the spans to measure. */
   readonly spans: Stage;
   readonly metric: Metric | CompareMetric | Calculation;
   readonly time: TempoTimeRange;

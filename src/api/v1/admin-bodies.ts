@@ -75,7 +75,7 @@ export const newMember = declareBody(
   },
 );
 
-/** Null lets the cluster choose the new leader. */
+/** Parses to the ID of the new leader, or to null if the cluster should choose one. */
 export const successor = declareBody(
   z.strictObject({ to: optionalString.describe('The new leader. By default, the cluster chooses one.') }).optional(),
   (body, schema): NodeId | null => {
@@ -142,7 +142,7 @@ export const takeOverOptions = declareBody(
   },
 );
 
-/** An undefined `sha256` only inspects the file. Null accepts that it is lost. */
+/** In the parsed value, `sha256` is undefined to only inspect the file, and null to accept that the file is lost. */
 export const fileAcceptance = declareBody(
   z.strictObject({
     file: z.string().describe('The name of the archive file.'),

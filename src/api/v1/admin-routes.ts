@@ -23,7 +23,7 @@ import type { Route } from './route.ts';
 
 const octetStream = 'application/octet-stream';
 
-/** Why a client that may read only some services is rejected. Each value completes a message of `checkRouteAccess`. */
+/** Why a route rejects clients that may read only some services. `checkRouteAccess` puts the reason in its error. */
 const scopeReasons = {
   wholeTraces: 'this request covers whole traces',
   // A digest covers the IDs of all traces, and the difference between two digests reveals the trace IDs of one block.

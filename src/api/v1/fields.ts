@@ -51,7 +51,7 @@ export const trueOnlyField = (description: string): RouteField<boolean> =>
     throw badRequest(`${name} must be true or omitted`);
   });
 
-/** The first of `values` is the default. */
+/** A parameter that must be one of `values`. The first value is the default. */
 export function enumField<const Values extends readonly [string, ...string[]]>(
   values: Values,
   description: string,

@@ -396,7 +396,7 @@ export const readRoutes = {
   },
 } as const satisfies Record<string, Route>;
 
-/** The inverse of `formatPageCursor`. */
+/** Parses `[ORIGIN-]LOG_INDEX[.FILES_HASH]`, as written by `formatPageCursor`. Returns null for the first page. */
 function parseTraceCursor(value: unknown): PageCursor | null {
   if (value === undefined) return null;
   const [, origin = null, digits, filesHash] =

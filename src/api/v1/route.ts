@@ -65,7 +65,7 @@ export interface Route {
   readonly requiresAllServices?: string;
   /**
    * What the route acts on. The default is `selected` for the `read` role, and `cluster` for the `admin` role.
-   * - `selected`: the tenants that the request selects, or no spans at all.
+   * - `selected`: the tenants that the request selects. Routes that read no spans may use this scope too.
    * - `one`: a single tenant.
    * - `none`: no spans, so the route also serves clients that must select a tenant before they can read.
    * - `cluster`: all tenants, so clients that are limited to some tenants are rejected.

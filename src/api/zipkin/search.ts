@@ -71,7 +71,7 @@ export async function parseZipkinSearch(
   };
 }
 
-/** Zipkin dates a trace by its earliest root span, or by its earliest span if it has no root. */
+/** As in Zipkin, the time range applies to a trace's earliest root span, or to its earliest span if it has no root. */
 export function findZipkinTraces(
   searches: Pick<TraceReadApi['searches'], 'withSearchView'>,
   search: ZipkinSearch,
@@ -103,7 +103,7 @@ function parseNameFilter(query: RawParameters, name: string): string | null {
 export const findStoredNames = async (service: string, listings: ListingService): Promise<string[]> =>
   (await listings.listServices()).filter((name) => name.toLowerCase() === service.toLowerCase());
 
-/** Matches every stored spelling of the service name, because the index is case-sensitive. */
+/** Matches every stored spelling of the service name, because the trace index is case-sensitive. */
 async function buildServiceCondition(service: string, listings: ListingService): Promise<SpanCondition> {
   const storedNames = await findStoredNames(service, listings);
   return {

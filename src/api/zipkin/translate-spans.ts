@@ -234,7 +234,7 @@ function parseId(span: JsonObject, name: string, digitCount: 16 | 32): string {
 /** Converts a Zipkin time or duration from microseconds. Returns 0 if it is invalid or negative. */
 function parseTimeNs(object: JsonObject, name: string): bigint {
   const value = object[name];
-  // Some languages write 1.7e15, or a fractional value.
+  // Reporters in some languages write 1.7e15, or a fractional value.
   const raw =
     typeof value === 'string' && /^\d+$/.test(value) ? value : Math.trunc(Number(stringifyValue(value ?? '')));
   const number = typeof raw === 'string' ? BigInt(raw.slice(0, 20)) : raw > 0 && raw < 1e20 ? BigInt(raw) : 0n;

@@ -1,6 +1,6 @@
 /**
  * A node's local index from trace fingerprints to archive files and row groups, built from the files' filters. Every
- * lookup consults it, even if the log has spans of the trace.
+ * lookup consults the index, even if the log has spans of the trace.
  *
  * The index is log-structured. It consists of runs (index-run.ts), and a lookup reads one bucket of each run. New files
  * become a new run, which is then merged with all preceding runs that are less than twice as long, without blocking
@@ -86,7 +86,7 @@ export class ArchiveTraceIndex {
     this.#getNowMs = getNowMs;
   }
 
-  /** See `ArchiveReader.locateTrace`. */
+  /** Returns the files and row groups that may contain the trace. Implements `ArchiveReader.locateTrace`. */
   async locateTrace(
     traceId: Uint8Array,
     files: readonly ArchivedFile[],

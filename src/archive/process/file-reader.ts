@@ -39,7 +39,7 @@ export interface FileReaderOptions {
   readonly scratchDirectory: string;
 }
 
-/** Returns a reader for every operation except `findCandidates`. */
+/** Returns a reader that supports every operation except `findCandidates`. */
 export const createLookupReader = (verifyingReader: VerifyingReader): FileReader =>
   new FileReader({ verifyingReader, duckdb: null, scratchDirectory: '' });
 
@@ -167,7 +167,7 @@ export class FileReader {
     const cacheKey = `${object.sha256} ${start} ${end}`;
     const cachedBytes = this.#cache.get(cacheKey);
     if (cachedBytes !== undefined) return cachedBytes;
-    // Copy the range, because a view would retain the whole blocks that surround it.
+    // Copy the range, because a view would retain the whole digest blocks that contain it.
     const bytes = this.#options.verifyingReader.read(object, start, end).then((view) => new Uint8Array(view));
     this.#cache.set(cacheKey, bytes, Math.max(end - start, minCacheEntryBytes));
     bytes.catch(() => this.#cache.delete(cacheKey));

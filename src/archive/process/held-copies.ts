@@ -18,7 +18,7 @@ import { storeFile } from './range-writer.ts';
 import { readSpanBatches } from './parquet/row-groups.ts';
 import type { VerifyingReader } from './object-store/verifying-reader.ts';
 
-/** Returns the records of the copies, and skips traces that the file does not contain. The output is deterministic. */
+/** Returns the metadata of the copies, and skips traces that the file does not contain. The output is deterministic. */
 export async function copyHeldTraces(
   verifyingReader: VerifyingReader,
   codec: Codec,

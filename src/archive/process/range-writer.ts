@@ -24,7 +24,7 @@ export interface LogRange {
   /** Retention rules. If empty, all traces are kept forever. */
   readonly keep: readonly KeepRule[];
   readonly proofs?: boolean;
-  /** The purge watermark: the entries contain no trace that was deleted through this index. */
+  /** The purge watermark: the entries contain no trace that was deleted up to this log index. */
   readonly cleanTo: LogIndex;
   /**
    * Streams the entries of the range. Each call restarts from the beginning. With retention rules, it is called several
@@ -95,8 +95,8 @@ async function writePeriodFiles(
   let recordFile: NamedFile | null = null;
   try {
     if (recordCount > 0) recordFile = await write('records', rereadBlocks());
-    // The filter of the spans is stored first and their Parquet file last. `quorate archive write` has no log that
-    // lists its files, and recognizes an incomplete range by that filter.
+    // Store the span file's filter first, and the span file itself last. `quorate archive write` has no log that lists
+    // its files, so it recognizes an incomplete range by a filter without a Parquet file.
     if (spanFile !== null && recordFile !== null)
       await store.putBytes(toFilterKey(spanFile.record.name), encodeFilter(spanFile.written));
     const files: ArchivedFile[] = [];
@@ -121,7 +121,7 @@ type NamedFile = DraftFile & { readonly record: FileIdentity };
 const encodeFilter = ({ filter, leaves }: WrittenFile): Uint8Array =>
   leaves === null ? filter : Buffer.concat([filter, leaves]);
 
-/** Moves a file that was written to `path` into the object store, together with its filter, and returns its record. */
+/** Moves a file that was written to `path` into the object store, along with its filter, and returns its metadata. */
 export async function storeFile(
   store: ObjectStore,
   { name, first, last, firstMs, lastMs, cleanTo }: FileIdentity,

@@ -8,7 +8,8 @@ import type { VerifyingReader } from './object-store/verifying-reader.ts';
 
 /**
  * Returns a warning if old versions could not be deleted, or null. If one file cannot be deleted, the call deletes the
- * others and then rejects. `copies` is the `listedCopies` argument of `ArchiveWorker.remove`.
+ * others and then rejects. `copies` names the copies of held traces that the log lists, and is null if no trace was
+ * ever held.
  */
 export async function removeFiles(
   verifyingReader: VerifyingReader,

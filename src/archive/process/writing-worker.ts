@@ -53,7 +53,7 @@ async function* pullBlocks(
   }
 }
 
-/** Each task gets a new instance, so that it never relies on the results of an earlier verification. */
+/** Each task gets a new reader, so that the task never relies on the results of an earlier verification. */
 const createVerifyingReader = (store: ObjectStore): VerifyingReader =>
   new VerifyingReader(store, { listener: emitEvent });
 

@@ -118,7 +118,7 @@ function groupSpansByScope(message: Uint8Array): ProofScope[] {
   return scopeGroups;
 }
 
-/** Returns the index of the trace's leaf in the file's tree, and its inclusion path. */
+/** Returns the position of the trace's leaf in the file's Merkle tree, and the leaf's inclusion path. */
 async function findLeaf(
   reader: ProofReader,
   { file, traceId, scopes }: { readonly file: FileWithTree; readonly traceId: Uint8Array } & Pick<ProofPart, 'scopes'>,

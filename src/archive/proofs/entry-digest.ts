@@ -22,6 +22,7 @@ export interface FileSummary {
   readonly epoch: string;
   /** The root of the file's Merkle tree, in hex. */
   readonly root: string;
+  /** The number of leaves in that tree. */
   readonly leaves: number;
   readonly firstMs: number;
   readonly lastMs: number;
@@ -31,6 +32,7 @@ export interface FileSummary {
 export interface ProvenSummary extends FileSummary {
   /** The number of provable files in the entry. */
   readonly files: number;
+  /** The Merkle inclusion path from the summary to the entry's digest. */
   readonly path: readonly Buffer[];
 }
 

@@ -10,11 +10,11 @@ import { hashScope, hashSpan } from './trace-leaves.ts';
 export interface TraceIdentities {
   /** In hex. */
   readonly spanIds: ReadonlySet<string>;
-  /** Records have no ID, so these are hashes of their contents. Retries of a record have the same hash. */
+  /** Log records have no ID, so these are hashes of their contents. A resent log record has the same hash. */
   readonly recordHashes: ReadonlySet<string>;
 }
 
-/** `messages` are TracesData messages, which may contain stored records. */
+/** `messages` are TracesData messages, which may contain log records stored as spans. */
 export function collectIdentities(messages: readonly Uint8Array[]): TraceIdentities {
   const [spanIds, recordHashes] = [new Set<string>(), new Set<string>()];
   for (const { scope, spans } of messages.flatMap((message) => [...splitByScope(message)])) {

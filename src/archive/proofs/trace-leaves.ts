@@ -51,8 +51,8 @@ interface LeafRow {
 
 const tenantNumberBytes = 4;
 /**
- * Each span is sorted as a fixed-size record: its leaf key, followed by its hash. The leaf key is the trace ID and a
- * number that stands for the tenant.
+ * Each span is sorted as a fixed-size byte record (unrelated to log records): its leaf key, followed by its hash. The
+ * leaf key is the trace ID and a number that stands for the tenant.
  */
 const leafKeyBytes = traceIdBytes + tenantNumberBytes;
 

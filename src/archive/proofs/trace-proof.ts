@@ -53,6 +53,7 @@ const proofShape = shape({
           path: list(hash),
         }),
       ),
+      /** The position of the trace's leaf in the file's Merkle tree, and the leaf's inclusion path. */
       leaf: wholeNumber,
       path: list(hash),
       scopes: list(shape({ resource: readBase64, scope: readBase64, spans: list(readBase64) })),

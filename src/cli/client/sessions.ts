@@ -1,7 +1,7 @@
 /**
  * Stores the sessions of `quorate login` in a file that only its owner can read. Each session is bound to the URL at
- * which it was created, because any server that receives it can impersonate the user. credentials.ts determines which
- * other URLs may receive it.
+ * which it was created, because any server that receives a session can impersonate the user. credentials.ts determines
+ * which other URLs may receive it.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +10,9 @@ import { CommandError } from '../command.ts';
 import { getStatePath } from '../files.ts';
 
 export interface Session {
+  /** The session's bearer token. */
   readonly session: string;
+  /** The name of the signed-in user. */
   readonly name: string;
   /** The expiry time, in ISO 8601. */
   readonly until: string;

@@ -3,7 +3,7 @@ import { z } from 'zod';
 
 type Described = Readonly<Record<string, readonly [schema: z.ZodType, description: string]>>;
 
-/** An object without undeclared fields, each of which must have a description. */
+/** Builds an object schema that rejects undeclared fields. Every field must have a description. */
 export function object<const Fields extends Described>(fields: Fields) {
   const shape = Object.entries(fields).map(([name, [schema, description]]) => [name, schema.describe(description)]);
   return z.strictObject(Object.fromEntries(shape) as { -readonly [Name in keyof Fields]: Fields[Name][0] });
@@ -39,6 +39,7 @@ type Paths<Type> = Type extends string | number | boolean | null | undefined
 
 type Difference<A, B> = Exclude<A, B> | Exclude<B, A>;
 
+/** `unknown` if the schema's output fits `Type`. Otherwise, a type that shows the mismatch in the compiler error. */
 type Agreement<Type, Output> = [Difference<Paths<Type>, Paths<Output>>] extends [never]
   ? [Type] extends [Json<Output>]
     ? unknown

@@ -1,6 +1,7 @@
 /**
- * A cache of the SHA-256 digests of each block of the archive files that this node has verified. The log records one
- * hash for a whole file, so without these digests every lookup would have to download the whole file.
+ * A cache of the SHA-256 digests of each block of the archive files that this node has verified. Here, a block is a
+ * fixed-size byte range of a file, not a block of spans. The log records one hash for a whole file, so without these
+ * digests every lookup would have to download the whole file.
  *
  * Entries are keyed by the file's hash, so they never become stale. They need no checksum either: a corrupt digest
  * matches no block, which causes the whole file to be verified again. A failure to write the cache only costs time.

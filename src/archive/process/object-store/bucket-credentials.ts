@@ -83,7 +83,7 @@ function readStaticKeys({ getEnv, getProfileSetting, profileName }: AwsConfig): 
 
 /**
  * Rejects characters that are invalid in a header, because the error that `Headers` throws for them would quote the
- * secret value. The secret key is never sent, so it may contain any character but control characters.
+ * secret value. The secret key is never sent, so only control characters are rejected in it.
  */
 function validateCredentials(credentials: Credentials, sourceName: string): Credentials {
   const { accessKeyId, secretAccessKey, sessionToken = '' } = credentials;

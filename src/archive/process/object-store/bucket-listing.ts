@@ -58,7 +58,7 @@ export function parseVersionPage(xml: string, storeName: string): ListingPage<Ob
   return { items, nextPageQuery };
 }
 
-/** Follows the markers through all pages. `fetchPage` returns null to end the listing. */
+/** Follows the continuation markers through all pages. `fetchPage` returns null to end the listing. */
 export async function* listAllPages<Item>(
   storeName: string,
   fetchPage: (cursor: ListingQuery) => Promise<ListingPage<Item> | null>,

@@ -93,7 +93,7 @@ export class BucketStore implements ObjectStore {
   }
 
   async checkAvailable(): Promise<void> {
-    // A lifecycle rule may have deleted the marker, or moved it to cold storage.
+    // A lifecycle rule may have deleted the ownership marker, or moved it to cold storage.
     await this.read(markerKey, 0, 1).catch((error: unknown) => {
       if (!(error instanceof ColdStorageError)) throw error;
     });

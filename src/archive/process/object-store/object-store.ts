@@ -1,6 +1,6 @@
 /** The interface to the storage for archive files: a directory, or a bucket in an S3-compatible store. */
 
-/** The object that records which cluster writes to an archive. */
+/** The key of the ownership marker: the object that records which cluster writes to an archive. */
 export const markerKey = 'quorate-archive.json';
 
 /** A local file that is ready to be stored. */
@@ -44,8 +44,8 @@ export interface ObjectStore {
   remove(key: string): Promise<void>;
   /**
    * Deletes all versions of the matching objects, which a versioned bucket keeps after `remove`. `recentKey` names a
-   * recent object, or is null to use the marker. If the bucket does not allow listing versions, that object is probed
-   * to determine whether the bucket is versioned.
+   * recent object, or is null to use the ownership marker. If the bucket does not allow listing versions, that object
+   * is probed to determine whether the bucket is versioned.
    */
   removeVersions?(matches: (key: string) => Promise<boolean>, recentKey: string | null): Promise<void>;
   /** Deletes all versions of one removed file. Rejects if some may remain. */

@@ -137,7 +137,7 @@ export function guardStore(store: ObjectStore, claim: OwnerClaim | null): Object
   };
 }
 
-/** See `LocationOperations.fence`. */
+/** Makes `cluster` the owner, and fences the previous owners. Implements `LocationOperations.fence`. */
 export async function fenceStore(
   store: ObjectStore,
   { cluster, from: previousOwner, epochs }: Parameters<LocationOperations['fence']>[0],

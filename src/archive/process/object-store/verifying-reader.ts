@@ -178,6 +178,7 @@ export class VerifyingReader {
     return (await this.#digestCache.get(object)) ?? this.#hashBlocks(object);
   }
 
+  /** Downloads and verifies the whole object, and then caches and returns its block digests. */
   #hashBlocks(object: RecordedObject): Promise<Buffer> {
     const verifyAndHash = async (): Promise<Buffer> => {
       const parts: Buffer[] = [];

@@ -1,6 +1,7 @@
 /**
- * The `Tenant` and `Writer` columns, which repeat the provenance in `ResourcePart` for query engines. Nodes use them
- * only to select the candidates of a search; `ResourcePart` alone determines who may read a row.
+ * The `Tenant` and `Writer` columns, which repeat the provenance in `ResourcePart` (the encoded resource) for query
+ * engines. Nodes use them only to select the candidates of a search; `ResourcePart` alone determines who may read a
+ * row.
  *
  * A file has both columns if any of its rows has a writer, or a tenant other than the default one. Otherwise it has
  * neither. No such row exists below format level 9, so old and new nodes write the same bytes for the same range during

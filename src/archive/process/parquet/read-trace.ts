@@ -12,7 +12,7 @@ import { type ByteRange, compressors, type FileBytes, getChunkRange, listRowRang
 import { rawColumnNames, rebuildColumnNames, SpanColumns, stringColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
 
-/** The tail contains the footer and the page indexes. */
+/** The tail of a Parquet file contains its footer and page indexes. */
 const tailBytes = 512 * KiB;
 
 type Bytes = Uint8Array;
@@ -25,7 +25,9 @@ interface ParquetRow {
   /** Absent from a file of log records, which has only the columns below. */
   readonly Form?: Bytes;
   readonly SpanId: Bytes;
+  /** The encoded span, or empty if it can be rebuilt from `Form` (its encoding layout) and the other columns. */
   readonly Exact: Bytes;
+  /** The encoded resource and instrumentation scope. */
   readonly ResourcePart: Bytes;
   readonly ScopePart: Bytes;
 }

@@ -9,6 +9,7 @@ import { type ThriftList, encodeThrift, ThriftReader, type ThriftStruct } from '
 /** IDs of the Thrift fields that hold file offsets, or that depend on the number of row groups (parquet.thrift). */
 const footerFields = { rows: 3, rowGroups: 4 };
 const groupFields = { columns: 1, rows: 3, fileOffset: 5, ordinal: 7 };
+/** `offsetIndex` and `columnIndex` hold the file offsets of Parquet's two page indexes. */
 const columnFields = {
   fileOffset: 2,
   chunk: 3,

@@ -18,7 +18,7 @@ export const stringColumns = Object.entries({
   StatusMessage: 'statusMessage',
 } as const);
 
-/** The columns that hold encoded bytes. They are all that is needed to restore a log record. */
+/** The columns with the encoded span (`Exact`), resource and scope. They suffice to restore a log record. */
 export const rawColumnNames = ['Exact', 'ResourcePart', 'ScopePart'];
 
 /** The columns that are needed to rebuild an encoded span. */

@@ -26,6 +26,7 @@ interface FormField {
   readonly field: number;
   /** The character codes of the letters after the field number. */
   readonly letters: Uint8Array;
+  /** The number after `=`, or 0 if there is none. */
   readonly value: number;
 }
 
@@ -198,8 +199,8 @@ export class SpanRebuilder {
   }
 
   /**
-   * Grows the buffer to fit the span, unless it repeats a field or has an oversized parent span ID. No field needs more
-   * than 20 bytes in addition to its strings.
+   * Grows the buffer so that the span fits, unless the span repeats a field or has an oversized parent span ID. No
+   * field needs more than 20 bytes in addition to its strings.
    */
   #reserve({ attributes, traceState, name, statusMessage }: SpanColumns, row: number): void {
     const [first, end] = [attributes.lists.offsets[row] as number, attributes.lists.offsets[row + 1] as number];

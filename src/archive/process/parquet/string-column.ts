@@ -98,8 +98,8 @@ export class ArrowStringColumn {
   }
 
   /**
-   * Even if the whole buffer is valid, a character can be split across two values. One of them then starts with a
-   * continuation byte.
+   * Whether every value is valid UTF-8. Even if the whole buffer is valid, a character can be split across two values.
+   * The second value then starts with a continuation byte.
    */
   #isUtf8(): boolean {
     if (!isUtf8(this.data.subarray(0, this.offsets[this.length]))) return false;

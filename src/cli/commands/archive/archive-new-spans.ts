@@ -76,8 +76,8 @@ export async function archiveNewSpans(url: string, location: string): Promise<vo
 }
 
 /**
- * Returns the index after which this run starts, or null to start at the first entry. Throws ObjectStoreError if the
- * archive belongs to another cluster or writer.
+ * Returns the log index after which this run starts, or null to start at the first entry. Throws ObjectStoreError if
+ * the archive belongs to another cluster or writer.
  */
 async function findResumeIndex(url: string, store: ObjectStore): Promise<LogIndex | null> {
   const { base, entries } = await readSegment(new LogDownload(url, null).chunks);
@@ -113,7 +113,7 @@ async function surveyArchive(store: ObjectStore): Promise<ArchiveSurvey> {
     .toSorted((a, b) => b.last - a.last);
   const [newest, previous] = files;
   if (newest !== undefined && getContentKind(newest.name) === 'records' && newest.last !== previous?.last) {
-    // If the range has spans, their filter was stored before the records (range-writer.ts).
+    // If the range has spans, their filter file was stored before the log records (range-writer.ts).
     const spanFilterKey = toFilterKey(toSpanFileName(newest.name));
     if ((await store.read(spanFilterKey, 0, 1)) !== null)
       return {
