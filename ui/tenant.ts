@@ -13,7 +13,7 @@ import { tokenVersion } from './token.ts';
 export const tenantList = signal<TenantList | null>(null);
 
 const retryDelayMs = 5_000;
-/** Any other error may be temporary. */
+/** Errors that are not retried. Any other error may be temporary. */
 const finalErrorCodes = ['no-such-path', 'forbidden', 'unauthenticated'];
 
 /** Returns the URL of the current view in another tenant. Null selects the node's default for this user. */

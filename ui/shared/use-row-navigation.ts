@@ -4,7 +4,7 @@ import { navigate } from '../router.ts';
 import { type ShortcutHandlers, useRowShortcuts } from '../shortcuts.ts';
 
 /**
- * Binds the list shortcuts, of which Enter follows the link of the selected row. Attach `listRef` to the element whose
+ * Binds the list shortcuts. Enter follows the link of the selected row. Attach `listRef` to the element whose
  * children are the rows, so that `select` can scroll a row into view.
  */
 export function useRowNavigation<Row>(

@@ -7,7 +7,7 @@ export interface StatusSummary {
   readonly text: string;
 }
 
-/** `errorCode` is that of the last status request, or null if it succeeded. */
+/** `errorCode` is the error code of the last status request, or null if that request succeeded. */
 export function summarizeStatus(
   status: ClusterInfo | null,
   errorCode: string | null,

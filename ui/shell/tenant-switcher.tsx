@@ -6,7 +6,7 @@ import { EmptyState } from '../shared/layout.tsx';
 import { Menu, MenuItem } from '../shared/menu.tsx';
 import { switchTenant, tenantList } from '../tenant.ts';
 
-/** A longer list gets a filter. */
+/** The menu shows a filter box when it lists more tenants than this. */
 const maxUnfilteredTenants = 10;
 
 export function TenantSwitcher() {

@@ -17,7 +17,7 @@ export interface LiveFeatures {
 
 /** Features of the details panel. */
 export interface LiveSpanFeatures {
-  /** The link to the span's logs, and the lines that it returns. Both need the log URL template in the settings. */
+  /** `LogLink` links to the span's logs, and `Logs` shows them inline. Both need the log URL template setting. */
   readonly LogLink: ComponentType<LogLinkFields>;
   readonly Logs: ComponentType<LogLinkFields>;
   /** Links to the traces of a tenant or a writer. */

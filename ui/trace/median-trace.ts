@@ -23,7 +23,7 @@ interface SearchResult {
 
 /** The API calls that the search makes. Tests supply a fake. */
 export interface MedianTraceApi {
-  /** `durations[step][k]` is the number of traces with a duration in (2^(k-1), 2^k] ns. */
+  /** `durations[step][k]` is the number of traces in a time step with a duration in (2^(k-1), 2^k] ns. */
   readonly count: () => Promise<{ readonly durations: readonly (readonly number[])[] }>;
   /** Returns one page of the traces with a duration in (`over`, `upTo`] ns. */
   readonly search: (over: number, upTo: number) => Promise<{ readonly traces: readonly SearchResult[] }>;

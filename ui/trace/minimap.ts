@@ -51,6 +51,7 @@ export function rasterizeTrace(trace: Trace, width: number, maxLevels: number): 
       index <= levelOffset + lastColumn;
       index = findNextFreeCell(index)
     ) {
+      // `cells` has no sentinels, so subtract one for each preceding level.
       cells[index - level] = (service[span] as number) + 1;
       freeLinks[index] = index + 1;
     }
@@ -70,6 +71,7 @@ export class Minimap {
   readonly #canvas: HTMLCanvasElement;
   /** Caches the rendered trace without the range overlay, so that scrolling and zooming redraw only the overlay. */
   readonly #offscreen = document.createElement('canvas');
+  /** The inputs with which each canvas was last drawn. A canvas is redrawn only if they change. */
   #offscreenInputs: readonly unknown[] = [];
   #drawnInputs: readonly unknown[] = [];
 

@@ -16,6 +16,7 @@ export interface Scene {
   readonly range: AxisRange;
   /** The selected row, or -1. */
   readonly cursor: number;
+  /** 1 for each span that matches the search, or null if there is no search. */
   readonly matches: Uint8Array | null;
   /** Indexed by the service's string ID. */
   readonly colors: readonly string[];

@@ -40,6 +40,7 @@ export const isConsumer = (kind: number): boolean => spanKindNames[kind] === 'co
 /** The byte ranges of a span's resource and scope within its page. */
 export interface SpanEnvelope {
   readonly page: Uint8Array;
+  /** String ID of the service name. */
   readonly service: number;
   /** The offset of the ResourceSpans message, which starts with the tenant and writer. */
   readonly start: number;
@@ -51,6 +52,7 @@ const serviceNameKey = new TextEncoder().encode('service.name');
 
 /** Each column has one element per span. Elements from `count` on are unused capacity. */
 const columnNames = [
+  // Index into `envelopes`.
   'envelope',
   // The byte range of the encoded span within its page.
   'start',

@@ -11,6 +11,7 @@ export class StringTable {
 
   /** Returns the ID of the string in bytes[start, end). The bytes must not be modified afterward. */
   intern(bytes: Uint8Array, start: number, end: number): number {
+    // FNV-1a.
     let hash = 0x811c9dc5;
     for (let index = start; index < end; index += 1) hash = Math.imul(hash ^ (bytes[index] as number), 0x01000193);
     const bucket = this.#idsByHash.get(hash) ?? [];

@@ -35,6 +35,7 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
       const { findMedianTrace } = await import('./median-trace.ts');
       const median = await findMedianTrace(rootOperation, { traceId: id, durationNs });
       if (median === null) return showToast('No successful trace of this operation was found to compare with.');
+      // `like` is the number of traces that the median was taken from.
       return navigate(`/ui/compare/${id}/${median.traceId}?like=${median.count}`);
     }
     const nowNs = BigInt(Date.now()) * nsPerMs;

@@ -70,13 +70,14 @@ export class TraceState {
     return { ...adjustedTrace, trace, path: computeCriticalPath(trace) };
   });
   readonly error = signal<ApiError | null>(null);
+  /** 1 for each span that matches the search text, or null if there is no search. */
   readonly matches = signal<Uint8Array | null>(null);
   /** The agent transcript. Null if the trace has no agent calls, and undefined until the trace has been checked. */
   readonly run = signal<AgentRun | null | undefined>(undefined);
   /** The range during a zoom gesture, before it is written to the URL. */
   readonly #pendingZoom = signal<AxisRange | null>(null);
   readonly #expansion = signal<ExpansionState | null>(null);
-  /** Distinguishes spans that share the ID in the URL. */
+  /** The URL holds only a span ID. If several spans have that ID, this is the one that the user selected. */
   readonly #lastSelectedSpan = signal(noIndex);
   readonly traceId: string;
   readonly reader: SpanDataSource;
@@ -130,7 +131,7 @@ export class TraceState {
     return span in trace.idLow && getSpanId(trace, span) === id ? span : findSpanById(trace, id);
   });
 
-  /** The selected row. A group is identified by its first span. */
+  /** The selected row, or `noIndex`. The URL identifies a group by the ID of its first span. */
   readonly cursor = computed(() => {
     const rows = this.rows.value;
     const span = this.selectedSpan.value;

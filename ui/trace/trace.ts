@@ -18,8 +18,8 @@ export interface Trace {
   /** The number of spans, excluding placeholders. */
   readonly spanCount: number;
   /**
-   * 1 for a placeholder, which holds the log records of a missing span. It is an instant at its first record, which can
-   * be outside the extent of the trace.
+   * 1 for a placeholder, which holds the log records of a missing span. It has zero duration and starts at its first
+   * log record, which can be outside the extent of the trace.
    */
   readonly isPlaceholder: Uint8Array;
   /** The earliest start, in ns since the epoch. Span times are relative to it. */
@@ -28,6 +28,7 @@ export interface Trace {
   readonly extentNs: number;
   /** Names of services, operations and addresses, indexed by string ID. */
   readonly strings: readonly string[];
+  /** `service` and `name` hold string IDs. */
   readonly service: Uint32Array;
   readonly name: Uint32Array;
   /** String ID of the called address, or 0 if there is none. */

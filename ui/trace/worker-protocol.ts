@@ -5,13 +5,14 @@ import type { Trace } from './trace.ts';
 import type { CriticalPath } from './critical-path.ts';
 import type { FailureCause } from './failure-cause.ts';
 
-/** Provenance and completeness of a trace, from the response headers (docs/http.md). Embedded in saved traces. */
+/** Which node served a trace and how complete it is, from the response headers. Embedded in saved traces. */
 export interface TraceSource {
   readonly node: string;
   readonly mode: string;
   readonly isLinearizable: boolean;
   /** When the first page was requested, in ms since the epoch. */
   readonly askedMs: number;
+  /** Whether older spans of the trace may have expired. */
   readonly hasExpired: boolean;
   /** Whether the archive was unavailable, and may hold more spans. */
   readonly lacksArchive?: boolean;

@@ -2,8 +2,8 @@
  * Web worker that loads a trace: fetches its pages, decodes them into columns, and keeps the bytes to serve requests
  * for individual spans. It posts a partial trace early, so that the first rows appear quickly.
  *
- * A log record can be on any page, so a trace with records is decoded again once all its pages are joined. Joining
- * preserves the order of spans, so span indexes in the partial trace remain valid.
+ * A log record can be on any page, so a trace with log records is decoded again after the last page, once they have
+ * been joined to their spans. Joining preserves span order, so span indexes in the partial trace remain valid.
  */
 import { listPartialReasons } from '../../src/common/partial-reasons.ts';
 import { joinRecords } from '../../src/otlp/logs/record-joiner.ts';

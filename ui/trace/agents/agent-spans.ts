@@ -23,7 +23,7 @@ interface CallMarker {
 /** Keyed by the length of the attribute's key. */
 type CallMarkers = ReadonlyMap<number, readonly CallMarker[]>;
 
-/** Indexes the attributes that identify a model or tool call, and `otherKeys`. */
+/** Returns markers for the attributes that identify a model or tool call, plus one for each of `otherKeys`. */
 const indexMarkers = (otherKeys: readonly string[]): CallMarkers =>
   Map.groupBy(
     [

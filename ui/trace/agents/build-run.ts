@@ -63,7 +63,7 @@ export function buildAgentRun(columns: SpanColumnTable, maxBytes: number): Agent
 const isCall = ({ model, tool, said }: ConversationStep): boolean =>
   model !== null || tool !== null || said.length === 0 || said.some(({ role }) => role === 'assistant');
 
-/** Runs a job that yields between time slices. A worker has no other work to yield to. */
+/** Runs a time-sliced generator without pausing, because a worker has no other work to yield to. */
 export function runToCompletion<Result>(generator: Generator<void, Result, void>): Result {
   for (;;) {
     const { done, value } = generator.next();

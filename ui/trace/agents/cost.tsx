@@ -9,7 +9,7 @@ type PricedUsage = Pick<ModelUsage, 'model' | 'cost'> & {
 };
 
 export interface TracesUsage {
-  /** The `value` of each entry is a trace ID. */
+  /** Usage grouped by trace. The `value` of each entry is its trace ID. */
   readonly usage: readonly ModelUsage[];
   /** Whether the query timed out before all calls were counted. */
   readonly isPartial: boolean;
@@ -50,6 +50,7 @@ export function CostSummary(props: TraceSelection) {
   return <>{value === null ? null : describeCost(value.usage, value.isPartial) || null}</>;
 }
 
+/** `read` and `written` are the input and output token counts. */
 const hasNoTokens = ({ unpriced: { read, written } }: PricedUsage): boolean => read === 0 && written === 0;
 
 /** Returns a sentence such as `Estimated cost: $0.0071.` With `isPartial`, the cost is stated as a lower bound. */

@@ -116,7 +116,7 @@ function toContent(part: MessagePart): LineContent[] {
 
 const maxPreviewChars = 200;
 
-/** `preview` is shown next to the title while the section is collapsed. */
+/** Creates a collapsible section. `preview` is shown next to the title while the section is collapsed. */
 const createFold = (title: string, content: readonly LineContent[], preview = content): LineContent => ({
   kind: 'fold',
   title,

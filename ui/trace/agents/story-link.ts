@@ -1,4 +1,4 @@
-/** Selects all turns of a conversation. */
+/** The query condition that selects all turns of a conversation, and the link to the page that shows them. */
 import { formatUrl } from '../../router.ts';
 import { formatQueryValue } from '../../search-box/query-syntax.ts';
 

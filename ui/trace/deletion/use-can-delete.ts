@@ -5,7 +5,7 @@ import { tokenVersion } from '../../token.ts';
 
 type Permission = 'allowed' | 'denied' | 'unknown';
 
-/** Older nodes do not have the route. Any other error may be temporary. */
+/** Errors that count as a denial. Older nodes lack the route and return `not-found`. Other errors may be temporary. */
 const denialCodes = ['not-found', 'forbidden', 'unauthenticated'];
 
 /** Returns false until the node has responded. Retries after a temporary error. */

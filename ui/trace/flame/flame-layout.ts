@@ -33,9 +33,11 @@ export function computeFlameLayout(trace: Trace, rows: TraceRows): FlameLayout {
   const childBoxes: SubtreeBox[][] = Array.from({ length: rows.count + 1 }, () => []);
   /** Each row's distance from the top of its parent row, in steps. */
   const offsetSteps = new Int32Array(rows.count);
+  /** An expanded group has no box of its own, because its members are drawn instead. */
   const isDrawn = (row: number): boolean => rows.size[row] === 1 || rows.isOpen[row] === false;
   // Children follow their parent, so a reverse scan lays out each subtree before its parent.
   for (let row = rows.count - 1; row >= 0; row -= 1) {
+    // Skip untraced gaps.
     if (rows.size[row] === 0) continue;
     const ownSteps = isDrawn(row) ? boxSteps : 0;
     const boxes = childBoxes[row] ?? [];

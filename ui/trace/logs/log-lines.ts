@@ -31,7 +31,7 @@ export function parseLogLines(body: string): ParsedLogs | null {
   return lines === undefined ? null : { lines: lines.sort(compareByTime), warning: findWarning(value) };
 }
 
-/** Loki and Elasticsearch return partial results with status 200. */
+/** Returns why the result is partial, or null. Loki and Elasticsearch return partial results with status 200. */
 function findWarning(response: unknown): string | null {
   const warnings = getField(response, 'warnings');
   if (isJsonObject(getField(response, 'data')) && Array.isArray(warnings) && warnings.length > 0)
@@ -66,7 +66,7 @@ function parseLokiLines(value: unknown): LogLine[] | null {
     .flatMap((line) => (Array.isArray(line) ? [{ timeNs: parseTime(line[0]), text: toPlainText(line[1] ?? '') }] : []));
 }
 
-/** A response may also contain other arrays, such as warnings. An empty array is a valid result. */
+/** Picks the array of log entries from among a response's other arrays, such as warnings. It may be empty. */
 function findEntries(value: unknown): readonly JsonObject[] | undefined {
   const lists = findObjectLists(value, maxDepth);
   const entries =

@@ -44,7 +44,7 @@ export function SpanLogs({ url }: { readonly url: string }) {
 }
 
 function fetchLogsInWorker(url: string, signal: AbortSignal): Promise<LogResult> {
-  // The node derives the worker's content security policy from `connect`.
+  // The node derives the worker's content security policy from the `connect` parameter.
   const workerUrl = `${script}${script.includes('?') ? '&' : '?'}connect=${encodeURIComponent(new URL(url).origin)}`;
   const worker = new Worker(toTrustedScriptUrl(workerUrl), { type: 'module' });
   const result = new Promise<LogResult>((resolve, reject) => {

@@ -126,6 +126,7 @@ export class JsonIndex {
    * end.
    */
   #decodeString(startOffset: number, endOffset: number): string {
+    // Drop an escape sequence that was cut off by truncation.
     const content = this.text
       .slice(startOffset + 1, endOffset - 1)
       .replace(/(?<!\\)((?:\\\\)*)\\(?:u[\da-fA-F]{0,3})?$/, '$1');

@@ -41,6 +41,7 @@ export function formatSql(text: string): string {
   const openParentheses: boolean[] = [];
   return text
     .replaceAll(sqlTokenPattern, (token, ...rest) => {
+      // `rest` ends with the match offset, the input string and the named groups.
       const { condition, clause } = rest.at(-1) as { readonly condition?: string; readonly clause?: string };
       if (token === '(') {
         subqueryPattern.lastIndex = rest.at(-3) as number;

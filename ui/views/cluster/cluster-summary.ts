@@ -136,6 +136,7 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
   // Most elections finish before a note could be read.
   const isBriefElection = leader === null && (stalledMs ?? 0) < electionGraceMs;
   return [
+    // `applicants` lists the nodes that are waiting to be added to the cluster.
     ...applicants.map(({ id: node, peer }) =>
       voterSets.flat().includes(node)
         ? `${node} has lost its data. It is restored from the other nodes once they have a quorum.`
@@ -160,7 +161,7 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
 
 /**
  * Returns the configured voters that are connected but do not count toward a write quorum, because they lost their data
- * or their disk is full.
+ * or their disk is full (the level `reserve`).
  */
 export const getImpairedVoters = (cluster: ClusterInfo): ReadonlySet<string> =>
   new Set(

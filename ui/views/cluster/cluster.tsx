@@ -56,6 +56,7 @@ export function ClusterView() {
   const [selectedRow, setSelectedRow] = useState(0);
   const [isConfirming, setIsConfirming] = useState(false);
   const members = snapshot?.status.members ?? [];
+  // The `gone` parameter lists the nodes that are marked as failed in the simulator.
   const simulatedDown = new Set((currentLocation.value.parameters['gone'] ?? '').split(',').filter((id) => id !== ''));
   const toggleSimulatedFailure = (id: string): void => {
     const nextDownNodes = simulatedDown.has(id)

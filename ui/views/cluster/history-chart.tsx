@@ -17,7 +17,7 @@ import {
 
 const chartHeightPx = 72;
 
-/** Width of a gap's label, in percent of the chart's width. */
+/** Width of the label of a leaderless gap, in percent of the chart's width. */
 const labelWidthPercent = 7;
 
 /** The possible window lengths. The chart uses the shortest one that covers the node's history. */

@@ -242,7 +242,7 @@ function BreakdownRow({
   );
 }
 
-/** Extends to the right if A took longer. */
+/** A bar that extends right from the center if A took longer, and left if B did. */
 function DeltaBar({
   deltaNs,
   maxDeltaNs,

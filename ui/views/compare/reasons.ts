@@ -1,5 +1,5 @@
 /**
- * Explains why one of two traces was slower or failed. A reason is an attribute that only this trace has, and that is
+ * Explains why one of two traces was slower or failed. A reason is an attribute that the other trace lacks, and that is
  * also more common among slow or failed traces in general. Uniqueness alone proves little, because every trace has its
  * own IDs.
  */

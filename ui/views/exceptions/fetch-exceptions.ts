@@ -86,7 +86,7 @@ export async function fetchExceptions(
   };
 }
 
-/** TraceQL's label for a missing attribute. */
+/** The label value that TraceQL reports for a missing attribute. */
 const missingLabel = 'nil';
 
 function getLabels({ labels }: MetricSeries): readonly (string | null)[] {

@@ -5,12 +5,13 @@ import { groupOrders, sumCalls } from '../../../src/common/group-orders.ts';
 import { pluralize } from '../../format.ts';
 import { isSignificantlySlower } from '../services/significance.ts';
 
-/** Returns the fraction of the spans from which the counts were estimated, or 1 if they were not. */
+/** Returns the fraction of the spans from which the counts were estimated, or 1 if there was no sampling. */
 export const getSampledFraction = ({ counted }: GroupsResponse): number =>
   typeof counted === 'object' && 'share' in counted ? counted.share : 1;
 
 /** `key` is the field or attribute that the spans are grouped by. */
 export function describeGroups(response: GroupsResponse, key: string, periodLabel: string): string {
+  // `others` covers the spans with unlisted values, and `without` those that lack the key.
   const { groups, others, without, counted, more } = response;
   const isExact = counted === 'all';
   if (groups.length === 0 && others === null) {

@@ -38,6 +38,7 @@ interface Row {
 }
 
 export function GroupsView() {
+  // `over` and `upTo` bound the span duration.
   const { q = '', by = 'service', over = null, upTo = null } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
   const sortProps = getSortProps(groupOrders, 'calls');

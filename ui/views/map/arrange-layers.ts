@@ -6,7 +6,7 @@
 /** A vertex that occupies space in a layer: a service, an edge label, or a dummy vertex for edges that pass through. */
 export interface LayoutVertex {
   readonly layer: number;
-  /** Includes the surrounding margin. */
+  /** The extent along the layer, including the surrounding margin. */
   readonly size: number;
   /** True for edge labels and pass-through vertices, and false for services. */
   readonly isDummy: boolean;

@@ -9,6 +9,7 @@ import { type LayeredService, assignLayers } from './assign-layers.ts';
 /** The space that each kind of vertex occupies in its layer, in px. */
 export interface VertexSizes {
   readonly node: number;
+  /** A dummy vertex, through which an edge crosses the layer. */
   readonly line: number;
   /** Null if edges have no labels. The edges of a service are then bundled up to the layer of each target. */
   readonly label: number | null;

@@ -36,6 +36,7 @@ interface LayoutStyle {
   /** Approximate width of a character. `namePadding` is the node's width apart from the name. */
   readonly charWidth: number;
   readonly namePadding: number;
+  /** Maximum width of a node. */
   readonly maxWidth: number;
   readonly nodeHeight: number;
   /** Spacing within a layer and between layers. `line` is the width reserved for a passing edge. */

@@ -26,6 +26,7 @@ export function dropApportionedErrors(map: ServiceMap): ServiceMap {
   const addresses = new Set(map.nodes.filter(({ kind }) => kind === 'outside').map(({ name }) => name));
   return {
     ...map,
+    // `about` marks an edge whose counts are estimates.
     edges: map.edges.map((edge) => (edge.about === true && addresses.has(edge.from) ? { ...edge, errors: 0 } : edge)),
   };
 }

@@ -9,6 +9,7 @@ export interface Size {
   readonly height: number;
 }
 
+/** The initial scale lies between `readable` and `start`. The user can then zoom between `min` and `max`. */
 const scaleLimits = { min: 0.15, readable: 0.75, start: 1.3, max: 3 } as const;
 /** On a wider screen, the map starts magnified. */
 const referenceWidthPx = 1_800;

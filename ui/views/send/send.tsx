@@ -91,6 +91,7 @@ async function sendSampleTrace(): Promise<string> {
     spanId: isRoot ? rootId : generateHexId(8),
     ...(isRoot ? {} : { parentSpanId: rootId }),
     name,
+    // SPAN_KIND_INTERNAL or SPAN_KIND_CLIENT.
     kind: isRoot ? 1 : 3,
     startTimeUnixNano: `${Math.round((performance.timeOrigin + fromMs) * 1e3)}000`,
     endTimeUnixNano: `${Math.round((performance.timeOrigin + fromMs + durationMs) * 1e3)}000`,

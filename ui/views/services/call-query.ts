@@ -11,6 +11,7 @@ export interface CallFilter {
   readonly isCalled: boolean;
   /** Null selects all incoming calls. */
   readonly operation: { readonly name: string; readonly kind: string; readonly to?: string } | null;
+  /** Whether to select only failed calls. */
   readonly isFailed?: boolean;
 }
 

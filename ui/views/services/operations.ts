@@ -20,6 +20,7 @@ export interface ServiceRates {
   readonly rates: TrimmedRates;
   /** All incoming calls or, for a service that receives none, all of its spans. */
   readonly overall: RateSeries;
+  /** Whether the service receives any calls. */
   readonly isCalled: boolean;
 }
 
@@ -80,7 +81,7 @@ export function buildOperationRows(
   );
 }
 
-/** The URL parameters that identify the selected row. */
+/** The URL parameters that identify the selected row: its operation name, span kind and called address. */
 export interface OperationParameters {
   readonly op?: string | undefined;
   readonly kind?: string | undefined;

@@ -23,7 +23,7 @@ export interface CallRates {
   readonly fromMs: number;
   readonly stepMs: number;
   readonly series: readonly RateSeries[];
-  /** Absent on nodes older than version 0.4.0. */
+  /** The accuracy of the counts. Absent on nodes older than version 0.4.0. */
   readonly counted?: CountAccuracy;
   /** The time in ms from which the counts are complete, or null if all of them are. */
   readonly summarisedFrom: number | null;
@@ -104,7 +104,7 @@ export function trimRates(rates: CallRates, nowMs: number, period?: ViewPeriod):
   };
 }
 
-/** A shorter time would turn the first few calls into a huge rate. */
+/** The minimum divisor of a rate. A shorter time would turn the first few calls into a huge rate. */
 const minCoveredMs = 10_000;
 
 /**

@@ -46,7 +46,7 @@ import { type CallFilter, buildCallQuery, buildStepTracesLink } from './call-que
 import { fetchVersionRates, findDeployments, getVersionLifetimes } from './versions.ts';
 
 const pollIntervalMs = 30_000;
-/** A busy node may time out on the first requests for the map. */
+/** The poll interval until the map has loaded. A busy node may time out on the first requests for it. */
 const mapRetryMs = 3_000;
 
 export function ServiceView({ path }: ViewProps) {

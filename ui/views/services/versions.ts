@@ -7,7 +7,7 @@ import { type CallRates, sumValues } from './rates.ts';
 export const fetchVersionRates = (service: string, period: QueryParameters, signal: AbortSignal): Promise<CallRates> =>
   getJson(`/api/v1/services/${encodeURIComponent(service)}/red`, { ...period, by: 'version' }, signal);
 
-/** The times between which each version was running. */
+/** The times between which each version was running. `value` is the version. */
 export interface VersionLifetimes {
   readonly values: readonly { readonly value: string; readonly firstMs: number; readonly lastMs: number }[];
 }
@@ -31,7 +31,7 @@ export function getVersionLifetimes({ series, fromMs, stepMs, summarisedFrom, mo
     .filter(({ name, calls }) => name !== '' && calls.some(isActive))
     .map(({ name, calls }) => {
       const [first, last] = [calls.findIndex(isActive), calls.findLastIndex(isActive)];
-      /** Whether the version, at its usual share of the service's spans, is unlikely to have missed this many. */
+      /** Whether, given the version's usual share of the spans, it is unlikely to have sent none of so many. */
       const isAbsent = (spansWhileSilent: number, spansWhileActive: number): boolean =>
         (1 - sumValues(calls) / spansWhileActive) ** spansWhileSilent < maxAbsenceProbability;
       const hasStarted = isAbsent(sumSteps(totals, 0, first), sumSteps(totals, first));

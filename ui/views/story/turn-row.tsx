@@ -21,7 +21,7 @@ export const buildTraceLink = ({ traceId, steps }: StoryTrace, spanId?: string):
 
 interface TurnRowProps {
   readonly trace: StoryTrace;
-  /** Numbered from 1. Ignored unless the trace is an agent's turn. */
+  /** The turn number, starting at 1. Ignored unless the trace is an agent's turn. */
   readonly turn: number;
   /** In US dollars, or null if no price is known. */
   readonly cost: number | null;

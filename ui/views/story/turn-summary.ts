@@ -22,6 +22,7 @@ export interface TurnSummary {
   /** The error of the last model call, or null if it succeeded. */
   readonly modelError: string | null;
   readonly evaluations: readonly Evaluation[];
+  /** The first rewrite of the message history in this turn, or null if there was none. */
   readonly rewritten: TurnStep['rewritten'];
 }
 

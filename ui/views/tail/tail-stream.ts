@@ -6,6 +6,7 @@ import type { TraceOverview } from '../../../src/common/api-types.ts';
 /** A message from `GET /api/v1/tail`. */
 export interface TailMessage {
   readonly traces: readonly TraceOverview[];
+  /** Number of matching traces that sampling left out. */
   readonly skipped: number;
   /** Whether the node could not keep up. */
   readonly truncated?: boolean;
@@ -72,7 +73,7 @@ export function getSamplingRatio({ recentCounts }: TailState): number {
   return shownCount === 0 ? 1 : (shownCount + skippedCount) / shownCount;
 }
 
-/** The last log position received. Any node can resume the stream from it. */
+/** The last Raft log position received. Any node can resume the stream from it. */
 export const resumeCursor = signal<string | null>(null);
 
 /** Whether the stream has been lost or rejected, and is being retried. */

@@ -38,7 +38,7 @@ export interface Differences {
   readonly differences: readonly Difference[];
   /** Whether only a sample of the traces was compared. */
   readonly sampled: boolean;
-  /** Present if only the size limit of the baseline made the result a sample. */
+  /** Set if the result is a sample only because the baseline reached its size limit. */
   readonly baselineCapped?: boolean;
 }
 

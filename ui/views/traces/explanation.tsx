@@ -34,6 +34,7 @@ export interface TraceGroup {
    * missing call is not reported as a cause.
    */
   readonly hasFailed?: boolean;
+  /** Request parameters that select the group. `alike` restricts the baseline to traces with the same operations. */
   readonly parameters: Partial<DurationRange> & Partial<Readonly<Record<'slow' | 'failed' | 'alike', 'true'>>>;
 }
 

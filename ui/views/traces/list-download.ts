@@ -42,6 +42,7 @@ interface DownloadResult {
 /** For a list of spans, stops as soon as the top matching spans across all traces are known. */
 async function fetchTraces(criteria: SearchCriteria): Promise<DownloadResult> {
   const traces: RankedTrace[] = [];
+  // The `matching` parameter is the number of matching spans to return with each trace.
   const matching = criteria.isSpanList === true ? maxDownloadRows : null;
   const parameters = { ...buildSearchParameters(criteria), limit: maxDownloadRows, matching };
   const controller = new AbortController();

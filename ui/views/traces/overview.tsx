@@ -35,7 +35,7 @@ const ReleaseMarkers = lazy(async () => (await import('./release-markers.tsx')).
 
 /** Fewer steps would make the cells too wide. */
 const minSteps = 6;
-/** Fewer traces could share attributes by chance. */
+/** The minimum size of the failed group. Fewer traces could share attributes by chance. */
 const minFailedTraces = 4;
 /** The slow group is the top 5%, so this gives it at least four traces. */
 const minTracesForSlowGroup = 80;

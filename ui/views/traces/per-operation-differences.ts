@@ -34,7 +34,10 @@ export interface ComparisonApi {
   readonly fetchOperations: () => Promise<Pick<GroupsResponse, 'groups'>>;
 }
 
-/** The group of traces that is compared with the rest. */
+/**
+ * The group of traces that is compared with the rest. `chosen` is the traces in the selected duration range, and
+ * `found` is those that match the query. The values appear in URLs.
+ */
 export type TraceGroupId = 'slow' | 'failed' | 'chosen' | 'found';
 
 /** Each operation needs a request that can take up to a second. */

@@ -27,6 +27,7 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
       ? []
       : [correctedQuery, ...(isUnverified ? [correctedQuery.replace(`*=${invalidText}`, `text:${invalidText}`)] : [])];
   const corrections = verifiedQueries.length > 0 ? verifiedQueries : isGuess && isLoading ? [] : unverifiedQueries;
+  /** Whether the user pressed Enter before the corrections had loaded. */
   const isEnterPending = useRef(false);
   const acceptFirstCorrection = (): void => {
     const [firstCorrection] = corrections;

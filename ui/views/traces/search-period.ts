@@ -29,7 +29,7 @@ const hasNoSpanConditions = (query: string): boolean =>
 export const ensureSpanCondition = (query: string): string =>
   hasNoSpanConditions(query) ? `root ${query}`.trim() : query;
 
-/** Whether the query counts at most one span per trace, because its first group requires the root. */
+/** Whether the query counts at most one span per trace, because its first `{...}` group requires the root span. */
 export function isRootOnlyQuery(query: string): boolean {
   const [group = ''] = ensureSpanCondition(query).replace(/^\{/, '').split('}');
   return splitQuery(group).includes('root') && !hasAlternatives(group);

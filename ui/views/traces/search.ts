@@ -19,6 +19,7 @@ export interface PageTrailer {
   readonly next: string | null;
   /** Whether the search timed out. */
   readonly truncated?: boolean;
+  /** Whether older traces in the searched range have expired. */
   readonly expired?: boolean;
   /** Archive files that this page or an earlier one could not read. */
   readonly skippedFiles?: readonly { readonly name: string }[];

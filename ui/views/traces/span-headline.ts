@@ -1,4 +1,4 @@
-/** Returns the headline of the span list. The chart counts the same spans. */
+/** The headline of the span list. The chart counts the same spans. */
 import { parseDurationRange, sumHistogram } from '../../charts/heatmap-grid.ts';
 import { capitalize, pluralize } from '../../format.ts';
 import {

@@ -1,5 +1,6 @@
 /**
- * The duration of a trace as its caller experienced it: that of the root span. Asynchronous work can continue after it.
+ * The duration of a trace as its caller experienced it, which is the root span's duration. Asynchronous work can
+ * continue after the root span ends.
  */
 import type { TraceOverview } from '../../../src/common/api-types.ts';
 

@@ -47,6 +47,7 @@ export function groupConversations(traces: readonly TurnTrace[], usageRows: read
       const totals = conversation === null ? undefined : usageByConversation.get(conversation);
       const tokens = conversationTurns.reduce((sum, turn) => sum + turn.tokens, 0);
       const costs = conversationTurns.flatMap(({ cost }) => cost ?? []);
+      // `read` and `written` are input and output tokens. Ignore totals that are lower than those of the loaded turns.
       const hasTotals = totals !== undefined && totals.read + totals.written >= tokens;
       return {
         key,

@@ -1,4 +1,4 @@
-/** Converts a query to groups in braces, so that it can be combined with other groups. */
+/** Rewrites a query as `{...}` groups, so that it can be combined with other groups. */
 import { hasAlternatives, literalPattern, splitQuery } from '../../search-box/query-syntax.ts';
 
 const isOr = (operand: string): boolean => /^or$/i.test(operand);

@@ -31,7 +31,7 @@ export interface UsageSummary extends UsageTotals {
 }
 
 export interface UsageRow extends UsageSummary {
-  /** Null for calls that lack the attribute. */
+  /** The model, agent, tool, user or conversation of the row. Null for calls that lack the attribute. */
   readonly value: string | null;
   /** Null if there are too many rows for the node to return time series. */
   readonly overTime: Pick<UsageSeries, 'calls' | 'errors' | 'tokens'> | null;

@@ -17,6 +17,10 @@ interface UsageColumn {
   readonly renderCell: (row: UsageRow, failedQuery: string | null) => ComponentChildren;
 }
 
+/**
+ * These IDs appear in the `sort` URL parameter. `read` and `written` are input and output tokens, and `took` is the
+ * total duration.
+ */
 type ColumnId = 'calls' | 'errors' | 'read' | 'cached' | 'written' | 'cost' | 'mean' | 'took';
 const columns: Readonly<Record<ColumnId, UsageColumn>> = {
   calls: { label: 'Calls', getSortValue: ({ calls }) => calls, renderCell: ({ calls }) => formatCount(calls) },
