@@ -61,7 +61,7 @@ let tenant: string | null = null;
 export function setTenant(newTenant: string | null): void {
   tenant = newTenant;
 }
-/** Returns the selected tenant, or several that are separated by `|`. Null leaves the choice to the node. */
+/** Returns the selected tenant, or several separated by `|`. If null, the node chooses the tenant. */
 export const getTenant = (): string | null => tenant;
 
 /** Registers the listener for error responses. */
@@ -91,7 +91,7 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
   let response: Response;
   try {
     const authorization = requestToken === null ? {} : { authorization: `Bearer ${requestToken}` };
-    // `fetch` rejects some characters in a header. Escaped, they reach the node, which reports the invalid name.
+    // `fetch` rejects some characters in a header. Escape them, so that the node reports the invalid name.
     const selection = tenant === null ? {} : { [tenantHeader]: tenant.split('|').map(encodeURIComponent).join('|') };
     const headers = { ...authorization, ...selection, ...options.headers };
     response = await fetch(proxyPath + path, { ...options, headers });

@@ -33,6 +33,7 @@ export interface ClusterMember {
   readonly lastIndex: number | null;
   /** Number of committed entries that the member is missing. */
   readonly behind: number | null;
+  /** Time since the member last had all committed entries. */
   readonly behindMs: number | null;
   readonly disk: {
     readonly freeBytes: number;
@@ -54,10 +55,12 @@ export interface ClusterInfo {
   readonly appliedIndex: number;
   readonly commitIndex: number;
   readonly lastIndex: number;
+  /** When the leader was elected, on its wall clock. */
   readonly leaderSinceMs: number | null;
   /** How long commits have been stalled, or null if they are not. */
   readonly stalledMs: number | null;
   readonly acks: AckStats | null;
+  /** A sampled write: how long after its append it was committed, and durable on each node. */
   readonly lastWrite: {
     readonly index: number;
     readonly committedMicros: number;
@@ -69,6 +72,7 @@ export interface ClusterInfo {
   readonly applicants: readonly { readonly id: string; readonly peer: string }[];
   /** Members that may still hold unreplicated spans from AP mode. */
   readonly unsettled: readonly string[];
+  /** A description of a clock problem and its remedy, or null. */
   readonly clockAlarm: string | null;
 }
 

@@ -46,7 +46,7 @@ export function withParameters({ path, parameters }: UiLocation, changes: Parame
   return { path, parameters: Object.fromEntries(entries) };
 }
 
-/** Adds the page's tenant to a location within the UI. Only `switchTenant` in tenant.ts leaves the tenant. */
+/** Adds the page's tenant to a location within the UI. Only `switchTenant` in tenant.ts changes the tenant. */
 export const withCurrentTenant = (target: UiLocation): UiLocation =>
   withParameters(target, { tenant: currentLocation.peek().parameters['tenant'] ?? null });
 

@@ -39,7 +39,7 @@ export function createFrameScheduler(draw: () => void): { request: () => void; c
   };
 }
 
-/** Calls `draw` in the frame after each render and each resize of `element`. The result requests another frame. */
+/** Calls `draw` in the frame after each render or resize of `element`. Returns a function to request a redraw. */
 export function useRedraw(element: RefObject<Element | null>, draw: () => void): () => void {
   const latestDraw = useRef(draw);
   latestDraw.current = draw;

@@ -11,12 +11,14 @@ export interface TraceHistogram {
   readonly stepMs: number;
   /** Number of matches in each step. */
   readonly counts: readonly number[];
+  /** Number of failed matches in each step. */
   readonly errors: readonly number[];
   /** `durations[step][k]` counts the matches with a duration in (2^(k-1), 2^k] ns. */
   readonly durations: readonly (readonly number[])[];
   readonly errorDurations: readonly (readonly number[])[];
   /** Counts are incomplete for spans that started before this time, in ns. Null if all spans were counted. */
   readonly searchedTo: string | null;
+  /** Whether the counts are exact, bounded or estimated from a sample. */
   readonly counted: CountAccuracy;
   /** Set on a partial result that will be followed by another. */
   readonly isPart?: true;

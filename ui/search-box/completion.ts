@@ -29,7 +29,8 @@ export function getWordBeforeCaret(query: string, caret: number): PartialWord {
 
 const maxSuggestions = 9;
 /**
- * The suggestion for each kind of condition. Null if the kind is never typed, or is suggested together with a value.
+ * The suggestion for each kind of condition. Null if users never type that kind, or if it is suggested together
+ * with a value.
  */
 export const suggestionsByKind: Readonly<Record<string, Suggestion | null>> = {
   service: { text: 'service:', description: 'Service name' },

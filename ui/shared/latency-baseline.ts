@@ -28,8 +28,8 @@ export async function fetchBaselines(
 }
 
 /**
- * Returns the baseline with the same span kind and a target address that appears among the span's attribute values.
- * Falls back to the baseline without an address.
+ * Returns the baseline with the same span kind and a target address (`to`) that appears among the span's attribute
+ * values. Falls back to the baseline without an address.
  */
 export function findBaseline(
   baselines: readonly OperationBaseline[],

@@ -72,8 +72,8 @@ export class BlockReader {
   /** The encoded list of exports (see `encodeExports`). Empty in blocks written by earlier versions. */
   readonly exportList: Uint8Array;
   /**
-   * The sections that this class does not parse. Except for the record count, they stay valid when spans are removed,
-   * so a rewrite copies them unchanged.
+   * The sections that this class does not parse. Except for the count of log records, they stay valid when spans are
+   * removed, so a rewrite copies them unchanged.
    */
   readonly otherSections: readonly Section[];
   /** The last frame, cached after decompression. It holds the scopes, and may also hold slices. */

@@ -96,8 +96,8 @@ export function getSeriesLabels(
 }
 
 /**
- * The table format. Format 1 has a duration histogram per series. Format 2 has one per series and minute, and also
- * distinguishes series by service version and called address.
+ * The format of a summary's table. Format 1 has a duration histogram per series. Format 2 has one per series and
+ * minute, and also distinguishes series by service version and called address.
  */
 export type SummaryFormat = 1 | 2;
 

@@ -1,4 +1,4 @@
-/** The data that the index extracts from a log entry. */
+/** The data that the trace index extracts from a Raft log entry. */
 import type { Codec } from '../../platform/codec.ts';
 import type { Entry } from '../../raft/types.ts';
 import { BlockReader } from './block-reader.ts';

@@ -53,6 +53,7 @@ export interface SeriesSource {
   readonly bits: Uint8Array;
   readonly longestNs: Float64Array;
   readonly frames: Uint8Array;
+  /** Per series: its histogram is stored for the buckets [firstBucket, endBucket). */
   readonly firstBucket: Uint8Array;
   readonly endBucket: Uint8Array;
   /** The duration histograms: `durationBucketCount` consecutive counts per series. */

@@ -1,4 +1,4 @@
-/** The labels of a series, and the byte that packs all of them except the names. */
+/** The labels of a series, and the byte that packs all of them except the tenant, service and operation. */
 import { defaultTenant } from '../../common/tenants.ts';
 import { rootBit, statusBit } from './summary-constants.ts';
 

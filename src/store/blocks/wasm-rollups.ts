@@ -63,6 +63,7 @@ export function readWasmRollups(
     longest[id] = Math.max(longest[id] as number, toDurationStep(longestNs));
     frames[id] = (frames[id] as number) | view.getInt32(offset + 24, true);
   }
+  // Each code identifies a non-empty histogram bucket: its row, followed by `fineBucketBits` bits of bucket number.
   const codes = new Uint32Array(view.buffer, wasm.codes.value, codeCount);
   const [bucketsEnd, bucket] = [new Uint32Array(rowCount), new Uint16Array(codeCount)];
   for (let offset = 0; offset < codeCount; offset += 1) {

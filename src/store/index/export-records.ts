@@ -5,7 +5,10 @@ import type { ResentSpans } from './recent-exports.ts';
 
 const resentItemBytes = 20;
 
-/** Encodes the record at `resentSpansKey`. Per item: block index u64, original block index u64, span count u32. */
+/**
+ * Encodes the record at `resentSpansKey`. Per item: the block's log index u64, the original block's log index u64,
+ * span count u32.
+ */
 export function encodeResentSpans(resentSpans: readonly ResentSpans[]): Uint8Array {
   const bytes = new Uint8Array(resentSpans.length * resentItemBytes);
   const view = toDataView(bytes);
@@ -36,7 +39,7 @@ export interface BlockExports {
 
 const blockExportsHeaderBytes = 20;
 
-/** Encodes the record at `exportsKey`. Per block: index u64, time u64, list length u32, export list. */
+/** Encodes the record at `exportsKey`. Per block: log index u64, time u64, list length u32, export list. */
 export function encodeBlockExports(blocks: readonly BlockExports[]): Uint8Array {
   return Buffer.concat(
     blocks.flatMap(({ block, timeMs, exportList }) => {

@@ -1,5 +1,5 @@
 /**
- * Digests of an index's contents that do not depend on window boundaries. Nodes that have the same traces in the same
+ * Digests of the trace index's contents, independent of window boundaries. Nodes that have the same traces in the same
  * blocks, and the same spans in the same minutes, compute the same digests. Each digest is a sum of hashes, so order
  * does not matter. The digests detect corruption and bugs, but not tampering.
  */

@@ -87,6 +87,7 @@ export function parseFlushKey(key: Uint8Array): number | null {
 export interface FlushRecord {
   readonly clusterId: string;
   readonly incarnation: string;
+  /** The last log entry that the index on disk covers. */
   readonly applied: LogIndex;
   /** The hash of the entry at `applied`, which must match the log. */
   readonly hash: EntryHash;
@@ -150,7 +151,7 @@ export class StoredWindow {
   replacement: { readonly shardBytes: number } | null = null;
   /** Null if the window uses trace signatures on disk instead (see trace-signatures.ts). */
   #bloomFilter: BloomFilter | null;
-  /** One bit per bucket, set if the bucket is not empty. A missing record for such a bucket means corruption. */
+  /** One bit per posting bucket, set if it is not empty. A missing record for such a bucket means corruption. */
   readonly #bucketBitmap: Uint8Array;
 
   constructor(number: number, fields: WindowRange & { filter: BloomFilter; buckets: Uint8Array }) {

@@ -117,7 +117,7 @@ export class IndexWindow {
     for (const spans of resentSpans) this.#resentSpans.push(spans);
   }
 
-  /** See `RollupAccumulator.snapshot`. */
+  /** Captures the current rollups. The returned function builds them lazily (see `RollupAccumulator.snapshot`). */
   snapshotRollups(): () => WindowRollups {
     this.#mergePendingSummaries();
     return this.#rollups.snapshot();

@@ -1,6 +1,6 @@
 /**
  * Rollups for part of a window. They are needed when the log starts inside the window, or when a caller needs only the
- * entries after a given index. Blocks cannot be subtracted from a window's rollups, so partial rollups
+ * entries after a given log index. Blocks cannot be subtracted from a window's rollups, so partial rollups
  * are recomputed from the remaining blocks. The last result is cached, because the log starts in the same window until
  * the next trim, and every long-range query needs that window.
  */

@@ -3,7 +3,7 @@
  * (rule F2 in docs/protocol.md). A bucket is immutable once written.
  *
  * Per trace, in ascending order: the upper 40 bits of its fingerprint (the bucket number supplies the rest), the number
- * of entries, and their indexes. Indexes are delta-encoded, starting from the window's first entry.
+ * of entries, and their log indexes, which are delta-encoded starting from the window's first entry.
  */
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
@@ -18,7 +18,7 @@ export const getPostingBucket = (fingerprint: Fingerprint): number => fingerprin
 
 export interface Posting {
   readonly fingerprint: Fingerprint;
-  /** Strictly ascending, and none below the window's first index. */
+  /** Strictly ascending, and none before the window's first entry. */
   readonly indices: readonly LogIndex[];
 }
 

@@ -43,7 +43,7 @@ interface Snapshot {
 
 export class RollupAccumulator {
   readonly #strings = new NameTable();
-  // `Snapshot` describes the contents of these tables.
+  // Each table assigns IDs to the pairs that the `Snapshot` field of the same name describes.
   readonly #deployments = new PairTable();
   readonly #operations = new PairTable();
   readonly #series = new PairTable();

@@ -72,7 +72,7 @@ export interface TraceIndexOptions extends IndexStoreOptions {
   readonly windowTraces?: number;
   readonly windowMs?: number;
   readonly windowBytes?: number;
-  /** The thresholds of `maybeFlush`. */
+  /** `maybeFlush` flushes at this many unflushed entries, after this much time, or at this many full windows. */
   readonly flushEntries?: number;
   readonly flushMs?: number;
   readonly flushWindows?: number;
@@ -82,7 +82,7 @@ export interface TraceIndexOptions extends IndexStoreOptions {
   readonly maxFilterBytes?: number;
 }
 
-/** The index and hash of the last entry that an index covers. */
+/** The log index and hash of the last entry that a trace index covers. */
 export interface AppliedPosition {
   readonly applied: LogIndex;
   readonly hash: EntryHash;
@@ -101,7 +101,7 @@ export class TraceIndex {
   #firstWindow = 0;
   /** The first window according to the newest flush record. */
   #durableFirstWindow = 0;
-  /** All entries up to this index are trimmed. */
+  /** All entries up to this log index are trimmed. */
   #trimmedThroughIndex: LogIndex = emptyPosition.applied;
   #recentExports = new RecentExportTracker();
   #flushedPosition: AppliedPosition | null = null;

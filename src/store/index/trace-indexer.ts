@@ -65,8 +65,8 @@ export class TraceIndexer {
   readonly #backfill: SummaryBackfill;
   readonly #partialRollups: PartialRollupCache;
   /**
-   * All committed entries through this index have been applied or have expired. During a rebuild, the trace index may
-   * still lack some of them.
+   * All committed entries through this log index have been applied or have expired. During a rebuild, the trace index
+   * may still lack some of them.
    */
   #appliedIndex: LogIndex;
   /** The newest base passed to `installBase` that was beyond the applied index. The log may not have stored it yet. */
@@ -127,17 +127,17 @@ export class TraceIndexer {
     return this.#appliedIndex;
   }
 
-  /** See `TraceIndex.first`. */
+  /** The first entry that the trace index covers, or will cover. */
   get first(): LogIndex {
     return this.#index.first;
   }
 
-  /** See `TraceIndex.hasDeletedThrough`. False during a rebuild. */
+  /** Whether all data about the trimmed entries up to this one is deleted from disk. False during a rebuild. */
   hasDeletedThrough(index: LogIndex): boolean {
     return this.#activeRebuild === null && this.#index.hasDeletedThrough(index);
   }
 
-  /** See `TraceIndex.compactDroppedWindows`. Rejects with `not-ready` during a rebuild. */
+  /** Resolves with whether all dropped windows are physically removed. Rejects with `not-ready` during a rebuild. */
   compactDroppedWindows(): Promise<boolean> {
     return this.#runGuarded(() => this.#index.compactDroppedWindows());
   }
@@ -146,7 +146,7 @@ export class TraceIndexer {
     return this.#activeRebuild !== null;
   }
 
-  /** See `TraceIndex.windows`. Empty during a rebuild. */
+  /** The windows on disk and in memory, oldest first. Empty during a rebuild. */
   get windows(): readonly WindowInfo[] {
     return this.#activeRebuild === null ? this.#index.windows : [];
   }
@@ -195,7 +195,7 @@ export class TraceIndexer {
     return this.#runGuarded(() => this.#index.lookup(fingerprint, limiter));
   }
 
-  /** See `IndexScanner.findBlocks`. Rejects with `not-ready` during a rebuild. */
+  /** Scans all windows for entries with a matching fingerprint. Rejects with `not-ready` during a rebuild. */
   findBlocks(predicate: (fingerprint: Fingerprint) => boolean): Promise<LogIndex[]> {
     const abortablePredicate = (fingerprint: Fingerprint): boolean => {
       if (this.#isStopped) throw this.#createNotReadyError();
@@ -205,7 +205,7 @@ export class TraceIndexer {
   }
 
   /**
-   * See `TraceIndex.searchableWindows`. The rollups of the window that contains `afterIndex` cover only the later
+   * Returns all windows, oldest first. The rollups of the window that contains `afterIndex` cover only the later
    * entries. During a rebuild, this method throws `not-ready`, and reads of the returned windows reject with the same
    * error.
    */
@@ -243,8 +243,8 @@ export class TraceIndexer {
   }
 
   /**
-   * See `IndexScanner.computeDigest`. Rejects with `not-ready` during a rebuild, or if the index starts after
-   * `afterIndex + 1`.
+   * Returns the digest of the postings and rollups of the entries in (afterIndex, lastIndex]. Rejects with `not-ready`
+   * during a rebuild, or if the trace index starts after `afterIndex + 1`.
    */
   async digest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
     const windows = this.getSearchableWindowsAfter(afterIndex).filter(

@@ -45,6 +45,7 @@ const formatVersion = 1;
 
 export interface SummarizedBlock {
   readonly index: LogIndex;
+  /** The start times of spans that are near to and far from the block time (see `nearRangeMs`). */
   readonly near: TimeRange;
   readonly far: TimeRange;
   /** The range of the times of its log records. */
@@ -65,8 +66,10 @@ export interface SummarizedBlock {
 export class WindowSummary {
   /** Indexed by series ID. Null marks the catch-all series. */
   readonly labels: (SeriesLabels | null)[] = [null];
+  /** Attribute names, indexed by name ID. */
   readonly names: string[] = [];
   readonly blocks: SummarizedBlock[] = [];
+  // The unions of the blocks' time ranges, for near spans, far spans and log records.
   near = emptyTimeRange;
   far = emptyTimeRange;
   records = emptyTimeRange;

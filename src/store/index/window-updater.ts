@@ -52,7 +52,7 @@ export class WindowUpdater {
    * rolling it up after every replacement would be quadratic in its windows.
    */
   #purgingHour: number | null = null;
-  /** The windows whose replacement failed. It may still have reached the disk, so their cached rollups may be stale. */
+  /** Windows whose replacement failed. The write may still have reached disk, so their cached rollups may be stale. */
   readonly #unconfirmedWindows = new WeakSet<StoredWindow>();
 
   constructor(store: IndexStore, windows: WindowList, options: WindowUpdaterOptions) {

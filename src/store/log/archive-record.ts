@@ -43,6 +43,7 @@ export interface ArchivedFile {
   readonly latestNanos: string;
   /** The number of rows. In a file of log records, this and the times above describe the records. */
   readonly spans: number;
+  /** The sizes of the Parquet file and of its filter file. */
   readonly bytes: number;
   readonly filterBytes: number;
   /** Hex-encoded. */
@@ -89,7 +90,10 @@ export interface KeepRule {
   /** `*` matches all services. */
   readonly service: string;
   readonly days: number;
-  /** Absent if the rule applies to all tenants. Format level 9: an older node would apply the rule to all of them. */
+  /**
+   * Absent if the rule applies to all tenants. Requires format level 9, because an older node would apply the rule to
+   * all of them.
+   */
   readonly tenant?: string;
 }
 
@@ -100,7 +104,7 @@ export interface KeepRule {
 export interface ArchiveSettings {
   /** The archiving interval. */
   readonly everyMs: number;
-  /** If empty, all traces are kept indefinitely. */
+  /** The retention rules. If empty, all traces are kept indefinitely. */
   readonly keep: readonly KeepRule[];
   /** Whether files get a Merkle tree. Defaults to false. */
   readonly proofs?: boolean;
@@ -150,6 +154,7 @@ export interface SkippedFile {
 }
 
 const commonFields = {
+  /** The cluster epoch (see `getClusterEpoch`). */
   epoch: string,
   /** The previous `archive` entry, not counting `holds` entries. Its index is 0 if there is none. */
   previous: storedEntryRef,

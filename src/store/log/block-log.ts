@@ -79,6 +79,7 @@ interface BlockLogOptions {
    * `VerifiedTail`).
    */
   readonly durableTail?: DurableTail | null;
+  /** How many bytes at the end of the log are verified when it is opened. */
   readonly verifyBytes?: number;
   /** The highest format level that this binary can read. */
   readonly newestFormat?: number;

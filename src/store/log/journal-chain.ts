@@ -23,7 +23,7 @@ export interface JournalChain {
   readonly hasAllHolds: boolean;
 }
 
-/** Returns a copy of the entry, or null. The caller verifies its hash. */
+/** Returns a stored copy of the entry, or null. The caller verifies its hash. */
 export type EntryFinder = (ref: EntryRef) => Promise<Entry | null>;
 
 export async function readJournalChain(newest: Entry, findEntry: EntryFinder): Promise<JournalChain> {

@@ -38,7 +38,7 @@ export const journalEndKey: Uint8Array = Uint8Array.of(journalPrefixes.erase + 1
 
 export const parseJournalKey = (key: Uint8Array): LogIndex => asIndex(getUint64(toDataView(key), 1));
 
-/** Returns null for entries that have no journal copy. */
+/** Returns null for entries that have no journal copy. An `erase` entry holds tombstones. */
 export const getJournalKind = ({ kind }: Pick<Entry, 'kind'>): JournalKind | null =>
   kind === 'archive' || kind === 'erase' ? kind : null;
 

@@ -40,8 +40,8 @@ const archiveState: Reader<ArchiveState> = shape({
 } satisfies ReadersOf<ArchiveState>);
 
 /**
- * The schema of the `facts` field in records. `early` maps each origin to its newest local block in the log, and
- * `erased` is the head of the tombstone journal.
+ * The schema of the `facts` field in base and flush records. `early` maps each disk (a block's `origin`) to its newest
+ * local block in the Raft log, and `erased` is the head of the tombstone journal.
  */
 export const storedMetadata: Reader<LogMetadata> = shape({
   modeEpoch: wholeNumber,

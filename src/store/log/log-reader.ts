@@ -429,7 +429,7 @@ export class LogReader {
       return;
     }
     try {
-      // The corrupt bytes may still contain deleted traces that the search index never recorded for this entry.
+      // The corrupt bytes may still contain deleted traces that the trace index never recorded for this entry.
       // Request a compaction to remove them.
       if (await log.repair(purgedEntry, { needsCompaction: purgedEntry.rewritten !== undefined })) {
         this.#repairedCount += 1;

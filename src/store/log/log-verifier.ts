@@ -20,7 +20,7 @@ import { readIndexedBlock, type IndexedBlock, nonBlockEntry } from '../blocks/in
 import { Summarizer } from '../blocks/summarizer.ts';
 import { baseKey, entriesEndKey, entryKey, parseEntryKey } from './log-keys.ts';
 
-/** An intact entry, and the data that the index must contain for it. */
+/** An intact entry, and the data that the trace index must contain for it. */
 export interface VerifiedEntry {
   readonly entry: Entry;
   readonly block: IndexedBlock;

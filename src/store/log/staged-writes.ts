@@ -26,6 +26,7 @@ export interface WriteBatch {
   readonly previous: LogPosition;
   /** The last entry of the batch, which becomes the end of the log on disk. Any later entries are deleted. */
   readonly position: LogPosition;
+  /** The sequence number of the newest write that is at least partly in the batch. */
   readonly sequence: number;
 }
 

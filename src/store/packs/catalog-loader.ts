@@ -26,6 +26,7 @@ import { maxIndex, type PackStore } from './pack-store.ts';
 
 export interface LoadedCatalog {
   readonly catalog: PackCatalog;
+  /** The dropped packs, which may still be in the pack store. */
   readonly garbage: readonly PackInfo[];
   /** The records that reconciliation added or changed, which the caller must write. */
   readonly changedRecords: readonly PackInfo[];

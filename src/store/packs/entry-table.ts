@@ -41,6 +41,7 @@ export class EntryTableWriter {
   readonly frames = new ByteWriter();
   readonly numbers = new ByteWriter();
   readonly bytes = new ByteWriter();
+  /** Per boot ID in the block headers: its number in this table, and the counter of its previous block. */
   readonly #boots = new Map<string, { readonly number: number; counter: number }>();
   #previous: Pick<Entry, 'term' | 'timeMs'> | null = null;
 

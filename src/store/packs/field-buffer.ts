@@ -19,7 +19,7 @@ export class FieldBuffer {
     this.view = toDataView(this.bytes);
   }
 
-  /** Makes room for `bytes` more bytes. Replaces `bytes` and `view` if the buffer grows. */
+  /** Makes room for this many more bytes. Replaces `this.bytes` and `this.view` if the buffer grows. */
   reserve(bytes: number): void {
     if (this.length + bytes + paddingBytes <= this.bytes.length) return;
     const grown = Buffer.allocUnsafeSlow(2 * (this.length + bytes) + paddingBytes);

@@ -21,7 +21,7 @@ const getWeight = ({ memoryBytes }: Pack): number => Math.max(minPackBytes, memo
 export class PackCache {
   readonly #probationaryPacks = new BoundedCache<EntryRange, Pack>(maxProbationaryPacks);
   readonly #recentKeys = new BoundedCache<EntryRange, true>(maxRecentKeys);
-  /** Ordered from least to most recently used. */
+  /** The main LRU, ordered from least to most recently used. */
   readonly #reusedPacks = new Map<EntryRange, Pack>();
 
   get(key: EntryRange): Pack | undefined {

@@ -113,7 +113,7 @@ export class PackStreams implements EntryRange {
   readonly #chunks: Chunk[][] = [];
   readonly #storedChunks: Uint8Array;
 
-  /** Verifies the checksum. Also throws `UnsupportedFormatError`. */
+  /** Verifies the checksum. Throws `UnsupportedFormatError` if a newer version wrote the pack. */
   constructor(record: Uint8Array, codec: Codec, allocate: Allocator) {
     const reader = new VarintReader(verifyChecksum(record, 'pack'));
     const version = reader.readByte();

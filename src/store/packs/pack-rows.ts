@@ -31,6 +31,7 @@ export interface PackRows {
   readonly eventTimes: Uint32Array;
   /** Per row: the position of its first time in `eventTimes`. */
   readonly firstEventTime: Int32Array;
+  /** Per row: its shape, its slot (its position when the rows are ordered by shape) and its trace. */
   readonly rowShape: Int32Array;
   readonly rowSlot: Int32Array;
   readonly rowTrace: Int32Array;

@@ -5,9 +5,9 @@
  *
  * - Reconstruction: each rebuilt entry must equal the original, apart from differences in compression. The only other
  *   exception is a summary that did not match its spans in the first place.
- * - The direct path: it shares the assembly of spans with reconstruction. In addition, the values that scans take from
- *   the rows must be those of the spans, each column must describe its values correctly, and lookups must find exactly
- *   the rows of each trace.
+ * - Direct reads by queries: these assemble spans with the same code as reconstruction. In addition, the values that
+ *   scans take from the rows must be those of the spans, each column must describe its values correctly, and lookups
+ *   must find exactly the rows of each trace.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { KiB } from '../../common/units.ts';

@@ -37,8 +37,8 @@ export class Pack implements EntryRange, PackColumns {
   #assembler: SpanAssembler | null = null;
 
   /**
-   * Verifies the checksum. Also throws `UnsupportedFormatError`. With an arena, which this resets, the pack is valid
-   * only until the arena's next use, except for its `scopes`.
+   * Verifies the checksum. Throws `UnsupportedFormatError` if a newer version wrote the pack. If `arena` is given, it
+   * is reset, and the pack is valid only until the arena's next use, except for its `scopes`.
    */
   constructor(record: Uint8Array, codec: Codec, arena?: Arena) {
     arena?.reset();
