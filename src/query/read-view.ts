@@ -49,7 +49,7 @@ export interface ReadView extends ScanPlatform {
   readonly windows: (time: TimeRangeNs, contents?: 'spans' | 'records') => ScanWindow[];
   /** Like `windows`, but newest first and without deleted traces. Index reads reject after `deadlineMs`. */
   readonly rollupWindows: (time: TimeRangeNs) => Promise<readonly RollupWindow[]>;
-  /** Returns the blocks that may hold spans of a trace, in log order. */
+  /** Returns the blocks that may hold spans of a trace, by ascending log index within each log. */
   readonly findBlocks: (traceId: Uint8Array) => Promise<BlockAddress[]>;
   /**
    * Whether a result for this trace must be discarded. That is so if all visible tenants have deleted the trace, or if
@@ -92,7 +92,7 @@ export interface PackSource {
   readonly find: (index: LogIndex) => EntryRange | null;
   /**
    * Resolves with null if the caller must use `LogBlockSource.read` instead, for example because the pack has deleted
-   * traces. See `OpenPackOptions` for `arena`.
+   * traces. Pass `arena` if the pack is needed only once: an uncached pack is then decoded into it.
    */
   readonly open: (index: LogIndex, arena?: Arena) => Promise<Pack | null>;
 }
@@ -150,7 +150,7 @@ export interface HourlyRollups {
   readonly readRollups: () => Promise<Rollups | null>;
 }
 
-/** A log and its index, protected from retention while a view is open. */
+/** The Raft log or a local log, with its trace index, protected from retention while a view is open. */
 export interface PinnedLog {
   readonly name: string;
   readonly windows: readonly SearchableWindow[];

@@ -1,6 +1,6 @@
 /**
- * The format level (rule B4 in docs/protocol.md) defines which entries, messages and records every node of a cluster
- * can read. Only a log entry raises it, and only to a level that all members have announced.
+ * The format level (rule B4 in docs/protocol.md) defines which entries, messages and on-disk records every node of a
+ * cluster can read. Only a log entry raises it, and only to a level that all members have announced.
  *
  *   level = max(level at bootstrap, levels of the committed `format-level` entries)
  *
@@ -34,7 +34,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   10: '0.10.0',
 };
 
-/** The lowest level that supports mode AP. */
+/** The lowest level that supports `ap` mode. */
 export const minFormatLevelForApMode: number = entryKinds.mode.formatLevel;
 
 /** The lowest level at which one entry may hold the merged blocks of several nodes. */
@@ -58,7 +58,7 @@ export const minFormatLevelForTakeOver = 6;
 /** The lowest level at which a node may pack its log. An older binary would treat the packed entries as lost. */
 export const minFormatLevelForPacks = 7;
 
-/** The lowest level at which blocks may contain log records. An older binary would take them for spans. */
+/** The lowest level at which blocks may contain OTLP log records. An older binary would take them for spans. */
 export const minFormatLevelForLogRecords = 8;
 
 /** The lowest level at which spans may have a tenant or writer. An older binary would show them to every client. */

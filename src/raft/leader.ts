@@ -202,6 +202,7 @@ export class Leader {
       session: progress.session,
       round: this.#readQueue.round,
       commit,
+      // `isNotice` is the wire key for a heartbeat that only announces the commit index.
       ...(isCommitOnly && { isNotice: isCommitOnly }),
     });
   }

@@ -52,6 +52,7 @@ export class RaftLog {
   readonly #decodeConfiguration: (payload: Uint8Array) => Configuration;
   readonly formatLevels: FormatLevelTracker;
   readonly #recentEntries = new Map<LogIndex, { readonly hash: EntryHash; readonly bytes: number }>();
+  /** The sequence number of the last queued disk write. */
   #sequence = 0;
   #writes: LogWrite[] = [];
   /**

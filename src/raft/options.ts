@@ -39,6 +39,7 @@ export interface RaftOptions {
   readonly maxUnsyncedBytes: number;
   /** The wall clock with which the leader timestamps new entries. Timestamps never decrease (rule E3). */
   readonly nowMs: () => number;
+  /** The timestamp of the last stored entry, which is the lower bound for new timestamps. */
   readonly lastEntryTimeMs: number;
   /** Returns a uniformly distributed integer in [0, bound). */
   readonly randomBelow: (bound: number) => number;
@@ -63,7 +64,7 @@ export interface Proposal {
   readonly kind: EntryKind;
   readonly payload: Uint8Array;
   readonly payloadHash: EntryHash;
-  /** The replicas to notify as soon as the entry commits. Defaults to all replicas. */
+  /** The replicas that submitted the payload, which are notified as soon as the entry commits. Defaults to all. */
   readonly senders?: readonly ReplicaId[];
 }
 

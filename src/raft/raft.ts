@@ -72,6 +72,7 @@ export class Raft {
   #lostTail: LogPosition | null;
   /** Ticks since the last contact with the leader or, on the leader, since the last quorum check. */
   #electionElapsed = 0;
+  /** In ticks. It is randomized on each reset, and includes the backoff after stalls. */
   #electionTimeout = 0;
   /**
    * Set if this replica, as a candidate, received a vote request from a rival in the same term. If `retriesFirst` is

@@ -93,7 +93,7 @@ export interface Entry {
 export interface RewrittenPayload {
   /** The hash of the rewritten payload. */
   readonly payloadHash: EntryHash;
-  /** The index of the latest `erase` entry whose traces have been purged from the payload. */
+  /** The purge watermark: the index of the latest `erase` entry whose traces have been purged from the payload. */
   readonly cleanTo: LogIndex;
 }
 
@@ -165,8 +165,8 @@ export interface EntryRef {
 /** The state of the archive, according to the latest `archive` entry. */
 export interface ArchiveState {
   /**
-   * The epoch of the cluster that wrote the entry, as in event IDs. A restore changes the epoch, which invalidates this
-   * state.
+   * The cluster epoch (eight hex digits derived from the cluster ID) of the cluster that wrote the entry. A restore
+   * changes the epoch, which invalidates this state.
    */
   readonly epoch: string;
   /** The latest `archive` entry. These entries form a hash chain, so its hash covers all of them. */

@@ -52,17 +52,19 @@ export interface HealthStatus {
 
 /** A digest of a node's data, which lets operators compare replicas without copying them (`quorate verify --url`). */
 export interface StoreDigest {
+  /** The log index of the last entry that the digest covers. */
   readonly index: LogIndex;
-  /** The index of the base, after which the log starts. */
+  /** The log index of the base, after which the log starts. */
   readonly begins: LogIndex;
   readonly logHash: EntryHash;
+  /** A digest of the trace index. */
   readonly indexDigest: string;
   /**
    * A digest of the per-minute rollups. Digests with different numeric prefixes were computed differently and cannot be
    * compared. Null while some spans have not been rolled up.
    */
   readonly rowsDigest: string | null;
-  /** The number of (trace, block) pairs in the index. */
+  /** The number of (trace, block) pairs in the trace index. */
   readonly references: number;
 }
 
@@ -136,7 +138,7 @@ export class ClusterAdmin {
     return { syncs: writeLatency.syncLatency, queues: writeLatency.queueLatency, commits: proposals.commitLatency };
   }
 
-  /** This node's mode, and the members that have not drained their local logs. */
+  /** This node's mode, and the members that have not drained their local logs (`unsettled`). */
   get mode(): ModeStatus {
     const { group, context } = this.#node;
     const { modeEpoch: epoch } = context.hardState.state ?? { modeEpoch: 0 };
@@ -157,6 +159,7 @@ export class ClusterAdmin {
     const recovering = status !== null && status.lostTail !== null;
     const { mode, unreplicated } = this;
     const applied = status?.applied ?? asIndex(0);
+    // `uncopied` is the wire key for unreplicated spans.
     const report = { ...lastReport, applied, ready, recovering, modeEpoch: mode.epoch, uncopied: unreplicated };
     const self = { hello, connected: true, report, behind: 0, upToDateMs: null };
     const nodeStates = [...addresses.preferredByNode.keys()].map((id) => (id === hello.node ? self : peers.get(id)));
@@ -304,7 +307,7 @@ export class ClusterAdmin {
     return { ...header, parts: groupCompleteDeletions(records).flat() };
   }
 
-  /** See `copyLog`. */
+  /** Copies the committed entries after `afterIndex`, or from the oldest if it is null, as one log segment. */
   copyLog(afterIndex: LogIndex | null): ReturnType<typeof copyLog> {
     return copyLog(this.#node, afterIndex);
   }

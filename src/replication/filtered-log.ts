@@ -26,19 +26,19 @@ export interface FilteredLogOptions {
 
 export class FilteredLog {
   readonly #options: FilteredLogOptions;
-  /** The newest deletion that each open pack is known to be unaffected by. */
+  /** For each open pack, the log index up to which no deletion affects it. */
   readonly #cleanPacks = new WeakMap<Pack, LogIndex>();
 
   constructor(options: FilteredLogOptions) {
     this.#options = options;
   }
 
-  /** See `LogReader.read`. */
+  /** Like `LogReader.read`, without the spans of deleted traces. */
   async read(index: LogIndex, deadlineMs?: number, limiter?: Limiter): Promise<Entry> {
     return this.filter(await this.#options.logReader.read(index, deadlineMs, limiter));
   }
 
-  /** See `LogReader.readRange`. */
+  /** Like `LogReader.readRange`, without the spans of deleted traces. */
   async readRange(first: LogIndex, last: LogIndex, maxBytes: number, deadlineMs?: number): Promise<Entry[]> {
     const entries = await this.#options.logReader.readRange(first, last, maxBytes, deadlineMs);
     if (this.tombstones === null) return entries;

@@ -15,7 +15,7 @@ import type { RaftNode } from './raft-node.ts';
 export interface LogCopy {
   /** This node's commit index when the copy started. The copy may end before it. */
   readonly commit: LogIndex;
-  /** The encoded log segment. See log-segment.ts. */
+  /** The encoded log segment: a base record followed by consecutive entries (see log-segment.ts). */
   readonly segment: AsyncGenerator<Uint8Array, void, undefined>;
 }
 

@@ -111,9 +111,9 @@ export class LogGroupStarter {
   }
 
   /**
-   * Completes a bootstrap that a crash interrupted after the record was written but before the hard state named the
-   * cluster. The record lists this exact incarnation, so this node proceeds without its peers, which may not have the
-   * record yet.
+   * Completes a bootstrap that a crash interrupted after the bootstrap record was written but before the hard state
+   * named the cluster. The record lists this exact incarnation, so this node proceeds without its peers, which may not
+   * have the record yet.
    */
   async #resumeBootstrap(): Promise<void> {
     const { log, self } = this.#context;
@@ -139,6 +139,7 @@ export class LogGroupStarter {
     if (log.base === null) {
       const { clusterId, voters, formatLevel, modeEpoch } = record;
       const configuration = createVoterConfiguration(voters);
+      // On disk, `facts` is the log metadata, and `early` holds each disk's newest replicated local block.
       const metadataField = modeEpoch === 0 ? {} : { facts: { modeEpoch, early: {} } };
       await log.bootstrap({ clusterId, configuration, formatLevel, ...metadataField });
     }
@@ -232,8 +233,8 @@ export class LogGroupStarter {
   }
 
   /**
-   * Call after `stop`. Waits for a running bootstrap, which would otherwise use a closed log and leak a replica and an
-   * index.
+   * Call after `stop`. Waits for a running bootstrap, which would otherwise use a closed log and leak a replica and a
+   * trace index.
    */
   async close(): Promise<void> {
     await this.#backgroundTask;

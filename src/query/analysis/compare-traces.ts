@@ -21,7 +21,7 @@ export interface TraceComparisonRequest {
    * Otherwise an operation that is always slow would appear to explain any slowness.
    */
   readonly isStratified: boolean;
-  /** See `DifferenceAnalyzer.compare`. */
+  /** Whether a condition holds for the inside traces by definition, and so explains nothing. */
   readonly isImplied: (condition: SpanCondition) => boolean;
 }
 
@@ -112,7 +112,7 @@ class OperationCounter {
     this.#matcher = compileSpanCondition(getPrimarySpanCondition(traces));
   }
 
-  /** In descending order of traces. */
+  /** Sorted by descending trace count. */
   get counts(): { readonly condition: SpanCondition; readonly traces: number }[] {
     return [...this.#counts.values()].toSorted((a, b) => b.traces - a.traces);
   }

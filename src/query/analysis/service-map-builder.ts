@@ -1,7 +1,7 @@
 /**
  * Builds the service map. A dependency consists of all calls of one service to one address. Its counts come from
- * rollups, so they are exact. Calls without an address come from the call graph. If that is exact, it also determines
- * which services or systems are behind each address. Otherwise callee-resolver.ts does.
+ * rollups, so they are exact. Calls without an address come from the call graph. An exact call graph also determines
+ * which services or systems are behind each address. With a sampled one, callee-resolver.ts determines them.
  */
 import { mergeDurations } from '../../common/duration-histogram.ts';
 import type { MapEdge, MapNode } from '../../common/api-types.ts';

@@ -53,7 +53,10 @@ export class SpanJoin<Role extends JoinRole> {
     this.#roles = roles;
   }
 
-  /** Selects the trace of the spans that follow. No span of it may be added after `join(lastSegment)`. */
+  /**
+   * Selects the trace of the spans that follow. `lastSegment` is the last segment of the scan that has spans of the
+   * trace: none of them may be added after `join(lastSegment)`.
+   */
   setTrace(bytes: Buffer, traceIdOffset: number, lastSegment: number): void {
     let [high, low] = [0, 0];
     for (let offset = traceIdOffset; offset < traceIdOffset + 16; offset += 8) {
@@ -65,7 +68,7 @@ export class SpanJoin<Role extends JoinRole> {
     this.#lastSegment = lastSegment;
   }
 
-  /** Adds a span, which `describe` must complete. For a root span, both offsets are equal. */
+  /** Adds a span, which `setDetails` must complete. For a root span, both offsets are equal. */
   add(ids: DataView, spanIdOffset: number, parentIdOffset: number): void {
     if (this.size === this.#durationsNs.length) this.#grow();
     const words = this.#words;

@@ -53,7 +53,7 @@ export interface RepeatedCallCounts {
 /** The number of traces on one side that have a feature. */
 interface SideCount {
   count: number;
-  /** The number of the last trace counted. The two sides may be added concurrently, but each side is sequential. */
+  /** The ordinal of the last trace counted. The two sides may be added concurrently, but each side is sequential. */
   lastTraceNumber: number;
 }
 

@@ -3,7 +3,7 @@ import type { ModelUsage, UsageTotals, UsageSeries } from '../../common/api-type
 import { maxGroupValueCharacters } from '../aggregate/group-values.ts';
 
 export interface AccumulatedUsage {
-  /** In descending order of tokens. */
+  /** Sorted by descending token count. */
   readonly usage: readonly ModelUsage[];
   /** The totals over all values. */
   readonly overTime: UsageSeries;
@@ -50,7 +50,7 @@ export class UsageAccumulator {
         for (const name of seriesNames) series[name][step] = (series[name][step] ?? 0) + increments[name];
   }
 
-  /** Adds another cluster's totals, which must use the same steps. */
+  /** Adds another cell's totals, which must use the same time steps. */
   merge({ usage, overTime, hasMore }: AccumulatedUsage): void {
     addSeries(this.#overallSeries, overTime);
     for (const entry of usage) addSeries(this.#add(entry, entry.overTime !== null), entry.overTime);

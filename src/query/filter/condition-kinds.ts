@@ -44,7 +44,7 @@ import { readTenant, readWriter } from '../../otlp/provenance.ts';
 interface ConditionHandler {
   /** Formats the condition in query syntax. */
   readonly format: () => string;
-  /** Also adds the value filter shards that the predicate needs to `shards`. */
+  /** Also adds to `shards` the shards of the attribute value Bloom filter that the predicate needs. */
   readonly compileForSummary: (shards: Set<number>) => SummaryPredicate;
   readonly compileForSpan: () => ScopePredicate;
   readonly columnAccess: ColumnAccess;

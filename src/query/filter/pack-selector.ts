@@ -27,7 +27,7 @@ import {
 } from './slot-verdicts.ts';
 import { compileSpanCondition, type ScopeMatcher } from './span-matcher.ts';
 
-/** A job that throws `CorruptionError` if the pack is malformed. */
+/** Computes a verdict for each span of a pack. Throws a `CorruptionError` if the pack is malformed. */
 export type PackSelector = (pack: Pack) => Generator<void, SlotVerdicts, void>;
 
 /** Low, because matching a pattern can be slow even for a single value. */
@@ -90,8 +90,8 @@ function compilePredicate({
 }
 
 /**
- * A pattern with a prefix limit has a side effect: it calls `onUndecided`. It must therefore run only on the spans that
- * a scan visits, not on every value of a column.
+ * A pattern with a prefix limit tests only the start of a long value, and calls `onUndecided` if that is not enough.
+ * Because of this side effect, it must run only on the spans that a scan visits, not on every value of a column.
  */
 const hasPrefixLimit = (condition: LeafCondition): boolean =>
   'test' in condition && condition.test.kind === 'pattern' && condition.test.prefixLimit !== undefined;

@@ -138,7 +138,7 @@ function* scanSpanCandidates(
   }
 }
 
-/** Records belong to no series, so only the attributes of the whole block are tested. */
+/** Log records belong to no series, so only the attributes of the whole block are tested. */
 function* scanRecordCandidates(
   { blocks }: WindowSummary,
   predicate: SeriesPredicate,

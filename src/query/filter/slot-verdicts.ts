@@ -50,6 +50,7 @@ export function expandValueVerdicts(pack: Pack, valueVerdicts: readonly (Uint8Ar
       const verdicts = column < 0 ? null : (valueVerdicts[column] ?? null);
       if (verdicts === null) continue;
       const value = stepValues[step] as number;
+      // A negative step value encodes one value number for the whole shape. Otherwise it is an offset into `numbers`.
       if (value < 0) {
         if (verdicts[-1 - value] === yes) slotVerdicts.fill(yes, firstSlot, slotEnd);
         continue;

@@ -80,7 +80,7 @@ function mayReadProvenance(condition: SpanCondition): boolean {
   return ['tenant', 'tenant-set', 'writer', 'predicate'].includes(condition.kind);
 }
 
-/** Tests a record without its resource and scope, which its span does not inherit. */
+/** Tests a log record without its resource and scope, which the record's span does not inherit. */
 function compileRecordPredicate(condition: SpanCondition): ReturnType<ScopePredicate> {
   const recordCondition = toRecordCondition(condition, { ignoresScope: true });
   const noBytes = new Uint8Array(0);

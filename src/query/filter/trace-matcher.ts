@@ -184,7 +184,7 @@ export class TraceMatcher {
     return cached;
   }
 
-  /** The rank of the trace (see ranking.ts), or null if it does not match or has no spans. */
+  /** The timestamp by which a search orders the trace (see ranking.ts), or null if it does not match or is empty. */
   get rank(): bigint | null {
     const interval = this.#interval ?? this.#placeholderInterval;
     return interval === null ? null : this.#computeRank(this.#condition, interval);

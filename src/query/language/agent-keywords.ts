@@ -20,7 +20,7 @@ const matchTraceloopEntity = (kind: 'tool' | 'agent', test: KeywordTest): SpanCo
   operands: [matchSpanType('traceloop.span.kind', kind), matchAttribute('traceloop.entity.name', test)],
 });
 
-/** Tests of generic names, which apply only if another attribute identifies the kind of span. */
+/** Conditions on name fields that all kinds of span share. They apply only if another attribute identifies the kind. */
 const kindSpecificConditions: Readonly<Record<AgentKeyword, (test: KeywordTest) => readonly SpanCondition[]>> = {
   tool: (test) => [
     matchTraceloopEntity('tool', test),

@@ -1,5 +1,5 @@
 /**
- * Groups the conditions of a query that has no braces.
+ * Splits a query that has no braces into groups. A group, written `{…}`, holds conditions that one span must meet.
  *
  * `agent:`, `conversation:` and `said:` apply to a whole trace, because SDKs record the agent, the conversation ID and
  * the messages on spans other than the tool call or the failed span. Each of these keywords therefore forms its own

@@ -107,6 +107,7 @@ export const foreignOperators: ReadonlyMap<string, string> = new Map(
 const andHint = { fix: '', message: 'Adjacent conditions must all match, so you can remove it.' };
 const orHint = { fix: 'or ', message: 'Use `or`.' };
 const notHint = { fix: '-', message: 'To negate a condition, put `-` directly before it.' };
+/** Maps the boolean operators of other languages to a replacement and a hint for the error message. */
 export const foreignKeywords = new Map(
   Object.entries({
     and: andHint,

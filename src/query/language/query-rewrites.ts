@@ -2,8 +2,8 @@
  * Inspects and rewrites query ASTs.
  *
  * The primary span condition of a query is its first group: `{service:cart error}` in
- * `{service:cart error} {user.id=4711}`. Charts count the spans that meet it, and selecting a duration range in a chart
- * narrows it.
+ * `{service:cart error} {user.id=4711}`. Charts count the spans that meet this condition, and selecting a duration
+ * range in a chart narrows the condition.
  */
 import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Opens blocks for reading, whether or not they are packed, and caches those of a search with their matching frames.
+ * Opens blocks for reading, whether or not they are packed. A search caches its open blocks and their matching frames.
  * Reading a trace that the scan found usually needs the same frames again.
  */
 import type { Codec } from '../../platform/codec.ts';
@@ -74,7 +74,7 @@ export class OpenBlockCache {
     this.#codec = codec;
   }
 
-  /** See `openBlock`. */
+  /** Resolves with null if the entry has expired or is not a block. */
   async open(source: LogBlockSource, index: LogIndex): Promise<OpenBlock | null> {
     const key = `${source.log} ${index}`;
     const block = this.#blocks.get(key) ?? (await openBlock(source, index, this.#codec));
@@ -97,5 +97,5 @@ export class OpenBlockCache {
   }
 }
 
-/** Bounds the number of cached blocks, which each eviction iterates over. */
+/** A block counts as at least this large, to bound the number of cached blocks, which each eviction iterates over. */
 const minBlockBytes = 16 * 1024;

@@ -10,7 +10,7 @@ import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 export interface CandidateBlock {
   readonly window: ViewWindow;
   readonly index: LogIndex;
-  /** The bitmask of candidate frames. See `CandidateFrames`. */
+  /** Bit n is set if a frame whose number modulo 8 is n may contain a match. */
   readonly frameMask: number;
   /** The frames that a sample covers, whether or not they are candidates. Absent in a full scan. */
   readonly sampleMask?: number;

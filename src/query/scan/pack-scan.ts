@@ -60,7 +60,7 @@ interface BatchRows {
   readonly spanKeys: SpanKeyRecorder | null;
   readonly spanIds: DataView;
   readonly rows: Int32Array;
-  /** The class of each row in `rows`. */
+  /** The class of each row in `rows`. Spans of one class have the same scope and projected values. */
   readonly classes: Int32Array;
   length: number;
 }
@@ -104,7 +104,7 @@ export class PackScan {
     this.#bounds = Uint32Array.from((isEmpty ? [1n, 0n] : [clamp(time.fromNs), clamp(time.toNs)]).flatMap(toWords));
   }
 
-  /** Opens the pack of a block without caching it. It is valid until the next call of this method or of `mayMatch`. */
+  /** Opens the pack of a block without caching it. The pack is valid until this method or `mayMatch` runs again. */
   async openUncached({ window, index }: CandidateBlock): Promise<Pack | null> {
     return (await window.packs?.open(index, this.#arena)) ?? null;
   }
@@ -129,7 +129,7 @@ export class PackScan {
     return state;
   }
 
-  /** All `blocks` must be in `pack`. Spans are visited in log order within each block, and batches come last. */
+  /** All `blocks` must be in `pack`. Spans are visited in stored order within each block, and batches come last. */
   *scan(
     pack: Pack,
     blocks: readonly CandidateBlock[],

@@ -32,7 +32,7 @@ export class SpanBatchTimes {
     return (BigInt(this.#startTimes[word + 1] as number) << 32n) | BigInt(this.#startTimes[word] as number);
   }
 
-  /** Like `SpanFields.durationNs`. */
+  /** Returns 0 if the span ends before it starts, like `SpanFields.durationNs`. */
   getDurationNs(index: number): number {
     const word = 2 * (this.#rows[index] as number);
     const high = (this.#endTimes[word + 1] as number) - (this.#startTimes[word + 1] as number);

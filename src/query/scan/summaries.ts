@@ -38,8 +38,8 @@ export interface ListingFilter {
 }
 
 /**
- * Samples the spans that pass the filter, as `sampleBlocks` does. Blocks with only hidden spans are eligible only if
- * their labels are unknown, and if the client may read unlabeled spans.
+ * Samples the spans that pass the filter, as `sampleBlocks` does. A block whose summary lists no visible series is
+ * eligible only if it has a series with unknown labels, and the client may read unlabeled spans.
  */
 export async function sampleSpansForListing(
   view: ReadView,

@@ -1,6 +1,7 @@
 /**
- * Detects spans that may be duplicates, in bounded memory and without false negatives. A split block Bloom filter, as
- * in Parquet: each span sets eight bits within one cache line, where the index's filter would take seven cache misses.
+ * Detects spans that may be duplicates, in bounded memory and without false negatives. This is a split block Bloom
+ * filter, as in Parquet: each span sets eight bits within one cache line (a "block" in this file), whereas the trace
+ * index's Bloom filter would take seven cache misses.
  */
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import { mix32 } from '../../store/blocks/fingerprint.ts';

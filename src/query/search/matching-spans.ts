@@ -107,7 +107,7 @@ export class MatchingSpanCollector {
       this.#matchesByTrace.set(id, { spans: spans.filter((entry) => retained.has(entry)), count });
   }
 
-  /** Removes and returns the response fields for a trace. */
+  /** Removes and returns a trace's response fields: its top spans (`matching`) and its match count (`matches`). */
   takeMatches(traceId: string): Required<Pick<RankedTrace, 'matching' | 'matches'>> {
     const { spans, count } = this.#matchesByTrace.get(traceId) ?? { spans: [], count: 0 };
     this.#matchesByTrace.delete(traceId);

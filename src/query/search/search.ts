@@ -133,7 +133,7 @@ const costSampleWindows = 2;
 
 /** A search result. */
 export interface RankedSummary extends TraceSummary {
-  /** See ranking.ts. */
+  /** The time by which results are ordered, usually the start of the newest matching span (see ranking.ts). */
   readonly rankNs: bigint;
   /** Whether some of the trace's spans came from the archive. */
   readonly isArchived?: boolean;

@@ -8,6 +8,7 @@ import type { TimeRangeNs } from '../time-range.ts';
 import { search, type SearchOptions, type SearchPosition } from './search.ts';
 
 export interface TraceSample {
+  /** The number of traces in the sample. */
   readonly traces: number;
   /** Whether the sample contains every matching trace. */
   readonly isComplete: boolean;
@@ -69,7 +70,7 @@ function splitTimeRange({ fromNs, toNs }: TimeRangeNs, { windows, remote }: Read
   // The span times of other clusters are unknown.
   let firstNs = remote === undefined ? toNs : fromNs;
   let lastNs = remote === undefined ? fromNs : toNs;
-  // Ignore `far`, because spans from clients with a wrong clock would stretch the slices.
+  // Ignore `far`, the times from clients whose clocks are far ahead, because they would stretch the slices.
   const ranges = windows({ fromNs, toNs }).map(({ times }) => times.near);
   for (const { min, max } of ranges.filter((range) => range.min <= range.max)) {
     const [minNs, maxNs] = [BigInt(min) * nsPerMs, BigInt(max) * nsPerMs];

@@ -1,6 +1,6 @@
 /**
- * Finds all remaining results of a ranked search (search.ts) as an unordered set. The ranked search queries the index
- * for every trace. This one reads the log sequentially instead:
+ * Finds all remaining results of a ranked search (search.ts) as an unordered set. The ranked search queries the trace
+ * index for every trace. This one reads the Raft log sequentially instead:
  *
  * 1. Scan for the driving predicate, and collect the IDs of the candidate traces. Also collect the traces that have a
  *    log record on which the query depends.
@@ -9,9 +9,9 @@
  * 3. Look up those traces, and those with records, and evaluate them again, joined and without duplicates. If there are
  *    too few candidates to justify the second scan, skip it and look up all of them.
  *
- * The work is split into steps that each use a new view, so no permit or pin is held for long. All views must end at
- * the same entry (rule S3 in docs/protocol.md). Scans run backward, so if entries expire between steps, the spans that
- * were counted are still a suffix of the log.
+ * The work is split into steps that each use a new view, so no semaphore permit or retention pin is held for long.
+ * All views must end at the same entry (rule S3 in docs/protocol.md). Scans run backward, so if entries expire between
+ * steps, the spans that were counted are still a suffix of the log.
  *
  * No result is known until the end. If the search gives up, the caller can therefore resume the ranked search.
  */
@@ -49,6 +49,7 @@ export const defaultBytesPerLookup = 4 * KiB;
 export interface TraceSetBatch {
   /** 32 hex digits each. */
   readonly traceIds: readonly string[];
+  /** The total number of spans in these traces. */
   readonly spans: number;
   /** The number of spans that start within the time range and meet the query's primary span condition. */
   readonly matching: number;

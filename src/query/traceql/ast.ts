@@ -81,6 +81,7 @@ export interface Relation {
 
 export type Stage =
   | { readonly kind: 'filter'; readonly expression: Expression }
+  /** `both` is `&&` between spansets, and `either` is `||`. */
   | { readonly kind: 'both' | 'either'; readonly left: Stage; readonly right: Stage }
   | { readonly kind: 'related'; readonly relation: Relation; readonly left: Stage; readonly right: Stage }
   | { readonly kind: 'pipeline'; readonly stages: readonly Stage[] }

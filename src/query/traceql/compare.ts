@@ -2,9 +2,9 @@
  * Implements `compare()`, which counts attribute values on the selected spans and on all other spans that the query
  * finds.
  *
- * Small amounts of data are counted in whole traces, which also provides the root names. Otherwise a weighted sample of
- * individual spans is counted. If the query needs whole traces, those are sampled instead: the proportions of the
- * values are then correct, but the counts are too low.
+ * If the time range has little data, every trace is read in full, which also provides the root names. Otherwise a
+ * weighted sample of individual spans is counted. If the query needs whole traces, those are sampled instead: the
+ * proportions of the values are then correct, but the counts are too low.
  */
 import { limits } from '../../common/limits.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';

@@ -53,7 +53,7 @@ export function parseTraceqlDuration(raw: string): bigint {
   return BigInt(Math.round(Math.min(ns, Number.MAX_VALUE)));
 }
 
-/** Throws a TraceqlError. */
+/** Throws a TraceqlError if the query has an invalid token. */
 export function tokenizeTraceql(query: string): TraceqlToken[] {
   const tokens: TraceqlToken[] = [];
   const matchAtOffset = (pattern: RegExp): RegExpExecArray | null => {

@@ -252,6 +252,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     return this.#pruner !== null;
   }
 
+  /** Returns false if the labels cannot decide the condition or the series, so that the row was not counted. */
   addRollup(labels: RollupLabels | null, row: Rollup): boolean {
     const { groupByFields } = this.#metric;
     const matches = this.#pruner?.evaluate(labels) ?? null;

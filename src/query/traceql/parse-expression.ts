@@ -174,7 +174,7 @@ export class ExpressionParser {
       const token = this.token;
       const precedence = token.kind === 'symbol' ? (operatorPrecedence[token.symbol] ?? 0) : 0;
       if (token.kind !== 'symbol' || precedence <= minPrecedence) return left;
-      // A comparison of a field cannot extend a chain, so it does not count toward the limit.
+      // A comparison of a field cannot lengthen a chain of operators, so it does not count toward the operator limit.
       if (isField(left) && precedence === comparePrecedence) this.consumeToken();
       else this.consumeOperator();
       // `^` is right-associative.

@@ -42,7 +42,7 @@ const metricPrecedence: Readonly<Partial<Record<TokenSymbol, number>>> = { '+': 
 const maxMetrics = 8;
 const relationPrecedence = 2;
 
-/** Throws a TraceqlError. An empty query selects all spans. */
+/** Throws a TraceqlError if the query is invalid or unsupported. An empty query selects all spans. */
 export function parseTraceql(text: string): TraceqlQuery {
   if (text.length > limits.queryCharactersMax)
     throw new TraceqlError(`query exceeds the limit of ${limits.queryCharactersMax} characters`, text.length);

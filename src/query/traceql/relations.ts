@@ -1,6 +1,6 @@
 /**
- * TraceQL's structural operators: parent, child, ancestor, descendant and sibling. They work on nested set numbers, so
- * any query takes near-linear time in the number of spans.
+ * TraceQL's structural operators: parent, child, ancestor, descendant and sibling. They work on nested set numbers (the
+ * `left` and `right` of a span, not the sides of an operator), so any query takes near-linear time in the span count.
  */
 import type { TreeSpan } from './span-tree.ts';
 import type { Relation } from './ast.ts';

@@ -62,8 +62,8 @@ interface SeriesAccumulator {
 }
 
 /**
- * A partial aggregate, which a gateway merges with those of other cells for the same metric and grid. Its keys are
- * serialized.
+ * A partial aggregate, which a gateway merges with those of other clusters for the same metric and grid. Its keys are
+ * serialized: `cells` holds the steps of a series, and is unrelated to a gateway's cells.
  */
 export interface SeriesCounts {
   readonly series: readonly {
@@ -214,7 +214,7 @@ export class MetricSeries {
     // Report zeros rather than no series if nothing matched.
     if (this.#series.size === 0 && groupLabels.length === 0 && (kind === 'rate' || kind === 'count_over_time'))
       this.#series.set('', { labels: [], steps: [] });
-    // The order of insertion depends on which entries a node has packed.
+    // Sort by key, because the order of insertion depends on which entries a node has packed.
     let series = [...this.#series]
       .toSorted(([a], [b]) => (a < b ? -1 : 1))
       .flatMap(([, accumulator]) => this.#finalize(accumulator));

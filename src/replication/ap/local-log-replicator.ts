@@ -49,7 +49,7 @@ export class LocalLogReplicator {
   /** Oldest first. */
   #inFlight: SentBlock[] = [];
   #inFlightBytes = 0;
-  /** The newest block sent for each origin, which the next block names as its predecessor. */
+  /** The newest block sent for each origin (a node's disk), which the next block names as its predecessor. */
   #predecessors = new Map<string, LocalPosition>();
   #nextIndex: LogIndex;
   #replicatedThrough: LogIndex;

@@ -4,10 +4,10 @@
  *
  *   base <= replicated <= durable end
  *
- * - A block's ID is its position here: origin, start and number, where the number is its entry index.
+ * - A block's ID consists of its origin (this disk), the node's start counter, and its entry index in this log.
  * - Entries are never replaced and all have term 0, so an intact entry is valid regardless of corruption around it. No
  *   other node has these blocks, so a corrupt one is lost and reported.
- * - Like the Raft log, this log has an index that finds the blocks of a trace.
+ * - Like the Raft log, this log has a trace index, which finds the blocks of a trace.
  */
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -33,7 +33,7 @@ import { decodeEntry, findHashError, hashPayload, getPosition, sealEntry } from 
 import { entriesEndKey, entryKey, parseEntryKey } from '../../store/log/log-keys.ts';
 import { TrimmedEntryDeleter } from '../maintenance/trimmed-entry-deleter.ts';
 
-/** The directory names of the local log and its index, within the data directory. */
+/** The directory names of the local log and its trace index, within the data directory. */
 export const localStoreNames = { log: 'log-own', index: 'index-own' } as const;
 
 export interface LocalLogOptions {
@@ -54,7 +54,7 @@ export interface LocalLogOptions {
 /** The number and size of a set of blocks. */
 export interface BlockTotals {
   readonly blocks: number;
-  /** Includes log records, so that a backlog of records is never reported as empty. */
+  /** Includes OTLP log records, so that a backlog of records is never reported as empty. */
   readonly spans: number;
   readonly bytes: number;
 }
@@ -97,7 +97,7 @@ export class LocalLog {
     this.#options.fatal(toError(error));
   }
 
-  /** Opens or creates the local log, and brings its index up to date. */
+  /** Opens or creates the local log, and brings its trace index up to date. */
   static async open(options: LocalLogOptions): Promise<LocalLog> {
     const { platform, logger, recordedEnd } = options;
     const kvStore = await platform.disk.openKeyValue(localStoreNames.log).catch(rethrowWithRecoveryHint);
@@ -189,7 +189,7 @@ export class LocalLog {
     return this.#index.compactDroppedWindows();
   }
 
-  /** Assigns the block its ID and appends it. Resolves with its index once it is durable and visible to lookups. */
+  /** Assigns the block its ID and appends it. Resolves with its log index once it is durable and visible to lookups. */
   async append(payload: Uint8Array): Promise<LogIndex> {
     const { platform, origin, startCounter } = this.#options;
     const { last, lastTimeMs } = this.#log;
@@ -252,7 +252,7 @@ export class LocalLog {
     return this.#log.read(blockIndex);
   }
 
-  /** Keeps the entries readable. See `BlockLog.pin`. */
+  /** Keeps the entries readable, even if they are trimmed, until the pin is released. */
   pin(): LogPin {
     return this.#log.pin();
   }

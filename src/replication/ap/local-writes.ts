@@ -100,22 +100,22 @@ export class LocalWriteService implements LogConsumer {
     this.#replicator ??= new LocalLogReplicator({ ...this.#options, localLog, replica, clock, executor });
   }
 
-  /** The durable end of the local log, for the hard state (rule H12). */
+  /** The durable end of the local log, which the hard state stores under the key `own` (rule H12). */
   get end(): LogPosition | null {
     return this.#localLog?.end ?? null;
   }
 
-  /** See `LocalLog.lastIndex`. Null if the local log is not open. */
+  /** The local log's last appended entry, which may not be durable yet. Null if the local log is not open. */
   get lastIndex(): LogIndex | null {
     return this.#localLog?.lastIndex ?? null;
   }
 
-  /** See `LocalLog.isPurgedThrough`. */
+  /** Whether the files of the local log, if it is open, contain no data from the blocks up to `blockIndex`. */
   isPurgedThrough(blockIndex: LogIndex): boolean {
     return this.#localLog?.isPurgedThrough(blockIndex) ?? true;
   }
 
-  /** See `LocalLog.compactTrimmedEntries`. */
+  /** Removes trimmed entries from the local log's files. Resolves with false while some are still being deleted. */
   async compactTrimmedEntries(): Promise<boolean> {
     return this.#localLog?.compactTrimmedEntries() ?? true;
   }
@@ -228,7 +228,7 @@ export class LocalWriteService implements LogConsumer {
     await waitUntil(clock, isDone, { deadlineMs, pollIntervalMs });
   }
 
-  /** Null if there is no local log. The blocks up to `replicatedThrough` are also in the Raft log's index. */
+  /** Null if there is no local log. The blocks up to `replicatedThrough` are also in the Raft log's trace index. */
   get readSource(): {
     readonly localLog: LocalLog;
     readonly replicatedThrough: LogIndex;
