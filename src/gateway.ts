@@ -77,6 +77,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       await WatchedFile.open(config.cells, { clock, logger, metrics, flag: 'cells', load: loadCellsFile }),
     );
   }
+  // Without an auth file, the nodes authenticate each client, so its requests must not carry the gateway's token.
   const token = auth.authorizer === null ? null : nodeCredentials.token;
   const router = config.cells === null ? null : new TraceRouter({ clock, executor, metrics, limits, cells });
   const sender = new ExportSender({

@@ -156,6 +156,7 @@ export interface OperationBaseline {
   /** The destination of the calls, or the source of the messages. Empty if there is none or no attribute names it. */
   readonly to: string;
   readonly calls: number;
+  /** The durations of the calls, in the log-linear buckets of duration-buckets.ts. */
   readonly fineDurations: DurationHistogram;
 }
 
@@ -217,7 +218,7 @@ export interface GroupsResponse {
   readonly others: GroupStatistics | null;
   readonly without: GroupStatistics | null;
   readonly counted: CountAccuracy;
-  /** The numbers cover all spans since this time. Null if they cover the whole requested range. */
+  /** The numbers cover all spans since this time, in Unix milliseconds. Null if they cover the whole range. */
   readonly summarisedFrom: number | null;
   /** True if a group may contain more spans than reported. */
   readonly more?: true;
@@ -243,6 +244,7 @@ export interface ChangeAlternative {
 /** The rise of the p50 latency or, if only the slowest calls are affected, of the p95. */
 export interface LatencyChange {
   readonly percentile: 50 | 95;
+  /** That percentile during the change. `usualMs` is its baseline. */
   readonly ms: number;
   readonly usualMs: number;
 }
@@ -413,6 +415,7 @@ export interface ArchivePurgeStatus {
   readonly files: number;
   /** The number of files that have yet to be rewritten. */
   readonly left: number;
+  /** When the purge finished, or null if it has not. */
   readonly sinceMs: number | null;
   /** The error of the last attempt, or null if this node has not seen it fail. */
   readonly failure: string | null;
@@ -426,5 +429,6 @@ export interface NodePurgeStatus {
    * disconnected and still has the traces.
    */
   readonly state: 'clean' | 'cleaning' | 'away';
+  /** When the purge finished, or null if it is unfinished or the time is unknown. */
   readonly sinceMs: number | null;
 }

@@ -1,6 +1,7 @@
 /**
  * Log-linear histogram buckets for durations: each power of two is divided into 16 buckets of equal width. Blocks, API
- * responses and the web UI all use these buckets, so their histograms can be merged.
+ * responses and the web UI all use these buckets, so their histograms can be merged. They are called fine buckets, and
+ * a whole power of two is a coarse bucket.
  */
 
 /** The number of bits after a duration's most significant bit that select its bucket. */
@@ -14,7 +15,7 @@ export const fineBucketCount = 1_024;
 export function toFineBucket(ns: number): number {
   if (ns <= 1) return 0;
   const value = ns - 1;
-  // The fast path covers whole durations from 17 ns to 4.29 s.
+  // The fast path covers integer durations from 17 ns to 4.29 s.
   if (value >>> 0 === value && value >= 1 << subBucketBits) {
     const leadingBit = 31 - Math.clz32(value);
     return (

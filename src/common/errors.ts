@@ -29,7 +29,7 @@ export const errorCodes = {
   forbidden: { http: 403, grpc: 7, retryable: false },
   /** The trace does not exist. */
   'not-found': { http: 404, grpc: 5, retryable: false },
-  /** Retention has deleted the requested log entries. */
+  /** Retention has deleted the requested Raft log entries. */
   expired: { http: 410, grpc: 11, retryable: false },
   /** No route matches the path. */
   'no-such-path': { http: 404, grpc: 5, retryable: false },

@@ -131,7 +131,7 @@ export const limits = {
   countedSpansToldApart: 100_000,
   /** Maximum memory used to hold log records while joining them to their spans for a count, chart or trace lookup. A query that needs more is rejected. */
   joinedRecordBytesMax: 128 * MiB,
-  /** Maximum number of log blocks read for a sample. */
+  /** Maximum number of blocks that a query reads when it samples spans. */
   sampleBlocksMax: 100,
   /** Processing time budget for a sample. */
   sampleWorkMs: 50,
@@ -448,7 +448,7 @@ export const limits = {
   /** Maximum number of concurrent metrics or logs requests that a gateway forwards. */
   otherSignalsMax: 256,
 
-  /** Number of traces that the index buffers in memory before it writes them as one window (rule F2). */
+  /** Number of traces that the trace index buffers in memory before it writes them as one window (rule F2). */
   indexWindowTraces: 8_192,
   /** Delay after each block while a node backfills summaries for blocks written by older versions. */
   summaryRestMs: 10,
@@ -491,7 +491,7 @@ export const limits = {
   /** Minimum interval between trims of the log. */
   trimEveryMs: 5_000,
 
-  /** Maximum number of traces in one `erase` entry. Larger deletions use several entries. */
+  /** Maximum number of traces in one tombstone (`erase`) entry. Larger deletions use several entries. */
   erasedTracesMax: 16_384,
 
   /** Maximum uncompressed size of the spans in one archive file. */

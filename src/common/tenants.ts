@@ -6,7 +6,7 @@ export const defaultTenant = 'default';
 export const anyTenant = '*';
 /** Names one tenant, or several that are separated by `|`, as in Grafana Tempo. */
 export const tenantHeader = 'x-scope-orgid';
-/** Makes a server reject a request instead of ignoring its `tenantHeader`. See strict-tenants.ts. */
+/** Makes a server reject a request whose `tenantHeader` it would otherwise ignore. See strict-tenants.ts. */
 export const strictTenantsHeader = 'quorate-strict-tenants';
 /** Bounds metric cardinality, because each tenant has its own series. */
 export const maxTenants = 1_000;

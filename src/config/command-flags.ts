@@ -36,7 +36,10 @@ export const isBooleanFlag = (argument: string, command: string | undefined): bo
 export const listVariableWarnings = (environment: SettingSources['environment']): string[] =>
   describeUnknownVariables(Object.keys(environment), [...settingTables.flatMap(Object.keys), 'config']);
 
-/** The values that a command receives. A setting that is unset and has no default is null. */
+/**
+ * The values that a command receives. A setting that is unset and has no default is null. A `default` in angle
+ * brackets, such as `<none>`, is only help text.
+ */
 export type ResolvedSettings<Table extends Settings> = {
   readonly [Name in keyof Table]:
     | NonNullable<SettingValues<Table>[Name]>

@@ -10,7 +10,7 @@ import { type Address, parseHostPort } from '../platform/pipe.ts';
 import { isNodeId } from '../raft/types.ts';
 import { InvalidValue } from './settings.ts';
 
-/** `defaultText` has the form of `Setting.default`. */
+/** As in `Setting.default`, `defaultText` is either a choice, or help text in angle brackets. */
 export function createChoiceSetting<const Choice extends string, const Default extends string>(
   choices: readonly Choice[],
   defaultText: Default,

@@ -19,7 +19,7 @@ export interface GatewayConfig extends Pick<
   readonly members: readonly string[] | null;
   /** Path of the file that lists several clusters, or null if `members` is set. */
   readonly cells: string | null;
-  /** Which log records the gateway sends to the nodes. Each node then applies its own `--logs` setting. */
+  /** Which OTLP log records the gateway sends to the nodes. Each node then applies its own `--logs` setting. */
   readonly logs: NodeConfig['logs'];
   /** The OTLP/HTTP endpoints to which metrics and logs are forwarded. */
   readonly signalForwarding: {

@@ -72,6 +72,7 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   readonly nats: NatsConfig | null;
   /** The addresses that this node advertises to peers and to HTTP clients. */
   readonly advertised: { readonly peer: Address; readonly http: Address };
+  /** Which OTLP log records are stored. */
   readonly logs: LogPolicy;
   /** The redaction applied to spans before they are stored, or null for none. */
   readonly redaction: RedactionRules | null;

@@ -31,7 +31,7 @@ import { tlsSettings } from './tls-flags.ts';
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
-/** The tools whose APIs a node serves under `/tempo`, `/jaeger` and `/zipkin`. */
+/** The tracing backends whose compatibility APIs a node serves under `/tempo`, `/jaeger` and `/zipkin`. */
 export const tools = ['tempo', 'jaeger', 'zipkin'] as const;
 export type Tool = (typeof tools)[number];
 

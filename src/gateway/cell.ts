@@ -200,7 +200,8 @@ export class Cell {
    * itself. In AP mode, a span is initially stored only on the member that received it, so every ready member is
    * queried. If a member fails, another one is queried in its place, since most of its spans have been replicated.
    *
-   * AP mode must stay available, so a lookup does not wait for the other members. Its responses name them instead.
+   * AP mode must stay available, so a lookup does not wait for members that are not ready. Its responses list them in
+   * `Quorate-Unsettled` instead.
    */
   get lookupTargets(): readonly Pick<Cell, 'name' | 'request'>[] {
     const { members } = this;
@@ -334,7 +335,7 @@ export class Cell {
     }
   }
 
-  /** Keeps the previous value if no member reports the rules, for example while all of them restart. */
+  /** Keeps the previous value if no member reports its `--archive-keep` rules, as during a full restart. */
   #updateMayHaveServiceRetention(): void {
     const reportedFlags = this.members.flatMap(({ status }) => {
       if (status?.archive?.hasHiddenServiceRules === true) return [true];

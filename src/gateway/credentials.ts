@@ -51,8 +51,8 @@ export function createGatewayAuthorizer(
         // The gateway serves the list of tenants itself, so the size limit of the tenant header must not apply.
         if (request.readsNoSpans === true && principal.grantedTenants !== undefined) return principal;
         const tenantHeaders = hasAuthFile ? createTenantHeaders(principal) : copyTenantHeaders(request.headers);
-        // Only reads need the nodes to enforce the client's services. The gateway itself enforces `writes`, and rejects
-        // admin routes that expose spans.
+        // Only reads need the nodes to enforce the client's service restrictions. The gateway itself enforces the
+        // services that a client may write, and rejects admin routes that expose spans.
         if (role !== 'read' || principal.services === null)
           return { ...principal, authorization, accessHeaders: tenantHeaders };
         const strictHeaders = { ...tenantHeaders, [strictServicesHeader]: digestServices(principal.services) };

@@ -140,7 +140,7 @@ export class ExportSender {
   }
 }
 
-/** Identifies the client's tenant. If only the nodes resolve tenants, the header and the token stand in for it. */
+/** Identifies the client's tenant. If only the nodes resolve tenants, uses the tenant header and the token instead. */
 const getTenantKey = ({ tenant, accessHeaders, authorization }: ExportingClient): string =>
   tenant ?? JSON.stringify([accessHeaders?.[tenantHeader], authorization]);
 

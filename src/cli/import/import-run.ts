@@ -1,6 +1,8 @@
 /**
  * One run of `quorate import`: reads the sources, sends their spans, checkpoints its progress, and reports what was
  * skipped. A corrupt line, span or file is reported, and does not affect the rest.
+ *
+ * A "record" here is a part of the input that can be translated on its own, not an OTLP log record.
  */
 import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
@@ -170,7 +172,8 @@ export class ImportRun {
     const batcher = new RecordBatcher((records, onAcknowledged) => this.#send(records, reportProblem, onAcknowledged));
     let reportedGapCount = 0;
     for (const period of getRemainingPeriods(fullPeriod, checkpoint)) {
-      // This period joins the checkpoint's range only once it is complete, because a checkpoint has a single range.
+      // A checkpoint holds one contiguous range, and periods are imported from newest to oldest. A period that is newer
+      // than the checkpoint can therefore join its range only once it is complete.
       const isAfterCheckpoint = checkpoint !== null && period.toMs === fullPeriod.toMs;
       const onProgress = async (importedBackToMs: number): Promise<void> => {
         await batcher.flush();

@@ -11,6 +11,7 @@ import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
 import { JsonSplitter, maxRecordBytes, tempoTruncationMessage } from './split-json.ts';
 import { peek, SourceError } from './decode-input.ts';
 
+/** A part of the input that can be translated on its own. It is unrelated to an OTLP log record. */
 export interface InputRecord {
   readonly format: 'json' | 'protobuf';
   /** For protobuf, a message whose field 1 holds spans, directly or in nested messages. */
@@ -105,7 +106,7 @@ function decompressMessage(message: Buffer, location: string): InputRecord {
   }
 }
 
-/** Streams the fields of one message that may hold spans, each as a separate message. */
+/** Splits one large message: each occurrence of its field 1, which holds the spans, becomes a separate record. */
 async function* readMessageFields(reader: ChunkReader): AsyncGenerator<InputRecord, void, undefined> {
   for (;;) {
     const { offset } = reader;

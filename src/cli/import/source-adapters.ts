@@ -58,8 +58,8 @@ const createJaegerResultSchema = <Item>(item: z.ZodType<Item>) =>
   z.object({ data: z.array(item).nullable(), errors: z.array(z.never()).nullish() });
 
 /**
- * Returns the adapter for the server, or null if it is none of the four. Quorate is probed first, because it also
- * serves the other APIs.
+ * Returns the adapter for the server, or null if it is not a supported store. Quorate is probed first, because it also
+ * serves the APIs of the other stores.
  */
 export async function detectSource(client: SourceClient, onGap: GapListener): Promise<SourceAdapter | null> {
   for (const probe of [probeQuorate, probeTempo, probeZipkin, probeJaeger]) {

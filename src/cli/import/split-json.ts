@@ -1,6 +1,7 @@
 /**
  * Splits streamed JSON into records, so that a file of many gigabytes needs little memory. A record is an element of a
  * list in which Jaeger, Tempo, Zipkin or the Collector puts traces. A value without such a list is a single record.
+ * The envelope is the text of the outermost value, excluding its records.
  *
  * A value may span any number of lines. After a truncated line, the splitter resynchronizes at the next OTLP export, or
  * at the next line that cannot continue the value.
@@ -57,7 +58,6 @@ export class JsonSplitter {
   #isSkippingLine = false;
   /** The text of the current record so far. */
   #recordBuffer = new RecordBuffer();
-  /** The text of the outermost value, excluding its records. */
   #envelopeBuffer = new RecordBuffer();
   #hasRecords = false;
   /** The last string outside any record, which is the key of the next value. */
@@ -198,6 +198,7 @@ export class JsonSplitter {
     }
   }
 
+  /** Like `#handleClosingBracket`, returns the new `startOffset`: the first byte not yet buffered or skipped. */
   #handleOpeningBracket(bytes: Buffer, offset: number, startOffset: number): number {
     const isList = bytes[offset] === openBracket;
     const parent = this.#containers.at(-1);

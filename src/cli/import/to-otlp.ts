@@ -284,7 +284,10 @@ function inspectExport(bytes: Uint8Array, { tenants }: CollectedSpans): boolean 
   return true;
 }
 
-/** Requires a record with a valid trace ID, because the random IDs in a Zipkin message can parse as an empty record. */
+/**
+ * Whether the bytes are an OTLP logs export. At least one log record must have a valid trace ID, because the random IDs
+ * in a Zipkin message can parse as an empty log record.
+ */
 function hasLogRecords(bytes: Uint8Array): boolean {
   const options = { policy: 'all', limits: noSpanLimits, deletedTraces: null, receivedAtMs: 0 } as const;
   try {

@@ -53,7 +53,8 @@ export class BackupStateCollector {
     const { base, endIndex, deletions: deletionList } = this.#options;
     await this.#scanFiles(({ last }) => last > endIndex);
     let archive = await this.#readArchive();
-    // The index of the newest tombstone that was trimmed from the restored log.
+    // The index of the newest tombstone that was trimmed from the restored log. `facts` is the log metadata, and
+    // `erased` is the head of the tombstone journal.
     const tombstonedThrough = base.facts?.erased?.newest.index ?? 0;
     const hasTrimmedTombstones =
       this.#tombstones.has(tombstonedThrough as LogIndex) ||

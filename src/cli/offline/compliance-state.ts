@@ -32,8 +32,8 @@ export interface CarriedState {
 }
 
 /**
- * `endIndex` is the last index of the log. A base that came from the leader may refer to an `archive` or `erase` entry
- * after that index.
+ * `endIndex` is the last index of the log. If `base` came from the leader, its log metadata (`facts`) may refer to an
+ * archive entry or a tombstone (`erased`) after that index.
  */
 export async function readComplianceState(
   log: KeyValueStore,
@@ -106,7 +106,7 @@ export function planCarryOver(sources: readonly Source[], chosenSource: Source):
     !chosenState.hasAllDeletions || chosenState.isJournalAheadOfLog || deletions.length > chosenState.deletions.length;
   const archives = selectStates(hasAllHolds).flatMap(({ archive }) => archive ?? []);
   const [firstArchive] = archives;
-  // If the archive began after the end of the chosen log, none of that log is known to be archived.
+  // If archiving began after the end of the chosen log, none of that log is known to be archived, so `to` is 0.
   const archive =
     chosenState.archive ?? (firstArchive === undefined ? null : { ...firstArchive, chain: null, to: asIndex(0) });
   const holds = dropHoldsOnDeletedTraces(

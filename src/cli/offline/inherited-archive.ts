@@ -68,7 +68,7 @@ async function readArchiveAtState(state: ArchiveState, findEntry: EntryFinder): 
 
 /**
  * Returns the distinct holds whose traces are not deleted. Those holds stay in force even if they were released after
- * the end of the log: releasing a hold again is easy, but an expired trace cannot be recovered.
+ * the last retained entry: releasing a hold again is easy, but an expired trace cannot be recovered.
  */
 export function dropHoldsOnDeletedTraces(
   holds: readonly Hold[],

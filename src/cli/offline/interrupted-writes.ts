@@ -1,6 +1,6 @@
 /**
  * Recognizes the states that a crash leaves between the steps of a write that spans several stores. The log, the hard
- * state and the index then disagree although none is corrupt, and the next start completes the write.
+ * state and the trace index then disagree although none is corrupt, and the next start completes the write.
  *
  * Each state is accepted only with the evidence that its write leaves behind, so that `verify` still reports lost data.
  */
@@ -20,6 +20,7 @@ export interface StoredNode {
   /** The key-value store that holds the log. */
   readonly kvStore: KeyValueStore;
   readonly log: Pick<LogVerifier, 'base' | 'last'>;
+  /** Its `promised` field is the durable tail: the last log position that the node synced and acknowledged. */
   readonly state: HardState | null;
 }
 
@@ -56,8 +57,8 @@ export async function isDurableTailReplaced(node: StoredNode): Promise<boolean> 
 }
 
 /**
- * Whether the index was flushed with entries that had not reached this node's log. A node applies entries as soon as a
- * quorum has them, and rebuilds such an index when it starts.
+ * Whether the trace index was flushed with entries that had not reached this node's log. A node applies entries as soon
+ * as a quorum has them, and rebuilds such an index when it starts.
  */
 export async function isIndexAhead(node: StoredNode, { applied, hash }: FlushRecord): Promise<boolean> {
   const { state } = node;
@@ -79,7 +80,7 @@ export async function isPurgePending({ kvStore }: StoredNode, tombstonedThrough:
 }
 
 /**
- * Whether the `erase` entry at `index` is missing because the node has yet to fetch it. A lagging node installs the
+ * Whether the tombstone entry at `index` is missing because the node has yet to fetch it. A lagging node installs the
  * leader's base first, and then requests the trimmed entries that the base refers to.
  */
 export async function isTombstoneUnfetched(node: StoredNode, index: LogIndex): Promise<boolean> {

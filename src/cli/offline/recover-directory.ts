@@ -11,8 +11,8 @@
  * acknowledged.
  *
  * The cluster gets a new ID because the old voters may hold different entries at the same indexes, and so must never
- * form a quorum with the recovered node. The handshake already rejects nodes of other clusters. The epoch in the ID
- * lets a node report that a rejected peer predates the recovery, without a new field in any format.
+ * form a quorum with the recovered node. The handshake already rejects nodes of other clusters. The recovery epoch in
+ * the ID lets a node report that a rejected peer predates the recovery, without a new field in any format.
  */
 import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
@@ -175,7 +175,10 @@ function encodeRecovery(source: RecoverySource, incarnation: string): Uint8Array
   return encodeConfiguration(newConfiguration, configuration.index, { clusterId: source.clusterId, replica });
 }
 
-/** Step 2: writes the hard state of the new incarnation, whose durable tail is the recovery entry. */
+/**
+ * Step 2: writes the hard state of the new incarnation. Its durable tail (`promised`) is the recovery entry, and the
+ * end of its local log (`own`) is unchanged.
+ */
 async function finishRecovery(
   hardState: HardStateFile,
   entry: Entry,

@@ -20,6 +20,7 @@ export interface RecoverySource {
   readonly directory: string;
   /** Null if no member has this incarnation, because the hard state is lost or the node was never a member. */
   readonly replica: ReplicaId | null;
+  /** The hard state, or null if it is lost. Its `promised` field is the durable tail. */
   readonly state: HardState | null;
   readonly clusterId: string;
   /** The last entry of the intact log. */

@@ -1,8 +1,9 @@
 /**
- * Rebuilds the index of a stopped node from its log, up to the commit index in the hard state. Later entries are not
- * known to be committed, and the next start applies them. The rebuild can be interrupted at any time: the flushed part
- * is a valid index, and the next start continues from there. The node never reapplies the indexed entries, so each flush
- * must store their log metadata, which includes the archive's state and its legal holds (rule H3).
+ * Rebuilds the trace index of a stopped node from its log, up to the commit index in the hard state. Later entries are
+ * not known to be committed, and the next start applies them. The rebuild can be interrupted at any time: the flushed
+ * part is a valid trace index, and the next start continues from there. The node never reapplies the indexed entries,
+ * so each flush must store their log metadata, which includes the archive's state and its legal holds (rule H3 in
+ * docs/protocol.md).
  */
 import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { localStoreNames } from '../../replication/ap/local-log.ts';
@@ -28,7 +29,7 @@ export interface ReindexOptions {
   readonly shouldStop: () => boolean;
   /** The maximum number of entries in a batch. */
   readonly batchSize?: number;
-  /** Overrides the default limits of the index. */
+  /** Overrides the default limits of the trace index. */
   readonly indexOptions?: Pick<TraceIndexOptions, 'windowBytes' | 'maxFilterBytes'>;
 }
 

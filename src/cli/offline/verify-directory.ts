@@ -1,6 +1,6 @@
 /**
- * Checks the data directory of a stopped node: the hard state, the log and the index, each alone and against the
- * others. It reports findings, and repairs nothing. Opening the stores modifies them, so pass a copy.
+ * Checks the data directory of a stopped node: the hard state, the log and the trace index, each alone and against
+ * the others. It reports findings, and repairs nothing. Opening the stores modifies them, so pass a copy.
  *
  * A state that a crash can leave behind is not a finding (interrupted-writes.ts).
  */
@@ -44,7 +44,7 @@ export interface VerifiedDirectory {
   readonly entries: number;
   readonly blocks: number;
   readonly bytes: number;
-  /** The last entry in the index. The next start applies the rest. */
+  /** The last log entry that the trace index covers. The next start applies the rest. */
   readonly indexedTo: LogIndex;
   /** The number of blocks in the local log: acknowledged in AP mode, and possibly not yet replicated. */
   readonly ownBlocks: number;
@@ -99,7 +99,7 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
     const node = { kvStore: logStore, log: logVerifier, state };
     const { tombstones, lacksDeletions: isMissingDeletions } = await checkDeletions(node, onFinding);
     const localLog = await checkLocalLog(options, state, tombstones);
-    // An index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.
+    // A trace index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.
     const comparableIndex =
       indexVerifier !== null && (await isIndexAhead(node, indexVerifier.flushRecord)) ? null : indexVerifier;
     const raftLog = await checkEntries(logVerifier, comparableIndex, node, tombstones, options);

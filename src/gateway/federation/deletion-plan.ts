@@ -1,6 +1,7 @@
 /**
  * Decides what each cell must delete, based on one tenant's holds and recorded deletions in all cells. A plan never
- * contains a trace that is held in any cell.
+ * contains a trace that is under legal hold in any cell. A deletion is unfinished if some cells have recorded it and
+ * others have not.
  */
 import { buffer } from 'node:stream/consumers';
 import type { Principal } from '../../api/auth/authorizer.ts';
@@ -19,6 +20,7 @@ import { findUnfinishedDeletions, formatTraceIds, type UnfinishedDeletion } from
 export interface CellDeletionRequest {
   /** Concatenated 16-byte IDs. */
   readonly traceIds: Uint8Array;
+  /** The number of spans in those traces. */
   readonly spans: number;
   readonly ticket: string | null;
 }

@@ -7,8 +7,10 @@
  * other cells recorded (deletion-plan.ts).
  *
  * A cell sees only its own spans, so the condition must apply to single spans. Otherwise a trace could match within one
- * cell but not as a whole. A span can still depend on log records in other cells. The gateway reads such traces, and
- * its result overrides those of the cells.
+ * cell but not as a whole. Whether a span matches can still depend on its OTLP log records, which may be in other
+ * cells. The gateway reads and evaluates such split traces itself, and its result overrides those of the cells.
+ *
+ * A gap describes data that the search or the deletion did not cover.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
@@ -235,7 +237,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
   };
 }
 
-/** Returns a condition for the records that can make a cell's result differ from that of the joined trace. */
+/** Returns a condition for the log records that can make a cell's result differ from that of the joined trace. */
 function selectRelevantRecords(traces: TraceCondition): SpanCondition | null {
   const records = toRecordCondition(includePlaceholders(traces), { includesNegated: true });
   if (records === null) return null;

@@ -1,7 +1,7 @@
 /**
  * Merges the event streams of all cells in arrival order, preserving each cell's log order. While a cell is
  * unavailable, events from the others continue, and its events are delivered once it recovers. This works because each
- * event ID encodes the listener's position in every cell.
+ * event ID encodes the subscriber's position in every cell.
  */
 import { isUpgrade } from '../../api/http/web-sockets.ts';
 import { eventBatchContentType, buildNextPath } from '../../api/query/event-routes.ts';
@@ -49,7 +49,7 @@ interface CellEvent {
   readonly data: string | null;
 }
 
-/** What a listener requests from each cell. */
+/** What a subscriber requests from each cell. */
 interface Subscription {
   readonly path: string;
   readonly parameters: CellParameters;
@@ -238,7 +238,7 @@ async function pollEvents(
   }
 }
 
-/** Transforms the cells' events, and advances the listener's cursors. */
+/** Transforms the cells' events, and advances the subscriber's cursors. */
 async function* toUpdates(
   events: AsyncIterable<CellEvent>,
   cursors: Map<string, string>,
@@ -303,8 +303,8 @@ function createTailTransform(
 }
 
 /**
- * A listener's last event ID in each cell, serialized as one ID: `a:687f40c2-12,b:03bd91aa-7`. A cell that is absent
- * from the ID is new, so the listener has none of its events yet.
+ * A subscriber's last event ID in each cell, serialized as one ID: `a:687f40c2-12,b:03bd91aa-7`. A cell that is absent
+ * from the ID is new, so the subscriber has none of its events yet.
  */
 type EventCursors = ReadonlyMap<string, string>;
 

@@ -46,6 +46,7 @@ export async function placeHold(
 ): Promise<HoldList<FederatedHold>> {
   /** The errors of cells that have recorded the hold, but may be unable to protect every span. */
   const warnings: CellFailure[] = [];
+  /** Treats an error with `isPlaced` as a success, and adds it to `warnings`. */
   const acceptWarning = (cell: AdminCellClient, response: Promise<HoldList>): Promise<HoldList> =>
     response.catch((error: unknown) => {
       if (!(error instanceof QuorateError) || error.details['isPlaced'] !== true) throw error;

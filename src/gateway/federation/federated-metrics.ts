@@ -34,6 +34,7 @@ export async function federatedMetricRoutes(
       const baseParameters = {
         ...(query as CellParameters),
         ...toRangeParameters(metricRequest),
+        // Makes each cell return the raw counts of the metric with this index.
         counts: metrics.findIndex((candidate) => candidate.metric === metric),
       };
       return CellFanOut.run(options, null, async (fanOut) => {

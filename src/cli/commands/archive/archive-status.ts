@@ -27,8 +27,10 @@ export async function fetchMemberReports(url: string, status: ClusterStatus): Pr
 
 /**
  * Returns the archive status, merged from the reports of all members, or null if there is no archive. Warns on stderr
- * if the leader's report is missing. Reporting the cells that a gateway skipped sets exit code 1, which must not follow
- * a successful change, so they are reported only if `isReadOnly` is set or there is no archive to change.
+ * if the leader's report is missing.
+ *
+ * Cells that a gateway skipped are reported only if `isReadOnly` is set or there is no archive to change. Reporting
+ * them sets exit code 1, which would make a successful change look like a failure.
  */
 export async function fetchArchiveStatus(url: string, { isReadOnly = false } = {}): Promise<ArchiveStatus | null> {
   const { status, headers } = await fetchClusterResponse(url);

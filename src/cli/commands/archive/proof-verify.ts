@@ -54,6 +54,7 @@ export const proofVerify = defineCommand({
       throw new CommandError(
         `no checkpoint in ${checkpointPath} covers this trace: the checkpoint must have been taken on the same cluster, after the trace was archived and before the proof was created; to use a newer checkpoint, run \`quorate trace prove\` again`,
       );
+    // A cluster epoch identifies a cluster. It is not a counter.
     const hasSeveralClusters = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
     const lines = provenParts.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {
       return `${formatRowCounts(selectSpanScopes(scopes).flatMap(({ spans }) => spans).length, countRecords(scopes))}${hasSeveralClusters ? ` in cluster ${epoch}` : ''}, stored from ${formatZonedTime(firstMs)} to ${formatZonedTime(lastMs)}: unchanged since the checkpoint of ${formatZonedTime(timeMs)} (line ${line})`;

@@ -1,6 +1,6 @@
 /**
  * The `archive` file of a backup, which lists the archived files and the legal holds. Trimming drops these entries from
- * the log, so the other files of a backup may lack them.
+ * the Raft log, so the log files of a backup may lack them.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';

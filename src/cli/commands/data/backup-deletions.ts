@@ -73,8 +73,9 @@ async function fetchDeletions(url: string, consequence = staleBackupConsequence)
 }
 
 /**
- * Waits until the node has every committed entry, or warns as `fetchLatest` does. The log route has no read barrier, so
- * this makes a linearizable read of the deletions, which requires the same role. It also reports skipped cells.
+ * Waits until the node has every committed entry, and warns if it cannot confirm that. `GET /api/v1/log` has no read
+ * barrier, so a linearizable read of the deletions, which requires the same client role, serves as one. Also reports
+ * the cells that a gateway skipped.
  */
 export async function waitUntilLogIsCurrent(url: string, destination: 'backup' | 'archive'): Promise<void> {
   await fetchDeletions(url, `the ${destination} may lack recent spans`);
@@ -117,8 +118,8 @@ export const purgeBackup = async (directory: string, options: BackupPurgeOptions
   purgeFiles(directory, await fetchDeletions(options.url), options);
 
 /**
- * Like `purgeBackup`, for a backup that the cluster's log no longer continues. The hash chain cannot tie such a backup
- * to this cluster, so the cluster ID in its last file must match.
+ * Like `purgeBackup`, for a backup that cannot be extended because the next entries have expired or the log has
+ * diverged. The hash chain cannot tie such a backup to this cluster, so the cluster ID in its last file must match.
  */
 export async function purgeDiscontinuedBackup(directory: string, options: BackupPurgeOptions): Promise<number> {
   const [fetchedList, lastFile] = [await fetchDeletions(options.url), (await listBackupFiles(directory)).at(-1)];

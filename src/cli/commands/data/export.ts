@@ -74,7 +74,7 @@ export const exportCommand = defineCommand({
 const isSelected = (tenant: string, selectedTenants: readonly string[] | null): boolean =>
   selectedTenants?.includes(tenant) ?? true;
 
-/** The spans or records that the cluster did not store. */
+/** The spans or log records that the cluster did not store. */
 interface Rejection {
   readonly count: number;
   readonly reason: string;

@@ -21,8 +21,8 @@ import { formatTable } from '../../output/table.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
 
 /**
- * A voter that accepts no connection within this time counts as stopped. docs/recover.md requires the operator to
- * confirm that.
+ * A voter that accepts no connection within this time counts as stopped. It could also be partitioned, so
+ * docs/recover.md requires the operator to confirm that it is stopped.
  */
 const connectTimeoutMs = 3_000;
 
@@ -73,6 +73,7 @@ function formatReport(
 ): string {
   const rows = sources.map((source) => {
     const { state, end, endTimeMs, hasDurableTail, directory } = source;
+    // `promised` is the durable tail: the last log position that the node synced and acknowledged.
     const missingData =
       state === null ? 'hard state' : hasDurableTail ? '-' : `up to ${formatPosition(state.promised)}`;
     return [

@@ -1,4 +1,7 @@
-/** `quorate reindex`: rebuilds the index of a stopped node from its log. After Ctrl-C, the node indexes the rest. */
+/**
+ * `quorate reindex`: rebuilds the trace index of a stopped node from its Raft log. If the command is interrupted, the
+ * node indexes the remaining entries when it starts.
+ */
 import { reindexSettings } from '../../../config/data-command-flags.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { reindexDirectory } from '../../offline/reindex-directory.ts';

@@ -35,6 +35,7 @@ export async function verifyArchive(url: string): Promise<ArchiveVerdict | null>
   if (capableReport !== undefined) return verifyOnNode(capableReport.url, archive.bytes);
   if (reportsWithArchive.length > 0)
     return { ...emptyTotals, incomplete: 'a node running 0.7.0 or later is required', sound: false };
+  // `holdsBack` means that archiving is active, so that spans do not expire until they are archived.
   if (archive.holdsBack) return { ...emptyTotals, incomplete: 'no reachable node runs with --archive', sound: false };
   return { ...emptyTotals, incomplete: 'archiving is stopped, and no reachable node runs with --archive', sound: true };
 }

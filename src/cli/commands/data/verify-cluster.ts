@@ -10,13 +10,13 @@ import { ApiRequestError, fetchJson, hasErrorCode } from '../../client/fetch-jso
 import { formatTable } from '../../output/table.ts';
 
 interface NodeDigest {
-  /** The index up to which the node's log is trimmed. */
+  /** The log index up to which the node's log is trimmed. */
   readonly begins: number;
   readonly logHash: string;
   readonly indexDigest: string;
   /** The digest of the rollups, as `FORMAT_VERSION-DIGEST`. Null or absent if the node has none. */
   readonly rowsDigest?: string | null;
-  /** The number of references from traces to blocks in the index. */
+  /** The number of references from traces to blocks in the trace index. */
   readonly references: number;
 }
 interface NodeComparison {
@@ -26,6 +26,7 @@ interface NodeComparison {
   readonly fault: string | null;
 }
 export interface ClusterVerdict {
+  /** The log index at which the nodes were compared. */
   readonly index: number;
   readonly nodes: readonly NodeComparison[];
   /** Whether all nodes were compared and are equal. */
@@ -51,8 +52,8 @@ export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs):
   let responses = await fetchAllDigests();
   let nodes = compareResponses(responses, false);
   const deadlineMs = performance.now() + timeoutMs;
-  // Trims and purges change the digest at a fixed entry, and the nodes scan at different times. An index therefore
-  // counts as different only if all logs start at the same entry, and a second round returns the same digests.
+  // Trims and purges change the digest at a fixed entry, and the nodes scan at different times. A trace index
+  // therefore counts as different only if all logs start at the same entry and a second round returns the same digests.
   while (nodes.some(isInconclusive)) {
     await delay(retryDelayMs);
     const previous = responses;
@@ -124,8 +125,8 @@ async function fetchDigest(
 }
 
 /**
- * Repeats the request for as long as the node reports that it is still scanning its index. Older nodes never report
- * this, so their scan must finish within one request. Throws CommandError.
+ * Repeats the request for as long as the node reports that it is still scanning its trace index. Older nodes never
+ * report this, so their scan must finish within one request. Throws CommandError.
  */
 async function waitForDigest(url: string, index: number): Promise<NodeDigest> {
   const idleTimeoutMs = limits.digestWaitMs + 2 * limits.readDeadlineMs;

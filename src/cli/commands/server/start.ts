@@ -27,8 +27,8 @@ export const startCommand: CommandModule = {
         'Run the example on three machines, setting --id to n1, n2 and n3 respectively. To run three nodes on this machine instead, use `quorate dev`.',
       ),
   handler: async (argv) => {
-    // This must be set before anything uses the thread pool, and therefore before src/node.ts is loaded (rule F4 in
-    // docs/protocol.md).
+    // libuv reads this only when the thread pool is first used, so it must be set before src/node.ts is loaded (rule
+    // F4 in docs/protocol.md).
     process.env['UV_THREADPOOL_SIZE'] ??= String(limits.threadPoolSize);
     enableAdaptiveHeapTuning();
     warnAboutRepeatedLists(startSettings, argv);

@@ -1,7 +1,7 @@
 /**
  * `quorate trace delete`: deletes one trace, or all traces that match a condition. For a condition, it first reports
- * the matches, and deletes exactly those once the user confirms their number. It prints every coverage gap, and exits
- * with code 1 if a match may remain readable.
+ * the matches, and deletes exactly those once the user confirms their number. It prints every gap (data that the
+ * search or deletion did not cover), and exits with code 1 if a match may remain readable.
  */
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { pluralize } from '../../../common/format.ts';
@@ -58,7 +58,8 @@ export const traceDelete = defineCommand({
     const notFoundMessage = formatTraceNotFound(traceId);
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
     const result = (await fetchJson(url, deletionsPath, { body, notFoundMessage, idleTimeoutMs })) as DeletionResult;
-    // An older server does not report gaps, so `getReportedGaps` assumes one. Without an archive, there cannot be any.
+    // An older server does not report gaps, so `getReportedGaps` assumes one. That assumption is needless if there is
+    // no archive, because a deletion by ID then has no gaps.
     const { complete: isComplete, gaps } = summarizeGaps(
       result.archive === null ? (result.gaps ?? []) : getReportedGaps(result),
     );

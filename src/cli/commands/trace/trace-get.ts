@@ -96,6 +96,7 @@ async function compareWithBaseline(url: string, trace: Uint8Array, consistency: 
   try {
     const response = await fetchJson(url, path, { signal: AbortSignal.timeout(baselineTimeoutMs) });
     const { operations } = response as { readonly operations: readonly OperationBaseline[] };
+    // `to` is the destination address of the calls, or '' if they have none.
     const baseline = operations.find((candidate) => candidate.kind === spanKinds[kind] && candidate.to === '');
     if (baseline === undefined || baseline.calls < minBaselineCalls) return null;
     const percentileRank = formatPercentileRank(

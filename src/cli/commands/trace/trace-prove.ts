@@ -14,6 +14,7 @@ interface ProofResponse {
   readonly proof: string | null;
   /** The number of spans of the trace that the proof does not cover. */
   readonly unproven: number;
+  /** Like `unproven`, for OTLP log records. */
   readonly unprovenRecords?: number;
   /** When the uncovered spans can be proven, or null if they never can. */
   readonly provableFromMs: number | null;
