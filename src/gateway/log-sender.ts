@@ -50,7 +50,7 @@ export class LogSender {
     if (forward === null) return this.#store(logs, client);
     const [stored, forwarded] = [this.#store(logs, client), forward(logs)];
     await awaitAllParts([stored, forwarded]);
-    // The backend has received every record, so only its own rejections are reported as such.
+    // The log backend has received every record, so only those that it rejects are reported as rejected.
     const { mode, rejectedSpans: unstoredRecords } = await stored;
     return { mode, unstoredRecords, ...(await forwarded) };
   };

@@ -53,7 +53,7 @@ export interface MemberStatus {
   readonly archive?: {
     /** Whether the cluster is archiving: retention then waits until spans are archived. */
     readonly holdsBack: boolean;
-    /** Null if this node runs without --archive. */
+    /** Null if this node runs without --archive. `keep` holds the `--archive-keep` retention rules. */
     readonly settings: { readonly keep: readonly { readonly service: string }[] } | null;
     /** True if `settings` omits a per-service rule of a tenant that the gateway's token cannot read. */
     readonly hasHiddenServiceRules?: boolean;

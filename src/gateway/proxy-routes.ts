@@ -43,7 +43,7 @@ const strippedHeaders: ReadonlySet<string> = new Set([
   strictTenantsHeader,
 ]);
 
-/** Whether a route concerns a cluster's own state, such as its members or holds, rather than reading spans. */
+/** Whether a route concerns a cluster's own state, such as its members or holds, rather than its spans. */
 export const isClusterRoute = (route: Route | undefined): boolean =>
   route?.gateway === 'forward' || route?.gateway === 'fan-out';
 
@@ -68,7 +68,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
     // For a client with only a certificate, a node would list the tenants of the gateway's own token.
     if (declaration === declaredRoutes.listTenants && request.principal.grantedTenants !== undefined)
       return reply.send(describeTenants(request.principal));
-    // A permit applies to the node that receives the request, which may not be the one that the client will stop.
+    // A stop permit applies to the node that receives the request, which may not be the one that the client will stop.
     if (
       declaration === declaredRoutes.requestStopPermit &&
       !bindRequest(declaredRoutes.requestStopPermit, request, options.clock.nowMs()).body.all

@@ -23,7 +23,7 @@ export const isTransientStatus = (status: number): boolean => transientStatuses.
 export const isRetryable = (error: unknown): error is QuorateError =>
   error instanceof QuorateError && errorCodes[error.code].retryable;
 
-/** Whether a retry would fail in the same way. A transport error is neither permanent nor a `QuorateError`. */
+/** Whether a retry would fail in the same way. A transport error is not a `QuorateError`, so it is never permanent. */
 export const isPermanent = (error: unknown): boolean =>
   error instanceof QuorateError && !errorCodes[error.code].retryable;
 

@@ -1,6 +1,6 @@
 /**
- * Enforces the `writes` list of a client. The nodes cannot do so if they run without `--auth`, or if they see only the
- * gateway's token. `LogSender` enforces the list for log records.
+ * Enforces a client's `writes` list: the services whose spans it may send. The nodes cannot do so if they run without
+ * `--auth`, or if they see only the gateway's token. `LogSender` enforces the list for log records.
  */
 import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeline.ts';

@@ -5,7 +5,7 @@
  *   ResourceSpans field 536,870,001   the writer; absent if the client was not authenticated
  *   ResourceSpans field 536,870,002   the tenant; absent for the default tenant
  *
- * Everything that stores, moves or proves a resource therefore covers both. The fields are recognized only in that
+ * Everything that stores, moves or hashes a resource therefore covers both. The fields are recognized only in that
  * position and order. Ingest strips any that the client put there, so they cannot be forged.
  *
  * The web UI shares this file, so it must not use Node.js APIs.

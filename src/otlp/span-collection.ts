@@ -24,6 +24,7 @@ export class SpanCollection {
   length = 0;
   /** The total size of the spans and scopes that were copied. */
   bytes = 0;
+  /** The buffers that hold the spans: those passed to `addSlice`, and the arenas of `addCopy`. */
   readonly slices: Buffer[] = [];
   /** Deduplicated. Equal resources share one object. */
   readonly scopes: Scope[] = [];

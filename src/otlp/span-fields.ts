@@ -62,6 +62,7 @@ export class SpanFields {
   nameLength = 0;
   /** May be negative, because protobuf enums are signed. */
   kind = 0;
+  /** The start and end times in nanoseconds, each as high * 2^32 + low. */
   startHigh = 0;
   startLow = 0;
   endHigh = 0;
@@ -118,6 +119,7 @@ export class SpanFields {
     let offset = start;
     while (offset < end) {
       const tag = bytes[offset] as number;
+      // Depending on the tag, this byte is a length, a small varint, or the second byte of the tag.
       const length = offset + 1 < end ? (bytes[offset + 1] as number) : 0x80;
       const valueOffset = offset + 2;
       if (tag === attributesTag && length < 0x80) {

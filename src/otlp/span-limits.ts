@@ -54,8 +54,9 @@ export const spanRejectionReasons = [
   'trace-id',
   'span-id',
   'span-bytes',
-  /** The resource and scope, which the span shares with others, exceed `spanBytesMax` or `sharedRatioMax`. */
+  /** The resource and scope, which the span shares with others, exceed `spanBytesMax`. */
   'shared-bytes',
+  /** The resources and scopes of the request exceed `sharedRatioMax`. */
   'shared-ratio',
   'depth',
   'attributes',

@@ -104,7 +104,7 @@ export class StructureValidator {
     this.#reader = new WireReader(bytes);
   }
 
-  /** Resets the limits before a span, a resource or a scope. */
+  /** Clears `violation` and restores the field budget. Call it before each span, resource or scope. */
   reset(): void {
     this.violation = null;
     this.remainingFields = this.#limits.fieldsMax;

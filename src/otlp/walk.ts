@@ -189,7 +189,7 @@ class ExportWalker {
     }
   }
 
-  /** Checks every `service.name` of a resource, because other tools may use another occurrence than the last. */
+  /** Checks every `service.name` of a resource, because other tools may not use the last occurrence as Quorate does. */
   #checkService(resourceBytes: Uint8Array): SpanRejectionReason | null {
     const { writableServices } = this.#limits;
     if (writableServices === undefined) return null;

@@ -13,7 +13,7 @@ const maxVarint64Bytes = 10;
 
 export class WireWriter {
   #buffer = Buffer.allocUnsafe(initialBytes);
-  /** Used by `rearrange`. */
+  /** Holds a copy of the bytes that `rearrange` is reordering. */
   #scratch = Buffer.alloc(0);
   /** Bytes written so far. */
   length = 0;

@@ -24,7 +24,7 @@ export interface DiskUsage {
 
 /**
  * Ordered from most to least free space. At `low`, a node rejects exports. At `reserve`, it also stores no blocks from
- * other nodes. See src/replication/maintenance/disk-watermarks.ts.
+ * other nodes. The thresholds are in src/replication/maintenance/disk-watermarks.ts.
  */
 export const spaceLevels = ['ample', 'low', 'reserve'] as const;
 export type SpaceLevel = (typeof spaceLevels)[number];

@@ -16,7 +16,7 @@ export interface Platform {
   readonly codec: Codec;
   readonly executor: Executor;
   readonly disk: Disk;
-  /** Whether this process has recently had to wait for a CPU. Absent if that cannot happen. */
+  /** Whether this process has recently had to wait for a CPU. Absent on a platform where that cannot happen. */
   readonly isCpuContended?: () => boolean;
 }
 

@@ -49,7 +49,7 @@ export class Semaphore {
   readonly #reservedPermits: number;
   /** The tenants of each permit that is in use. */
   readonly #holders: ReadonlySet<string>[] = [];
-  /** One non-empty queue per selection of tenants. The one that was served least recently comes first. */
+  /** One non-empty queue per set of tenants. The one that was served least recently comes first. */
   readonly #queues = new Map<string, WaiterQueue>();
 
   constructor({
@@ -159,7 +159,7 @@ export class Semaphore {
 
   /**
    * Returns the queue whose tenants hold the fewest permits. The permit that was just released still counts as half a
-   * permit, so that tenants take turns even if there is only one.
+   * permit, so that tenants take turns even if the semaphore has a single permit.
    */
   #selectQueue(released: ReadonlySet<string>): [string, WaiterQueue] | null {
     let selected: [string, WaiterQueue] | null = null;

@@ -49,7 +49,7 @@ export class FederatedReads implements TraceReadApi {
   constructor(options: FederationOptions, services: ServiceSet) {
     this.#options = options;
     this.executor = options.executor;
-    // The cells apply the tenants. A tenant condition in a query would match nothing on nodes of earlier releases.
+    // The cells filter by tenant. A tenant condition in a query would match nothing on nodes of earlier releases.
     this.#visibility = Visibility.forServices(services);
     this.searches = new FederatedSearchService(options, this.#visibility);
     this.statistics = createFederatedStatistics({ ...options, visibility: this.#visibility }, this.searches);

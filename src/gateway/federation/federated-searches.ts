@@ -375,7 +375,8 @@ async function fetchPage(
   }
   // If the request is invalid regardless of `archive`, this rejects with `bad-request` too.
   const logPage = await fanOut.fetchFromCell(cell, path, parameters);
-  // An older node without `--archive` returns 400 even if its cluster is archiving, which any member can report.
+  // An older node without `--archive` returns 400 even if its cluster is archiving. Any member can report that:
+  // `holdsBack` means that entries do not expire until they are archived.
   const status = await fanOut.fetchFromCell(cell, '/api/v1/cluster', {});
   if (status === null) return null;
   if ((parseJsonBody(status) as MemberStatus).archive?.holdsBack !== true) return logPage;

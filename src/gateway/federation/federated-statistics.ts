@@ -220,7 +220,10 @@ const toRangeParameters = ({ fromMs, toMs }: TimeRangeMs): CellParameters => ({
   to: formatMsAsNs(toMs),
 });
 
-/** Like `CellFanOut.fetchJson`, but gives all cells identical steps and an identical time range, to the nanosecond. */
+/**
+ * Like `CellFanOut.fetchJson`, but gives all cells identical steps and an identical time range, to the nanosecond.
+ * `newParameters` are those that older nodes may reject.
+ */
 function fetchForSteps<Body>(
   fanOut: CellFanOut,
   path: string,

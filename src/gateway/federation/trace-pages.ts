@@ -16,6 +16,7 @@ import type { CellFanOut, CellResponse } from './fan-out.ts';
 export type PageCursors = ReadonlyMap<string, string | null>;
 
 interface TracePage {
+  /** The protobuf response body of each cell. */
   readonly slices: readonly Uint8Array[];
   readonly nextCursors: PageCursors;
   readonly expired: boolean;

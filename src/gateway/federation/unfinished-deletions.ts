@@ -11,6 +11,7 @@ export interface UnfinishedDeletion {
   /** All traces of the deletion, in hex. */
   readonly traceIds: readonly string[];
   readonly spans: number;
+  /** The operator's reference for the deletion, if one was given. */
   readonly ticket: string | null;
   /**
    * The traces that each cell has not deleted, keyed by cell name. A trace is listed only under the newest deletion

@@ -25,7 +25,7 @@ export interface CallMetadata {
   readonly provider: string | null;
   readonly responseId: string | null;
   readonly serviceTier: string | null;
-  /** As reported. Other spans may report the same tokens: see model-calls.ts. */
+  /** As this span reports them. Other spans may report the same tokens, so model-calls.ts deduplicates them. */
   readonly tokens: BilledTokens;
   /** In US dollars. Null if the span reports no cost. */
   readonly cost: number | null;

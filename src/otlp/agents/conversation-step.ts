@@ -32,7 +32,7 @@ export interface ConversationStep {
   readonly failedBelow: string | null;
   /** Evaluations of the response. An evaluation on an agent's span applies to that agent's last response. */
   readonly evaluations: readonly Evaluation[];
-  /** The times of a step that only a log record describes. Its span can contain other steps too. */
+  /** The start and end of a step that only a log record describes. The step's span can contain other steps too. */
   readonly record?: Pick<DecodedSpan, 'startTimeUnixNano' | 'endTimeUnixNano'>;
   /** The failure that a log record reports for a tool call. Empty if the record has no message. */
   readonly recordError?: string;

@@ -32,7 +32,7 @@ export function readEvaluations({ attributes, events }: GenAiSpan): ReportedEval
     const existing = fieldsByIndex.get(index) ?? new Map<string, AttributeValue>();
     fieldsByIndex.set(index, existing.set(field, value));
   }
-  // An SDK can copy a record to a span event, which then has the same time.
+  // An SDK can copy a log record to a span event, which then has the same time. Count the two once.
   const distinctEvents = new Map<string, ReportedEvaluation>();
   for (const { name, attributes: eventAttributes, timeUnixNano } of events) {
     if (name !== eventName) continue;

@@ -1,6 +1,6 @@
 /**
- * Merges the records of Codex and Claude Code (agent-events.ts) with the steps that the spans of a trace describe. A
- * record completes the step of the same call if there is one, and otherwise becomes a step of its own.
+ * Merges the log records of Codex and Claude Code (agent-events.ts) with the steps that the spans of a trace describe.
+ * A record completes the step of the same call if there is one, and otherwise becomes a step of its own.
  */
 import type { AgentEvent } from './agent-events.ts';
 import { createEmptyStep, mergeToolUse, type MutableStep } from './conversation-step.ts';

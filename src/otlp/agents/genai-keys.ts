@@ -50,6 +50,7 @@ export const genAiKeys = {
     'ai.usage.promptTokens',
     'ai.usage.tokens',
   ],
+  /** Input tokens served from the provider's prompt cache. */
   cached: [
     'gen_ai.usage.cache_read.input_tokens',
     'gen_ai.usage.cache_read_input_tokens',

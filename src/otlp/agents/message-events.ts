@@ -18,7 +18,7 @@ interface EventMessage {
   readonly message: ChatMessage;
   readonly isRecord: boolean;
   readonly timeNs: bigint | undefined;
-  /** The index of a choice. */
+  /** The position among the model's alternative responses. Zero if the event has no `index`. */
   readonly index: number;
 }
 
@@ -72,7 +72,10 @@ function toEventMessages(event: GenAiEvent, fields: ValueMap, messages: readonly
     .map((message) => ({ message, isRecord: fields.has(bodyKey), timeNs: event.timeUnixNano, index }));
 }
 
-/** Each record replaces at most one equal span event, so a message that the user repeats is not hidden. */
+/**
+ * Drops the span events that repeat a log record. Each record replaces at most one event, so a message that the user
+ * repeats is not hidden.
+ */
 function removeDuplicates(messages: readonly EventMessage[]): readonly EventMessage[] {
   const records = messages.filter(({ isRecord }) => isRecord);
   if (records.length === 0 || records.length === messages.length) return messages;

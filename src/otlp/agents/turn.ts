@@ -35,6 +35,7 @@ export interface TurnStep extends Omit<ConversationStep, 'said' | 'tool' | 'fail
   readonly durationNs: string;
   /** The failure message. Null if the span succeeded. */
   readonly error: string | null;
+  /** The messages added since the previous model call, followed by the response. */
   readonly said: readonly ChatMessage<SerializedValue>[];
   readonly tool: ToolUse<SerializedValue> | null;
   readonly failedBelow: FailedCall | null;

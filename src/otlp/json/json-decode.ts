@@ -79,7 +79,7 @@ const envelopeSchemas: ReadonlySet<MessageSchema> = new Set([
   scopeLogs,
 ]);
 /**
- * Messages that are replaced by an empty one if they are invalid, each with the consequence to report to the client.
+ * The messages that are emptied if they are invalid, each with the consequence to report to the client.
  */
 const recoverableSchemas: ReadonlyMap<MessageSchema, string> = new Map([
   [anyValue, 'an empty value is stored'],
@@ -95,6 +95,7 @@ export const enumValuesByName: ReadonlyMap<string, number> = new Map(
     severityNames,
   ].flatMap((names) => names.map((name, value) => [name, value] as const)),
 );
+/** The tag of `AnyValue.double_value`. */
 const doubleTag = makeTag(4, wireTypes.fixed64);
 /** An unknown key is truncated to this size in the message to the client. */
 const maxIgnoredKeyBytes = 40;

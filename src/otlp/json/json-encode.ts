@@ -22,6 +22,7 @@ export function tracesToJson(traces: Uint8Array): string {
 }
 
 const resourceSpansTag = makeMessageTag(1);
+/** The list of scopes in a resource, and the list of spans or log records in a scope. */
 const childTag = makeMessageTag(2);
 
 /**

@@ -16,7 +16,7 @@ const twoPow32 = 2 ** 32;
 const maxIntegerDigits = 20;
 /** Integers with at most this many digits are exact as a Number. */
 const maxExactDigits = 15;
-/** A longer integer is parsed in two parts. The second has `lowDigits` digits, and `lowFactor` is 10 ** `lowDigits`. */
+/** A longer integer is parsed in two parts: its last nine digits, and the leading digits, which are scaled by 1e9. */
 const lowDigits = 9;
 const lowFactor = 1e9;
 /** Powers of ten that are exact as a Number. */

@@ -9,7 +9,7 @@ export interface RecordDescription {
   /** The severity and the event name, such as `ERROR db.client.operation.exception`. */
   readonly title: string;
   /**
-   * The body, followed by the exception. A structured body is formatted as JSON. It can be empty or have many lines.
+   * The body, followed by the exception. Can be empty or have many lines. A structured body is formatted as JSON.
    */
   readonly text: string;
 }

@@ -219,7 +219,7 @@ function readEventAttributes(event: Uint8Array): Map<string, Uint8Array> {
   return new Map(attributes.map(({ value }) => [toKey(findValue(readFields(value), spanTags.keyTag)), value]));
 }
 
-/** Returns the type and message of the exception that the attributes describe, or null if there is none. */
+/** Returns a key made of the exception's type and message, or null if the attributes describe no exception. */
 function identifyException(attributes: ReadonlyMap<string, Uint8Array>): string | null {
   const parts = ['exception.type', 'exception.message'].map((key) =>
     toKey(findValue(readFields(attributes.get(key) ?? noBytes), spanTags.valueTag)),

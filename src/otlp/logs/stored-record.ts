@@ -16,7 +16,7 @@
  *   Event.dropped_attributes_count dropped_attributes_count
  *
  * A client's own attributes can also use `severityKey` or `bodyKey`. If one does and the record lacks that field, a
- * KeyValue without a value is appended as a placeholder, so the last attribute with the key always holds the field.
+ * KeyValue without a value is appended, so that the last attribute with the key always represents the field.
  *
  * The web UI shares this file, so it must not use Node.js APIs.
  */

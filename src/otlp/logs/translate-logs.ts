@@ -111,7 +111,7 @@ class LogTranslator {
     }
   }
 
-  /** The walker has the same limit, but runs only after the whole request has been translated. */
+  /** Counts a resource or scope. `walkExport` has the same limit, but runs only after the whole translation. */
   #countEnvelope(): void {
     const maxEnvelopes = 2 * this.#options.limits.spansPerRequestMax;
     this.#envelopeCount += 1;

@@ -19,8 +19,8 @@ import { arrayTag, boolTag, doubleTag, elementTag, integerTag, keyTag, textTag, 
 import { WireReader } from '../wire.ts';
 
 /**
- * The kind of string that an attribute may keep: see `labelNames`, `identifierNames` and `numericNames` in
- * genai-names.ts. `counts` is a dictionary of token counts.
+ * The kind of string that an attribute may keep. A `label` is one line, an `identifier` also has no spaces, `numeric`
+ * is a number, and `counts` is a dictionary of token counts. genai-names.ts lists the attributes of the first three.
  */
 export type AllowedStringKind = 'label' | 'identifier' | 'numeric' | 'counts';
 

@@ -54,7 +54,7 @@ const stringRules: Readonly<Record<string, StringRule>> = {
 
 const keepSingleWord: StringRule = (name) => (isSingleWord(name) ? undefined : redactedName);
 
-/** Both names of a stored record hold its event name, which identifies a type of event. */
+/** In a stored log record, both of these fields hold the event name, which identifies a type of event. */
 const recordStringRules: typeof stringRules = { 'Span.name': keepSingleWord, 'Event.name': keepSingleWord };
 
 const spanRules = compileRules(span);

@@ -2,7 +2,7 @@
  * Removes sensitive data from an export before its spans are added to a block (`--redact` and related flags), so that
  * the data never reaches a disk, an index or another node.
  *
- * The export must have been walked, which guarantees that it is well-formed and of bounded depth. Spans without
+ * The export must have passed `walkExport`, which guarantees that it is well-formed and of bounded depth. Spans without
  * sensitive data keep their bytes. The output is deterministic across nodes with the same rules, so a retried export is
  * still recognized as a duplicate.
  */
@@ -69,7 +69,10 @@ const elementField = 1;
 const valueFields = { text: 1, bool: 2, integer: 3, double: 4, array: 5, bytes: 7 } as const;
 
 export class Redactor {
-  /** Totals since startup. An attribute of a resource or scope counts once per export. */
+  /**
+   * The attributes removed or hashed, and the card numbers masked, since startup. An attribute of a resource or scope
+   * counts once per export.
+   */
   readonly counts = { removed: 0, hashed: 0, cards: 0 };
   readonly #namesToRemove: AttributeNames;
   readonly #namesToHash: AttributeNames;

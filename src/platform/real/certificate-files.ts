@@ -23,8 +23,8 @@ export interface CertificateFilesOptions {
   readonly flag: string;
   readonly directory: string;
   /**
-   * How `ca.crt` is used. With `peers`, it must also have signed this node's certificate. With `clients`, it must
-   * exist, because Node.js would otherwise trust all public CAs. With `nobody`, it is not read.
+   * Whose certificates `ca.crt` verifies. With `peers`, it must also have signed this node's certificate. With
+   * `clients`, it must exist, because Node.js would otherwise trust all public CAs. With `nobody`, it is not read.
    */
   readonly trustMode: 'peers' | 'clients' | 'nobody';
   /** With `peers`, the node ID that the certificate must name, or null if it need not name one (`--peer-san`). */

@@ -32,7 +32,7 @@ export const realCodec: Codec = {
     if (decompressor === undefined) decompressor = FrameDecompressor.create();
     const raw = decompressor?.decompress(frame, rawBytes, scratch);
     if (raw !== undefined) return raw;
-    // Only a fresh context can determine whether the frame is corrupt.
+    // Discard the shared context, which may be mid-frame. Only a fresh one can determine whether the frame is corrupt.
     if (decompressor !== null) decompressor = undefined;
     return decompressWithNewContext(frame, rawBytes);
   },

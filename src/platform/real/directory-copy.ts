@@ -15,6 +15,7 @@ export interface DirectoryCopy {
   remove(): Promise<void>;
 }
 
+/** The stores that end in `-own` hold the local log and its trace index. */
 const storeNames = ['log', 'log-packs', 'index', 'log-own', 'index-own'] as const;
 const lockStoreOptions = { compression: false, writeBufferBytes: 64 * 1024 };
 

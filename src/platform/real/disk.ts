@@ -15,9 +15,9 @@ import { ignoreNotFound, withDiskErrors } from './system-error.ts';
 export const trashSuffix = '.gone';
 
 /**
- * The range of memtable sizes for the log. Blocks are large and already compressed, so the log disables Snappy and uses
- * large memtables to limit the number of files. The size is randomized at each open, because all nodes append the same
- * bytes: with equal sizes, they would all flush at the same entry and stall commits.
+ * The range of memtable sizes for log stores. Blocks are large and already compressed, so these stores disable Snappy
+ * and use large memtables to limit the number of files. The size is randomized at each open, because all nodes append
+ * the same bytes: with equal sizes, they would all flush at the same entry and stall commits.
  */
 const logMemtableMiB = { min: 8, max: 16 };
 const defaultOptions = { compression: true, writeBufferBytes: 4 * MiB };

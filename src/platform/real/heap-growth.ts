@@ -1,9 +1,11 @@
 /**
- * Chooses the maximum headroom of a node's heap. The heap is small, and external buffers count toward the limit
- * that triggers a full collection, so ingest needs generous headroom, or V8 would mark the whole heap several times per
- * second. Data read from disk, however, quickly becomes garbage, and statistics queries read hundreds of megabytes.
- * Read-heavy phases therefore get less headroom and frequent minor collections: most of that garbage is in the young
- * generation, where the size of buffers does not trigger a collection.
+ * Chooses the maximum headroom of a node's heap: how far it may grow between full collections.
+ *
+ * The heap is small, and external buffers count toward the limit that triggers a full collection, so ingest needs
+ * generous headroom, or V8 would mark the whole heap several times per second. Data read from disk, however, quickly
+ * becomes garbage, and statistics queries read hundreds of megabytes. Read-heavy phases therefore get less headroom and
+ * frequent minor collections: most of that garbage is in the young generation, where the size of buffers does not
+ * trigger a collection.
  *
  * Unless V8 runs with `--no-separate-gc-phases` (see bin/quorate), a forced minor collection finishes any incremental
  * marking in one long pause, so the headroom must still keep full collections rare. Without the forced collections,
@@ -70,7 +72,7 @@ let discardedBytes = 0;
 
 /**
  * Accounts for bytes of a rejected request that were read and dropped. Dropping them allocates too few objects to
- * trigger a collection, so their buffers would accumulate just when the server is rejecting exports to limit its memory.
+ * trigger a collection, so their buffers would accumulate just when the server rejects exports to limit its memory.
  */
 export function recordDiscardedBytes(bytes: number): void {
   discardedBytes += bytes;

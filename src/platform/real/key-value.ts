@@ -26,7 +26,7 @@ const iteratorBytes = 256 * KiB;
 /** Every flush or compaction follows a batch, so counting batches bounds how much LevelDB logs between checks. */
 const batchesPerInfoLogCheck = 256;
 
-/** The `level` typings omit this method, because the browser implementation lacks it. */
+/** The `level` typings omit `compactRange`, because the browser implementation lacks it. */
 type Store = Level<Uint8Array, Uint8Array> & { compactRange(start: Uint8Array, end: Uint8Array): Promise<void> };
 
 export async function openLevel(path: string, options: LevelOptions): Promise<KeyValueStore> {

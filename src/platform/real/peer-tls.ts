@@ -1,6 +1,6 @@
 /**
  * Mutual TLS between nodes (`--peer-tls`). Host names are not verified, because members can move. Instead, the
- * certificate names the node, and the transport compares that name with the node's hello.
+ * certificate names the node, and the transport compares that name with the node ID in the peer's hello message.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { X509Certificate } from 'node:crypto';

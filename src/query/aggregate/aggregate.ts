@@ -44,7 +44,7 @@ import { ScannedRollups } from './scanned-rollups.ts';
 export interface Aggregator<Result> {
   /** The number of spans added so far. */
   readonly spanCount: number;
-  /** Whether the result omits something. If a result from rollups does, a full scan replaces it where possible. */
+  /** Whether the result is incomplete. A full scan replaces an incomplete result from rollups where possible. */
   hasMore?: boolean;
   /**
    * Implemented by an aggregator that selects spans by their labels alone. Such an aggregator receives all rollups, and
@@ -80,7 +80,7 @@ export type Aggregated<Result> = Result & {
   readonly counted: CountAccuracy;
   /** Null unless the result is estimated from a sample. */
   readonly sample: Sample | null;
-  /** The time ranges whose spans are missing from the result. See `computeCompleteFromMs`. */
+  /** The time ranges whose spans are missing from the result. `computeCompleteFromMs` reduces them to one time. */
   readonly uncountedWindows: readonly Pick<ViewWindow, 'times'>[];
 };
 
@@ -126,6 +126,7 @@ export async function addRollups(
 ): Promise<readonly RollupWindow[] | null> {
   const pruner = aggregator.matchesLabels === undefined ? compilePruner(condition) : null;
   const coverage = new MinuteCoverage(time);
+  // An edge is a minute that lies only partly in the time range, so its spans must be scanned.
   const windowsAtEdges = new Set<RollupWindow>();
   const sourcesWithUnlabeled = new Set<object>();
   let areRollupsSufficient = true;
@@ -262,7 +263,8 @@ async function scanAll<Result extends object>(
     onProgress?.(buildPartialResult());
     nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
   }
-  // The deduplicator has dropped the resent spans, unless it overflowed or their first copy is in another cell.
+  // The deduplicator has dropped the resent spans, unless it overflowed or their first copy may be in another cell,
+  // which `block === original` indicates.
   const mayCountTwice = ({ block, original }: ResentSpans): boolean => distinctScan.isFull || block === original;
   const scannedBlocks = groups.slice(0, scannedGroupCount).flat();
   const resentCount = await countResentByScan(scan, scannedBlocks, { filter: mayCountTwice });

@@ -83,7 +83,7 @@ class BaselineAggregator implements Aggregator<Baselines> {
   readonly #pruner: Pruner;
   readonly #operations = new Map<string, BaselineAccumulator>();
   readonly #allDurations = new HistogramAccumulator();
-  /** Indexed by series number in the current batch. See `#getAccumulator`. */
+  /** The result of `#getAccumulator` for each series number in the current batch. */
   #batchAccumulators: (BaselineAccumulator | null | undefined)[] = [];
   #hasUnlistedOperations = false;
 

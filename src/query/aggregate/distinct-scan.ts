@@ -27,7 +27,7 @@ export class DistinctScan {
     return this.#deduplicator.isFull;
   }
 
-  /** Scans one group of `groupBlocks`. */
+  /** Scans one of the groups that `groupBlocks` returns. */
   async visit(blocks: readonly CandidateBlock[]): Promise<void> {
     const deduplicator = this.#deduplicator;
     const addIfNew: SpanVisitor = (scope, bytes, fields) => {

@@ -46,7 +46,7 @@ import { labelProjection } from './scanned-rollups.ts';
 import { hasAttribute } from '../language/record-condition.ts';
 
 export interface SpanSeries {
-  /** One count per step. */
+  /** The number of spans in each step. */
   readonly calls: readonly number[];
   readonly errors: readonly number[];
   /** One histogram for the whole time range. */

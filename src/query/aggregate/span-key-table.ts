@@ -1,7 +1,7 @@
 /**
- * Assigns dense IDs to span keys (see `computeSpanKey`), by open addressing. Nearly every lookup is for a key that is
- * absent, so a bitmap that fits into the CPU cache rules most of them out. Keys are passed as two 32-bit integers,
- * which V8 does not box on the heap.
+ * Assigns dense IDs to span keys, which `computeSpanKey` derives from a trace ID and a span ID, by open addressing.
+ * Nearly every lookup is for a key that is absent, so a bitmap that fits into the CPU cache rules most of them out.
+ * Keys are passed as two 32-bit integers, which V8 does not box on the heap.
  */
 import { mix32 } from '../../store/blocks/fingerprint.ts';
 
@@ -56,7 +56,7 @@ export class SpanKeyTable {
   }
 }
 
-/** IDs can be sequential, so all their bits must affect the slot. */
+/** Trace and span IDs can be sequential, so all bits of a key must affect the slot. */
 const hashKey = (high: number, low: number): number => mix32(low ^ Math.imul(high, 0x9e3779b1)) | 0;
 
 const getBit = (hash: number): number => 1 << (hash >>> 29);

@@ -29,7 +29,7 @@ import { type CallGraph, CallGraphBuilder, addCallMetrics, scaleCallMetrics } fr
 import { SampledSpans, SpanWeights } from './span-weights.ts';
 
 export interface SampledCallGraph extends CallGraph {
-  /** The number of spans that were read, and the estimated total. */
+  /** The number of spans that were read (`spans`), and the estimated total (`of`). */
   readonly sample: { readonly spans: number; readonly of: number };
   /** The timestamp of the first block with a sampled span in the time range, or null if there is none. */
   readonly firstMs: number | null;

@@ -1,8 +1,8 @@
 /**
  * Computes the exact call graph of a time range, in two passes over its segments, each of which is a pack or a few
- * unpacked blocks. The first pass reads only trace IDs, and finds the last segment of each trace. The second joins each
- * trace once it is complete. Memory therefore holds only the incomplete traces, however far apart their spans are
- * stored.
+ * unpacked blocks. The first pass reads only trace fingerprints, and finds the last segment of each trace. The second
+ * joins the spans of each trace to their parents once the trace is complete. Memory therefore holds only the incomplete
+ * traces, however far apart their spans are stored.
  */
 import { limits } from '../../common/limits.ts';
 import { nsPerMinute } from '../../common/units.ts';

@@ -87,7 +87,7 @@ export interface CallGraph {
   readonly backends?: readonly BackendCalls[];
 }
 
-/** Everything that the graph needs from a span, apart from its IDs and times. */
+/** Everything that the graph needs from a span, apart from its IDs and times. Spans that agree in it share one role. */
 interface SpanRole extends JoinRole, Omit<Callee, 'service'> {
   readonly kind: number;
   readonly isError: boolean;
@@ -130,7 +130,7 @@ const roleProjection: SpanProjection = {
 export interface CallGraphOptions {
   /** Records the spans of a sample, which `SpanWeights` needs. Packs must then be added block by block. */
   readonly sampledSpans?: SampledSpans;
-  /** Returns the last log segment that has spans of a trace. By default, `join` treats every trace as complete. */
+  /** Returns the last segment of the scan that has spans of a trace. By default, every trace counts as complete. */
   readonly getLastSegment?: (trace: Fingerprint) => number;
 }
 
@@ -312,7 +312,7 @@ export class CallGraphBuilder {
     return role;
   }
 
-  /** Counts the calls of the traces that end by `segment`, by default all of them. */
+  /** Counts the calls of the traces that have no spans after `segment`, by default of all traces. */
   join(segment = Infinity): Generator<void, void, void> {
     return this.#join.join(segment, this.#countSpan);
   }

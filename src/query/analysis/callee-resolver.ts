@@ -20,6 +20,7 @@ import { type Callee, readSystemName, systemKeys } from './call-graph.ts';
 
 /** The calls of one service to one address. */
 interface AddressCalls {
+  /** Matches the caller's spans for these calls. */
   readonly spans: SpanCondition;
   /** The hours in which the service called the address, newest first. */
   readonly hours: readonly TimeRangeNs[];
