@@ -174,7 +174,7 @@ export class LogGroup {
       isBusy,
       isUnpurged: (block) => unpurgedBlocks.has(block),
       isLearner: () => !isVoter(replica.configuration.configuration, self),
-      // A node that is catching up reaches the entry that raised the level only after all older entries.
+      // A node that is catching up reaches the entry that raised the format level only after all older entries.
       getClusterFormatLevel: () =>
         Math.max(replica.status.formatLevel, ...context.peers.connected.map(({ formatLevel }) => formatLevel ?? 0)),
       recordCommitAndFormatLevel: (level) => replica.recordCommitAndFormatLevel(level),
@@ -231,7 +231,8 @@ export class LogGroup {
 
   static async start(context: NodeContext, options: LogGroupOptions): Promise<LogGroup> {
     const { platform, logger, limits, retention, log, hardState, logReader, diskMonitor } = context;
-    // Restore the log metadata from the base (`facts`), the hard state and the newest tombstone (`erased`).
+    // Restore the log metadata from the log's base (`facts`), the hard state and the newest tombstone (`erased`).
+    // Only the base records `early`, the newest replicated block of each disk's local log.
     const metadata = new LogMetadataTracker();
     metadata.merge(log.base?.facts);
     metadata.merge({ modeEpoch: hardState.state?.modeEpoch ?? 0, early: {} });
@@ -421,7 +422,7 @@ export class LogGroup {
       this.offerBootstrapRecord(hello);
       this.#pauseRemovedNode(hello);
     }
-    // Skip the index flush when disk space is down to the reserve, because the index can stay in memory.
+    // Skip flushes and purges when disk space is down to the reserve. The trace index can stay in memory.
     if (diskMonitor.level !== 'reserve') {
       for (const consumer of this.#consumers) void consumer.maybeFlush?.();
       if (!this.tombstoneTracker.isRebuilding) this.purger.poll();

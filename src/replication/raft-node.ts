@@ -206,7 +206,7 @@ export class RaftNode {
     if (this.group?.tombstoneTracker.isRebuilding === true) return null;
     const { log, filteredLog } = this.context;
     // An entry that the node needs in order to start arrives before any tombstones are loaded, so it cannot be purged
-    // now. Record its block for the purger, which might not find it: the index may no longer list the deleted traces.
+    // now. Record its block for the purger, because the trace index may no longer list it for the deleted traces.
     if (this.group === null && entry.kind === 'block') {
       const record = await log.compactor.readPurgeRecord();
       if (record !== null)
@@ -396,8 +396,8 @@ export class RaftNode {
   }
 
   /**
-   * Transfers leadership, stops the replica, flushes the index and closes the data directory. In-flight writes end with
-   * an unknown outcome.
+   * Transfers leadership, stops the replica, flushes the trace index and closes the data directory. In-flight writes
+   * end with an unknown outcome.
    */
   async close(): Promise<void> {
     const { log, hardState, logReader, diskMonitor } = this.context;

@@ -61,8 +61,8 @@ export class TombstoneTracker implements LogConsumer {
   }
 
   /**
-   * The newest tombstone if the journal or the table lacks it, and otherwise null. Other components also load the
-   * journal, so it can be ahead of the table.
+   * The newest tombstone if the journal or the in-memory set lacks it, and otherwise null. Other components also load
+   * the journal, so it can be ahead of the set.
    */
   get #missingState(): TombstoneState | null {
     const { tombstoneJournal, metadata } = this.#options;

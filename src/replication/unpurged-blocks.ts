@@ -1,6 +1,6 @@
 /**
- * Tracks the blocks of a log that still contain spans of deleted traces. The index's precomputed rollups include those
- * spans, so they must not be used for these blocks.
+ * Tracks the blocks of a log that still contain spans of deleted traces. The trace index's precomputed rollups include
+ * those spans, so they must not be used for these blocks.
  *
  * The traces of each deletion are looked up in the index once. Spans that arrive later, for example from another node's
  * local log, are detected when their block is applied. After a restart, previously purged traces are looked up again,
@@ -17,13 +17,13 @@ import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 export interface UnpurgedBlockTrackerOptions {
   readonly tombstones: TombstoneSet;
   readonly platform: Pick<Platform, 'codec' | 'executor'>;
-  /** Returns the index of the last deletion that this node had purged before it started. */
+  /** Returns the log index of the last deletion that this node had purged before it started. */
   readonly readPurgedIndex: () => Promise<LogIndex>;
-  /** Returns the first entry that the index covers. */
+  /** Returns the first entry that the trace index covers. */
   readonly getFirstIndexedEntry: () => LogIndex;
   /** Returns the blocks that may contain a trace. */
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
-  /** Allows a full index scan for large deletions. If absent, each trace is looked up individually. */
+  /** Allows a full scan of the trace index for large deletions. If absent, each trace is looked up individually. */
   readonly index?: Pick<TraceIndexer, 'windows' | 'findBlocks'>;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Extends a trace lookup to the archive. For recently expired entries, the log index still records whether they held
- * the trace. For earlier ones, the node consults its local index of archived traces. The archive itself is read only if
- * a file may contain the trace. Archived spans come first, followed by those from the log, without duplicates.
+ * Extends a trace lookup to the archive. For recently expired entries, the trace index still records whether they
+ * held the trace. For earlier ones, the node consults its local index of archived traces. The archive itself is read
+ * only if a file may contain the trace. Archived spans come first, followed by those from the log, without duplicates.
  *
  * Spans and log records are in separate files. Files of a kind that the lookup does not select are neither read nor
  * reported.
@@ -80,7 +80,7 @@ export interface ArchiveLookupRequest {
   readonly visibility: Visibility;
   /** The end of the previous page. Null for the first page. */
   readonly after: PageCursor | null;
-  /** The first entry that the log index covers. */
+  /** The first entry that the trace index covers. */
   readonly firstIndexedEntry: LogIndex;
   /** If set, files that start after this entry are ignored. */
   readonly maxIndex?: LogIndex | null;
@@ -98,7 +98,7 @@ export interface ArchiveLookupDeps {
   readonly largeLookupSemaphore: Semaphore;
 }
 
-/** Returns the files that may contain expired spans of the trace, according to the log index. */
+/** Returns the files that may contain expired spans of the trace, according to the trace index. */
 const selectCandidateFiles = (
   files: readonly ArchivedFile[],
   { expiredBlocks = [] }: TraceLookupPage,
@@ -150,7 +150,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     // A block that has expired from the log counts as expired only if no file has it.
     const expired = (page.expiredBlocks ?? []).some((block) => !files.some((file) => coversAny(file, [block])));
     const candidateFiles = selectCandidateFiles(files, page, lookup);
-    // Skip the held copies of other tenants: a fault in one would reveal that they hold a trace with this ID.
+    // Skip other tenants' copies of traces under a hold: a fault in one would reveal that they hold this trace ID.
     const isSelected = ({ name }: ArchivedFile): boolean =>
       [getContentKind(name), 'both'].includes(visibility.contents) && !isHeldByOtherTenant(name, visibility.tenants);
     uncheckedFiles = candidateFiles.filter(isSelected);

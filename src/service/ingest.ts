@@ -83,7 +83,10 @@ export interface WriteResult {
   readonly mode: Mode;
 }
 
-/** The result for the log records of an acknowledged export. `rejected` does not include `unselected`. */
+/**
+ * The result for the log records of an acknowledged export. `rejected` does not include the records that the log policy
+ * omits (`unselected`).
+ */
 export type LogsWriteResult = WriteResult & Pick<TranslatedLogs, 'unselected'>;
 
 interface ExportOutcome {
@@ -94,6 +97,7 @@ interface ExportOutcome {
 const emptyExportOutcome: ExportOutcome = { outcome: 'committed', storedBytes: 0 };
 
 interface PendingExport extends QueuedExport {
+  /** The positions of the validated spans in `request`. */
   readonly walked: WalkedExport;
   readonly origin: ExportOrigin;
   /** The number of spans already added to a block. */
@@ -129,7 +133,7 @@ export class IngestBatcher {
   #spareBuilder: BlockBuilder | null = null;
   /** The exports that have spans in the open block. */
   #blockExports = new Set<PendingExport>();
-  /** The numbers of blocks that have no outcome yet. */
+  /** How many blocks have no outcome yet. */
   readonly #inFlightCounts = { regular: 0, overdue: 0 };
   #isBlockOverdue = false;
   #cancelOverdueTimer: (() => void) | null = null;

@@ -1,6 +1,6 @@
 /**
- * Looks up a trace by ID: finds its blocks in the index, decodes the frames that contain it, and merges its spans. An
- * unreadable block causes an error, never a silently incomplete trace.
+ * Looks up a trace by ID: finds its blocks in the trace index, decodes the frames that contain it, and merges its
+ * spans. An unreadable block causes an error, never a silently incomplete trace.
  *
  * The size of a response is bounded (rule D4 in docs/protocol.md). Blocks are read in log order. If the budget runs out
  * before the last block, the result is a page with a cursor that names the last block it covers. A block is never split
@@ -42,7 +42,7 @@ export interface LookupBudget {
   readonly maxBytes: number;
 }
 
-/** A log and its index. */
+/** A log and its trace index. */
 export interface LogSource {
   readonly log: Pick<BlockLog, 'read' | 'pin'>;
   /** Opens the pack that holds a block. Resolves with null if the block must be read from `log`. */
@@ -98,9 +98,9 @@ export interface TraceLookupPage {
   readonly base: LogIndex;
   /** True if any expired block after the cursor held this trace, or another trace with the same fingerprint. */
   readonly expired: boolean;
-  /** The indexes of the expired blocks that may have held the trace. Absent if there are none. */
+  /** The log indexes of the expired blocks that may have held the trace. Absent if there are none. */
   readonly expiredBlocks?: readonly LogIndex[];
-  /** The indexes of the blocks that may hold the trace, but that `maxIndex` excluded. Absent if there are none. */
+  /** The log indexes of the blocks that may hold the trace, but that `maxIndex` excluded. Absent if there are none. */
   readonly laterBlocks?: readonly LogIndex[];
   /** True if some spans of the page came from the archive. */
   readonly isArchived?: boolean;

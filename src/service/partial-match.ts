@@ -13,7 +13,7 @@ export function canMatchPartialTrace(
 ): boolean {
   if (!isMonotoneCondition(condition)) return false;
   const skippedKinds = new Set(skippedFiles.map(({ name }) => getContentKind(name)));
-  // A record of an unreadable span gets a placeholder, which can match although the span would not.
+  // A log record of an unreadable span gets a placeholder span, which can match although the real span would not.
   if (skippedKinds.has('spans') && slices.some(mayHaveRecords)) return false;
   return !skippedKinds.has('records') || !canRecordPreventMatch(condition);
 }

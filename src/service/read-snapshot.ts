@@ -23,7 +23,7 @@ export interface PinnedLogs {
   readonly raftLog: PinnedLog;
 }
 
-/** Whether `id` is at or before the end with the same origin. */
+/** Whether `id` is at or before the block in `ends` that has the same origin (the disk that acknowledged it). */
 export const isWithinEnds = (id: LocalBlockId, ends: readonly LocalBlockId[]): boolean =>
   ends.some((end) => end.origin === id.origin && isAtOrBefore(id, end));
 

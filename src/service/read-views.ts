@@ -119,8 +119,8 @@ export class ReadViewFactory {
 
   /**
    * Opens a view for a read that outlives a callback. The caller must release the view. Rejects with `unavailable` if
-   * no permit is free before the deadline, and with `not-ready` while an index is rebuilt or if the node lacks
-   * part of `snapshot`.
+   * no permit is free before the deadline, and with `not-ready` while a trace index is being rebuilt or if the node
+   * lacks part of `snapshot`.
    */
   async open(context: ReadContext, { kind, timeBudgetMs = Infinity, snapshot }: ViewRequest): Promise<OpenView> {
     const { context: nodeContext } = this.node;
@@ -138,8 +138,8 @@ export class ReadViewFactory {
       if (!isAggregation) releaseCallbacks.push(await semaphore.acquire(context.deadlineMs, visibility.tenants));
       const diskSemaphore = isAggregation ? resources.lookupReadSemaphore : resources.searchReadSemaphore;
       const limiter = diskSemaphore.createLimiter(context.deadlineMs, visibility.tenants);
-      // List the unpurged blocks before pinning. Otherwise a purge in between would make a stale window appear to be
-      // purged.
+      // List the unpurged blocks before pinning. Otherwise a purge in between would make a stale index window
+      // appear to be purged.
       const unpurgedBlocks = isAggregation ? await listUnpurgedBlocks(context.group) : null;
       const logs = pinLogs(nodeContext, context, { limiter, unpurgedBlocks, releaseCallbacks });
       const { localLog, raftLog } = logs;

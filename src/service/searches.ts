@@ -87,6 +87,7 @@ export interface CombinedTraceOptions {
 interface ArchivePageState {
   /** The IDs of traces that have archived spans. */
   readonly archivedIds: Set<string>;
+  /** The files that could not be read, by name. */
   readonly skipped: Map<string, FileFault>;
 }
 
@@ -360,7 +361,7 @@ export async function* markArchived(results: SearchResults, archivedIds: Readonl
   }
 }
 
-/** See `SearchService.computeHistogram`. */
+/** Counts spans by time and duration in a sample of the matching traces. See `SearchService.computeHistogram`. */
 export async function sampleHistogram(
   query: TraceCondition,
   { fromMs, stepMs, count, time }: TimeSteps,

@@ -65,7 +65,7 @@ export interface ReadOptions
   readonly visibility?: Visibility;
   /** The default is `spans`. Log records are returned in their stored form (see `RecordJoiner` and `restoreLogs`). */
   readonly contents?: TraceContents;
-  /** If true, only the logs are read, even if the archive has more spans of the trace. */
+  /** If true, only the Raft log and the local log are read, even if the archive has more spans of the trace. */
   readonly skipsArchive?: boolean;
 }
 
@@ -348,7 +348,7 @@ export class TraceStore {
     if (archive === null || skipsArchive || !needsArchiveLookup(page, after)) return page;
     const visibility = getVisibility();
     if (visibility === null) return page;
-    // Read this after the lookup, because the index can drop entries in the meantime.
+    // Read this after the lookup, because the trace index can drop entries in the meantime.
     const firstIndexedEntry = this.#node.requireGroup().index.first;
     // The local blocks of a snapshot can be anywhere after `maxIndex`.
     const hasLocalBlocks = (localEnds ?? []).length > 0;
@@ -364,15 +364,16 @@ export class TraceStore {
     if (this.#readableArchive !== null) return;
     // A node that is catching up may not have applied the entry that began archiving.
     await readWithConsistency(this.#node, consistency, async () => ({}));
+    // `holdsBack` is set while archiving is on, and so limits trimming.
     if (getAppliedArchiveState(this.#node)?.holdsBack === true) throw createArchiveUnreadableError();
   }
 
-  /** See `RaftNode.prepareToStop`. */
+  /** Marks the node as not ready and transfers leadership, but keeps serving requests. Never rejects. */
   prepareToStop(): Promise<void> {
     return this.#node.prepareToStop();
   }
 
-  /** See `RaftNode.close`. */
+  /** Stops the node and closes its data directory. In-flight writes end with an unknown outcome. */
   async close(): Promise<void> {
     await Promise.all([
       this.changes.close(),

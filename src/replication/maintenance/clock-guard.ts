@@ -42,8 +42,8 @@ export interface ClockGuardOptions {
 /** The state that `update` needs while this node is the leader. */
 export interface LeaderExpiryState {
   /**
-   * The entry time up to which everything has expired. This is the time of the base or, if nothing has been trimmed, of
-   * the end of the oldest index window. Null if there is nothing that could expire.
+   * The entry time up to which everything has expired. This is the time of the log's base or, if nothing has been
+   * trimmed, of the end of the trace index's oldest window. Null if there is nothing that could expire.
    */
   readonly expiredMs: number | null;
 }

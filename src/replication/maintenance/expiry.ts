@@ -111,12 +111,12 @@ export class ExpiryCoordinator {
     return readClock(this.#options.clock);
   }
 
-  /** See `ClockGuard.computeEntryTimeMs`. */
+  /** Returns the timestamp for the next entry: this node's clock, clamped near the median of the voters' clocks. */
   computeEntryTimeMs(previousMs: number): number {
     return this.#clockGuard.computeEntryTimeMs(this.#now, previousMs);
   }
 
-  /** See `ClockGuard.computeSafeTimeMs`. */
+  /** A time that no minority of wrong clocks can advance, or null if no majority is known to agree. */
   get safeTimeMs(): number | null {
     return this.#clockGuard.computeSafeTimeMs(this.#now);
   }
@@ -143,7 +143,7 @@ export class ExpiryCoordinator {
     });
   }
 
-  /** See `ClockGuard.alarm`. */
+  /** A description of the clock problem and its remedy, or null if there is none. */
   get clockAlarm(): string | null {
     return this.#clockGuard.alarm;
   }

@@ -115,7 +115,10 @@ async function readRun({ first, last }: EntryRange, deps: PackRoundDeps): Promis
 const sumEntryBytes = (entries: readonly Entry[]): number =>
   entries.reduce((sum, entry) => sum + getEntryStats(entry).bytes, 0);
 
-/** Reuses a pack from the leader. The entries were rebuilt from `record`, so a byte comparison verifies the write. */
+/**
+ * Reuses `record`, an encoded pack from the leader. The entries were rebuilt from it, so a byte comparison verifies the
+ * write.
+ */
 function adoptCandidate(entries: readonly Entry[], record: Uint8Array): PackCandidate {
   const info = createPackInfo(entries, { bytes: record.length, entryBytes: sumEntryBytes(entries) });
   const verify = async (storedRecord: Uint8Array): Promise<void> => {

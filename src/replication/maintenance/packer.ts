@@ -2,7 +2,7 @@
  * Decides when this node packs which entries (section P of docs/protocol.md). Each node packs independently, so pack
  * boundaries can differ between nodes.
  *
- *   log base < packed entries <= min(commit index in the hard state, last entry covered by the flushed index)
+ *   log base < packed entries <= min(commit index in the hard state, last entry covered by the flushed trace index)
  *
  * - An index window becomes eligible when its last entry is `packAfterMs` old. The newest eligible entries wait until
  *   they amount to half of `packRoundBytes`, or for another `packAfterMs`.

@@ -9,6 +9,7 @@ import type { Entry, LogIndex } from '../../raft/types.ts';
 import type { EntryRange } from '../../store/packs/pack-format.ts';
 
 export interface ReceivedPack extends EntryRange {
+  /** The encoded pack. */
   readonly record: Uint8Array;
   /** The result of `describeVersion` for the entries that the pack reproduces. */
   readonly version: string;

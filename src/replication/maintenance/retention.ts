@@ -1,7 +1,7 @@
 /**
  * On the leader, finds expired entries and proposes a trim through index X, the last expired entry (rules E1, E3 in
- * docs/protocol.md). The search index stores each run of consecutive entries as one unit, a window. Only whole windows
- * expire, so that the search index loses the same entries as the log. A trace that straddles the boundary is partly
+ * docs/protocol.md). The trace index stores each run of consecutive entries as one unit, a window. Only whole windows
+ * expire, so that the trace index loses the same entries as the log. A trace that straddles the boundary is partly
  * removed.
  *
  *   base < X <= applied

@@ -1,7 +1,7 @@
 /**
  * Continuously rereads the whole log from disk at a low rate, to find corruption while other nodes still have intact
- * copies (rule F3 in docs/protocol.md). It also checks that the index finds each block through every trace in it (rule
- * F2). Corruption is repaired as for any other read: entries by `LogReader`, and the index by `TraceIndexer`.
+ * copies (rule F3 in docs/protocol.md). It also checks that the trace index finds each block through every trace in it
+ * (rule F2). Corruption is repaired as for any other read: entries by `LogReader`, and the index by `TraceIndexer`.
  *
  * To avoid delaying other work, the scrub reads a limited number of bytes per tick, yields after each entry, and pauses
  * while writes are queued. A pass over a large log takes days, and its position is not stored. Each pass therefore
@@ -141,8 +141,8 @@ export class Scrubber {
   }
 
   /**
-   * Checks the index for an entry of an intact pack, and resolves with the entry's estimated size. Resolves with null if
-   * the entry must be read instead. Reading the first entry of a pack rereads the whole pack from disk.
+   * Checks the trace index for an entry of an intact pack, and resolves with the entry's estimated size, or with null
+   * if the entry must be read instead. Reading the first entry of a pack rereads the whole pack from disk.
    */
   async #checkPackedEntry(index: LogIndex): Promise<number | null> {
     const { packs } = this.#options;

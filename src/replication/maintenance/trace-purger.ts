@@ -1,7 +1,7 @@
 /**
  * Purges deleted traces from this node's files. Reads already hide them, and this removes their bytes. Each node purges
- * independently: the rewritten block depends only on the original and on the log's `erase` entries, so all nodes get
- * the same result (rule J7 in docs/protocol.md).
+ * independently: the rewritten block depends only on the original and on the log's tombstone (`erase`) entries, so all
+ * nodes get the same result (rule J7 in docs/protocol.md).
  *
  *   find affected blocks -> rewrite them -> rebuild their index windows -> compact the old versions out of LevelDB
  *
@@ -60,7 +60,7 @@ export interface TracePurgerOptions {
     isPurgedThrough(index: LogIndex): boolean;
     compactTrimmedEntries(): Promise<boolean>;
   };
-  /** The blocks that the index lists for deleted traces, in ascending order. */
+  /** The blocks that the trace index lists for deleted traces, in ascending order. */
   readonly unpurgedBlocks: {
     readonly isEmpty: boolean;
     listBlocks(): Promise<readonly LogIndex[]>;
@@ -75,8 +75,8 @@ export interface TracePurgerOptions {
 interface PendingRemoval {
   readonly tombstoneIndex: LogIndex;
   /**
-   * The last expired entry. Null while blocks remain to be purged, because they can expire and leave the index before
-   * the purge reaches them.
+   * The last expired entry. Null while blocks remain to be purged, because they can expire and leave the trace index
+   * before the purge reaches them.
    */
   baseIndex: LogIndex | null;
   /** The end of the local log. Null until that log is open, which may be never. */
@@ -139,7 +139,7 @@ export class TracePurger {
     const { tombstones, index, log, localLog, unpurgedBlocks, platform, packs, packer } = this.#options;
     let record = (this.#record ??= (await log.compactor.readPurgeRecord()) ?? emptyPurgeRecord);
     const { newestIndex: tombstoneIndex } = tombstones;
-    // After a restart, the index can lag behind the tombstones, and may then miss affected blocks.
+    // After a restart, the trace index can lag behind the tombstones, and may then miss affected blocks.
     const isIndexComplete = index.applied >= tombstoneIndex;
     if (this.#pendingRemoval?.tombstoneIndex !== tombstoneIndex)
       this.#pendingRemoval = { tombstoneIndex, baseIndex: null, localLogEndIndex: null };
@@ -270,8 +270,8 @@ export class TracePurger {
 }
 
 /**
- * The maximum span of one compaction range. Compacting each block separately would rewrite the same neighboring entries
- * repeatedly.
+ * The maximum length of one compaction range. Compacting each block separately would rewrite the same neighboring
+ * entries repeatedly.
  */
 const maxCompactionEntries = 64;
 

@@ -24,7 +24,7 @@ export interface BootstrapperOptions {
   readonly formats: FormatRange;
   /** This node's `--mode`, on which all nodes must agree (rule H13). */
   readonly mode?: Mode | null;
-  /** The nodes in `--cluster`, including this one. */
+  /** The address of each node in `--cluster`, including this one. */
   readonly members: ReadonlyMap<NodeId, string>;
   readonly clock: Clock;
   readonly random: Random;

@@ -44,7 +44,7 @@ export interface Observation {
 /** A change in an observation. `from` is null if it is new, and `to` is null if it has disappeared. */
 export interface ObservationChange {
   readonly atMs: number;
-  /** The observation's subject. This object is serialized into API responses. */
+  /** The observation's `subject`, under the key that API responses use. */
   readonly about: Observation['subject'];
   readonly node: NodeId;
   readonly from: string | null;

@@ -56,7 +56,7 @@ export class LeaderHealthMonitor {
     return candidates.length + 1 - fullVoterCount >= getQuorumSize(candidates.length + 1);
   }
 
-  /** The fields of this node's peer report that describe its disk and its last leadership transfer. */
+  /** The fields of this node's peer report that describe its disk and its last leadership transfer (`handOver`). */
   get report(): Pick<PeerReport, 'writeMicros' | 'space' | 'handOver'> {
     const { clock, leadership } = this.#options;
     const { writeMs, space } = this.#localDisk;

@@ -79,8 +79,8 @@ export class LeaderRequestRouter {
 
   /**
    * Requests a change from the leader, and resolves once `isApplied` observes it on this node. Retries while the leader
-   * responds with `waits`. Rejects with the leader's error, or with `unavailable` and `timeoutMessage`, in which case
-   * the change may still take effect.
+   * cannot start the change yet (`waits`). Rejects with the leader's error, or with `unavailable` and `timeoutMessage`,
+   * in which case the change may still take effect.
    */
   async requestChange<Result extends MemberChangeResult | ModeChangeResult>(
     request: LeaderRequest<Result>,

@@ -90,7 +90,7 @@ export class AddressBook {
     return this.#addresses.preferredByNode;
   }
 
-  /** `preferredByNode` as the plain object that a hello requires. */
+  /** `preferredByNode` as a plain object, for the handshake message (`Hello`). */
   get helloAddresses(): Readonly<Record<NodeId, string>> {
     return this.#addresses.helloAddresses;
   }

@@ -95,7 +95,7 @@ export class MembershipManager {
     const { logger, replica, peers, localWrites } = this.#options;
     if (replica.status.role !== 'leader') return;
     const { index, configuration } = replica.configuration;
-    // A bootstrapped node can also be an applicant, if a leader change has rolled back the entry that added it.
+    // A bootstrapped node can also be waiting to join, if a leader change has rolled back the entry that added it.
     for (const { node, replica: returnedReplica } of this.applicants) {
       const voter = configuration.voters.find((member) => toNodeId(member) === node);
       // A learner can also lose its disk. Its new incarnation then replaces the same voter.
@@ -203,7 +203,7 @@ export class MembershipManager {
     const { applied, vitals, modeEpoch, uncopied: unreplicated } = peer.report;
     // Epoch 0 means that the local log is not open yet.
     if (modeEpoch === 0 || unreplicated.blocks > 0) return false;
-    // A new incarnation is not a voter, so it never acknowledges locally.
+    // A new incarnation is not a voter, so it never acknowledges locally. `vitals.last` is the peer's last log index.
     return peer.hello.replica !== voter || Math.min(applied, vitals?.last ?? applied) >= index;
   }
 

@@ -130,7 +130,7 @@ export class PeerRegistry {
 
   /**
    * Rejects a node that is not in the member list, unless it already belongs to the cluster or there is room for
-   * another applicant: a node that is waiting to be added.
+   * another node that is waiting to be added.
    */
   #checkUnknownNode(hello: Hello, clusterId: string | null): PeerRejection | null {
     const members = this.#options.addresses.preferredByNode;
@@ -186,12 +186,12 @@ export class PeerRegistry {
     this.#recordTransfer(hello.node, report);
     this.#recordClock(hello, report, peer?.reportCreatedAfterMs ?? -Infinity);
     this.#recordStopPermit(hello, report);
-    // A node in CP mode stays drained, because nothing more can enter its local log.
+    // A node in CP mode (an even epoch) stays drained, because nothing more can enter its local log.
     if (report.modeEpoch % 2 === 0 && report.uncopied.blocks === 0)
       this.#drainedEpochs.set(hello.replica, report.modeEpoch);
   }
 
-  /** Returns the value for `Peer.reportCreatedAfterMs`. */
+  /** Returns a lower bound for when the report was created, on this node's monotonic clock, or -Infinity. */
   #findCreationBound({ timestamp, echo }: PeerReport, previousArrivalMs: number): number {
     // Older releases do not echo timestamps. This estimate holds if reports arrive within one report interval.
     if (timestamp === undefined) return previousArrivalMs;

@@ -2,8 +2,8 @@
  * Attaches entries to append messages and sends them, in order for each follower. Recent entries come from the cache.
  * Older ones are read from disk, without delaying other followers. Packed entries are sent as whole packs if possible.
  *
- * The core only estimates the size of older entries, so it may request more than the transport can queue. Sending then
- * pauses at the rejected message. Skipping it would make the follower reject everything that follows.
+ * The Raft core only estimates the size of older entries, so it may request more than the transport can queue. Sending
+ * then pauses at the rejected message. Skipping it would make the follower reject everything that follows.
  *
  * During a read, this replica may lose leadership, and a new leader may overwrite its log. An append is therefore sent
  * only if this replica is still the leader of the append's term, because a leader never modifies its own log.
@@ -26,7 +26,7 @@ export interface AppendSenderOptions {
   readonly logger: Logger;
   readonly core: Pick<Raft, 'role' | 'term' | 'progress' | 'reportUnreachable'>;
   readonly link: Pick<PeerLink, 'send'>;
-  /** Without it, packed entries are rebuilt and sent like all others. */
+  /** If omitted, packed entries are rebuilt and sent like all others. */
   readonly packSender?: PackSender;
 }
 

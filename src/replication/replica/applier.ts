@@ -25,6 +25,7 @@ export interface ApplierDeps extends Pick<
   readonly readQueue: ReadIndexQueue;
   readonly isStopped: () => boolean;
   readonly saveHardState: () => void;
+  /** Makes the replica process the Raft core's pending output. */
   readonly wake: () => void;
   readonly fatal: (error: unknown) => void;
 }
@@ -34,7 +35,7 @@ export class Applier {
   readonly #core: Raft;
   #applied: LogIndex;
   #appliedTerm: Term | null = null;
-  /** The index of the last `erase` entry applied since startup. */
+  /** The index of the last tombstone (`erase` entry) applied since startup. */
   #lastTombstoneIndex = emptyLog.index;
   #applying: Promise<void> | null = null;
 

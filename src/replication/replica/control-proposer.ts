@@ -99,14 +99,14 @@ export class ControlProposer {
     return this.#isLeader ? this.#propose('noop', new Uint8Array(0)) : 'not-leader';
   }
 
-  /** Proposes a new mode epoch (rule H9). See `#proposeWhenReady` for `busy`. */
+  /** Proposes a new mode epoch (rule H9). Returns `busy` in the same cases as `#proposeWhenReady`. */
   proposeMode(epoch: number): ProposeResult {
     return this.#proposeWhenReady('mode', encodeMode(epoch));
   }
 
   /**
-   * Proposes a change event for all nodes, if this replica is the leader of `term`. See `#proposeWhenReady` for `busy`.
-   * Also returns `busy` while a deletion may be pending, because the event could describe the deleted traces.
+   * Proposes a change event for all nodes, if this replica is the leader of `term`. Returns `busy` as
+   * `#proposeWhenReady` does, and while a deletion may be pending, because the event could describe the deleted traces.
    */
   proposeChangeEvent(payload: Uint8Array, term: Term): ProposeResult {
     if (this.#core.term !== term) return 'not-leader';

@@ -22,7 +22,7 @@ export class FollowerLagTracker {
   tick(): void {
     const { commit, progress } = this.#core;
     if (progress === null) {
-      // The followers move on under another leader.
+      // This replica is not the leader, so its measurements would become stale.
       this.#checkpoints.clear();
       this.#upToDateAsOfMs.clear();
       return;

@@ -67,7 +67,7 @@ export class Inbox {
   /** The term to which `#appendedBlockIds` and `#newestLocalPositions` apply. */
   #term: Term | null = null;
   readonly #appendedBlockIds = new BoundedCache<string, true>(maxTrackedIds);
-  /** The newest local block appended in this term, by origin. */
+  /** The newest local block appended in this term, by origin (the disk whose local log it came from). */
   #newestLocalPositions: ReadonlyMap<string, LocalPosition> = new Map();
 
   constructor(options: InboxOptions) {
@@ -77,8 +77,8 @@ export class Inbox {
   }
 
   /**
-   * Sends a block to the leader of `term`, which may be this replica. See `ReceivedBlock` for `after`. Returns false if
-   * the block cannot be sent now. It may also be lost in transit (rules C2, H2).
+   * Sends a block to the leader of `term`, which may be this replica. `after` is a local block's predecessor (see
+   * `ReceivedBlock`). Returns false if the block cannot be sent now. It may also be lost in transit (rules C2, H2).
    */
   send(term: Term, payload: Uint8Array, after?: LocalPosition | null): boolean {
     const { core, self, link } = this.#options;

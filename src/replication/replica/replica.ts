@@ -59,7 +59,7 @@ export class Replica {
     this.#send(ready.messages);
     for (const { requestId, index } of ready.reads) this.#readQueue.onResponse(requestId, index);
     this.#notify();
-    // Apply committed entries to the index and the other consumers. This also resolves this node's proposals.
+    // Apply committed entries to the trace index and the other consumers. This also resolves this node's proposals.
     this.#applier.apply();
   }
 
@@ -86,7 +86,7 @@ export class Replica {
   #lastNotifiedBase: LogIndex;
   #lastNotifiedConfiguration: LogIndex | null = null;
   #lastNotifiedFormatLevel: number;
-  /** A level that the data directory requires, although the log may not have reached it yet. */
+  /** A format level that the data directory requires, although the log may not have reached it yet. */
   #requiredFormatLevel = 0;
   readonly #followerLag: FollowerLagTracker;
   /** Whether an iteration is scheduled but has not started. */
@@ -239,7 +239,7 @@ export class Replica {
     return result;
   }
 
-  /** See `Raft.adoptFormatLevel`. */
+  /** Adopts a format level that the cluster has already committed. See `Raft.adoptFormatLevel`. */
   adoptFormatLevel(level: number): void {
     this.#core.adoptFormatLevel(level);
     this.#wake();
@@ -266,7 +266,7 @@ export class Replica {
     });
   }
 
-  /** See `Inbox.receive`. */
+  /** Queues a forwarded block for the next batch, or drops it unless this replica is the leader of its term. */
   receiveBlock(block: ReceivedBlock): void {
     if (!this.#stopped) this.#inbox.receive(block);
   }

@@ -61,7 +61,7 @@ function splitMessage(message: Message | Exclude<PeerMessage, { kind: 'raft' }>)
     const { entry, ...fields } = message;
     return { fields: { ...fields, index: entry.index }, body: [encodeEntry(entry)] };
   }
-  // An error message can quote user input, and the receiver would close the connection if it were too long.
+  // An error message (`sentence`) can quote user input, and the receiver closes the connection if it is too long.
   if ('result' in message && 'sentence' in message.result && message.result.sentence.length > maxLongStringLength) {
     const truncatedText = `${message.result.sentence.slice(0, maxLongStringLength - 1).toWellFormed()}…`;
     return { fields: { ...message, result: { ...message.result, sentence: truncatedText } } };

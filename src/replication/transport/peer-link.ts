@@ -24,7 +24,7 @@ export class PeerLink {
     Object.assign(this.#handlers, handlers);
   }
 
-  /** See `Transport.send`. */
+  /** Never blocks. Returns false if the transport dropped the message. See `Transport.send`. */
   send(to: NodeId, message: PeerMessage, channel: Channel = 'control'): boolean {
     return this.#transport.send(to, channel, message);
   }

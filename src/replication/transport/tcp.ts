@@ -2,8 +2,8 @@
  * The default transport, which keeps a control and a bulk connection to every peer.
  *
  * Each node dials every peer and sends only on the connections that it dialed. On accepted connections it only reads
- * and responds to pings. Two nodes therefore have four pipes between them, and simultaneous dials do not conflict. If
- * the network fails in one direction, only the messages in that direction stop.
+ * and responds to pings. Two nodes therefore have four connections between them, and simultaneous dials do not
+ * conflict. If the network fails in one direction, only the messages in that direction stop.
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -67,7 +67,7 @@ export class TcpTransport implements Transport {
   readonly #inboundConnections = new Map<string, Connection>();
   /** Inbound connections whose peer has not identified itself yet. */
   readonly #unidentifiedConnections = new Set<Connection>();
-  /** Admitted control connections from nodes that are not in the peer list. */
+  /** Admitted control connections from nodes that are not in the peer list, keyed like `#inboundConnections`. */
   readonly #unlistedPeers = new Map<string, Hello>();
   #runningState: RunningState | null = null;
   #listener: PipeListener | null = null;

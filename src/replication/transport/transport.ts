@@ -125,6 +125,7 @@ const modeChangeResult = variants('outcome', { begun: { epoch: wholeNumber }, re
  * over an archive.
  *
  * - `expected` is the last archived entry that the operator saw.
+ * - `by` is the client that made the request.
  * - `seen` is the newest `archive` entry at the time the trace was confirmed to exist.
  * - A null `ticket` releases the trace's only hold.
  */
@@ -135,13 +136,13 @@ const archiveChange = variants('what', {
   /** `tenant` is absent for the default tenant. Any other tenant requires format level 9. */
   hold: { traceId: shortString, tenant: optional(shortString), ticket: longString, by: longString, seen: logIndex },
   release: { traceId: shortString, tenant: optional(shortString), ticket: nullable(longString) },
-  /** See the `take-over` record in src/store/log/archive-record.ts. */
+  /** Makes this cluster the archive's owner. See the `take-over` record in src/store/log/archive-record.ts. */
   'take-over': { from: nullable(shortString), inPlace: boolean, by: longString },
 });
 
 /**
- * The result of proposing one `erase` entry of a deletion. `busy` means that the leader cannot append the entry now, or
- * that another one was appended first. Check the log for the outcome.
+ * The result of proposing one tombstone (`erase` entry) of a deletion. `busy` means that the leader cannot append it
+ * now, or that another one was appended first. Check the log for the outcome.
  */
 export type TombstoneResult = Read<typeof tombstoneResult>;
 const tombstoneResult = variants('outcome', { begun: {}, busy: {}, refused: rejectionFields });
@@ -192,7 +193,7 @@ const nodeStats = shape({
   totalBytes: wholeNumber,
   /** The wall-clock time at which the node became the leader, or null if it is not the leader. */
   leadsSinceMs: nullable(wholeNumber),
-  /** A histogram of recent acknowledgement latencies. See src/replication/membership/ack-times.ts. */
+  /** A histogram of the acknowledgement latencies of the last `overMs`. See src/replication/membership/ack-times.ts. */
   acks: shape({ overMs: wholeNumber, counts: list(wholeNumber, maxAckBuckets) }),
   /** On the leader, how long a sampled write took to be committed, and to become durable on each node. */
   write: nullable(

@@ -28,7 +28,7 @@ export class CallCounter {
   readonly #requestKeys = new RequestKeySelector();
   readonly #resourceKeys = new ResourceKeySelector();
 
-  /** The log's time, in minutes, at which the last trace was added. */
+  /** The time of the log entry at which the last trace was added, in minutes since the Unix epoch. */
   lastMinute = 0;
 
   constructor(table = new CallTable()) {

@@ -56,7 +56,7 @@ export interface CallSeries extends CallCounts {
   readonly readDurations: (range: MinuteRange) => Promise<DurationHistogram>;
 }
 
-/** Converts minutes since the Unix epoch. */
+/** Converts a range of minutes since the Unix epoch to nanoseconds. */
 export const toTimeRange = ({ start, end }: MinuteRange): TimeRangeNs =>
   toTimeRangeNs({ fromMs: start * minuteMs, toMs: end * minuteMs });
 
@@ -122,7 +122,7 @@ async function readDurations(
   return mergeDurations([await readDurations(query, older, context), await readDurations(query, newer, context)]);
 }
 
-/** Reads every matching trace, because the query has conditions on other spans than the calls themselves. */
+/** Reads every matching trace, because the query has conditions on spans other than the calls themselves. */
 async function loadFromTraces(query: TraceCondition, range: MinuteRange, context: CountContext): Promise<CallSeries> {
   const time = toTimeRange(range);
   const minutes = Array.from({ length: range.end - range.start }, () => ({

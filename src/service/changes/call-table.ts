@@ -14,7 +14,7 @@ export const retainedMinutes = 184;
 const bytesPerMinute = 10;
 /** Includes an estimate for the objects of a row. */
 const rowBytes = retainedMinutes * bytesPerMinute + 128;
-/** Reserved for operations, attribute keys and incomplete traces. */
+/** The part of the memory limit that is reserved for operations, attribute keys and incomplete traces. */
 const overheadBytes = 1024 * 1024;
 const maxRows = Math.floor((limits.watchedCallsBytesMax - overheadBytes) / rowBytes);
 const maxUint16 = 65_535;

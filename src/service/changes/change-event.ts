@@ -1,6 +1,6 @@
 /**
- * Change events. The leader appends each new change to the log as a `notice` entry, so its event has a log index like
- * that of a block: every node has it, and each subscriber receives it once.
+ * Change events. The leader appends each newly detected change to the log as a `notice` entry. Like a block's event,
+ * its event therefore has a log index: every node has the event, and each subscriber receives it once.
  */
 import { formatChange } from '../../common/format-change.ts';
 import type { DetectedChange } from '../../common/api-types.ts';

@@ -49,6 +49,7 @@ const confirmationTimeoutMs = 30_000;
 /** How long a request waits for a fresh result. */
 const refreshTimeoutMs = 1_500;
 const pollIntervalMs = 20;
+/** In a response, `looked` is the analyzed time range, and `share` is the watcher's sampling fraction. */
 const pendingResponse: ChangesResponse = { changes: [], looked: null, isReading: true, share: 1, unconfirmed: 0 };
 
 export class ChangeService {

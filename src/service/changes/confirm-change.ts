@@ -1,7 +1,7 @@
 /**
  * Confirms or refutes a suspected change with exact counts. The detector works on a sample, which may be uneven or out
- * of date, so nothing that it measured reaches a headline: the start, the end, the baseline and the size of a change
- * all come from the counts. Nodes and gateways run the same code.
+ * of date, so none of its measurements reaches a change's summary: the start, the end, the baseline and the size of a
+ * change all come from the counts. Nodes and gateways run the same code.
  */
 import type { CountAccuracy, DetectedChange, LatencyChange } from '../../common/api-types.ts';
 import { getBucketUpperBoundNs, toFineBucket } from '../../common/duration-buckets.ts';
@@ -214,6 +214,7 @@ function describeCalls(
   };
 }
 
+/** `q` and `spans` are the query for the affected calls and their count. `qOf` and `of` are those of the total. */
 function describePeriod({ affectedQuery, totalQuery, range, ratio }: Period): NonNullable<DetectedChange['baseline']> {
   const { fromNs, toNs } = toTimeRange(range);
   return {

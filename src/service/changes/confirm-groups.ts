@@ -1,6 +1,7 @@
 /**
- * Turns the detector's suspicions into the changes that are reported. Only the primary of each group is confirmed. If
- * the counts refute it, the rest is regrouped, so that a false suspicion cannot hide a real change.
+ * Turns the detector's suspicions into the changes that are reported. Only the primary (most significant) change of
+ * each group is confirmed. If the counts refute it, the rest are regrouped, so that a false suspicion cannot hide a
+ * real change.
  */
 import type { ChangesResponse, DetectedChange } from '../../common/api-types.ts';
 import { QuorateError } from '../../common/errors.ts';

@@ -1,6 +1,7 @@
 /**
  * Finds when a change began and ended in exact per-minute counts, by binary segmentation with a likelihood ratio test.
- * Scores read like z-scores, and minutes are indexes into the series.
+ * An episode is one uninterrupted period of the change. Scores read like z-scores, and minutes are indexes into the
+ * series.
  *
  * A change has ended only if the later calls are significantly better than those during the change, and not
  * substantially worse than the baseline. It extends to the present only if recent calls show it. A lack of calls proves
@@ -82,9 +83,9 @@ const minBaselineCalls = 20;
 const minComparisonCalls = 10;
 /** Lower than the detector's threshold, because these counts also include failures that were passed on from callees. */
 const minScore = 4.5;
-/** For comparisons with the calls' own history and with the other values of the attribute. */
+/** The minimum score in comparisons with the calls' own history and with the other values of the attribute. */
 const minSecondaryScore = 3;
-/** For a later episode, which the detector did not suspect. */
+/** The minimum score of a later episode, which the detector did not suspect. */
 const minUnsuspectedScore = 5.5;
 /** Strict, because every refresh is another chance to mistake a lucky streak for a recovery. */
 const minRecoveryScore = 5;
@@ -335,6 +336,7 @@ class EpisodeFinder {
   }
 }
 
+/** A rise in calls per request counts only if the calls per minute have also grown by this factor. */
 const minCallRateFactor = 1.2;
 
 /** Returns the range with the highest positive score. Among equal scores, it has no empty minutes at either end. */

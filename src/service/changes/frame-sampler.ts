@@ -1,6 +1,7 @@
 /**
- * Samples frames of the log for change detection. Below a limit on spans per second, all frames are read. Above it, the
- * fraction is halved until the limit is met. The sample depends only on the log, so all nodes read the same frames.
+ * Samples frames, the independently compressed parts of a block, for change detection. Below a limit on spans per
+ * second, all frames are read. Above it, the sampling fraction is halved until the limit is met. The sample depends
+ * only on the log, so all nodes read the same frames.
  *
  * The rate is measured in the time of the spans, not of their arrival, so a backfill is sampled like the live traffic
  * that it replays.
@@ -14,6 +15,7 @@ const maxSpansPerMinute = 60 * limits.watchedSpansPerSecond;
 
 export interface SampledBlock {
   readonly spanCount: number;
+  /** The number of frames in the block. */
   readonly frames: number;
   /** The latest end of a span in the block. */
   readonly lastSpanMs: number;

@@ -96,8 +96,8 @@ export class PackedSpanBuffer {
   }
 
   /**
-   * Selects the short attributes of a request, or the address attributes of an outgoing call. Returns their packed
-   * size.
+   * Selects the short attributes of a request, or the peer address attributes of an outgoing call. Returns their
+   * packed size.
    */
   #selectAttributes({ bytes, fields }: Pick<StoredSpan, 'bytes' | 'fields'>): number {
     const { kind, attributes, spanAttributeCount } = fields;

@@ -27,7 +27,7 @@ export interface WatchedLog {
   readonly appliedIndex: LogIndex;
   /** The time that the next entry would get. Throws while the node has no log. */
   readonly logTimeMs: number;
-  /** Returns an index before all entries at or after this time. */
+  /** Returns a log index before all entries at or after this time. */
   readonly findIndexBefore: (timeMs: number) => Promise<LogIndex>;
   /** The log index of the newest deletion. Counts from before that deletion may include deleted traces. */
   readonly lastDeletionIndex: LogIndex;

@@ -39,7 +39,7 @@ export interface DeletionCommand extends Pick<TombstoneRecord, 'tenant' | 'spans
   readonly traceIds: Uint8Array;
 }
 
-/** `deletion` is its sequence number. All tenants share the sequence. */
+/** `deletion` is the deletion's number, from a sequence that all tenants share. `by` is the requesting client. */
 export interface CompletedDeletion extends Pick<TombstoneRecord, 'deletion' | 'spans' | 'ticket' | 'by' | 'atMs'> {
   /** Absent for the default tenant. */
   readonly tenant?: string;

@@ -33,8 +33,9 @@ export interface DeletionCriteria {
 export interface DeletionCandidates {
   /** 32 hex digits each. */
   readonly traceIds: readonly string[];
+  /** The number of spans in these traces. */
   readonly spans: number;
-  /** The number of spans that match the query. */
+  /** The number of those spans that match the query. */
   readonly matching: number;
   /** All matching traces newer than this have been found. Null if the search is complete. */
   readonly searchedToNs: bigint | null;

@@ -1,6 +1,6 @@
 /**
  * The block format. A block holds the spans of one or more exports, grouped by trace (rules C1 and C5 in
- * docs/protocol.md). It is the unit of the log, of replication and of the index.
+ * docs/protocol.md). It is the unit of the log, of replication and of the trace index.
  *
  *   CRC-32 of header and directory | header | directory | frames
  *
@@ -144,7 +144,7 @@ export interface LocalBlockId extends LocalPosition {
   readonly origin: string;
 }
 
-/** Returns the prefix of an incarnation that identifies its local blocks. */
+/** Returns the prefix of an incarnation (a data directory's random ID) that identifies its local blocks. */
 export const toLocalBlockOrigin = (incarnation: string): string => incarnation.slice(0, 2 * originBytes);
 
 /** Overwrites the block's ID with its position in a local log. The payload must not have been shared yet. */
