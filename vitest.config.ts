@@ -1,6 +1,6 @@
 /**
- * `make test` runs three projects: `unit`, `sim` (the simulator) and `stories` (real processes). `make test-deep` runs `deep`:
- * the files that test/tooling/deep-files.ts selects, with all their inputs. `make test-ui` runs `browser`,
+ * `make test` runs three projects: `unit`, `sim` (the simulator) and `stories` (real processes). `make test-deep` runs
+ * `deep`: the files that test/tooling/deep-files.ts selects, with all their inputs. `make test-ui` runs `browser`,
  * `make test-packages` runs `packages`, `make test-containers` runs `containers`, and `make interop` runs `interop`.
  */
 import { availableParallelism } from 'node:os';
@@ -13,15 +13,16 @@ import { listDeepFiles, deepOnlyFiles } from './test/tooling/deep-files.ts';
 const timeouts = { testTimeout: 600_000, hookTimeout: 600_000, expect: { poll: { timeout: hangTimeoutMs } } };
 
 /**
- * Node.js imports the sources itself, as it does in production. Vite's module runner would transform every file and turn each use
- * of an import into a getter call. Without it, `vi.mock` and `vi.resetModules` are not available.
+ * Node.js imports the sources itself, as it does in production. Vite's module runner would transform every file and
+ * turn each use of an import into a getter call. Without it, `vi.mock` and `vi.resetModules` are not available.
  */
 const nativeImports = { viteModuleRunner: false, nodeLoader: false };
 
 /** The cache that bin/quorate uses, so that test workers, worker threads and child processes share compiled code. */
 const compileCache = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node-compile-cache') };
 
-// Without this, a bucket that has no credentials would query the cloud's metadata address. Workers and child processes inherit it.
+// Without this, a bucket that has no credentials would query the cloud's metadata address. Workers and child processes
+// inherit it.
 process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
 
 export default defineConfig({

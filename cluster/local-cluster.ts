@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { LocalNode, type LocalNodeOptions } from './local-node.ts';
 import { allocateNodePorts, type NodePorts } from './local-ports.ts';
 
-const host = '127.0.0.1';
+const loopbackHost = '127.0.0.1';
 
 export interface LocalClusterOptions extends Pick<
   LocalNodeOptions,
@@ -78,7 +78,7 @@ export class LocalCluster {
     const ids = typeof sizeOrIds === 'number' ? createNodeIds(sizeOrIds) : sizeOrIds;
     const ports = basePort === undefined ? await allocateNodePorts(ids.length) : assignPorts(basePort, ids);
     // A fixed base port implies interactive use, where clients connect to `localhost`.
-    const clientHost = basePort === undefined ? host : 'localhost';
+    const clientHost = basePort === undefined ? loopbackHost : 'localhost';
     const endpoints = ports.map((nodePorts, index) => ({
       id: ids[index] ?? '',
       ...formatAddresses(nodePorts, clientHost),
@@ -151,8 +151,11 @@ function createNode(endpoints: NodeEndpoints, { data, wrapper, environment, ...d
   });
 }
 
-const formatAddresses = ({ grpc, http, peer }: NodePorts, clientHost = host): Record<keyof NodePorts, string> => ({
+const formatAddresses = (
+  { grpc, http, peer }: NodePorts,
+  clientHost = loopbackHost,
+): Record<keyof NodePorts, string> => ({
   grpc: `${clientHost}:${grpc}`,
   http: `${clientHost}:${http}`,
-  peer: `${host}:${peer}`,
+  peer: `${loopbackHost}:${peer}`,
 });

@@ -20,7 +20,7 @@ export interface NodePorts {
 const portRanges = { first: 10_100, size: 300, count: 72 } as const;
 
 /** The first port of the range that this program has reserved. */
-let reservedRange: Promise<number> | undefined;
+let reservedFirstPort: Promise<number> | undefined;
 let lastOffset = 0;
 
 async function reserveRange(): Promise<number> {
@@ -50,7 +50,7 @@ export const isPortTaken = async (port: number): Promise<boolean> => !(await try
  * Returns an unused local port. Ports are allocated round-robin, so one is reused only after all others in the range.
  */
 export async function allocatePort(): Promise<number> {
-  const firstPort = await (reservedRange ??= reserveRange());
+  const firstPort = await (reservedFirstPort ??= reserveRange());
   for (let attempt = 1; attempt < portRanges.size; attempt += 1) {
     lastOffset = (lastOffset % (portRanges.size - 1)) + 1;
     const port = firstPort + lastOffset;

@@ -101,7 +101,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
           sender,
           forward: config.signalForwarding.logs === null ? null : signalProxy.forwardLogs,
         });
-  const readDeps = createFederationOptions({
+  const federationDeps = createFederationOptions({
     clock,
     codec,
     executor,
@@ -140,18 +140,18 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     await server.register(signalProxy.routes);
     await server.register(zipkinIngestRoutes, { ...options, executor, prefix: '/zipkin' });
     const hasCellsFile = config.cells !== null;
-    const federationOptions: FederatedRoutesOptions = {
-      ...readDeps,
+    const federatedRoutesOptions: FederatedRoutesOptions = {
+      ...federationDeps,
       json,
       logger,
       metrics,
       getCredentials: ({ principal }) => getUpstreamCredentials(principal, token),
     };
     if (hasCellsFile) {
-      await server.register(federatedRoutes, federationOptions);
-      const deletionBackend = createFederatedDeletions({ cells, clock, executor, token, reads: readDeps });
+      await server.register(federatedRoutes, federatedRoutesOptions);
+      const deletionBackend = createFederatedDeletions({ cells, clock, executor, token, reads: federationDeps });
       await server.register(deletionRoutes, { ...options, deletionBackend });
-    } else await server.register(federatedLookupRoutes, federationOptions);
+    } else await server.register(federatedLookupRoutes, federatedRoutesOptions);
     await server.register(proxyRoutes, {
       ...options,
       token,
@@ -178,7 +178,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       ),
       getScopedReadApi: ({ services }, { principal, signal }) => {
         const client = createStrictClient(principal, getUpstreamCredentials(principal, token), signal);
-        return new FederatedReads({ ...readDeps, client }, services);
+        return new FederatedReads({ ...federationDeps, client }, services);
       },
     },
   });

@@ -92,8 +92,9 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
   try {
     const authorization = requestToken === null ? {} : { authorization: `Bearer ${requestToken}` };
     // `fetch` rejects some characters in a header. Escape them, so that the node reports the invalid name.
-    const selection = tenant === null ? {} : { [tenantHeader]: tenant.split('|').map(encodeURIComponent).join('|') };
-    const headers = { ...authorization, ...selection, ...options.headers };
+    const tenantHeaders =
+      tenant === null ? {} : { [tenantHeader]: tenant.split('|').map(encodeURIComponent).join('|') };
+    const headers = { ...authorization, ...tenantHeaders, ...options.headers };
     response = await fetch(proxyPath + path, { ...options, headers });
   } catch (error) {
     if (options.signal?.aborted === true) throw error;

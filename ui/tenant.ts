@@ -14,7 +14,7 @@ export const tenantList = signal<TenantList | null>(null);
 
 const retryDelayMs = 5_000;
 /** Errors that are not retried. Any other error may be temporary. */
-const finalErrorCodes = ['no-such-path', 'forbidden', 'unauthenticated'];
+const permanentErrorCodes = ['no-such-path', 'forbidden', 'unauthenticated'];
 
 /** Returns the URL of the current view in another tenant. Null selects the node's default for this user. */
 const buildTenantUrl = (tenant: string | null): string =>
@@ -41,7 +41,7 @@ async function loadTenants(version: number): Promise<void> {
   } catch (error) {
     if (!isCurrent()) return;
     tenantList.value = null;
-    if (!(error instanceof ApiError && finalErrorCodes.includes(error.code)))
+    if (!(error instanceof ApiError && permanentErrorCodes.includes(error.code)))
       setTimeout(() => void loadTenants(version), retryDelayMs);
   }
 }

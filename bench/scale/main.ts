@@ -1,6 +1,6 @@
 /**
- * `make bench-scale`: loads three nodes to each of several sizes, measures them at each size, and judges how the figures
- * grow. Progress is saved after every step, so the same command continues a run that was interrupted.
+ * `make bench-scale`: loads three nodes to each of several sizes, measures them at each size, and judges how the
+ * figures grow. Progress is saved after every step, so the same command continues a run that was interrupted.
  */
 import { mkdirSync, readdirSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -26,7 +26,9 @@ export interface SearchStore {
   readonly storedMs: number;
 }
 
-/** Packing is off, because it would start in the middle of the measurements. The `packs` section measures packed data. */
+/**
+ * Packing is off, because it would start in the middle of the measurements. The `packs` section measures packed data.
+ */
 export const prepareSearchCluster = (directory: string): Promise<LocalCluster> =>
   LocalCluster.prepare({ nodes: 1, data: directory, environment: { QUORATE_PACK_AFTER: 'off' } });
 

@@ -1,7 +1,7 @@
 /**
  * The `latency` section: how a cluster behaves when its nodes are far apart. Proxies delay all traffic between nodes,
- * but not that of clients. Each round starts a new cluster for every round-trip time. The baseline of 0 ms also uses the
- * proxies, so that their CPU time affects both sides of each ratio.
+ * but not that of clients. Each round starts a new cluster for every round-trip time. The baseline of 0 ms also uses
+ * the proxies, so that their CPU time affects both sides of each ratio.
  */
 import { jitterFraction, LinkProxies } from '../../test/support/link-proxies.ts';
 import { eventually, type QuorateClient, waitForLeader } from '../../test/support/quorate-client.ts';
@@ -109,8 +109,8 @@ async function runTrial(
 }
 
 /**
- * Stops a follower, writes a backlog and restarts the follower. Returns the spans per second that it applies, timed from
- * its first status response, which excludes the startup of the process.
+ * Stops a follower, writes a backlog and restarts the follower. Returns the spans per second that it applies, timed
+ * from its first status response, which excludes the startup of the process.
  */
 function measureCatchUp(quorate: QuorateUnderTest, backlogSpans: number): Promise<number> {
   return withQuorateClients(quorate.cluster.nodes, async (clients) => {

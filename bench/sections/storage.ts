@@ -1,6 +1,6 @@
 /**
- * Measures a large store: its size on disk, write amplification, warm and cold lookups of traces that are spread over ten
- * blocks, and restart time.
+ * Measures a large store: its size on disk, write amplification, warm and cold lookups of traces that are spread over
+ * ten blocks, and restart time.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalNode } from '../../cluster/local-node.ts';
@@ -102,7 +102,9 @@ export async function measureStorage(context: SharedClusterContext): Promise<Sto
   return { spans, otlpBytes, storedBytes, writtenBytes, memoryMiB, warm, cold, lookupsWrong, elections, restartMs };
 }
 
-/** Fills the store until it has at least `spans` spans. The lookup traces are sent in ten passes, spread over that time. */
+/**
+ * Fills the store until it has at least `spans` spans. The lookup traces are sent in ten passes, spread over that time.
+ */
 async function fill(quorate: QuorateUnderTest, traces: ScatteredTraces, spans: number): Promise<void> {
   const initialSpans = quorate.acked.spans;
   const storePass = () => withClient(quorate.cluster.node('n1').http, (client) => traces.storePass(client));

@@ -45,8 +45,8 @@ export function messageField(fieldNumber: number, parts: readonly EncodedProtobu
 }
 
 /** Encodes the tag and the length that precede the content of a bytes field. */
-export function bytesHeader(fieldNumber: number, contentBytes: number): EncodedProtobuf {
-  return Buffer.from([...encodeVarint(fieldNumber * 8 + BYTES), ...encodeVarint(contentBytes)]);
+export function bytesHeader(fieldNumber: number, contentLength: number): EncodedProtobuf {
+  return Buffer.from([...encodeVarint(fieldNumber * 8 + BYTES), ...encodeVarint(contentLength)]);
 }
 
 function encodeVarint(value: number): number[] {

@@ -19,7 +19,7 @@ export class SampleScenario {
   readonly #random: SeededRandom;
   readonly #shop: SampleShop;
   readonly #agent: SupportAgent;
-  readonly #startMs: number;
+  readonly #historyEndMs: number;
   /** The time of the trace that is being generated. */
   #traceTimeMs = 0;
 
@@ -27,7 +27,7 @@ export class SampleScenario {
     const random = new SeededRandom(nowMs);
     const shop = createSampleShop(random);
     this.#random = random;
-    this.#startMs = nowMs;
+    this.#historyEndMs = nowMs;
     this.#agent = new SupportAgent(shop, random);
     const createCheckoutTrace = (): SampleCall =>
       createScenarioCheckout(shop, random, this.#traceTimeMs >= nowMs - incidentAgeMs);
@@ -38,10 +38,10 @@ export class SampleScenario {
   *generateHistory(afterMs: number): Generator<SampleSpans, void, void> {
     const nextTrace = createTraceMix(this.#shop, this.#random, this.#agent);
     const getIntervalMs = (): number => (2_000 * this.#random.fraction()) / tracesPerSecond;
-    this.#traceTimeMs = Math.max(afterMs, this.#startMs - hourMs);
-    while (this.#traceTimeMs < this.#startMs) {
+    this.#traceTimeMs = Math.max(afterMs, this.#historyEndMs - hourMs);
+    while (this.#traceTimeMs < this.#historyEndMs) {
       const spansByService: SampleSpans = new Map();
-      const batchEndMs = Math.min(this.#traceTimeMs + historyBatchMs, this.#startMs);
+      const batchEndMs = Math.min(this.#traceTimeMs + historyBatchMs, this.#historyEndMs);
       for (; this.#traceTimeMs < batchEndMs; this.#traceTimeMs += getIntervalMs())
         this.#shop.encodeTrace(nextTrace(), this.#traceTimeMs, spansByService);
       yield spansByService;
@@ -57,7 +57,7 @@ export class SampleScenario {
       await sendSpans(url, spansByService);
     // Start change detection now, so that the incident is ready when the web UI opens.
     void fetch(`${url}/api/v1/changes`).then(
-      (changes) => changes.body?.cancel(),
+      (changesResponse) => changesResponse.body?.cancel(),
       () => undefined,
     );
   }

@@ -123,12 +123,13 @@ export function createSampleShop(random: SeededRandom): SampleShop {
     const services =
       'frontend checkout cart payment inventory shipping ledger auth email recommend worker postgres'.split(' ');
     const names = 'Read,Append,Validate,List,Quote,GetCart,Price,Verify,SELECT orders,Render'.split(',');
-    let remaining = spanCount - 1;
+    let remainingSpans = spanCount - 1;
     const createSubtree = (depth: number, service: string): SampleCall => {
-      const count = depth > 10 ? 0 : Math.min(remaining, depth === 0 ? spanCount : random.below(depth < 4 ? 22 : 5));
+      const childCount =
+        depth > 10 ? 0 : Math.min(remainingSpans, depth === 0 ? spanCount : random.below(depth < 4 ? 22 : 5));
       const calls: SampleCall[] = [];
-      for (let index = 0; index < count && remaining > 0; index += 1) {
-        remaining -= 1;
+      for (let index = 0; index < childCount && remainingSpans > 0; index += 1) {
+        remainingSpans -= 1;
         calls.push(createSubtree(depth + 1, random.below(4) === 0 ? service : random.pickSkewed(services)));
       }
       const failureFields = random.below(300) === 0 ? { failure: 'deadline exceeded' } : {};
@@ -163,7 +164,7 @@ export function createSampleShop(random: SeededRandom): SampleShop {
       let cursorMs = startMs + call.selfMs / 2;
       for (const child of calls) cursorMs = encodeCall(child, spanId, cursorMs);
       const callEndMs = cursorMs + call.selfMs / 2;
-      const event = messageField(11, [
+      const exceptionEvent = messageField(11, [
         fixed64Field(1, toNs(callEndMs)),
         bytesField(2, 'exception'),
         encodeAttribute(3, 'exception.message', failure ?? ''),
@@ -178,7 +179,9 @@ export function createSampleShop(random: SeededRandom): SampleShop {
         fixed64Field(7, toNs(startMs)),
         fixed64Field(8, toNs(callEndMs)),
         ...Object.entries(attributes).map(([key, value]) => encodeAttribute(9, key, value)),
-        ...(failure === undefined ? [] : [event, messageField(15, [bytesField(2, failure), varintField(3, 2)])]),
+        ...(failure === undefined
+          ? []
+          : [exceptionEvent, messageField(15, [bytesField(2, failure), varintField(3, 2)])]),
       ]);
       const resourceKey = call.version === undefined ? call.service : `${call.service}@${call.version}`;
       const serviceSpans = spansByService.get(resourceKey) ?? [];
@@ -210,9 +213,9 @@ function encodeResource(resourceKey: string): EncodedProtobuf {
 /** Encodes the spans as a protobuf ExportTraceServiceRequest. */
 export function encodeSampleExport(spansByService: ReadonlyMap<string, readonly EncodedProtobuf[]>): Buffer {
   return Buffer.concat(
-    [...spansByService].map(([service, serviceSpans]) =>
+    [...spansByService].map(([resourceKey, serviceSpans]) =>
       messageField(1, [
-        encodeResource(service),
+        encodeResource(resourceKey),
         messageField(2, [messageField(1, [bytesField(1, 'shop')]), ...serviceSpans]),
       ]),
     ),

@@ -43,14 +43,14 @@ export async function createHttpServer(
 ): Promise<HttpServer> {
   const { audit, authorizer, limits, logger, metrics, selfTraces, tenants } = options;
   /** Path prefixes by local port. */
-  const prefixes = new Map<number | undefined, string>();
+  const pathPrefixByPort = new Map<number | undefined, string>();
   const tracker = new ConnectionTracker(options);
   const server = Fastify({
     rewriteUrl: ({ method, url: rawUrl = '/', headers, socket }) => {
       // Proxies may send an absolute URL as the request target.
       const url = rawUrl.replace(/^https?:\/\/[^/?#]*(?=\/|$)/i, '') || '/';
       if (isProbe({ method, url, headers })) return '/readyz';
-      const prefix = prefixes.get(socket.localPort) ?? '';
+      const prefix = pathPrefixByPort.get(socket.localPort) ?? '';
       // Zipkin's UI already includes /zipkin/ in its requests.
       return url.startsWith(`${prefix}/`) ? url : prefix + url;
     },
@@ -163,7 +163,7 @@ export async function createHttpServer(
   return {
     listen: (address) => connections.listen(address, (bindAddress) => server.listen(bindAddress)),
     listenWithPrefix: async (prefix, address) => {
-      prefixes.set(await connections.addListener(address), prefix);
+      pathPrefixByPort.set(await connections.addListener(address), prefix);
     },
     close: async () => {
       isClosing = true;

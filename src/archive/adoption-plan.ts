@@ -114,13 +114,13 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
     toStem,
   );
   /** Whether the journal will list this file, or a revision that makes it obsolete. */
-  const isCovered = (name: string): boolean =>
+  const isListedOrSuperseded = (name: string): boolean =>
     (usableNamesByStem.get(toStem(name)) ?? []).some(
       (usableName) => isFromThisCluster(name) || parseRevision(usableName) >= parseRevision(name),
     );
   const skippedFiles = [
     ...survey.namesWithoutFilter
-      .filter((name) => !isCovered(name) && (liveStems.has(toStem(name)) || isCandidate(toStem(name))))
+      .filter((name) => !isListedOrSuperseded(name) && (liveStems.has(toStem(name)) || isCandidate(toStem(name))))
       .map((name) => ({ name, reason: 'its filter is missing' })),
     ...survey.names
       .filter((name) => parseFileRange(name) === null)

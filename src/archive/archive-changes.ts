@@ -39,7 +39,7 @@ const unconfirmedRejection = createRejection(
   'unavailable',
   'the leader could not confirm the current legal holds with a majority: retry or try another node',
 );
-export const slowChangeMessage = `timed out waiting for the change to be applied: ${checkStatusHint}`;
+export const changeTimeoutMessage = `timed out waiting for the change to be applied: ${checkStatusHint}`;
 
 /** Validates a change and proposes it if this node is the leader. `archiver` is null without --archive. */
 export async function proposeArchiveChange(
@@ -91,10 +91,10 @@ export async function proposeArchiveChange(
   let step: ArchiveStep;
   let { links } = archiveJournal;
   if (isHoldChange) {
-    const holdChange = planHoldChange(archiveJournal, change, context.platform.clock.nowMs());
-    if (holdChange === null) return confirmUnchanged({ outcome: 'begun', index: latestEntry.index });
-    if ('outcome' in holdChange) return confirmUnchanged(holdChange);
-    const { isSnapshot, ...changes } = holdChange;
+    const holdPlan = planHoldChange(archiveJournal, change, context.platform.clock.nowMs());
+    if (holdPlan === null) return confirmUnchanged({ outcome: 'begun', index: latestEntry.index });
+    if ('outcome' in holdPlan) return confirmUnchanged(holdPlan);
+    const { isSnapshot, ...changes } = holdPlan;
     if (isSnapshot) links = { previous: links.previous };
     step = { what: 'holds', to: archivedThrough, holdsBack, ...changes };
   } else if (isTakeOver) {

@@ -64,7 +64,7 @@ const minRecheckDelayMs = 10_000;
 const maxRecheckDelayMs = hourMs;
 const maxListedFaults = 20;
 
-const indexFilesByKey = memoizeByJournal(
+const mapFilesByKey = memoizeByJournal(
   (files: readonly ArchivedFile[]) =>
     new Map(files.flatMap((file) => [toParquetKey, toFilterKey].map((toKey) => [toKey(file.name), file] as const))),
 );
@@ -171,7 +171,7 @@ export class ArchiveIntegrity {
   }
 
   get #filesByKey(): ReadonlyMap<string, ArchivedFile> {
-    return indexFilesByKey(this.#options.archive.files);
+    return mapFilesByKey(this.#options.archive.files);
   }
 
   #handleEvent(event: ArchiveEvent): void {

@@ -56,9 +56,11 @@ const maxFaultyRetries = 8;
 /** An instance lives only as long as this node remains the leader. */
 export class ArchivePurger {
   readonly #options: PurgerOptions;
-  /** Maps each file name to whether the file may contain traces deleted through the log index `#checkedThrough`. */
+  /**
+   * Maps each file name to whether the file may contain traces deleted through the log index `#checkedDeletionIndex`.
+   */
   readonly #mayHaveDeletedTraces = new Map<string, boolean>();
-  #checkedThrough: LogIndex | null = null;
+  #checkedDeletionIndex: LogIndex | null = null;
   /** The faults of files that could not be purged, keyed by file name, least recently tried first. */
   readonly #faultyFiles = new Map<string, readonly FileFault[]>();
   /**
@@ -68,7 +70,7 @@ export class ArchivePurger {
   #lastFaultySweepKey: string | null = null;
   #nextSweepAtMs: number;
   /** The last log index that was archived at the time of the last sweep. */
-  #sweptThrough: LogIndex | null = null;
+  #archivedThroughAtSweep: LogIndex | null = null;
   #retryAtMs = 0;
   readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
   #failureMessage: string | null = null;
@@ -100,7 +102,7 @@ export class ArchivePurger {
     // purging now would wrongly mark them as free of the newer deletions.
     if (group.replica.status.applied < group.tombstones.newestIndex) return null;
     // A new deletion does not wait for the backoff that a faulty file has caused.
-    const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedThrough !== group.tombstones.newestIndex;
+    const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedDeletionIndex !== group.tombstones.newestIndex;
     if (this.#nowMs < this.#retryAtMs && !isNewDeletion) return null;
     try {
       const step = await this.#purgeOrSweep(group, archive, nextFileLastIndex);
@@ -168,7 +170,7 @@ export class ArchivePurger {
     const unpurgedFiles = listUnpurgedFiles(entries, deletionIndex);
     const isDone = watermark >= deletionIndex && unpurgedFiles.length === 0;
     // An orphan can be deleted only once its range is archived, so schedule a sweep whenever the archive advances.
-    if (archive.to !== this.#sweptThrough)
+    if (archive.to !== this.#archivedThroughAtSweep)
       this.#nextSweepAtMs = Math.min(this.#nextSweepAtMs, this.#nowMs + nodeLimits.archiveSweepAfterMs);
     if (isDone && this.#nowMs < this.#nextSweepAtMs) return null;
     const atMs = platform.clock.nowMs();
@@ -183,9 +185,9 @@ export class ArchivePurger {
     // range is archived.
     if (!isDone && nextFileLastIndex < deletionIndex) return null;
     await this.#sweep(archive, !isDone);
-    const isUnchanged = isDone && archive.to === this.#sweptThrough;
+    const isUnchanged = isDone && archive.to === this.#archivedThroughAtSweep;
     this.#nextSweepAtMs = this.#nowMs + (isUnchanged ? limits.archiveSweepEveryMs : nodeLimits.archiveSweepAfterMs);
-    this.#sweptThrough = archive.to;
+    this.#archivedThroughAtSweep = archive.to;
     return isDone ? null : { what: 'clean', to: archive.to, names: [], files: [], cleanTo: deletionIndex, atMs };
   }
 
@@ -257,8 +259,8 @@ export class ArchivePurger {
     deletionIndex: LogIndex,
   ): Promise<void> {
     const { reader = null } = this.#options;
-    if (this.#checkedThrough !== deletionIndex) this.#mayHaveDeletedTraces.clear();
-    this.#checkedThrough = deletionIndex;
+    if (this.#checkedDeletionIndex !== deletionIndex) this.#mayHaveDeletedTraces.clear();
+    this.#checkedDeletionIndex = deletionIndex;
     const uncheckedFiles = unpurgedFiles.filter(({ file }) => !this.#mayHaveDeletedTraces.has(file.name));
     if (uncheckedFiles.length === 0) return;
     const files = uncheckedFiles.map(({ file }) => file);

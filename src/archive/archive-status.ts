@@ -93,14 +93,14 @@ export function estimateTimeToFillMs(
   nowMs: number,
   remainingBytes: number,
 ): number | null {
-  const recentWindows = windows.filter(({ timeMs }) => timeMs > nowMs - rateWindowMs);
+  const recentWindows = windows.filter(({ timeMs }) => timeMs > nowMs - rateLookbackMs);
   const [oldestWindow] = recentWindows;
   const writtenBytes = recentWindows.slice(1).reduce((sum, window) => sum + window.bytes, 0);
   if (oldestWindow === undefined || writtenBytes === 0) return null;
   return (Math.max(0, remainingBytes) * (nowMs - oldestWindow.timeMs)) / writtenBytes;
 }
 
-const rateWindowMs = 6 * hourMs;
+const rateLookbackMs = 6 * hourMs;
 
 /**
  * Returns the alarm for a lagging or stalled archive, or null if there is none. `timeToDiskFullMs` is null if it cannot

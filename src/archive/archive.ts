@@ -17,7 +17,7 @@ import type { ArchiveChange, ArchiveChangeResult } from '../replication/transpor
 import {
   checkChangeApplied,
   proposeArchiveChange,
-  slowChangeMessage,
+  changeTimeoutMessage,
   leaderTimeoutRejection,
   noLeaderRejection,
 } from './archive-changes.ts';
@@ -236,7 +236,7 @@ export class Archive {
     // The journal is read from disk, which may hang.
     return withTimeout(this.#node.context.platform.clock, this.#submitChange(change), {
       timeoutMs: limits.readDeadlineMs,
-      createError: () => new QuorateError('unavailable', slowChangeMessage),
+      createError: () => new QuorateError('unavailable', changeTimeoutMessage),
     });
   }
 
@@ -257,7 +257,7 @@ export class Archive {
         timeoutResult: leaderTimeoutRejection,
       },
       ({ index }) => group.replica.status.applied >= index,
-      slowChangeMessage,
+      changeTimeoutMessage,
     );
     await this.loadFiles();
     checkChangeApplied(this.#node.context.archiveJournal, change, proposal.index);

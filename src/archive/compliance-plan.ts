@@ -94,21 +94,24 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
     (hold) => hasTrace(deletedTraces, hold) && !endedHolds.includes(hold),
   );
 
-  const heldTraces = conflicts.map(({ tenant, traceId }) => ({ tenant, traceIds: Buffer.from(traceId, 'hex') }));
+  const conflictingTraces = conflicts.map(({ tenant, traceId }) => ({ tenant, traceIds: Buffer.from(traceId, 'hex') }));
   const deletions = deletionLists.flatMap((list, position) => {
     // The lists of successive owners overlap.
-    const exemptTraces = toTraceSet([...heldTraces, ...deletionLists.slice(0, position).flatMap(({ parts }) => parts)]);
+    const exemptTraces = toTraceSet([
+      ...conflictingTraces,
+      ...deletionLists.slice(0, position).flatMap(({ parts }) => parts),
+    ]);
     return list.parts.flatMap((part) => {
       const { traceIds, isLast, spans, ticket, by, atMs } = part;
       const tenant = getDeletionTenant(part);
-      const ids: Uint8Array[] = [];
+      const newTraceIds: Uint8Array[] = [];
       for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
         if (!tombstones.has(traceIds, offset, tenant) && !exemptTraces.has(traceIds, offset, tenant))
-          ids.push(traceIds.subarray(offset, offset + traceIdBytes));
+          newTraceIds.push(traceIds.subarray(offset, offset + traceIdBytes));
       // Every part of a deletion carries the total span count, so count it only once.
-      return ids.length === 0
+      return newTraceIds.length === 0
         ? []
-        : [{ tenant: part.tenant, traceIds: Buffer.concat(ids), spans: isLast ? spans : 0, ticket, by, atMs }];
+        : [{ tenant: part.tenant, traceIds: Buffer.concat(newTraceIds), spans: isLast ? spans : 0, ticket, by, atMs }];
     });
   });
   return { addedHolds, endedHolds, deletions, conflicts, lostHolds };

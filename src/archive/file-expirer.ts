@@ -25,8 +25,8 @@ export class FileExpirer {
    * leader's first cleanup.
    */
   #cleanedUpThrough: LogIndex | null = null;
-  #nextExpiryAtMs = 0;
-  #holdsAtLastExpiry: readonly Hold[] = [];
+  #nextCheckAtMs = 0;
+  #holdsAtLastCheck: readonly Hold[] = [];
   #expiryClock = new ArchiveExpiryClock();
 
   constructor(node: RaftNode, worker: ArchiveWorker, isStopped: () => boolean) {
@@ -59,12 +59,12 @@ export class FileExpirer {
     const timeMs = this.#expiryClock.advance(nowMs, group.expiry.safeTimeMs, () => listLiveFiles(entries));
     const { holds } = archiveJournal;
     // A change of holds bypasses the interval between expiry checks, so that released traces expire immediately.
-    if (timeMs === null || (nowMs < this.#nextExpiryAtMs && this.#holdsAtLastExpiry === holds)) return;
+    if (timeMs === null || (nowMs < this.#nextCheckAtMs && this.#holdsAtLastCheck === holds)) return;
     const { names, held: heldCopies } = await this.#copyHeldTraces(listExpiredFiles(archiveJournal, timeMs), holds);
     // If the journal has advanced in the meantime, the proposal fails and the next poll retries (rule J2).
     if (names.length > 0 && !propose({ what: 'expire', to: archive.to, names, held: heldCopies })) return;
-    this.#holdsAtLastExpiry = holds;
-    this.#nextExpiryAtMs = heldCopies.length < maxHeldCopiesPerEntry ? nowMs + nodeLimits.archiveExpireEveryMs : nowMs;
+    this.#holdsAtLastCheck = holds;
+    this.#nextCheckAtMs = heldCopies.length < maxHeldCopiesPerEntry ? nowMs + nodeLimits.archiveExpireEveryMs : nowMs;
   }
 
   /**

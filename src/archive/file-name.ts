@@ -36,14 +36,14 @@ export interface FileNameParts {
   readonly cleanTo: LogIndex;
 }
 
-const formatIndex = (index: LogIndex): string => String(index).padStart(12, '0');
+const formatLogIndex = (index: LogIndex): string => String(index).padStart(12, '0');
 
 const formatRevisionSuffix = (purgedThrough: LogIndex): string =>
-  purgedThrough === 0 ? '' : `-c${formatIndex(purgedThrough)}`;
+  purgedThrough === 0 ? '' : `-c${formatLogIndex(purgedThrough)}`;
 
 export function formatFileName({ kind, epoch, keep, firstMs, first, last, cleanTo }: FileNameParts): string {
   const directory = `keep=${keep}/date=${new Date(firstMs).toISOString().slice(0, 10)}`;
-  const range = `${epoch}-${formatIndex(first)}-${formatIndex(last)}`;
+  const range = `${epoch}-${formatLogIndex(first)}-${formatLogIndex(last)}`;
   return `${directory}/${kind === 'records' ? 'logs-' : ''}${range}${formatRevisionSuffix(cleanTo)}`;
 }
 

@@ -23,7 +23,7 @@ import { computeShardBytes, getFilterShard, filterShardCount, ValueFilter } from
 import { verifyChecksum, checksumBytes, toDataView, writeChecksum } from '../store/record.ts';
 
 /** Describes one row group in the header, which is serialized as JSON. */
-interface GroupHeader {
+interface RowGroupHeader {
   readonly spans: number;
   /** The size of the row group's trace fingerprints. */
   readonly traceBytes: number;
@@ -49,12 +49,13 @@ function hashFnv1a(bytes: Uint8Array, seed: number): number {
 }
 
 export class FilterBuilder {
-  readonly #groups: { readonly header: GroupHeader; readonly traces: Uint8Array; readonly shards: Uint8Array }[] = [];
-  #hashes = new Set<number>();
+  readonly #groups: { readonly header: RowGroupHeader; readonly traces: Uint8Array; readonly shards: Uint8Array }[] =
+    [];
+  #attributeHashes = new Set<number>();
 
   /** Adds an attribute to the current row group. */
   addAttribute(key: Uint8Array, value: Uint8Array): void {
-    this.#hashes.add(hashAttribute(key, value));
+    this.#attributeHashes.add(hashAttribute(key, value));
   }
 
   /** Finishes the current row group, which consists of these spans. */
@@ -65,11 +66,11 @@ export class FilterBuilder {
     const view = toDataView(traces);
     for (let i = 0; i < fingerprints.size; i += 1) writeFingerprint(view, fingerprintBytes * i, fingerprints.at(i));
 
-    const shardBytes = computeShardBytes(this.#hashes.size, maxValueFilterBytes);
+    const shardBytes = computeShardBytes(this.#attributeHashes.size, maxValueFilterBytes);
     const shards = new Uint8Array(shardBytes * filterShardCount);
     const filter = new ValueFilter(shards, shardBytes, computeSalt(this.#groups.length));
-    for (const hash of this.#hashes) filter.add(getFilterShard(hash) * shardBytes, hash);
-    this.#hashes = new Set();
+    for (const hash of this.#attributeHashes) filter.add(getFilterShard(hash) * shardBytes, hash);
+    this.#attributeHashes = new Set();
     this.#groups.push({ header: { spans: rows.length, traceBytes: traces.length, shardBytes }, traces, shards });
   }
 
@@ -98,7 +99,7 @@ export class FilterBuilder {
 
 /** Reads a whole filter file, or only its prefix. */
 export class FilterReader {
-  readonly #groups: readonly GroupHeader[];
+  readonly #groups: readonly RowGroupHeader[];
   readonly #fingerprintViews: readonly DataView[];
   /** The length of everything before the parts. */
   readonly prefixBytes: number;
@@ -152,8 +153,8 @@ export class FilterReader {
   }
 }
 
-function parseHeader(header: Uint8Array, errorContext: string): readonly GroupHeader[] {
-  let parsedHeader: { readonly format: number; readonly groups: readonly GroupHeader[] };
+function parseHeader(header: Uint8Array, errorContext: string): readonly RowGroupHeader[] {
+  let parsedHeader: { readonly format: number; readonly groups: readonly RowGroupHeader[] };
   try {
     parsedHeader = JSON.parse(Buffer.from(header).toString()) as typeof parsedHeader;
   } catch {

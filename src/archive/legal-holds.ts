@@ -154,24 +154,24 @@ async function hasUnarchivedContent(
     ranges.some((range) => range !== null && range.first <= block && block <= range.last);
   // A held copy that a take-over adopted has its range only in its name.
   const hexId = Buffer.from(traceId).toString('hex');
-  const copies = liveFiles.filter(({ name }) => parseHeldTraceId(name) === hexId);
-  const liveRanges = [...liveFiles, ...copies.map(({ name }) => parseFileRange(name))];
+  const heldCopies = liveFiles.filter(({ name }) => parseHeldTraceId(name) === hexId);
+  const liveRanges = [...liveFiles, ...heldCopies.map(({ name }) => parseFileRange(name))];
   if (blocks.some((block) => !isCovered(block, liveRanges))) return true;
-  const copiedRanges = selectFiles(copies, kind).map(({ name }) => parseFileRange(name));
+  const copiedRanges = selectFiles(heldCopies, kind).map(({ name }) => parseFileRange(name));
   // A range has one file per retention period, so if one was removed, the others may hold only other traces. Even a
   // rewritten file can lack the trace, if an operator edited and accepted it.
   const removedRanges = entries
     .flatMap((entry) => ('names' in entry && entry.index > firstBlock ? entry.names : []))
     .filter((name) => getContentKind(name) === kind)
     .map(parseFileRange);
-  const doubtfulBlocks: LogIndex[] = [];
+  const blocksToCheck: LogIndex[] = [];
   for (const block of blocks)
     if (isCovered(block, removedRanges) && !isCovered(block, copiedRanges) && (await readBlockKinds(block)).has(kind))
-      doubtfulBlocks.push(block);
-  if (doubtfulBlocks.length === 0) return false;
+      blocksToCheck.push(block);
+  if (blocksToCheck.length === 0) return false;
   if (reader === null)
     throw new QuorateError('unavailable', 'only a node that runs with --archive can check the archive files');
-  const files = selectFiles(liveFiles, kind).filter((file) => doubtfulBlocks.some((block) => isCovered(block, [file])));
+  const files = selectFiles(liveFiles, kind).filter((file) => blocksToCheck.some((block) => isCovered(block, [file])));
   const filesWithTrace: ArchivedFile[] = [];
   // The trace index has no tenants, and another tenant's trace with the same ID can have a longer retention period.
   for (const { file, groups } of await reader.locateTrace(traceId, files, listLiveFiles(entries)))
@@ -180,7 +180,7 @@ async function hasUnarchivedContent(
         filesWithTrace.push(file);
         break;
       }
-  return doubtfulBlocks.some((block) => !isCovered(block, filesWithTrace));
+  return blocksToCheck.some((block) => !isCovered(block, filesWithTrace));
 }
 
 /** Explains that an operator cannot skip a range or stop the archive, because held traces would lose spans. */

@@ -104,10 +104,10 @@ export function computePurgeProgress(
   const start = countIndexesBelow(purgeIndexes, asIndex(deletionIndex + 1));
   const completionPosition = countIndexesBelow(completedThrough, deletionIndex);
   const end = Math.min(completionPosition + 1, purgeEntries.length);
-  const completion = purgeEntries[completionPosition];
+  const completionEntry = purgeEntries[completionPosition];
   const purgedFileCount = (purgedFileTotals[end] ?? 0) - (purgedFileTotals[start] ?? 0);
-  if (purgedFileCount === 0 && completion === undefined && remainingFileCount === 0) return null;
-  const sinceMs = remainingFileCount > 0 ? null : (completion?.atMs ?? null);
+  if (purgedFileCount === 0 && completionEntry === undefined && remainingFileCount === 0) return null;
+  const sinceMs = remainingFileCount > 0 ? null : (completionEntry?.atMs ?? null);
   return { files: purgedFileCount, left: remainingFileCount, sinceMs };
 }
 

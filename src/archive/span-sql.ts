@@ -155,27 +155,27 @@ function computeEnumBounds(column: string, names: readonly string[], value: numb
 const hasNonEmptyLiteral = (test: StringTest): boolean => test.kind !== 'pattern' && test.text !== '';
 
 function computeStringBounds(column: string, test: StringTest): SqlBounds {
-  if (test.kind === 'pattern' || !isExpressible(test.text)) return trivialBounds;
+  if (test.kind === 'pattern' || !canQuoteInSql(test.text)) return trivialBounds;
   const literal = quoteString(test.text);
   const sql = test.kind === 'equals' ? `(${column} = ${literal})` : `starts_with(${column}, ${literal})`;
   return test.text.includes(replacementCharacter) ? createUpperBound(sql) : createExactBounds(sql);
 }
 
 /** A NUL character would terminate the SQL statement. */
-const isExpressible = (text: string): boolean => !text.includes('\0');
+const canQuoteInSql = (text: string): boolean => !text.includes('\0');
 const quoteString = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
 function canFilterByAttribute(key: string | null, test: ValueTest | StringTest): boolean {
   const literals = [key ?? '', 'text' in test ? test.text : ''];
-  return literals.every(isExpressible) && !(key === null && test.kind === 'exists');
+  return literals.every(canQuoteInSql) && !(key === null && test.kind === 'exists');
 }
 
 /** Returns SQL that is true if one of the map entries has the key, and a value `e.value` that passes `valueSql`. */
-function buildEntrySql(key: string | null, entries: string, valueSql: string): string {
+function buildMapEntrySql(key: string | null, entriesSql: string, valueSql: string): string {
   // A repeated key is stored as `KEY#2`.
   const keySql =
     key === null ? 'true' : `(e.key = ${quoteString(key)} OR starts_with(e.key, ${quoteString(`${key}#`)}))`;
-  return `len([e FOR e IN ${entries} IF ${sqlAnd([keySql, valueSql])}]) > 0`;
+  return `len([e FOR e IN ${entriesSql} IF ${sqlAnd([keySql, valueSql])}]) > 0`;
 }
 
 /** Matches the body or severity text of a log record, or an attribute of the record, its resource or its scope. */
@@ -187,7 +187,7 @@ function buildRecordAttributeSql(key: string | null, test: ValueTest | StringTes
   const valueSql = sqlOr([buildScalarSql(test), buildNestedSql(test)]);
   return sqlOr([
     ...['map_entries(LogAttributes)', ...fieldEntries, 'map_entries(ResourceAttributes)'].map((entries) =>
-      buildEntrySql(key, entries, valueSql),
+      buildMapEntrySql(key, entries, valueSql),
     ),
     buildScopeSql(key, test),
   ]);
@@ -204,23 +204,23 @@ function buildAttributeSql(key: string | null, test: ValueTest | StringTest): st
   const buildEventOrLinkSql = (column: string): string =>
     sqlAnd([
       `len(${column}) > 0`,
-      buildEntrySql(key, `flatten([map_entries(one.Attributes) FOR one IN ${column}])`, scalarOrNestedSql),
+      buildMapEntrySql(key, `flatten([map_entries(one.Attributes) FOR one IN ${column}])`, scalarOrNestedSql),
     ]);
   return sqlOr([
     sqlAnd([
       buildHasKeySql('SpanAttributes'),
       buildValuePrefilter(test),
-      buildEntrySql(key, 'map_entries(SpanAttributes)', scalarSql),
+      buildMapEntrySql(key, 'map_entries(SpanAttributes)', scalarSql),
     ]),
     // A span with an array or map value is always stored as raw bytes, so its `Form` column is empty (span-form.ts).
     sqlAnd([
       "Form = ''",
       buildHasKeySql('SpanAttributes'),
-      buildEntrySql(key, 'map_entries(SpanAttributes)', nestedSql),
+      buildMapEntrySql(key, 'map_entries(SpanAttributes)', nestedSql),
     ]),
     sqlAnd([
       buildHasKeySql('ResourceAttributes'),
-      buildEntrySql(key, 'map_entries(ResourceAttributes)', scalarOrNestedSql),
+      buildMapEntrySql(key, 'map_entries(ResourceAttributes)', scalarOrNestedSql),
     ]),
     buildEventOrLinkSql('Events'),
     buildEventOrLinkSql('Links'),

@@ -95,9 +95,9 @@ async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promi
   if (traceId === null) return true;
   // A copy of a held trace is listed by the entry that expires its source file, so it must stay while a possible source
   // contains the trace. The copy's name lacks the retention period, so any file of that range may be its source.
-  const suffix = withoutHeldTrace(name).slice(name.indexOf('/'));
-  for (const source of liveNames)
-    if (source.endsWith(suffix) && (await mayHaveTrace(store, source, traceId))) return false;
+  const dateAndRange = withoutHeldTrace(name).slice(name.indexOf('/'));
+  for (const sourceName of liveNames)
+    if (sourceName.endsWith(dateAndRange) && (await mayHaveTrace(store, sourceName, traceId))) return false;
   return true;
 }
 
@@ -122,8 +122,8 @@ async function isAdoptedOrphan(
       parseRevision(name) < Math.max(latestEntryIndex, parseRevision(liveName))
     );
   }
-  const suffix = withoutHeldTrace(stem).slice(stem.indexOf('/'));
-  const sources = [...liveNameByStem].filter(([otherStem]) => otherStem.endsWith(suffix));
+  const dateAndRange = withoutHeldTrace(stem).slice(stem.indexOf('/'));
+  const sources = [...liveNameByStem].filter(([otherStem]) => otherStem.endsWith(dateAndRange));
   for (const [, source] of sources) if (source !== null && (await mayHaveTrace(store, source, traceId))) return false;
   return sources.length > 0 || liveNameByStem.has(stem);
 }

@@ -52,7 +52,7 @@ const maxFilesPerEntry = 500;
  * Maximum number of files per `adopt` entry that have to be inspected or renamed. This is low because a renamed file
  * cannot be found until its entry is applied.
  */
-const maxReadsPerEntry = 4;
+const maxDownloadsPerEntry = 4;
 const pollIntervalMs = 20;
 
 export class TakeOverAttempt {
@@ -135,19 +135,19 @@ export class TakeOverAttempt {
   }
 
   async #adoptFiles(adoptions: readonly Adoption[]): Promise<void> {
-    let [names, files, readCount] = [[] as string[], [] as ArchivedFile[], 0];
+    let [names, files, downloadCount] = [[] as string[], [] as ArchivedFile[], 0];
     for (const [index, adoption] of adoptions.entries()) {
-      this.#assertLeading();
+      this.#assertStillLeader();
       const file = await this.#adoptFile(adoption);
       if (file !== null) files.push(file);
       if (file !== null && adoption.replaces !== null) names.push(adoption.replaces.name);
-      if (adoption.record === null || adoption.renameTo !== null) readCount += 1;
+      if (adoption.record === null || adoption.renameTo !== null) downloadCount += 1;
       const shouldFlush =
-        files.length >= maxFilesPerEntry || readCount >= maxReadsPerEntry || index === adoptions.length - 1;
+        files.length >= maxFilesPerEntry || downloadCount >= maxDownloadsPerEntry || index === adoptions.length - 1;
       if (!shouldFlush || files.length === 0) continue;
       const step = { what: 'adopt', names, files, holdsBack: true } as const;
       await this.#commitArchiveEntry(() => step);
-      [names, files, readCount] = [[], [], 0];
+      [names, files, downloadCount] = [[], [], 0];
     }
   }
 
@@ -228,7 +228,7 @@ export class TakeOverAttempt {
     const { replica } = this.#group;
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     for (let isAppended = false; !isAppended;) {
-      this.#assertLeading();
+      this.#assertStillLeader();
       isAppended = await propose();
       const { last: lastIndex } = replica.status;
       const notBeforeMs = isAppended ? 0 : clock.monotonicMs() + pollIntervalMs;
@@ -236,7 +236,7 @@ export class TakeOverAttempt {
       if (!(await waitUntil(clock, isReady, { deadlineMs, pollIntervalMs })))
         throw new Error('timed out waiting for a take-over step to commit');
     }
-    this.#assertLeading();
+    this.#assertStillLeader();
   }
 
   /** Loads the journal through its latest entry, and returns the state as of that entry. */
@@ -250,7 +250,7 @@ export class TakeOverAttempt {
     }
   }
 
-  #assertLeading(): void {
+  #assertStillLeader(): void {
     const { role, term } = this.#group.replica.status;
     if (this.#deps.isStopped() || role !== 'leader' || term !== this.#term)
       throw new Error('this node lost leadership during the take-over');

@@ -46,7 +46,7 @@ export function defineCommand<Table extends Settings>(definition: CommandDefinit
       return parser.options(toYargsOptions(settings)).epilogue(epilogue);
     },
     handler: (argv) => {
-      warnAboutRepeatedLists(settings, argv);
+      warnAboutRepeatedListFlags(settings, argv);
       const flags = extractFlags(argv, [...Object.keys(args), ...ignoredFlags]);
       return definition.run(readCommandSettings(settings, { flags, environment: process.env }), argv);
     },
@@ -105,7 +105,7 @@ export function extractFlags(argv: Argv, positionalNames: readonly string[] = []
 }
 
 /** Many programs combine the values of a repeated list flag, so `--redact a --redact b` must not drop `a` silently. */
-export function warnAboutRepeatedLists(table: Settings, argv: Argv): void {
+export function warnAboutRepeatedListFlags(table: Settings, argv: Argv): void {
   for (const [name, { placeholder }] of Object.entries(table))
     if (placeholder.includes(',...') && Array.isArray(argv[name]))
       process.stderr.write(

@@ -9,7 +9,7 @@ const stderrFd = 2;
 const retryDelayMs = 10;
 
 /** Whether a non-blocking pipe or terminal is waiting for its reader. */
-const isBusy = (error: unknown): boolean =>
+const isWouldBlockError = (error: unknown): boolean =>
   error instanceof Error && 'code' in error && (error.code === 'EAGAIN' || error.code === 'EBUSY');
 
 export class StdoutWriter {
@@ -28,7 +28,7 @@ export class StdoutWriter {
       try {
         bytes = bytes.subarray(writeSync(stdoutFd, bytes));
       } catch (error) {
-        if (!isBusy(error)) return;
+        if (!isWouldBlockError(error)) return;
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, retryDelayMs);
       }
   }
@@ -40,7 +40,7 @@ export class StdoutWriter {
 
   #writeBytes(bytes: Buffer): void {
     write(stdoutFd, bytes, (error, writtenBytes) => {
-      if (isBusy(error)) {
+      if (isWouldBlockError(error)) {
         // Queue the bytes during the delay, so that `flushSync` includes them.
         this.#queue.unshift(bytes);
         setTimeout(() => this.#writeBytes(this.#queue.shift() ?? Buffer.alloc(0)), retryDelayMs);

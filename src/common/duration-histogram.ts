@@ -109,13 +109,13 @@ export function findTailThresholdNs({ buckets, counts }: DurationHistogram, minC
 
 /** Converts the power-of-two buckets that nodes before version 0.4.0 send. `counts[k]` covers (2^(k-1), 2^k] ns. */
 export function fromPowerOfTwoBuckets(counts: readonly number[]): DurationHistogram | null {
-  const nonEmpty = [...counts.keys()].filter((bucket) => (counts[bucket] as number) > 0);
-  const last = nonEmpty.at(-1);
-  if (last === undefined) return null;
+  const nonEmptyBuckets = [...counts.keys()].filter((bucket) => (counts[bucket] as number) > 0);
+  const lastBucket = nonEmptyBuckets.at(-1);
+  if (lastBucket === undefined) return null;
   // Use the highest fine bucket of each range, so that quantiles remain upper bounds.
   return {
-    longestNs: 2 ** last,
-    buckets: nonEmpty.map((bucket) => 16 * bucket + 15),
-    counts: nonEmpty.map((bucket) => counts[bucket] as number),
+    longestNs: 2 ** lastBucket,
+    buckets: nonEmptyBuckets.map((bucket) => 16 * bucket + 15),
+    counts: nonEmptyBuckets.map((bucket) => counts[bucket] as number),
   };
 }

@@ -17,14 +17,18 @@ export function formatChange(change: DetectedChange): string {
 }
 
 export function formatChangeHeadline(change: DetectedChange): ChangeHeadline {
-  const { kind, service, operation, to, attribute } = change;
+  const { kind, service, operation, to: destination, attribute } = change;
   const isVersion = attribute?.key === 'service.version';
   const subject = `${service || '(unnamed service)'}${isVersion ? ` ${attribute.value}` : ''}`;
   const condition = attribute === null || isVersion ? '' : ` for ${attribute.key}=${attribute.value}`;
-  const calls = [operation, to === null && kind !== 'calls' ? '' : 'calls', to === null ? '' : `to ${to}`]
+  const callsPhrase = [
+    operation,
+    destination === null && kind !== 'calls' ? '' : 'calls',
+    destination === null ? '' : `to ${destination}`,
+  ]
     .filter(Boolean)
     .join(' ');
-  const scope = `${calls === '' ? '' : ` of ${calls}`}${condition}`;
+  const scope = `${callsPhrase === '' ? '' : ` of ${callsPhrase}`}${condition}`;
   switch (kind) {
     case 'failed':
       return { subject, finding: `error rate${scope} rose${formatRise(change)}` };
@@ -34,7 +38,7 @@ export function formatChangeHeadline(change: DetectedChange): ChangeHeadline {
       return { subject, finding: `${measure} latency${scope} rose from ${formatMs(usualMs)} to ${formatMs(ms)}` };
     }
     default:
-      return { subject, finding: `${calls}${condition} rose${formatRise(change)}` };
+      return { subject, finding: `${callsPhrase}${condition} rose${formatRise(change)}` };
   }
 }
 
@@ -42,25 +46,35 @@ export function formatChangeHeadline(change: DetectedChange): ChangeHeadline {
  * Example: ` from 0.2% to 5% (107 of 2,130 calls)`. Returns an empty string if the counts do not show the rise, as in
  * events from older versions, whose counts could be partial or capped.
  */
-function formatRise({ kind, spans, of, counted, usual, baseline }: DetectedChange): string {
-  const isExact = counted === 'all';
-  if (!(of > 0 && spans / of > usual) || (baseline === undefined && (!isExact || (kind === 'calls' && spans === of))))
+function formatRise({
+  kind,
+  spans: numerator,
+  of: denominator,
+  counted: accuracy,
+  usual: baselineRatio,
+  baseline,
+}: DetectedChange): string {
+  const isExact = accuracy === 'all';
+  if (
+    !(denominator > 0 && numerator / denominator > baselineRatio) ||
+    (baseline === undefined && (!isExact || (kind === 'calls' && numerator === denominator)))
+  )
     return '';
   const formatValue = kind === 'calls' ? formatRatio : formatPercent;
-  const rise = ` from ${formatValue(usual)} to ${isExact ? '' : 'about '}${formatValue(spans / of)}`;
+  const rise = ` from ${formatValue(baselineRatio)} to ${isExact ? '' : 'about '}${formatValue(numerator / denominator)}`;
   if (kind === 'calls') return `${rise} per request`;
-  return isExact ? `${rise} (${formatCount(spans)} of ${formatCount(of)} calls)` : rise;
+  return isExact ? `${rise} (${formatCount(numerator)} of ${formatCount(denominator)} calls)` : rise;
 }
 
 /** Example: `calls from cards`. The counts are omitted, because they come from a sample. */
 export const formatChangeAlternative = ({ attribute, caller }: ChangeAlternative): string =>
   attribute === null ? `calls from ${caller}` : `${attribute.key}=${attribute.value}`;
 
-const maxExactErrorMs = 3 * 60_000;
+const maxUncertaintyMs = 3 * 60_000;
 
 /** Whether the start or end of a change must be shown as approximate, given the interval in which it lies. */
 export const isApproximateTime = (estimateMs: number, [earliestMs, latestMs]: readonly [number, number]): boolean =>
-  Math.max(estimateMs - earliestMs, latestMs - estimateMs) > maxExactErrorMs;
+  Math.max(estimateMs - earliestMs, latestMs - estimateMs) > maxUncertaintyMs;
 
 const formatMs = (ms: number): string => formatDuration(BigInt(Math.round(ms * 1e6)));
 const formatRatio = (ratio: number): string =>

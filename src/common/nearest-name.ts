@@ -5,7 +5,7 @@ export function findNearestName(name: string, knownNames: readonly string[]): st
   const maxDistance = Math.min(name.length - 1, Math.max(2, Math.floor(name.length / 3)));
   return knownNames
     .filter((candidate) => Math.abs(candidate.length - name.length) <= maxDistance)
-    .map((candidate) => ({ candidate, distance: editDistance(name, candidate) }))
+    .map((candidate) => ({ candidate, distance: computeEditDistance(name, candidate) }))
     .filter(({ distance }) => distance <= maxDistance)
     .toSorted((a, b) => a.distance - b.distance)[0]?.candidate;
 }
@@ -20,12 +20,13 @@ export function findTypoCorrection(name: string, knownNames: readonly string[]):
     const offset = [...name].findIndex((letter, index) => letter !== candidate[index]);
     return name.slice(0, offset) + name.charAt(offset + 1) + name.charAt(offset) + name.slice(offset + 2) === candidate;
   };
-  const countTypos = (candidate: string): number => (isTransposition(candidate) ? 1 : editDistance(name, candidate));
+  const countTypos = (candidate: string): number =>
+    isTransposition(candidate) ? 1 : computeEditDistance(name, candidate);
   return knownNames.find((candidate) => countTypos(candidate) <= (Math.min(name.length, candidate.length) < 7 ? 1 : 2));
 }
 
 /** Computes the Levenshtein distance. */
-function editDistance(from: string, to: string): number {
+function computeEditDistance(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, column) => column);
   for (const [rowIndex, fromLetter] of [...from].entries()) {
     const nextRow = [rowIndex + 1];

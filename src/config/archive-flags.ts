@@ -24,13 +24,13 @@ export interface ArchiveConfig {
  * Parses retention rules such as `payment=400d,*=30d,*=7d@staging`. The tenant follows the age, because a service name
  * can contain any separator. In that position, it also makes older releases reject the rule instead of misreading it.
  */
-export function parseKeepRules(text: string): ArchiveConfig['keep'] | InvalidValue {
+export function parseRetentionRules(text: string): ArchiveConfig['keep'] | InvalidValue {
   const rules = text.split(',').map((rule): ArchiveConfig['keep'][number] => {
-    const separator = rule.lastIndexOf('=');
-    const [age = '', tenant] = rule.slice(separator + 1).split(/@(.*)/s);
+    const separatorOffset = rule.lastIndexOf('=');
+    const [age = '', tenant] = rule.slice(separatorOffset + 1).split(/@(.*)/s);
     const ageMs = parseDurationMs(age.trim());
     return {
-      service: rule.slice(0, Math.max(0, separator)).trim(),
+      service: rule.slice(0, Math.max(0, separatorOffset)).trim(),
       days: typeof ageMs === 'number' ? ageMs / dayMs : 0,
       ...(tenant !== undefined && { tenant: tenant.trim() }),
     };

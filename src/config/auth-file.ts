@@ -74,7 +74,7 @@ function decodeAuthFile(value: unknown): AuthFile {
       if (clients.has(credential))
         throw new ConfigError(`${path} has the same ${credentialKey} as an earlier entry: remove one of them`);
       clients.set(credential, client);
-      addByteLimit(clientLimits, { name: client.name, limit: parseByteLimit(entry, path), path });
+      addRateLimit(clientLimits, { name: client.name, limit: parseRateLimit(entry, path), path });
     }
     return clients;
   };
@@ -101,7 +101,7 @@ function parseTenantLimits(value: unknown): ReadonlyMap<string, IngestRateLimit>
   for (const [index, item] of expectList(value, 'tenantLimits').entries()) {
     const path = `tenantLimits[${index}]`;
     const entry = expectObject(item, path, ['tenants', 'bytesPerSecond', 'burstBytes']);
-    const limit = parseByteLimit(entry, path);
+    const limit = parseRateLimit(entry, path);
     if (limit === null || entry['tenants'] === undefined)
       throw new ConfigError(
         `${path} must have "tenants" and "bytesPerSecond", as in { "tenants": ["*"], "bytesPerSecond": "10MB" }`,
@@ -143,7 +143,7 @@ export const invalidClientNameMessage = `must be 1 to 63 letters, digits, dots, 
 export const isClientName = (name: unknown): name is string =>
   typeof name === 'string' && /^[\w.-]{1,63}$/.test(name) && name !== anonymousName;
 
-function parseByteLimit(entry: Readonly<Record<string, unknown>>, path: string): IngestRateLimit | null {
+function parseRateLimit(entry: Readonly<Record<string, unknown>>, path: string): IngestRateLimit | null {
   const readBytes = (key: string): number | null => {
     const value = entry[key];
     if (value === undefined) return null;
@@ -160,7 +160,7 @@ function parseByteLimit(entry: Readonly<Record<string, unknown>>, path: string):
 }
 
 /** Entries with the same name share one limit, which only one of them needs to specify. */
-function addByteLimit(
+function addRateLimit(
   limits: Map<string, IngestRateLimit>,
   { name, limit, path }: { readonly name: string; readonly limit: IngestRateLimit | null; readonly path: string },
 ): void {

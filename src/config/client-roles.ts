@@ -52,8 +52,8 @@ export function parseTenants(value: unknown, path: string): ReadonlySet<string> 
   const names = expectList(value, path);
   if (names.length === 0)
     throw new ConfigError(`${path} must be a list of tenants such as ["production"] or ["default"]`);
-  const index = names.findIndex((name) => name !== anyTenant && !isTenantName(name));
-  if (index >= 0) throw new ConfigError(`${path}[${index}] ${invalidTenantNameMessage}`);
+  const invalidIndex = names.findIndex((name) => name !== anyTenant && !isTenantName(name));
+  if (invalidIndex >= 0) throw new ConfigError(`${path}[${invalidIndex}] ${invalidTenantNameMessage}`);
   return new Set(names as string[]);
 }
 

@@ -56,10 +56,10 @@ export function readCommandSettings<Table extends Settings>(
   sources: Omit<SettingSources, 'readFile'>,
 ): ResolvedSettings<Table> {
   const { values } = readSettings(settings, { ...sources, readFile: () => '{}' });
-  const resolved = Object.entries(settings).map(([name, { requiredHint, parse, default: text = '<none>' }]) => {
+  const resolved = Object.entries(settings).map(([name, { requiredHint, parse, default: defaultText = '<none>' }]) => {
     if (values[name] === undefined && requiredHint !== undefined)
       throw new ConfigError(`--${name} is required. Specify --${name} ${requiredHint}.`);
-    return [name, values[name] ?? (text.startsWith('<') ? null : parse(text))];
+    return [name, values[name] ?? (defaultText.startsWith('<') ? null : parse(defaultText))];
   });
   return Object.fromEntries(resolved) as ResolvedSettings<Table>;
 }

@@ -131,8 +131,8 @@ export function parseDurationMs(text: string): number | InvalidValue {
 }
 
 /**
- * Parses an age (`1h` is an hour ago), a date with an optional time, or a Unix timestamp, and returns an ISO 8601 string
- * or Unix nanoseconds, both of which the HTTP API accepts. A time without a zone is local.
+ * Parses an age (`1h` is an hour ago), a date with an optional time, or a Unix timestamp, and returns an ISO 8601
+ * string or Unix nanoseconds, both of which the HTTP API accepts. A time without a zone is local.
  */
 export function parseTime(text: string): string | InvalidValue {
   if (/^now$/i.test(text)) return new Date().toISOString();
@@ -140,17 +140,17 @@ export function parseTime(text: string): string | InvalidValue {
   if (typeof ageMs === 'number') return new Date(Date.now() - ageMs).toISOString();
   // Seconds, milliseconds, microseconds or nanoseconds: times of this century have 10, 13, 16 or 19 digits.
   if (/^(?:\d{10}|\d{13}|\d{16,19})$/.test(text)) return text.length > 16 ? text : text.padEnd(19, '0');
-  const [, day = '', time = ' 00:00', zone = ''] =
+  const [, date = '', time = ' 00:00', zone = ''] =
     /^(\d{4}-\d\d-\d\d)([T ]\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?(?:\s*(Z|UTC|GMT|[+-]\d\d:?\d\d))?)?$/i.exec(text) ?? [];
   const offset = /^[a-z]/i.test(zone) ? 'Z' : zone.replace(/(\d\d):?(\d\d)$/, '$1:$2');
   const timeOfDay = time
     .slice(1, time.length - zone.length)
     .trim()
     .replace(',', '.');
-  const timeMs = Date.parse(`${day}T${timeOfDay}${offset}`);
+  const timeMs = Date.parse(`${date}T${timeOfDay}${offset}`);
   // JavaScript would parse February 30 as March 2.
-  const isValidDay = new Date(day).getUTCDate() === Number(day.slice(-2));
-  return Number.isNaN(timeMs) || !isValidDay
+  const isValidDate = new Date(date).getUTCDate() === Number(date.slice(-2));
+  return Number.isNaN(timeMs) || !isValidDate
     ? new InvalidValue('is not a valid time. Use an age such as 90m, or a timestamp such as "2026-12-21 13:52"')
     : new Date(timeMs).toISOString();
 }

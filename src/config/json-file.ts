@@ -22,8 +22,9 @@ export function parseJsonFile<Value>(text: string, decode: (value: unknown) => V
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     const [path = ''] = /^[a-z][\w.]*(?:\[\d+\][\w.]*)*(?= )/i.exec(error.message) ?? [];
-    const isPath = typeof json.value === 'object' && Object.hasOwn(json.value ?? {}, path.replace(/[.[].*/, ''));
-    throw isPath ? new ConfigError(`line ${json.findLine(path)}: ${error.message}`) : error;
+    const startsWithKnownPath =
+      typeof json.value === 'object' && Object.hasOwn(json.value ?? {}, path.replace(/[.[].*/, ''));
+    throw startsWithKnownPath ? new ConfigError(`line ${json.findLine(path)}: ${error.message}`) : error;
   }
 }
 

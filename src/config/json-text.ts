@@ -14,7 +14,7 @@ export interface JsonDocument {
 export function readJson(source: string): JsonDocument {
   const text = source.replace(/^\uFEFF/, '');
   const offsets = new Map<string, number>();
-  const value = parseStrict(text) ?? new LenientJsonParser(text, offsets).parseDocument();
+  const value = tryParseStrict(text) ?? new LenientJsonParser(text, offsets).parseDocument();
   const findLine = (path: string): number | null => {
     if (offsets.size === 0) new LenientJsonParser(text, offsets).parseDocument();
     const offset = offsets.get(path);
@@ -25,7 +25,7 @@ export function readJson(source: string): JsonDocument {
 }
 
 /** A fast path for large generated files, such as a price list. Returns undefined unless `text` is a JSON object. */
-function parseStrict(text: string): unknown {
+function tryParseStrict(text: string): unknown {
   try {
     return text.startsWith('{') ? JSON.parse(text) : undefined;
   } catch {

@@ -90,7 +90,7 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
 
 /** Returns the configuration of a node, and warnings about settings that are valid but risky. Throws ConfigError. */
 export function readNodeConfig(sources: SettingSources): { config: NodeConfig; warnings: string[] } {
-  const { values, origins } = readSettings(nodeSettings, sources, configFileSetting);
+  const { values, origins: valueOrigins } = readSettings(nodeSettings, sources, configFileSetting);
   rejectOidcWithoutAuth(values);
   if (values['tenant-header'] === true && values.auth !== undefined)
     throw new ConfigError(
@@ -126,7 +126,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
   }
   if (selfAddress === undefined || (cluster !== undefined && !cluster.has(id))) {
     throw new ConfigError(
-      `--id: ${JSON.stringify(id)}${origins['id'] ?? ''} is not in --cluster, which lists ${[...(cluster?.keys() ?? [])].join(', ')}. Specify one of these IDs, or use --join instead of --cluster to add a new node to a running cluster.`,
+      `--id: ${JSON.stringify(id)}${valueOrigins['id'] ?? ''} is not in --cluster, which lists ${[...(cluster?.keys() ?? [])].join(', ')}. Specify one of these IDs, or use --join instead of --cluster to add a new node to a running cluster.`,
     );
   }
   const http = values.http ?? getDefaultValue(nodeSettings.http);
@@ -233,45 +233,46 @@ function resolveRedactionRules(
 ): RedactionRules | null {
   const { redact: remove = [], 'redact-hash': hash = [], 'redact-keep': keep = [] } = values;
   const { 'redact-cards': cards = false, 'redact-prompts': prompts = false } = values;
-  const file = values['redact-key-file'];
+  const keyPath = values['redact-key-file'];
   if (keep.length > 0 && !prompts)
     throw new ConfigError(
       '--redact-keep requires --redact-prompts: it lists the attributes that --redact-prompts keeps.',
     );
   if (remove.length + hash.length === 0 && !cards && !prompts) return null;
   if (hash.length === 0) return { remove, hash, hashKey: new Uint8Array(0), cards, prompts, keep };
-  if (file === undefined)
+  if (keyPath === undefined)
     throw new ConfigError(
       '--redact-hash requires --redact-key-file. Specify a file containing a secret key, and use the same key on all nodes.',
     );
-  const key = readFlagFile('redact-key-file', file, readFile);
+  const key = readFlagFile('redact-key-file', keyPath, readFile);
   // U+FFFD replaces invalid UTF-8, so a binary key would lose much of its entropy.
   if (key.length < minHashKeyLength || key.includes('\uFFFD'))
     throw new ConfigError(
-      `--redact-key-file: ${file} must contain at least ${minHashKeyLength} characters of text. Generate a key with \`openssl rand -hex 32\`.`,
+      `--redact-key-file: ${keyPath} must contain at least ${minHashKeyLength} characters of text. Generate a key with \`openssl rand -hex 32\`.`,
     );
   return { remove, hash, hashKey: new TextEncoder().encode(key), cards, prompts, keep };
 }
 
 /**
- * `selfAddress` is the node's address in `--cluster` or, if it is joining, its `--peer`. `host` is the value of
- * `--advertise`.
+ * `selfAddress` is the node's address in `--cluster` or, if it is joining, its `--peer`. `advertisedHost` is the value
+ * of `--advertise`.
  */
 function resolveAdvertisedAddresses(
   http: Address,
   selfAddress: Address,
   isJoining: boolean,
-  host: string | undefined,
+  advertisedHost: string | undefined,
 ): NodeConfig['advertised'] {
-  const peer = isJoining && host !== undefined ? { host, port: selfAddress.port } : selfAddress;
+  const peer =
+    isJoining && advertisedHost !== undefined ? { host: advertisedHost, port: selfAddress.port } : selfAddress;
   if (isJoining && isWildcard(peer.host)) {
     throw new ConfigError(
       `--advertise is required because the other nodes cannot reach this node at ${peer.host}. Specify its hostname or IP address with --advertise HOST.`,
     );
   }
-  const isReachable = !isWildcard(http.host) && (!isLoopback(http.host) || isLoopback(peer.host));
+  const isHttpHostReachable = !isWildcard(http.host) && (!isLoopback(http.host) || isLoopback(peer.host));
   const fallbackHost = isWildcard(peer.host) ? 'localhost' : peer.host;
-  return { peer, http: { host: host ?? (isReachable ? http.host : fallbackHost), port: http.port } };
+  return { peer, http: { host: advertisedHost ?? (isHttpHostReachable ? http.host : fallbackHost), port: http.port } };
 }
 
 export function rejectPortConflicts(listenAddresses: Readonly<Record<string, Address>>): void {

@@ -4,7 +4,7 @@
  */
 import { logPolicies } from '../common/log-policy.ts';
 import { modes } from '../raft/types.ts';
-import { parseKeepRules, parseArchiveLocation } from './archive-flags.ts';
+import { parseRetentionRules, parseArchiveLocation } from './archive-flags.ts';
 import {
   parseAddress,
   parseDurationMs,
@@ -226,7 +226,7 @@ const storageSettings = {
     placeholder: 'SERVICE=AGE,...',
     description:
       'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, but spans that arrive more than a minute apart can expire separately. A change can take two archive periods to apply, and never affects existing files.',
-    parse: parseKeepRules,
+    parse: parseRetentionRules,
     default: '<forever>',
   },
   'archive-proofs': createBooleanSetting(

@@ -95,8 +95,8 @@ function parseIssuer(entry: Readonly<Record<string, unknown>>, path: string, isF
   if (issuer === null) throw new ConfigError(`${path} must specify an issuer URL, such as "https://login.example.com"`);
   const audience = entry['audience'] === undefined ? [] : expectList(entry['audience'], `${path}.audience`);
   // Without an audience, tokens issued for any other application would be accepted.
-  const isMissing = audience.length === 0 && !isForSignIn;
-  if (isMissing || !audience.every((name) => typeof name === 'string' && name !== ''))
+  const isAudienceMissing = audience.length === 0 && !isForSignIn;
+  if (isAudienceMissing || !audience.every((name) => typeof name === 'string' && name !== ''))
     throw new ConfigError(`${path}.audience must specify the expected token audience, such as "quorate"`);
   if (audience.includes('account'))
     throw new ConfigError(
@@ -125,12 +125,12 @@ const createStringReader =
     throw new ConfigError(`${prefix}${key} must be a non-empty string`);
   };
 
-function expectAbsolutePath<Path extends string | null>(file: Path, location: string): Path {
-  if (file !== null && !isAbsolute(file))
+function expectAbsolutePath<Path extends string | null>(filePath: Path, location: string): Path {
+  if (filePath !== null && !isAbsolute(filePath))
     throw new ConfigError(
       `${location} must be an absolute path, such as "/etc/quorate/${location.replace(/.*\./, '')}"`,
     );
-  return file;
+  return filePath;
 }
 
 /** Allows plain HTTP only on loopback, for tests: an attacker who can modify that traffic could sign in as any user. */

@@ -93,16 +93,20 @@ export function readSettings<Table extends Settings>(
   const flagNames = fileSetting === undefined ? names : [...names, 'config'];
   rejectUnknownSettings(Object.keys(flags), flagNames, (name) => `--${name}`, '');
 
-  const normalizeUnlessPath = (raw: string, normalize: (text: string) => string): string =>
-    exists(raw) ? raw : normalize(raw);
+  const normalizeUnlessPath = (rawText: string, normalize: (text: string) => string): string =>
+    exists(rawText) ? rawText : normalize(rawText);
 
   const rawValues = new Map<string, { setting: Setting<unknown>; text: string; origin: string }>();
-  const path = flags['config'] ?? (readVariable(environment, 'config') || undefined);
-  if (fileSetting !== undefined && typeof path === 'string') {
-    const file = assertParsed(fileSetting.parse(normalizeUnlessPath(path, normalizeValue)), '--config', path);
-    const { value: content, findLine } = readConfigFile(file, readFile);
+  const configPathText = flags['config'] ?? (readVariable(environment, 'config') || undefined);
+  if (fileSetting !== undefined && typeof configPathText === 'string') {
+    const configPath = assertParsed(
+      fileSetting.parse(normalizeUnlessPath(configPathText, normalizeValue)),
+      '--config',
+      configPathText,
+    );
+    const { value: content, findLine } = readConfigFile(configPath, readFile);
     for (const [name, value] of Object.entries(content)) {
-      const location = `${file}, line ${findLine(name)}`;
+      const location = `${configPath}, line ${findLine(name)}`;
       rejectUnknownSettings([name], names, (key) => `"${key}"`, ` (in ${location})`);
       const setting = table[name] as Setting<unknown>;
       const text = jsonToSettingText(value, setting.placeholder);
@@ -114,11 +118,11 @@ export function readSettings<Table extends Settings>(
     }
   }
   for (const [name, setting] of Object.entries(table)) {
-    const variable = readVariable(environment, name);
-    const text = variable === undefined ? '' : normalizeUnlessPath(variable, normalizeVariable);
+    const variableValue = readVariable(environment, name);
+    const text = variableValue === undefined ? '' : normalizeUnlessPath(variableValue, normalizeVariable);
     // Sample environment files leave unused variables empty, so empty means unset. The exception is a setting that
     // accepts an empty value, such as a boolean flag, which is then enabled.
-    if (variable !== undefined && (text !== '' || !(setting.parse('') instanceof InvalidValue)))
+    if (variableValue !== undefined && (text !== '' || !(setting.parse('') instanceof InvalidValue)))
       rawValues.set(name, { setting, text, origin: ` (from ${toVariableName(name)})` });
     const flag = flags[name];
     const flagText = typeof flag === 'string' ? flag : JSON.stringify(flag);
@@ -256,15 +260,16 @@ const trailingCommentPattern = /^("[^"]*"|'[^']*'|[^"'#]*?)\s+#.*$/s;
  * Strips surrounding quotes and whitespace from a value. `docker run --env-file` and YAML lists keep quotes, and
  * Windows adds line endings and byte order marks.
  */
-function normalizeValue(raw: string): string {
-  const text = raw.trim();
+function normalizeValue(rawText: string): string {
+  const text = rawText.trim();
   const [, ...groups] = quotedPattern.exec(text) ?? [];
   const unquoted = groups.find((group) => group !== undefined);
   return unquoted === undefined ? text.replaceAll(quotedItemPattern, '$2') : normalizeValue(unquoted);
 }
 
 /** Like `normalizeValue`, but also strips a trailing comment, which Docker keeps in a variable. */
-const normalizeVariable = (raw: string): string => normalizeValue(raw.trim().replace(trailingCommentPattern, '$1'));
+const normalizeVariable = (rawText: string): string =>
+  normalizeValue(rawText.trim().replace(trailingCommentPattern, '$1'));
 
 /**
  * Converts a config file value to flag syntax. Returns null if the value leaves the setting unset, and undefined if its
@@ -284,6 +289,8 @@ function jsonToSettingText(value: unknown, placeholder: string): string | null |
         [nested].flat().map((item) => `${name}=${String(item)}`),
       );
   const isList = Array.isArray(value) ? placeholder.includes(',...') : placeholder.startsWith('ID=');
-  const isPlain = parts.every((part) => ['string', 'number'].includes(typeof part) && !String(part).includes(','));
-  return isList && isPlain ? parts.map((part) => normalizeValue(String(part))).join(',') : undefined;
+  const areAllScalars = parts.every(
+    (part) => ['string', 'number'].includes(typeof part) && !String(part).includes(','),
+  );
+  return isList && areAllScalars ? parts.map((part) => normalizeValue(String(part))).join(',') : undefined;
 }

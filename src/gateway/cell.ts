@@ -52,7 +52,7 @@ const shouldTryAnotherMember = ({ status, headers }: MemberResponse): boolean =>
   retryableStatuses.has(status) && headers[busyHeader] === undefined;
 
 /** Adds members to `Quorate-Unsettled`, which lists the nodes whose unreplicated spans may be missing. */
-function reportSkipped(response: MemberResponse, memberIds: readonly string[]): MemberResponse {
+function withSkippedMembers(response: MemberResponse, memberIds: readonly string[]): MemberResponse {
   if (memberIds.length === 0) return response;
   const ids = [response.headers['quorate-unsettled'] ?? [], memberIds].flat();
   return { ...response, headers: { ...response.headers, 'quorate-unsettled': ids.join(', ') } };
@@ -78,7 +78,7 @@ export class Cell {
   /** When spans are routed by trace ID, a cell receives traces in proportion to its weight. */
   weight: number;
   /** The name of another cell that is the same cluster. While it is set, all requests are rejected. */
-  duplicateName: string | null = null;
+  duplicateCellName: string | null = null;
   readonly #options: CellOptions;
   readonly #retryBudget = new RetryBudget();
   /** Keyed by URL. */
@@ -137,7 +137,7 @@ export class Cell {
   /** Whether the cell is writable, and some member accepts spans. */
   get canAcceptSpans(): boolean {
     return (
-      this.state === 'write' && this.duplicateName === null && this.members.some((member) => member.canAcceptSpans)
+      this.state === 'write' && this.duplicateCellName === null && this.members.some((member) => member.canAcceptSpans)
     );
   }
 
@@ -213,16 +213,18 @@ export class Cell {
     );
     if (readyMembers.length === 1 && skippedIds.length === 0) return [this];
     if (readyMembers.length === 0)
-      return [{ name: this.name, request: async (request) => reportSkipped(await this.request(request), skippedIds) }];
+      return [
+        { name: this.name, request: async (request) => withSkippedMembers(await this.request(request), skippedIds) },
+      ];
     return readyMembers.map((member) => {
       const id = member.status?.id ?? member.url;
       return {
         name: `${this.name}/${id}`,
         request: async (request) => {
           const response = await this.#trySend(member, request);
-          if (response !== null && !shouldTryAnotherMember(response)) return reportSkipped(response, skippedIds);
+          if (response !== null && !shouldTryAnotherMember(response)) return withSkippedMembers(response, skippedIds);
           response?.body.resume();
-          return reportSkipped(await this.request(request), [...skippedIds, id]);
+          return withSkippedMembers(await this.request(request), [...skippedIds, id]);
         },
       };
     });
@@ -316,10 +318,10 @@ export class Cell {
 
   /** Throws if another cell is the same cluster. The error is retryable, so that exporters keep their spans. */
   #requireDistinctCluster(): void {
-    if (this.duplicateName === null) return;
+    if (this.duplicateCellName === null) return;
     throw new QuorateError(
       'unavailable',
-      `cells ${this.name} and ${this.duplicateName} are the same cluster: correct their URLs in the cells file`,
+      `cells ${this.name} and ${this.duplicateCellName} are the same cluster: correct their URLs in the cells file`,
     );
   }
 

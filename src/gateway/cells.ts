@@ -56,14 +56,14 @@ export class CellPool {
   #markDuplicates(): void {
     const cells = this.all;
     for (const cell of cells) {
-      const duplicateName =
+      const duplicateCellName =
         cells.find((other) => other !== cell && !other.clusterIds.isDisjointFrom(cell.clusterIds))?.name ?? null;
-      if (duplicateName !== null && cell.duplicateName === null)
+      if (duplicateCellName !== null && cell.duplicateCellName === null)
         this.#options.logger.error(
-          { cell: cell.name, otherCell: duplicateName },
+          { cell: cell.name, otherCell: duplicateCellName },
           'two cells are the same cluster; rejecting their requests',
         );
-      cell.duplicateName = duplicateName;
+      cell.duplicateCellName = duplicateCellName;
     }
   }
 

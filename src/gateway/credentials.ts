@@ -73,9 +73,9 @@ function createTenantHeaders({ tenants }: Principal): UpstreamHeaders {
 }
 
 function copyTenantHeaders(headers: IncomingHttpHeaders): UpstreamHeaders {
-  const { [tenantHeader]: names, [strictTenantsHeader]: strict } = headers;
+  const { [tenantHeader]: names, [strictTenantsHeader]: strictHeaderValue } = headers;
   if (names === undefined) return {};
-  const isStrict = strict !== undefined && names !== defaultTenant;
+  const isStrict = strictHeaderValue !== undefined && names !== defaultTenant;
   return { [tenantHeader]: String(names), ...(isStrict && { [strictTenantsHeader]: '1' }) };
 }
 

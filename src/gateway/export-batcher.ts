@@ -73,7 +73,8 @@ export class ExportBatcher {
     if (this.#queue.length === 0) return;
     const { clock } = this.#options;
     const remainingMs = this.#flushDeadlineMs - clock.monotonicMs();
-    const waitMs = this.#inFlightBatchCount > 0 ? remainingMs : Math.min(remainingMs, this.#delayEstimator.waitMs);
+    const waitMs =
+      this.#inFlightBatchCount > 0 ? remainingMs : Math.min(remainingMs, this.#delayEstimator.remainingWaitMs);
     this.#cancelTimer();
     if (waitMs <= 0 || this.#queuedBytes >= limits.joinedBytesTarget) void this.#flush();
     else this.#cancelTimer = clock.after(waitMs, () => void this.#flush());
@@ -88,9 +89,9 @@ export class ExportBatcher {
     const requests = batch.map(({ request }) => request);
     const response = send(requests.length === 1 ? (requests[0] as Uint8Array) : Buffer.concat(requests));
     // A retryable error can be returned to every client in the batch.
-    const isResponseForAllClients = (await response.then(isFullSuccess, isRetryable)) || batch.length === 1;
-    if (!isResponseForAllClients) this.#batchingDisabledUntilMs = clock.monotonicMs() + limits.apartMs;
-    for (const { request, resolve } of batch) resolve(isResponseForAllClients ? response : send(request));
+    const canShareResponse = (await response.then(isFullSuccess, isRetryable)) || batch.length === 1;
+    if (!canShareResponse) this.#batchingDisabledUntilMs = clock.monotonicMs() + limits.apartMs;
+    for (const { request, resolve } of batch) resolve(canShareResponse ? response : send(request));
     this.#inFlightBatchCount -= 1;
     this.#delayEstimator.recordAcknowledged(batch.length);
     this.#scheduleFlush();
@@ -103,12 +104,12 @@ const isFullSuccess = ({ rejectedSpans, message }: Acknowledgement): boolean => 
 function canBatch(request: Uint8Array): boolean {
   try {
     const { spanCount, rejected, scopes } = walkExportSync(request, limits);
-    const sharedBytes = scopes.reduce(
+    const resourceAndScopeBytes = scopes.reduce(
       (sum, { resourceBytes, scopeBytes }) => sum + resourceBytes.length + scopeBytes.length,
       0,
     );
     // A node exempts small requests from `sharedRatioMax`, but a batch of such exports may be too large to be exempt.
-    return spanCount > 0 && rejected.count === 0 && sharedBytes <= limits.sharedRatioMax * request.length;
+    return spanCount > 0 && rejected.count === 0 && resourceAndScopeBytes <= limits.sharedRatioMax * request.length;
   } catch (error) {
     if (error instanceof WireError) return false;
     throw error;

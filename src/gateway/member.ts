@@ -110,10 +110,10 @@ export class Member {
   /** Resolves when the latest probe has finished. */
   #lastProbe = Promise.resolve();
   readonly #probeBackoff = new Backoff(limits.memberOutMsMin, limits.memberOutMsMax);
-  #lastProbeMs = -Infinity;
+  #lastProbeAtMs = -Infinity;
   #isProbing = false;
   #isClosed = false;
-  #cancelProbe: () => void = () => undefined;
+  #cancelProbeTimer: () => void = () => undefined;
 
   constructor(url: string, options: MemberOptions) {
     this.url = url;
@@ -262,7 +262,7 @@ export class Member {
   /** Probes the member as soon as the minimum interval between probes allows. */
   probeSoon(): void {
     if (this.#isDown) return;
-    const elapsedMs = this.#options.clock.monotonicMs() - this.#lastProbeMs;
+    const elapsedMs = this.#options.clock.monotonicMs() - this.#lastProbeAtMs;
     if (elapsedMs >= limits.memberProbeMsMin) this.probe();
     else this.#scheduleProbe(limits.memberProbeMsMin - elapsedMs);
   }
@@ -271,7 +271,7 @@ export class Member {
   probe(): void {
     if (this.#isProbing || this.#isClosed) return;
     this.#isProbing = true;
-    this.#lastProbeMs = this.#options.clock.monotonicMs();
+    this.#lastProbeAtMs = this.#options.clock.monotonicMs();
     this.#lastProbe = this.#runProbe().then((delayMs) => {
       this.#isProbing = false;
       this.#scheduleProbe(delayMs);
@@ -279,8 +279,8 @@ export class Member {
   }
 
   #scheduleProbe(delayMs: number): void {
-    this.#cancelProbe();
-    if (!this.#isClosed) this.#cancelProbe = this.#options.clock.after(delayMs, () => this.probe());
+    this.#cancelProbeTimer();
+    if (!this.#isClosed) this.#cancelProbeTimer = this.#options.clock.after(delayMs, () => this.probe());
   }
 
   /** Runs one probe. Resolves with the delay until the next. */
@@ -363,7 +363,7 @@ export class Member {
   /** Stops probing, and closes the connections once the requests in progress have finished. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancelProbe();
+    this.#cancelProbeTimer();
     await Promise.all(Object.values(this.#pools).map((pool) => pool.close()));
   }
 }

@@ -114,12 +114,12 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
 
 async function listNodeRoutes(options: ServerOptions): Promise<readonly RouteOptions[]> {
   const routes: RouteOptions[] = [];
-  const collector = Fastify({ pluginTimeout: 0 });
-  collector.addHook('onRoute', (route) => void routes.push(route));
+  const scratchServer = Fastify({ pluginTimeout: 0 });
+  scratchServer.addHook('onRoute', (route) => void routes.push(route));
   // The cast is safe: only the route handlers use the dependencies that a gateway lacks, such as the store, and these
   // handlers are never called.
-  await registerDataRoutes(collector, { ...options, metrics: new ServerMetrics() } as StatusOptions);
-  await collector.close();
+  await registerDataRoutes(scratchServer, { ...options, metrics: new ServerMetrics() } as StatusOptions);
+  await scratchServer.close();
   return routes.filter(({ method }) => method !== 'HEAD');
 }
 

@@ -37,7 +37,7 @@ type ProxiedSignal = 'metrics' | 'logs';
 const forwardedHeaderNames = ['content-type', 'content-encoding', 'content-length', 'user-agent', 'retry-after'];
 
 export class SignalProxy {
-  readonly #agent = new Agent({
+  readonly #httpAgent = new Agent({
     headersTimeout: limits.requestTimeoutMs,
     connect: { timeout: limits.connectTimeoutMs },
   });
@@ -136,7 +136,7 @@ export class SignalProxy {
     this.#inFlightCount += 1;
     try {
       const path = `${pathname.replace(/\/$/, '')}/v1/${signal}`;
-      const response = await this.#agent.request({
+      const response = await this.#httpAgent.request({
         origin,
         path,
         method: 'POST',
@@ -155,7 +155,7 @@ export class SignalProxy {
   }
 
   close(): Promise<void> {
-    return this.#agent.close();
+    return this.#httpAgent.close();
   }
 }
 

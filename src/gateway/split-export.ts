@@ -35,7 +35,7 @@ export async function runExportJob<Result>(
 }
 
 /** A message under construction: its own fields, its children, and the encoded size of both. */
-interface Message<Child> {
+interface MessageDraft<Child> {
   readonly fields: Uint8Array;
   readonly children: Child[];
   sizeBytes: number;
@@ -72,12 +72,12 @@ export function* extractSpans(
   return output;
 }
 
-function groupRows({ scopes, spans }: WalkedExport, rows: readonly number[]): Message<Message<number>>[] {
-  const resources: Message<Message<number>>[] = [];
+function groupRows({ scopes, spans }: WalkedExport, rows: readonly number[]): MessageDraft<MessageDraft<number>>[] {
+  const resources: MessageDraft<MessageDraft<number>>[] = [];
   for (let position = 0; position < rows.length;) {
     const scopeIndex = spans.scope[rows[position] as number] as number;
     const { resourceBytes, scopeBytes } = scopes[scopeIndex] as Scope;
-    const scope: Message<number> = { fields: scopeBytes, children: [], sizeBytes: scopeBytes.length };
+    const scope: MessageDraft<number> = { fields: scopeBytes, children: [], sizeBytes: scopeBytes.length };
     for (let row = rows[position]; row !== undefined && spans.scope[row] === scopeIndex; row = rows[(position += 1)]) {
       scope.children.push(row);
       scope.sizeBytes += bytesFieldSize(childField, (spans.end[row] as number) - (spans.start[row] as number));

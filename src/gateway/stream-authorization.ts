@@ -17,17 +17,17 @@ export function closeUnauthorizedStreams(
     // Streaming routes are recognized by `isTraced: false`, which no other route sets.
     if (request.routeOptions.config.isTraced !== false) return;
     let isClosed = false;
-    let cancel = (): void => undefined;
+    let cancelTimer = (): void => undefined;
     const scheduleRecheck = (): void => {
       if (isClosed) return;
-      cancel = clock.after(recheckIntervalMs, () => {
+      cancelTimer = clock.after(recheckIntervalMs, () => {
         reauthorize(authorizer, request).then(scheduleRecheck, () => request.raw.socket.destroy());
       });
     };
     scheduleRecheck();
     raw.once('close', () => {
       isClosed = true;
-      cancel();
+      cancelTimer();
     });
   });
 }

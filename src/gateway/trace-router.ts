@@ -162,15 +162,15 @@ function* assignRows(
 ): Generator<void, Map<RoutedCell, number[]>, void> {
   const selectCell = createCellSelector(cells);
   const view = new DataView(request.buffer, request.byteOffset, request.byteLength);
-  const groups = new Map<RoutedCell, number[]>();
+  const rowsByCell = new Map<RoutedCell, number[]>();
   for (const [i, row] of rows.entries()) {
     const cell = selectCell(computeFingerprintAt(view, walkedExport.spans.traceIdOffset[row] as number));
-    const group = groups.get(cell);
-    if (group === undefined) groups.set(cell, [row]);
+    const group = rowsByCell.get(cell);
+    if (group === undefined) rowsByCell.set(cell, [row]);
     else group.push(row);
     if ((i + 1) % spansPerYield === 0) yield;
   }
-  return groups;
+  return rowsByCell;
 }
 
 /** Merges the acknowledgements of the parts of an export, and rejects if any part failed. */

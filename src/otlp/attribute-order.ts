@@ -17,13 +17,13 @@ export function sortAttributes({ fields }: MessageSchema, bytes: Uint8Array): Ui
   while (reader.offset < reader.end) {
     const start = reader.offset;
     const tag = reader.readTag();
-    const message = fields.find(({ number }) => number === tag >>> 3)?.message ?? null;
-    if (message === null || message === keyValue) {
+    const nestedSchema = fields.find(({ number }) => number === tag >>> 3)?.message ?? null;
+    if (nestedSchema === null || nestedSchema === keyValue) {
       reader.skip(tag);
-      (message === null ? otherFields : attributes).push(bytes.subarray(start, reader.offset));
+      (nestedSchema === null ? otherFields : attributes).push(bytes.subarray(start, reader.offset));
     } else {
       const value = reader.readBytes();
-      otherFields.push(bytes.subarray(start, reader.offset - value.length), sortAttributes(message, value));
+      otherFields.push(bytes.subarray(start, reader.offset - value.length), sortAttributes(nestedSchema, value));
     }
   }
   return Buffer.concat([...attributes.toSorted((a, b) => Buffer.compare(a, b)), ...otherFields]);

@@ -17,11 +17,11 @@ export const formatNoSpansMessage = (diagnostics: Diagnostics): string =>
 export const formatNoRecordsMessage = (diagnostics: Diagnostics): string =>
   formatMessage('log records', 'resourceLogs[].scopeLogs[].logRecords[]', diagnostics);
 
-function formatMessage(items: string, path: string, { hint, ignoredKey }: Diagnostics): string {
-  const suggestion = `send ${items} in ${path}`;
+function formatMessage(itemNoun: string, path: string, { hint, ignoredKey }: Diagnostics): string {
+  const suggestion = `send ${itemNoun} in ${path}`;
   const cause =
     ignoredKey === null
       ? suggestion
       : (misdirectedSignals.get(ignoredKey) ?? `${JSON.stringify(ignoredKey)} was ignored; ${suggestion}`);
-  return `the request contained no ${items}, so nothing was stored: ${hint ?? cause}`;
+  return `the request contained no ${itemNoun}, so nothing was stored: ${hint ?? cause}`;
 }

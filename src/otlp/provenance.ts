@@ -30,7 +30,7 @@ const noBytes: Uint8Array = /* @__PURE__ */ new Uint8Array(0);
 const [encoder, decoder] = [/* @__PURE__ */ new TextEncoder(), /* @__PURE__ */ new TextDecoder()];
 
 /** Returns the bounds of the value if the field at `offset` has this tag, and otherwise null. */
-function findValue(bytes: Uint8Array, offset: number, tag: Uint8Array): { start: number; end: number } | null {
+function findValueBounds(bytes: Uint8Array, offset: number, tag: Uint8Array): { start: number; end: number } | null {
   for (let index = 0; index < tag.length; index += 1) if (bytes[offset + index] !== tag[index]) return null;
   let start = offset + tag.length;
   let length = 0;
@@ -41,11 +41,11 @@ function findValue(bytes: Uint8Array, offset: number, tag: Uint8Array): { start:
   return { start, end: start + length };
 }
 
-const findWriterEnd = (bytes: Uint8Array): number => findValue(bytes, 0, writerTag)?.end ?? 0;
+const findWriterEnd = (bytes: Uint8Array): number => findValueBounds(bytes, 0, writerTag)?.end ?? 0;
 
 /** Returns a view of the tenant's name. It is empty for the default tenant. */
 export function readTenantBytes({ resourceBytes }: Resource): Uint8Array {
-  const value = findValue(resourceBytes, findWriterEnd(resourceBytes), tenantTag);
+  const value = findValueBounds(resourceBytes, findWriterEnd(resourceBytes), tenantTag);
   return value === null ? noBytes : resourceBytes.subarray(value.start, value.end);
 }
 
@@ -54,7 +54,7 @@ const tenantCacheSlots = 4_096;
 const cachedTenants = /* @__PURE__ */ new Map<number, string>();
 
 export function readTenant({ resourceBytes: bytes }: Resource): string {
-  const value = findValue(bytes, findWriterEnd(bytes), tenantTag);
+  const value = findValueBounds(bytes, findWriterEnd(bytes), tenantTag);
   if (value === null) return defaultTenant;
   const { start } = value;
   const end = Math.min(value.end, bytes.length);
@@ -75,7 +75,7 @@ function hasAsciiAt(text: string, bytes: Uint8Array, start: number): boolean {
 }
 
 export function readWriter({ resourceBytes }: Resource): string | null {
-  const value = findValue(resourceBytes, 0, writerTag);
+  const value = findValueBounds(resourceBytes, 0, writerTag);
   return value && decoder.decode(resourceBytes.subarray(value.start, value.end));
 }
 
@@ -92,8 +92,8 @@ export interface RecordedProvenance {
 
 /** `resourceBytes` may also be a whole ResourceSpans message from a node, which starts with the resource's bytes. */
 export function readRecordedProvenance(resourceBytes: Uint8Array): RecordedProvenance {
-  const writer = findValue(resourceBytes, 0, writerTag);
-  const tenant = findValue(resourceBytes, writer?.end ?? 0, tenantTag);
+  const writer = findValueBounds(resourceBytes, 0, writerTag);
+  const tenant = findValueBounds(resourceBytes, writer?.end ?? 0, tenantTag);
   const decode = ({ start, end }: { start: number; end: number }): string =>
     decoder.decode(resourceBytes.subarray(start, end));
   return { ...(tenant && { tenant: decode(tenant) }), ...(writer && { writer: decode(writer) }) };
@@ -108,7 +108,8 @@ export function withoutWriter(resourceBytes: Uint8Array): Uint8Array {
 /** Returns the resource as the client sent it. */
 export function withoutProvenance(resourceBytes: Uint8Array): Uint8Array {
   for (let offset = 0; ;) {
-    const value = findValue(resourceBytes, offset, writerTag) ?? findValue(resourceBytes, offset, tenantTag);
+    const value =
+      findValueBounds(resourceBytes, offset, writerTag) ?? findValueBounds(resourceBytes, offset, tenantTag);
     if (value === null) return offset === 0 ? resourceBytes : resourceBytes.subarray(offset);
     offset = value.end;
   }

@@ -71,13 +71,13 @@ export class SpanCollection {
   }
 
   /** Adds the span that `fields` describes, which is located at offset `start` of the slice. */
-  add(scope: Scope, slice: number, fields: SpanFields, start = fields.start): void {
+  add(scope: Scope, sliceIndex: number, fields: SpanFields, start = fields.start): void {
     const row = this.length;
     if (row === this.slice.length) this.#grow();
     this.length = row + 1;
-    const bytes = this.slices[slice] as Buffer;
+    const bytes = this.slices[sliceIndex] as Buffer;
     const spanIdOffset = start + fields.spanIdOffset - fields.start;
-    this.slice[row] = slice;
+    this.slice[row] = sliceIndex;
     this.start[row] = start;
     this.end[row] = start + fields.end - fields.start;
     this.scope[row] = this.#internScope(scope);

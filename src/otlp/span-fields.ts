@@ -30,7 +30,7 @@ import { makeTag, WireReader, wireTypes } from './wire.ts';
 export * from './span-tags.ts';
 
 /** The two-byte tag of `flags`. */
-const flagsTag = [(makeTag(16, wireTypes.fixed32) & 0x7f) | 0x80, makeTag(16, wireTypes.fixed32) >>> 7] as const;
+const flagsTagBytes = [(makeTag(16, wireTypes.fixed32) & 0x7f) | 0x80, makeTag(16, wireTypes.fixed32) >>> 7] as const;
 
 /** Byte ranges of KeyValue messages, without tag and length. Offsets are relative to the start of the buffer. */
 export class AttributeRanges {
@@ -151,7 +151,7 @@ export class SpanFields {
         this.nameOffset = valueOffset;
         this.nameLength = length;
         offset = valueOffset + length;
-      } else if (tag === flagsTag[0] && length === flagsTag[1]) offset = valueOffset + 4;
+      } else if (tag === flagsTagBytes[0] && length === flagsTagBytes[1]) offset = valueOffset + 4;
       else offset = this.#readField(offset, end);
     }
     if (this.spanAttributeCount < 0) this.spanAttributeCount = attributes.length;

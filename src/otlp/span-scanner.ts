@@ -20,8 +20,8 @@ import {
 import { isPlainKeyValue, getTagTable, type StructureValidator } from './structure-validator.ts';
 import { WireReader } from './wire.ts';
 
-const spanTable = getTagTable(span);
-const keyValueTable = getTagTable(keyValue);
+const spanTagTable = getTagTable(span);
+const keyValueTagTable = getTagTable(keyValue);
 
 /** The properties describe the last span scanned. The last occurrence of a scalar field wins. Absent times are 0. */
 export class SpanScanner {
@@ -84,7 +84,7 @@ export class SpanScanner {
         const valueEnd = valueOffset + length;
         if (!isPlainKeyValue(bytes, valueOffset, valueEnd)) {
           validator.remainingFields = remainingFields;
-          validator.validate(keyValueTable, valueOffset, valueEnd);
+          validator.validate(keyValueTagTable, valueOffset, valueEnd);
           ({ remainingFields } = validator);
         }
         attributeCount += 1;
@@ -150,7 +150,7 @@ export class SpanScanner {
         else if (tag === eventsTag) this.eventCount += 1;
         else if (tag === linksTag) this.linkCount += 1;
         reader.skip(tag);
-        this.#validator.validate(spanTable, offset, reader.offset);
+        this.#validator.validate(spanTagTable, offset, reader.offset);
     }
     return reader.offset;
   }

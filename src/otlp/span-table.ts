@@ -57,10 +57,10 @@ export class SpanTableBuilder implements SpanTable {
   }
 
   /** Appends the span that `scanner` has just scanned at request[start, end). */
-  add(scope: number, start: number, end: number, scanner: SpanScanner): void {
+  add(scopeIndex: number, start: number, end: number, scanner: SpanScanner): void {
     const row = this.length;
     if (row === this.scope.length) this.#grow();
-    this.scope[row] = scope;
+    this.scope[row] = scopeIndex;
     this.start[row] = start;
     this.end[row] = end;
     this.traceIdOffset[row] = scanner.traceIdOffset;

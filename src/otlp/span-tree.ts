@@ -25,12 +25,12 @@ export function* walkTree<Span extends LinkedSpan>(
   const sortedSpans = spans.toSorted((a, b) =>
     getStartNs(a) === getStartNs(b) ? 0 : getStartNs(a) < getStartNs(b) ? -1 : 1,
   );
-  const ids = new Set(sortedSpans.map(({ spanId }) => spanId));
+  const spanIds = new Set(sortedSpans.map(({ spanId }) => spanId));
   const childrenByParentId = Map.groupBy(sortedSpans, ({ parentSpanId }) => parentSpanId);
   const visited = new Set<Span>();
   // If two different spans have the same ID, their children are placed under the first one.
   const expandedIds = new Set<string>();
-  const isRoot = (span: Span): boolean => !ids.has(span.parentSpanId);
+  const isRoot = (span: Span): boolean => !spanIds.has(span.parentSpanId);
   // Spans that are unreachable from any root belong to cycles. The earliest such span is treated as a root.
   for (const root of [...sortedSpans.filter(isRoot), ...sortedSpans]) {
     const stack = [{ span: root, isLast: true, depth: 0 }];

@@ -19,9 +19,9 @@ export function checkTimeUnit({ spanCount, scopes, spans }: WalkedExport): strin
   for (let row = 0; row < spanCount; row += 1) {
     const high = spans.startTimeHigh[row] as number;
     if (high >= highWordLimit) continue;
-    const value = high * 2 ** 32 + (spans.startTimeLow[row] as number);
+    const startTime = high * 2 ** 32 + (spans.startTimeLow[row] as number);
     const unit = wrongUnits.find(
-      ({ perSecond }) => value >= plausibleSeconds.min * perSecond && value < plausibleSeconds.max * perSecond,
+      ({ perSecond }) => startTime >= plausibleSeconds.min * perSecond && startTime < plausibleSeconds.max * perSecond,
     );
     if (unit === undefined) continue;
     const subject = scopes.some(isRecordScope)

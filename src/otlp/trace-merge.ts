@@ -56,8 +56,8 @@ export function* collectSpans(
     // The spans were validated on ingest, possibly under higher limits, so a read must not apply the current ones.
     const { spanCount, rejected, scopes, spans } = yield* walkExport(message, noSpanLimits);
     if (rejected.count > 0) throw createBugError(`failed to decode a stored span: ${rejected.firstMessage}`);
-    const slice = collection.addSlice(message);
-    const bytes = collection.slices[slice] as Buffer;
+    const sliceIndex = collection.addSlice(message);
+    const bytes = collection.slices[sliceIndex] as Buffer;
     const isScopeVisible = scopes.map((scope) => isVisible(scope));
     for (let row = 0; row < spanCount; row += 1) {
       const scope = spans.scope[row] as number;
@@ -68,7 +68,7 @@ export function* collectSpans(
       )
         continue;
       fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
-      collection.add(scopes[scope] as Scope, slice, fields);
+      collection.add(scopes[scope] as Scope, sliceIndex, fields);
       if (collection.length % spansPerYield === 0) yield;
     }
     yield;
@@ -272,7 +272,7 @@ interface ScopeRows {
 export function* groupByScope(collection: SpanCollection): Generator<void, ScopeRows[][], void> {
   const sortedRows = yield* sortRows(createRowRange(collection.length), (a, b) => compareKeys(collection, a, b));
   const rows = yield* deduplicate(collection, sortedRows);
-  const resources = new Map<Uint8Array, ScopeRows[]>();
+  const groupsByResource = new Map<Uint8Array, ScopeRows[]>();
   const groupsByScope = new Map<number, ScopeRows>();
   for (let index = 0; index < rows.length; index += 1) {
     const row = rows[index] as number;
@@ -282,15 +282,15 @@ export function* groupByScope(collection: SpanCollection): Generator<void, Scope
       const scope = collection.getScope(row);
       group = { scope, rows: [], bytes: scope.scopeBytes.length };
       groupsByScope.set(scopeIndex, group);
-      const resource = resources.get(scope.resourceBytes);
-      if (resource === undefined) resources.set(scope.resourceBytes, [group]);
-      else resource.push(group);
+      const resourceGroups = groupsByResource.get(scope.resourceBytes);
+      if (resourceGroups === undefined) groupsByResource.set(scope.resourceBytes, [group]);
+      else resourceGroups.push(group);
     }
     group.rows.push(row);
     group.bytes += bytesFieldSize(2, (collection.end[row] as number) - (collection.start[row] as number));
     if (index % spansPerYield === 0) yield;
   }
-  return [...resources.values()];
+  return [...groupsByResource.values()];
 }
 
 /** Encodes the distinct spans as a TracesData message, which is empty if there are no spans. */

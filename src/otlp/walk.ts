@@ -98,8 +98,8 @@ const yieldIntervalBytes = 64 * KiB;
 /** A request may always have this many bytes of scopes and resources, even if that exceeds `sharedRatioMax`. */
 const minSharedBytesLimit = MiB;
 
-const resourceSpansTable = getTagTable(resourceSpans);
-const scopeSpansTable = getTagTable(scopeSpans);
+const resourceTagTable = getTagTable(resourceSpans);
+const scopeTagTable = getTagTable(scopeSpans);
 
 class ExportWalker {
   readonly #reader: WireReader;
@@ -109,7 +109,7 @@ class ExportWalker {
   readonly #deletedTraces: DeletedTraces | null;
   readonly #recordPositions: readonly number[] | null;
   readonly #scopes: Scope[] = [];
-  readonly #columns: SpanTableBuilder;
+  readonly #spanTable: SpanTableBuilder;
   /** The number of spans seen so far, accepted or not. */
   #spanIndex = 0;
   /** The number of envelopes (ResourceSpans and ScopeSpans messages) seen so far, including empty ones. */
@@ -120,7 +120,7 @@ class ExportWalker {
   #firstRejectionMessage: string | null = null;
   readonly #countsByReason = new Map<SpanRejectionReason, number>();
   /** The offset in the request at which to yield next. */
-  #yieldOffset = yieldIntervalBytes;
+  #nextYieldOffset = yieldIntervalBytes;
 
   constructor(
     request: Uint8Array,
@@ -134,7 +134,7 @@ class ExportWalker {
     this.#limits = limits;
     this.#deletedTraces = deletedTraces;
     this.#recordPositions = recordPositions;
-    this.#columns = new SpanTableBuilder(request.length);
+    this.#spanTable = new SpanTableBuilder(request.length);
   }
 
   *walk(): Generator<void, WalkedExport, void> {
@@ -150,14 +150,14 @@ class ExportWalker {
       if (this.#shouldYield()) yield;
     }
     return {
-      spanCount: this.#columns.length,
+      spanCount: this.#spanTable.length,
       rejected: {
         count: this.#rejectedCount,
         firstMessage: this.#firstRejectionMessage,
         countsByReason: this.#countsByReason,
       },
       scopes: this.#scopes,
-      spans: this.#columns,
+      spans: this.#spanTable,
     };
   }
 
@@ -166,7 +166,7 @@ class ExportWalker {
     const start = reader.offset;
     this.#countEnvelope();
     this.#validator.reset();
-    const resourceBytes = yield* this.#readEnvelopeFields(resourceSpansTable);
+    const resourceBytes = yield* this.#readEnvelopeFields(resourceTagTable);
     const resourceViolation = this.#validator.violation ?? this.#checkService(resourceBytes);
     const envelopeCountBefore = this.#envelopeCount;
     let scopesTag = childTag;
@@ -205,14 +205,14 @@ class ExportWalker {
     const start = reader.offset;
     this.#countEnvelope();
     this.#validator.reset();
-    const scopeBytes = yield* this.#readEnvelopeFields(scopeSpansTable);
+    const scopeBytes = yield* this.#readEnvelopeFields(scopeTagTable);
     const sharedViolation =
       resourceViolation ?? this.#validator.violation ?? this.#checkSharedSize(resourceBytes.length + scopeBytes.length);
-    const spanCountBefore = this.#columns.length;
+    const spanCountBefore = this.#spanTable.length;
     reader.offset = start;
     this.#yieldNoLaterThan(start + yieldIntervalBytes);
     while (this.#walkSpans(sharedViolation)) yield;
-    if (this.#columns.length === spanCountBefore) return;
+    if (this.#spanTable.length === spanCountBefore) return;
     this.#scopes.push({ resourceBytes, scopeBytes });
     this.#sharedBytes += resourceBytes.length + scopeBytes.length;
   }
@@ -263,7 +263,7 @@ class ExportWalker {
       const tag = reader.readTag();
       reader.skip(tag);
       if (this.#shouldYield()) yield;
-      if (tag === legacyScopeSpansTag && table === resourceSpansTable) continue;
+      if (tag === legacyScopeSpansTag && table === resourceTagTable) continue;
       envelopeBytes += reader.offset - fieldStart;
       // An oversized resource or scope is rejected with all its spans, so the rest is neither validated nor kept.
       if (envelopeBytes > this.#limits.spanBytesMax) this.#validator.violation ??= 'shared-bytes';
@@ -301,7 +301,7 @@ class ExportWalker {
     const { offset: start, end } = reader;
     reader.offset = end;
     const reason = this.#checkBeforeScan(end - start) ?? this.#scanAndCheckSpan(start, end, sharedViolation);
-    if (reason === null) this.#columns.add(this.#scopes.length, start, end, this.#scanner);
+    if (reason === null) this.#spanTable.add(this.#scopes.length, start, end, this.#scanner);
     else this.#reject(reason, reason === sharedViolation);
     this.#spanIndex += 1;
   }
@@ -389,13 +389,13 @@ class ExportWalker {
    * resources would never yield.
    */
   #yieldNoLaterThan(offset: number): void {
-    this.#yieldOffset = Math.min(this.#yieldOffset, offset);
+    this.#nextYieldOffset = Math.min(this.#nextYieldOffset, offset);
   }
 
   /** If this returns true, the caller must yield, because the offset for the next yield has already been advanced. */
   #shouldYield(): boolean {
-    if (this.#reader.offset < this.#yieldOffset) return false;
-    this.#yieldOffset = this.#reader.offset + yieldIntervalBytes;
+    if (this.#reader.offset < this.#nextYieldOffset) return false;
+    this.#nextYieldOffset = this.#reader.offset + yieldIntervalBytes;
     return true;
   }
 

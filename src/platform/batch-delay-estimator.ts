@@ -57,7 +57,7 @@ export class BatchDelayEstimator {
   }
 
   /** The remaining time to wait for the outstanding senders, or 0 to proceed immediately. */
-  get waitMs(): number {
+  get remainingWaitMs(): number {
     return this.#outstandingCount > 0 ? Math.max(0, this.timeoutMs - this.#elapsedMs) : 0;
   }
 }

@@ -6,7 +6,7 @@ export class BoundedCache<Key, Value> {
   readonly #capacity: number;
   /** A `Map` iterates in insertion order, so the least recently used entry comes first. */
   readonly #entries = new Map<Key, { readonly value: Value; readonly weight: number }>();
-  #weight = 0;
+  #totalWeight = 0;
 
   constructor(capacity: number) {
     this.#capacity = capacity;
@@ -38,21 +38,21 @@ export class BoundedCache<Key, Value> {
   /** Evicts older entries to make room. Keeps the new entry even if it alone exceeds the capacity. */
   set(key: Key, value: Value, weight = 1): void {
     this.delete(key);
-    this.#weight += weight;
+    this.#totalWeight += weight;
     for (const oldest of this.#entries.keys()) {
-      if (this.#weight <= this.#capacity) break;
+      if (this.#totalWeight <= this.#capacity) break;
       this.delete(oldest);
     }
     this.#entries.set(key, { value, weight });
   }
 
   delete(key: Key): void {
-    this.#weight -= this.#entries.get(key)?.weight ?? 0;
+    this.#totalWeight -= this.#entries.get(key)?.weight ?? 0;
     this.#entries.delete(key);
   }
 
   clear(): void {
     this.#entries.clear();
-    this.#weight = 0;
+    this.#totalWeight = 0;
   }
 }

@@ -33,36 +33,37 @@ function readLittleEndian(bytes: Uint8Array, position: number, length: number): 
 /** Decompresses into `raw`, which must have the block's declared length. Yields periodically. */
 export function* snappyDecompressInto(block: Uint8Array, raw: Uint8Array): Generator<void, void, void> {
   const rawBytes = raw.length;
-  let { dataOffset: position } = parseSnappyHeader(block);
+  let { dataOffset: inputOffset } = parseSnappyHeader(block);
   let outputOffset = 0;
   let nextYieldOffset = yieldIntervalBytes;
-  while (position < block.length) {
+  while (inputOffset < block.length) {
     if (outputOffset >= nextYieldOffset) {
       nextYieldOffset = outputOffset + yieldIntervalBytes;
       yield;
     }
-    const tag = block[position] as number;
-    position += 1;
+    const tag = block[inputOffset] as number;
+    inputOffset += 1;
     const upperBits = tag >>> 2;
     if ((tag & 3) === 0) {
       const lengthBytes = Math.max(0, upperBits - 59);
-      const length = 1 + (lengthBytes === 0 ? upperBits : readLittleEndian(block, position, lengthBytes));
-      position += lengthBytes;
-      if (position + length > block.length) throw new RangeError('snappy block is truncated');
-      raw.set(block.subarray(position, position + length), outputOffset);
-      position += length;
+      const length = 1 + (lengthBytes === 0 ? upperBits : readLittleEndian(block, inputOffset, lengthBytes));
+      inputOffset += lengthBytes;
+      if (inputOffset + length > block.length) throw new RangeError('snappy block is truncated');
+      raw.set(block.subarray(inputOffset, inputOffset + length), outputOffset);
+      inputOffset += length;
       outputOffset += length;
       continue;
     }
-    const isShort = (tag & 3) === 1;
-    const offsetBytes = isShort ? 1 : (tag & 3) === 2 ? 2 : 4;
-    const length = isShort ? 4 + (upperBits & 7) : 1 + upperBits;
-    const offset = readLittleEndian(block, position, offsetBytes) + (isShort ? (upperBits >>> 3) * 256 : 0);
-    position += offsetBytes;
-    if (offset === 0 || offset > outputOffset || outputOffset + length > rawBytes)
+    const isShortCopy = (tag & 3) === 1;
+    const distanceBytes = isShortCopy ? 1 : (tag & 3) === 2 ? 2 : 4;
+    const length = isShortCopy ? 4 + (upperBits & 7) : 1 + upperBits;
+    const copyDistance =
+      readLittleEndian(block, inputOffset, distanceBytes) + (isShortCopy ? (upperBits >>> 3) * 256 : 0);
+    inputOffset += distanceBytes;
+    if (copyDistance === 0 || copyDistance > outputOffset || outputOffset + length > rawBytes)
       throw new RangeError('snappy copy is out of bounds');
     // Copy byte by byte, because the source and destination may overlap.
-    for (let k = 0; k < length; k += 1) raw[outputOffset + k] = raw[outputOffset + k - offset] as number;
+    for (let k = 0; k < length; k += 1) raw[outputOffset + k] = raw[outputOffset + k - copyDistance] as number;
     outputOffset += length;
   }
   if (outputOffset !== rawBytes) throw new RangeError('snappy block is shorter than its declared length');

@@ -45,7 +45,9 @@ export interface ReadView extends ScanPlatform {
   readonly deadlineMs: number;
   /** Traces outside the logs: in the archive or, for a gateway, in its cells. */
   readonly remote?: RemoteTraces;
-  /** Returns the index windows that may have spans, or log records, starting in `time`, oldest first within each log. */
+  /**
+   * Returns the index windows that may have spans, or log records, starting in `time`, oldest first within each log.
+   */
   readonly windows: (time: TimeRangeNs, contents?: 'spans' | 'records') => ScanWindow[];
   /** Like `windows`, but newest first and without deleted traces. Index reads reject after `deadlineMs`. */
   readonly rollupWindows: (time: TimeRangeNs) => Promise<readonly RollupWindow[]>;
@@ -88,7 +90,9 @@ export interface TraceIdPage {
 
 /** Direct access to the packed part of a log. */
 export interface PackSource {
-  /** Returns the range of the pack that holds an entry, as the same object for all its entries. Null if there is none. */
+  /**
+   * Returns the range of the pack that holds an entry, as the same object for all its entries. Null if there is none.
+   */
   readonly find: (index: LogIndex) => EntryRange | null;
   /**
    * Resolves with null if the caller must use `LogBlockSource.read` instead, for example because the pack has deleted

@@ -77,7 +77,7 @@ export class Visibility {
   /** Returns the intersection of this visibility and `services`. Null selects all services. */
   narrow(services: Iterable<string> | null): Visibility {
     if (services === null) return this;
-    const names = [...services].filter((name) => this.#allowsName(name) && !name.includes(replacementCharacter));
+    const names = [...services].filter((name) => this.#allowsServiceName(name) && !name.includes(replacementCharacter));
     return new Visibility(this.#tenants, new Set(names), this.contents, this.#hiddenTenants);
   }
 
@@ -133,10 +133,10 @@ export class Visibility {
 
   /** `tenant` is undefined for the default tenant. */
   allowsService(name: string, tenant: string | undefined): boolean {
-    return this.allowsTenant(tenant) && this.#allowsName(name);
+    return this.allowsTenant(tenant) && this.#allowsServiceName(name);
   }
 
-  #allowsName(service: string): boolean {
+  #allowsServiceName(service: string): boolean {
     return this.#services === null || this.#services.has(service);
   }
 
@@ -174,10 +174,12 @@ export class Visibility {
   filterRollups(rollups: Rollups): Rollups {
     if (!this.isRestricted && rollups.labels.every((labels) => this.allowsLabels(labels))) return rollups;
     const { includesUnlabeled } = this;
-    const isVisible = rollups.labels.map((labels) => (labels === null ? includesUnlabeled : this.allowsLabels(labels)));
+    const isSeriesVisible = rollups.labels.map((labels) =>
+      labels === null ? includesUnlabeled : this.allowsLabels(labels),
+    );
     return {
-      labels: rollups.labels.map((labels, series) => (isVisible[series] === true ? labels : null)),
-      rows: filterRows(rollups.rows, ({ series }) => isVisible[series] === true),
+      labels: rollups.labels.map((labels, series) => (isSeriesVisible[series] === true ? labels : null)),
+      rows: filterRows(rollups.rows, ({ series }) => isSeriesVisible[series] === true),
     };
   }
 

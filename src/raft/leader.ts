@@ -90,11 +90,11 @@ export class Leader {
     if (index > log.commit || log.termAt(log.commit) !== term) return null;
     if (isJoint(configuration)) return leaveJoint(configuration);
     const requiredIndex = Math.max(this.#recentCommits[0] ?? log.commit, index);
-    const caughtUp = configuration.learners.filter(({ replica }) => {
+    const caughtUpLearners = configuration.learners.filter(({ replica }) => {
       const progress = this.#progress.get(replica);
       return progress?.state === 'replicate' && progress.match >= requiredIndex;
     });
-    return caughtUp.length === 0 ? null : promoteLearners(configuration, caughtUp);
+    return caughtUpLearners.length === 0 ? null : promoteLearners(configuration, caughtUpLearners);
   }
 
   get progress(): ReadonlyMap<ReplicaId, Progress> {

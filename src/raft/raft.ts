@@ -58,7 +58,7 @@ type Role =
   | { readonly name: 'leader'; readonly leaderState: Leader };
 
 /** The maximum number of consecutive stalls that increase the backoff. */
-const maxStalls = 4;
+const maxBackoffStalls = 4;
 /** After a split vote, the candidate with the most up-to-date log waits this long for late votes before it retries. */
 const splitVoteTicks = 2;
 
@@ -214,7 +214,7 @@ export class Raft {
    * this one backs off before it campaigns again (rule G2).
    */
   #stepDownStalled(): void {
-    this.#stallCount = Math.min(maxStalls, this.#consecutiveStallCount + 1);
+    this.#stallCount = Math.min(maxBackoffStalls, this.#consecutiveStallCount + 1);
     this.#commitAtLastStall = this.#log.commit;
     this.#becomeFollower(this.#term, null);
   }

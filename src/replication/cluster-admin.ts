@@ -180,7 +180,7 @@ export class ClusterAdmin {
         configuration: status?.configuration.configuration ?? log.configuration,
         replica: group?.replica ?? null,
       }),
-      applicants: (group?.membership.applicants ?? []).map(({ node: id, peer }) => ({ id, peer })),
+      applicants: (group?.membership.joiningNodes ?? []).map(({ node: id, peer }) => ({ id, peer })),
       lastHandOver: group?.leadership.lastTransfer ?? null,
       retention: getRetentionStatus(retention, log),
       clockAlarm: group?.expiry.clockAlarm ?? null,

@@ -27,7 +27,7 @@ export interface FilteredLogOptions {
 export class FilteredLog {
   readonly #options: FilteredLogOptions;
   /** For each open pack, the log index up to which no deletion affects it. */
-  readonly #cleanPacks = new WeakMap<Pack, LogIndex>();
+  readonly #checkedIndexByPack = new WeakMap<Pack, LogIndex>();
 
   constructor(options: FilteredLogOptions) {
     this.#options = options;
@@ -48,15 +48,16 @@ export class FilteredLog {
   }
 
   /**
-   * Opens the pack that holds an entry. Resolves with null if there is none, if it is unreadable, or if it may contain a
-   * deleted trace. The caller must then `read` the entry.
+   * Opens the pack that holds an entry. Resolves with null if there is none, if it is unreadable, or if it may contain
+   * a deleted trace. The caller must then `read` the entry.
    */
   async openPack(index: LogIndex, options?: OpenPackOptions): Promise<Pack | null> {
     const pack = await this.#options.packs.openPack(index, options);
     const { tombstones } = this;
-    if (pack === null || tombstones === null || this.#cleanPacks.get(pack) === tombstones.newestIndex) return pack;
+    if (pack === null || tombstones === null || this.#checkedIndexByPack.get(pack) === tombstones.newestIndex)
+      return pack;
     if (mayHaveDeletedSpans(pack, tombstones)) return null;
-    this.#cleanPacks.set(pack, tombstones.newestIndex);
+    this.#checkedIndexByPack.set(pack, tombstones.newestIndex);
     return pack;
   }
 

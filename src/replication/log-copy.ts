@@ -55,8 +55,8 @@ export async function copyLog(
         });
   async function* generateSegment(): LogCopy['segment'] {
     yield encodeSegmentHeader({ ...segmentBase, clusterId, facts: toStoredMetadata(metadata.current) });
-    let bytes = 0;
-    for (let nextIndex = asIndex(baseIndex + 1); nextIndex <= commit && bytes < targetBytes;) {
+    let sentBytes = 0;
+    for (let nextIndex = asIndex(baseIndex + 1); nextIndex <= commit && sentBytes < targetBytes;) {
       const entries = await readRange(nextIndex, commit).catch((error: unknown) => {
         // These entries have expired in the meantime. The part of the segment that was already sent is valid, and the
         // next request fails with `expired`.
@@ -65,9 +65,9 @@ export async function copyLog(
       });
       if (entries.length === 0) return;
       for (const entry of entries) {
-        const record = encodeEntry(entry);
-        bytes += record.length;
-        yield record;
+        const encodedEntry = encodeEntry(entry);
+        sentBytes += encodedEntry.length;
+        yield encodedEntry;
       }
       nextIndex = asIndex(nextIndex + entries.length);
     }

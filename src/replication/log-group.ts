@@ -133,7 +133,7 @@ export class LogGroup {
   readonly #consumers: readonly LogConsumer[];
   readonly #appendReceiver: AppendReceiver;
   /** The commit index in the hard state when this group started. */
-  readonly #initialCommit: LogIndex;
+  readonly #initialCommitIndex: LogIndex;
   #isShuttingDown = false;
 
   private constructor(context: NodeContext, options: LogGroupOptions, components: ReplicaComponents) {
@@ -150,7 +150,7 @@ export class LogGroup {
     this.unpurgedBlocks = unpurgedBlocks;
     this.history = history;
     this.#consumers = components.consumers;
-    this.#initialCommit = context.hardState.state?.commit ?? emptyLog.index;
+    this.#initialCommitIndex = context.hardState.state?.commit ?? emptyLog.index;
     this.unpurgedLocalBlocks = new UnpurgedBlockTracker({
       platform,
       tombstones: this.tombstones,
@@ -318,7 +318,7 @@ export class LogGroup {
   }
 
   get #isReplayed(): boolean {
-    return this.replica.status.applied >= this.#initialCommit;
+    return this.replica.status.applied >= this.#initialCommitIndex;
   }
 
   /** The reason why this node cannot serve clients with the guarantees of its mode, or null if it can. */

@@ -22,15 +22,15 @@ export class TombstoneTracker implements LogConsumer {
   readonly name = 'list of deleted traces';
   readonly applied = null;
   readonly #options: TombstoneTrackerOptions;
-  readonly #table = new MutableTombstoneSet();
-  #loading: Promise<void> | null = null;
+  readonly #tombstones = new MutableTombstoneSet();
+  #activeLoad: Promise<void> | null = null;
 
   constructor(options: TombstoneTrackerOptions) {
     this.#options = options;
   }
 
   get tombstones(): TombstoneSet {
-    return this.#table;
+    return this.#tombstones;
   }
 
   get #newestIndex(): LogIndex {
@@ -38,42 +38,42 @@ export class TombstoneTracker implements LogConsumer {
   }
 
   get isRebuilding(): boolean {
-    return this.#table.appliedIndex < this.#newestIndex;
+    return this.#tombstones.appliedIndex < this.#newestIndex;
   }
 
   apply({ kind, index, payload }: Entry): void {
-    if (kind !== 'erase' || index <= this.#table.appliedIndex) return;
+    if (kind !== 'erase' || index <= this.#tombstones.appliedIndex) return;
     const record = decodeTombstoneRecord(payload);
     // Apply the record only if it continues the chain, or starts a new one as in a restored cluster. If earlier
     // tombstones are missing, `load` fetches this record together with them.
     const { index: previousIndex } = record.previous;
-    if (previousIndex === this.#table.appliedIndex || previousIndex === emptyLog.index)
-      this.#table.apply({ ...record, index });
+    if (previousIndex === this.#tombstones.appliedIndex || previousIndex === emptyLog.index)
+      this.#tombstones.apply({ ...record, index });
   }
 
   /** Adds the missing tombstones, fetching them if necessary. Called repeatedly until it succeeds. Never rejects. */
   load(): Promise<void> {
-    if (this.#missingState === null) return Promise.resolve();
-    this.#loading ??= this.#load()
+    if (this.#missingJournalHead === null) return Promise.resolve();
+    this.#activeLoad ??= this.#load()
       .catch((error: unknown) => this.#options.logger.debug({}, toError(error).message))
-      .finally(() => (this.#loading = null));
-    return this.#loading;
+      .finally(() => (this.#activeLoad = null));
+    return this.#activeLoad;
   }
 
   /**
    * The newest tombstone if the journal or the in-memory set lacks it, and otherwise null. Other components also load
    * the journal, so it can be ahead of the set.
    */
-  get #missingState(): TombstoneState | null {
+  get #missingJournalHead(): TombstoneState | null {
     const { tombstoneJournal, metadata } = this.#options;
     const { erased: state } = metadata.current;
     return state !== undefined && (this.isRebuilding || !tombstoneJournal.hasLoaded(state)) ? state : null;
   }
 
   async #load(): Promise<void> {
-    for (let state = this.#missingState; state !== null; state = this.#missingState) {
+    for (let state = this.#missingJournalHead; state !== null; state = this.#missingJournalHead) {
       const entries = await this.#options.tombstoneJournal.loadThrough(state);
-      for (const entry of entries) if (entry.index > this.#table.appliedIndex) this.#table.apply(entry);
+      for (const entry of entries) if (entry.index > this.#tombstones.appliedIndex) this.#tombstones.apply(entry);
     }
   }
 
@@ -82,6 +82,6 @@ export class TombstoneTracker implements LogConsumer {
   }
 
   close(): Promise<void> {
-    return this.#loading ?? Promise.resolve();
+    return this.#activeLoad ?? Promise.resolve();
   }
 }

@@ -38,11 +38,13 @@ export class UnpurgedBlockTracker implements LogConsumer {
   readonly #options: UnpurgedBlockTrackerOptions;
   /** A trim or a new base removes nothing from this set, because the index may still list expired blocks. */
   readonly #blocks = new Set<LogIndex>();
-  /** A sorted superset of `#blocks`, or null after an addition. Every aggregation needs the list, and it can be long. */
+  /**
+   * A sorted superset of `#blocks`, or null after an addition. Every aggregation needs the list, and it can be long.
+   */
   #sortedCache: readonly LogIndex[] | null = null;
   /** The newest deletion whose traces have been looked up, or null if none has been since startup. */
   #searchedThrough: LogIndex | null = null;
-  #searching: Promise<void> | null = null;
+  #activeSearch: Promise<void> | null = null;
   /** The search for traces that were purged before startup. */
   #recheck: Promise<void> | null = null;
   #stopped = false;
@@ -101,8 +103,8 @@ export class UnpurgedBlockTracker implements LogConsumer {
   async #searchNewDeletions(): Promise<void> {
     const { tombstones } = this.#options;
     while (!tombstones.isEmpty && (this.#searchedThrough ?? -1) < tombstones.newestIndex) {
-      this.#searching ??= this.#searchOnce().finally(() => (this.#searching = null));
-      await this.#searching;
+      this.#activeSearch ??= this.#searchOnce().finally(() => (this.#activeSearch = null));
+      await this.#activeSearch;
     }
   }
 
@@ -160,6 +162,6 @@ export class UnpurgedBlockTracker implements LogConsumer {
   }
 
   async close(): Promise<void> {
-    await Promise.allSettled([this.#searching, this.#recheck]);
+    await Promise.allSettled([this.#activeSearch, this.#recheck]);
   }
 }

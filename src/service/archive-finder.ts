@@ -56,11 +56,11 @@ export const createArchiveFinder = (
 
 async function* findCandidates(
   context: ArchiveSearchContext & { readonly signal: AbortSignal; readonly initialLimit: number },
-  spans: SpanCondition,
-  time: TimeRangeNs,
+  spanCondition: SpanCondition,
+  timeRange: TimeRangeNs,
 ): AsyncGenerator<TraceIdPage, void, void> {
   const { files, kind = 'spans', tenants, reader, skipped, signal, initialLimit } = context;
-  const ranges = splitTimeRanges(selectFiles(files, kind), time);
+  const ranges = splitTimeRanges(selectFiles(files, kind), timeRange);
   const buildSql = kind === 'records' ? buildRecordSql : buildSpanSql;
   // Report only the upper bound at first. The log may have newer traces, so no file is read until the search reaches
   // that bound.
@@ -69,13 +69,13 @@ async function* findCandidates(
     const batch = selectBatch(ranges, index);
     index += batch.length;
     const nextRangeEndNs = ranges[index]?.toNs ?? null;
-    const fromNs = batch.reduce((earliestNs, range) => minNs(earliestNs, range.fromNs), time.toNs);
+    const fromNs = batch.reduce((earliestNs, range) => minNs(earliestNs, range.fromNs), timeRange.toNs);
     const batchFiles = [...new Set(batch.map(({ file }) => file))];
     let limit = initialLimit;
     let toNs = batch[0]?.toNs ?? null;
     while (toNs !== null) {
       const readableFiles = batchFiles.filter(({ name }) => !skipped.has(toParquetKey(name)));
-      const where = restrictSqlToTenants(buildSql(spans, { fromNs, toNs }), tenants);
+      const where = restrictSqlToTenants(buildSql(spanCondition, { fromNs, toNs }), tenants);
       const result = await reader.findCandidates({ files: readableFiles, where, limit, signal });
       for (const fault of result.skipped) skipped.set(fault.name, fault);
       const candidates = result.traces;
@@ -134,11 +134,11 @@ function splitTimeRanges(files: readonly ArchivedFile[], { fromNs, toNs }: TimeR
  */
 export function estimateArchiveScan(
   files: readonly ArchivedFile[],
-  time: TimeRangeNs,
+  timeRange: TimeRangeNs,
 ): Pick<ArchiveScanEstimate, 'files' | 'bytes'> {
   const ranges = [
-    ...splitTimeRanges(selectFiles(files, 'spans'), time),
-    ...splitTimeRanges(selectFiles(files, 'records'), toRecordTimeRange(time)),
+    ...splitTimeRanges(selectFiles(files, 'spans'), timeRange),
+    ...splitTimeRanges(selectFiles(files, 'records'), toRecordTimeRange(timeRange)),
   ];
   const relevantFiles = new Set(ranges.map(({ file }) => file));
   return { files: relevantFiles.size, bytes: [...relevantFiles].reduce((sum, { bytes }) => sum + bytes, 0) };

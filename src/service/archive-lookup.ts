@@ -148,7 +148,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     const files = liveFiles.filter(({ first }) => first <= page.base);
     if (files.length === 0) return page;
     // A block that has expired from the log counts as expired only if no file has it.
-    const expired = (page.expiredBlocks ?? []).some((block) => !files.some((file) => coversAny(file, [block])));
+    const hasExpiredSpans = (page.expiredBlocks ?? []).some((block) => !files.some((file) => coversAny(file, [block])));
     const candidateFiles = selectCandidateFiles(files, page, lookup);
     // Skip other tenants' copies of traces under a hold: a fault in one would reveal that they hold this trace ID.
     const isSelected = ({ name }: ArchivedFile): boolean =>
@@ -165,7 +165,11 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     };
     const { locations } = traceLocations;
     if (locations.length === 0 && after === null)
-      return { ...page, expired, ...describeGaps(page.trace, { traceLocations, skipped: [], lookup }) };
+      return {
+        ...page,
+        expired: hasExpiredSpans,
+        ...describeMissingSpans(page.trace, { traceLocations, skipped: [], lookup }),
+      };
     uncheckedFiles = null;
     // The cursor must not depend on the kind of content, because a client can change that between pages.
     const cursorFiles = allLocations.locations
@@ -193,8 +197,8 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       trace: pageTrace,
       next,
       isArchived: archivePage.slices.length > 0,
-      ...describeGaps(pageTrace, { traceLocations, skipped: archivePage.skipped, lookup }),
-      expired,
+      ...describeMissingSpans(pageTrace, { traceLocations, skipped: archivePage.skipped, lookup }),
+      expired: hasExpiredSpans,
       release: () => {
         releasePermit();
         page.release();
@@ -238,7 +242,7 @@ async function catchUnindexedFiles(promise: Promise<readonly TraceLocation[]>): 
   }
 }
 
-interface GapInputs {
+interface MissingSpanInputs {
   readonly traceLocations: TraceLocations;
   /** Files that contain the trace according to the archive trace index, but could not be read. */
   readonly skipped: readonly FileFault[];
@@ -246,9 +250,9 @@ interface GapInputs {
 }
 
 /** Marks a page that may lack spans. Throws if `trace` is null, because "not found" might then be wrong. */
-function describeGaps(
+function describeMissingSpans(
   trace: Uint8Array | null,
-  { traceLocations: { uncheckedFiles, error }, skipped, lookup }: GapInputs,
+  { traceLocations: { uncheckedFiles, error }, skipped, lookup }: MissingSpanInputs,
 ): Pick<TraceLookupPage, 'lacksArchive' | 'skippedFiles'> {
   const relevantFileNames = new Set(
     selectFilesWithPossibleSpans(trace, uncheckedFiles, lookup).map(({ name }) => toParquetKey(name)),
@@ -364,7 +368,7 @@ const toCursorPosition = ({ first }: { readonly first: LogIndex }, group: number
   asIndex(first * maxRowGroups + group + 1);
 
 /** Returns the first log index of the file at a position. */
-const toFileFirst = (position: LogIndex): number => Math.floor((position - 1) / maxRowGroups);
+const toFileFirstIndex = (position: LogIndex): number => Math.floor((position - 1) / maxRowGroups);
 
 /**
  * Hashes the names of the files at a position. Returns 0 unless one of them may be the result of a rewrite, because
@@ -372,7 +376,7 @@ const toFileFirst = (position: LogIndex): number => Math.floor((position - 1) / 
  */
 function hashFileNames(position: LogIndex, files: readonly ArchivedFile[]): number {
   const names = files
-    .flatMap(({ first, name }) => (first === toFileFirst(position) ? [name] : []))
+    .flatMap(({ first, name }) => (first === toFileFirstIndex(position) ? [name] : []))
     .filter((name) => parseRevision(name) > 0 || parseHeldTrace(name) !== null);
   return crc32(Buffer.from(names.toSorted().join(' ')));
 }
@@ -387,7 +391,7 @@ function createCursor(position: LogIndex, files: readonly ArchivedFile[]): PageC
  * from their start, which repeats spans instead of skipping them.
  */
 const findResumePosition = ({ index, filesHash = 0 }: PageCursor, files: readonly ArchivedFile[]): number =>
-  filesHash === hashFileNames(index, files) ? index : toFileFirst(index) * maxRowGroups;
+  filesHash === hashFileNames(index, files) ? index : toFileFirstIndex(index) * maxRowGroups;
 
 /** Treats a hung archive like an unreachable one. */
 const withArchiveTimeout = <Result>(promise: Promise<Result>, clock: Clock): Promise<Result> =>

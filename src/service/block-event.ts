@@ -64,7 +64,7 @@ export function* readTraceCounts(
   { index, timeMs }: Entry,
   block: BlockReader,
 ): Generator<void, BlockTraceCounts, void> {
-  const services = new Map<BlockScope, TenantService>();
+  const sourcesByScope = new Map<BlockScope, TenantService>();
   const traces = new Map<string, ServiceSpanCounts[]>();
   // The spans of a trace are adjacent, so its ID is decoded only once.
   let traceCounts: ServiceSpanCounts[] = [];
@@ -77,10 +77,10 @@ export function* readTraceCounts(
       traces.set(traceId, traceCounts);
       lastTraceId = { bytes, offset };
     }
-    let source = services.get(scope);
+    let source = sourcesByScope.get(scope);
     if (source === undefined) {
       source = { tenant: readTenant(scope), service: Buffer.from(readServiceName(scope.resourceBytes)).toString() };
-      services.set(scope, source);
+      sourcesByScope.set(scope, source);
     }
     const { tenant, service } = source;
     let serviceCounts: ServiceSpanCounts | undefined;

@@ -47,7 +47,7 @@ const minBlockWeight = 64;
 /** Caches a value derived from each of the newest blocks, so that a block is decoded once for all subscribers. */
 class RecentBlockCache<Value> {
   readonly #blocks = new Map<LogIndex, { readonly value: Promise<Value>; readonly weight: number }>();
-  #weight = 0;
+  #totalWeight = 0;
 
   /** Calls `load` on a cache miss. */
   getOrLoad(index: LogIndex, { header: { traceCount } }: BlockReader, load: () => Promise<Value>): Promise<Value> {
@@ -56,15 +56,15 @@ class RecentBlockCache<Value> {
     const value = load();
     const weight = Math.max(traceCount, minBlockWeight);
     this.#blocks.set(index, { value, weight });
-    this.#weight += weight;
-    while (this.#weight > limits.eventTracesKept) this.#evictOldest();
+    this.#totalWeight += weight;
+    while (this.#totalWeight > limits.eventTracesKept) this.#evictOldest();
     return value;
   }
 
   /** Evicts by log index, so that a lagging subscriber cannot push out the new blocks that others are about to read. */
   #evictOldest(): void {
     const oldestIndex = asIndex(Math.min(...this.#blocks.keys()));
-    this.#weight -= this.#blocks.get(oldestIndex)?.weight ?? 0;
+    this.#totalWeight -= this.#blocks.get(oldestIndex)?.weight ?? 0;
     this.#blocks.delete(oldestIndex);
   }
 }

@@ -134,18 +134,18 @@ export class IngestBatcher {
   /** The exports that have spans in the open block. */
   #blockExports = new Set<PendingExport>();
   /** How many blocks have no outcome yet. */
-  readonly #inFlightCounts = { regular: 0, overdue: 0 };
+  readonly #inFlightBlockCounts = { regular: 0, overdue: 0 };
   #isBlockOverdue = false;
   #cancelOverdueTimer: (() => void) | null = null;
   /** Tracks the clients of the most recently completed block, which are likely to send again soon. */
-  readonly #batchDelay: BatchDelayEstimator;
+  readonly #delayEstimator: BatchDelayEstimator;
   #cancelBatchDelay: (() => void) | null = null;
   #blockCounter = 0;
-  #isRunning = false;
+  #isProcessingQueue = false;
 
   constructor(options: IngestOptions) {
     this.#options = options;
-    this.#batchDelay = new BatchDelayEstimator(options.clock);
+    this.#delayEstimator = new BatchDelayEstimator(options.clock);
     this.#builder = this.#acquireBuilder();
   }
 
@@ -314,7 +314,7 @@ export class IngestBatcher {
         },
       };
       this.#queue.push(pendingExport);
-      this.#batchDelay.recordArrival();
+      this.#delayEstimator.recordArrival();
       void this.#processQueue();
     });
   }
@@ -337,8 +337,8 @@ export class IngestBatcher {
   }
 
   async #processQueue(): Promise<void> {
-    if (this.#isRunning) return;
-    this.#isRunning = true;
+    if (this.#isProcessingQueue) return;
+    this.#isProcessingQueue = true;
     for (let turn = 0; turn < batchingTurns; turn += 1) await this.#options.executor.nextTurn();
     for (;;) {
       for (let addedExportCount = 0; addedExportCount < exportsPerTurn && this.#canStartBlock; addedExportCount += 1) {
@@ -347,14 +347,14 @@ export class IngestBatcher {
         this.#addToBlock(pendingExport);
         if (pendingExport.addedSpanCount === pendingExport.walked.spanCount) this.#queue.remove(pendingExport);
       }
-      const { regular, overdue } = this.#inFlightCounts;
+      const { regular, overdue } = this.#inFlightBlockCounts;
       if (regular === 0 && !this.#shouldWaitForClients()) this.#flushBlock();
       else if (this.#isBlockOverdue && overdue < limits.overdueBlocksInFlightMax) this.#flushBlock('overdue');
       else this.#startOverdueTimer();
       if (this.#queue.length === 0 || !this.#canStartBlock) break;
       await this.#options.executor.nextTurn();
     }
-    this.#isRunning = false;
+    this.#isProcessingQueue = false;
   }
 
   /**
@@ -362,7 +362,7 @@ export class IngestBatcher {
    * wait.
    */
   #shouldWaitForClients(): boolean {
-    const { waitMs } = this.#batchDelay;
+    const { remainingWaitMs: waitMs } = this.#delayEstimator;
     if (waitMs === 0 || this.#builder.isEmpty || this.#builder.rawBytes >= limits.sharedBytesTarget) return false;
     this.#cancelBatchDelay ??= this.#options.clock.after(waitMs, () => {
       this.#cancelBatchDelay = null;
@@ -380,7 +380,7 @@ export class IngestBatcher {
   }
 
   get #canStartBlock(): boolean {
-    return this.#inFlightCounts.regular < limits.blocksInFlightMax;
+    return this.#inFlightBlockCounts.regular < limits.blocksInFlightMax;
   }
 
   #addToBlock(pendingExport: PendingExport): void {
@@ -408,11 +408,11 @@ export class IngestBatcher {
     const exports = this.#blockExports;
     this.#builder = this.#acquireBuilder();
     this.#blockExports = new Set();
-    this.#inFlightCounts[kind] += 1;
+    this.#inFlightBlockCounts[kind] += 1;
     void this.#sealAndPropose(builder).then((outcome) => {
-      this.#inFlightCounts[kind] -= 1;
+      this.#inFlightBlockCounts[kind] -= 1;
       for (const pendingExport of exports) this.#recordOutcome(pendingExport, outcome);
-      this.#batchDelay.recordAcknowledged(exports.size);
+      this.#delayEstimator.recordAcknowledged(exports.size);
       void this.#processQueue();
     });
   }

@@ -313,11 +313,11 @@ class TraceLookup {
     const entries: (Entry | Pack)[] = [];
     let bytes = 0;
     for (let index = this.#visitedBlockCount; index < end && bytes < maxBatchBytes; index += readConcurrency) {
-      const loadedEntries = await Promise.all(
+      const loadedSources = await Promise.all(
         blocks.slice(index, Math.min(index + readConcurrency, end)).map((block) => block.read()),
       );
-      entries.push(...loadedEntries);
-      bytes += loadedEntries.reduce(
+      entries.push(...loadedSources);
+      bytes += loadedSources.reduce(
         (sum, source) => sum + (source instanceof Pack ? source.sizes.bytes : source.payload.length),
         0,
       );

@@ -50,12 +50,12 @@ function decodeLocalEnds(token: string): LocalBlockId[] | null {
 export function decodePageToken({ query, after }: { query: Query; after: string | null }): SearchContinuation | null {
   if (after === null) return null;
   const text = Buffer.from(after, 'base64url').toString('latin1');
-  const [, hash, lastIndex, fromNs = '', toNs = '', rankNs = '', traceId = '', scanToNs = '', operands = ''] =
+  const [, queryHash, lastIndex, fromNs = '', toNs = '', rankNs = '', traceId = '', scanToNs = '', operands = ''] =
     /^1 (\d{1,10}) (\d{1,15}) (\d{1,20}) (\d{1,20}) (\d{1,20}) ([\da-f]{32})? (\d{1,20}) ((?:\d{1,4}(?:\.\d{1,4})*)?)$/.exec(
       text,
     ) ?? [];
-  if (hash === undefined) throw createInvalidTokenError();
-  if (Number(hash) !== hashQuery(query))
+  if (queryHash === undefined) throw createInvalidTokenError();
+  if (Number(queryHash) !== hashQuery(query))
     throw badRequest(
       'the `after` cursor belongs to a different query: omit it, or repeat the query from the previous page',
     );

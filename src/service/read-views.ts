@@ -203,8 +203,8 @@ async function waitForLocalBlocks(
   ends: readonly LocalBlockId[],
 ): Promise<void> {
   const hasBlocks = (): boolean => {
-    const ownEnds = localWrites.readSource?.localLog.newestBlockIds ?? [];
-    return ends.every((end) => isWithinEnds(end, ownEnds) || metadata.hasApplied(end));
+    const localLogEnds = localWrites.readSource?.localLog.newestBlockIds ?? [];
+    return ends.every((end) => isWithinEnds(end, localLogEnds) || metadata.hasApplied(end));
   };
   const isReady = await waitUntil(clock, hasBlocks, {
     deadlineMs: Math.min(deadlineMs, clock.monotonicMs() + replicationWaitMs),

@@ -85,13 +85,13 @@ async function resolveCallees(
   const discardIfOutdated = (callees: readonly Callee[] | undefined): readonly Callee[] | undefined =>
     shouldValidateCache && callees?.some(isAbsent) === true ? undefined : callees;
   const entries = dependencies.map((dependency) => {
-    const spans = buildDependencyCondition(dependency);
+    const spanCondition = buildDependencyCondition(dependency);
     const activeHours = listActiveRanges(dependency, steps);
-    const dependencyKey = formatQuery({ traces: { kind: 'some', spans }, lastMs: null });
+    const dependencyKey = formatQuery({ traces: { kind: 'some', spans: spanCondition }, lastMs: null });
     return {
       dependency,
       dependencyKey,
-      calls: { spans, hours: activeHours },
+      calls: { spans: spanCondition, hours: activeHours },
       callees: hasExactBackends(dependency)
         ? dependency.backends
         : discardIfOutdated(calleeResolver.getCached(dependencyKey, activeHours, visibility)),

@@ -101,12 +101,12 @@ export function variants<Tag extends string, Schema extends Kinds, Common extend
   kinds: Schema,
   common = {} as Common,
 ): Reader<Variants<Tag, Schema, Common>> {
-  const shapes = new Map<unknown, Reader<unknown>>(
+  const readersByKind = new Map<unknown, Reader<unknown>>(
     Object.entries(kinds).map(([kind, readers]) => [kind, shape({ ...common, [tag]: () => kind, ...readers })]),
   );
   return (value) => {
     const kind = toMap(value).get(tag);
-    const read = shapes.get(kind);
+    const read = readersByKind.get(kind);
     if (read === undefined) throw new ShapeError(`has an unknown ${tag} (${describeValue(kind)})`);
     return read(value) as Variants<Tag, Schema, Common>;
   };

@@ -178,8 +178,8 @@ class SuffixFilter {
   }
 
   #setBit(suffix: number): void {
-    const word = (suffix >>> 5) & (this.#bits.length - 1);
-    this.#bits[word] = (this.#bits[word] as number) | (1 << (suffix & 31));
+    const wordIndex = (suffix >>> 5) & (this.#bits.length - 1);
+    this.#bits[wordIndex] = (this.#bits[wordIndex] as number) | (1 << (suffix & 31));
   }
 
   mayContain(traceId: Uint8Array, offset: number): boolean {

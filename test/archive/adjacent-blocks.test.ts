@@ -70,7 +70,7 @@ class FakeLeader {
       clock: { monotonicMs: () => 0 },
       index: { windows },
       getSavedBytes: () => 0,
-      initialLastIndex: asIndex(0),
+      lastIndexAtStartup: asIndex(0),
       hasPackingBacklog: () => false,
       log: { readRange: read },
       replica: {

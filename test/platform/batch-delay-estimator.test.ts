@@ -20,7 +20,7 @@ function setUp() {
   const measureWaitMs = (): number => {
     estimator.recordAcknowledged(2);
     estimator.recordArrival();
-    const { waitMs: ms } = estimator;
+    const { remainingWaitMs: ms } = estimator;
     estimator.recordArrival();
     return ms;
   };
@@ -29,15 +29,15 @@ function setUp() {
 
 test('a single sender never waits, and the arrival of the last sender ends the wait', () => {
   const { estimator } = setUp();
-  expect(estimator.waitMs).toBe(0);
+  expect(estimator.remainingWaitMs).toBe(0);
   estimator.recordAcknowledged(1);
   estimator.recordArrival();
-  expect(estimator.waitMs).toBe(0);
+  expect(estimator.remainingWaitMs).toBe(0);
   estimator.recordAcknowledged(2);
   estimator.recordArrival();
-  expect(estimator.waitMs).toBe(minWaitMs);
+  expect(estimator.remainingWaitMs).toBe(minWaitMs);
   estimator.recordArrival();
-  expect(estimator.waitMs).toBe(0);
+  expect(estimator.remainingWaitMs).toBe(0);
 });
 
 test('waits twice as long as the senders recently took to send again, within bounds', () => {
@@ -48,7 +48,7 @@ test('waits twice as long as the senders recently took to send again, within bou
   estimator.recordAcknowledged(2);
   time.nowMs += 2;
   estimator.recordArrival();
-  expect(estimator.waitMs).toBe(8);
+  expect(estimator.remainingWaitMs).toBe(8);
   sendAgainAfter(maxWaitMs);
   expect(measureWaitMs()).toBe(maxWaitMs);
 });

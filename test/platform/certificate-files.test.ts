@@ -72,7 +72,7 @@ test.each([
 
 test('keeps the current certificate if its replacement has expired', async () => {
   const files = await open();
-  const { expiresMs } = files;
+  const { expiresAtMs: expiresMs } = files;
   writeCertificates(
     directory,
     await authority.issueNodeCertificate('n1', { validity: expiredValidity }),
@@ -80,7 +80,7 @@ test('keeps the current certificate if its replacement has expired', async () =>
   );
   await files.reload();
   expect(lines).toEqual([expect.stringMatching(/keeping the previous ones: tls\.crt has expired/)]);
-  expect(files.expiresMs).toBe(expiresMs);
+  expect(files.expiresAtMs).toBe(expiresMs);
 });
 
 test('reports no error if the key and the certificate are replaced one at a time', async () => {

@@ -81,8 +81,8 @@ export class FaultAtlas {
   }
 
   /**
-   * Returns whether `node` may lose its copy of an old committed entry, along with the rest of its pack. Two other voters
-   * must have intact copies.
+   * Returns whether `node` may lose its copy of an old committed entry, along with the rest of its pack. Two other
+   * voters must have intact copies.
    */
   canLoseEntry(node: SimNode, index: number): boolean {
     const pack = node.view.packs.find(asIndex(index));

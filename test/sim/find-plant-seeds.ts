@@ -1,6 +1,6 @@
 /**
- * `make plant-seeds`: finds a seed that catches each planted bug, and records it in plant-seeds.json. A recorded seed is
- * kept while it still catches its bug. A new seed counts only if it passes without the bug. Progress is saved after
+ * `make plant-seeds`: finds a seed that catches each planted bug, and records it in plant-seeds.json. A recorded seed
+ * is kept while it still catches its bug. A new seed counts only if it passes without the bug. Progress is saved after
  * each bug, so the search can be interrupted.
  */
 import { writeFileSync } from 'node:fs';

@@ -175,7 +175,9 @@ export class InvariantChecker {
     }
   }
 
-  /** Returns whether a fault has corrupted this committed entry, which the node cannot know until it reads the entry. */
+  /**
+   * Returns whether a fault has corrupted this committed entry, which the node cannot know until it reads the entry.
+   */
   #isHole(node: NodeId, index: LogIndex): boolean {
     return this.#holes.has(`${node} ${index}`) && this.#disks.get(node)?.entry(index) === null;
   }
@@ -221,8 +223,8 @@ export class InvariantChecker {
   }
 
   /**
-   * Finds spans and log records by the protobuf tag and length of their span IDs, independently of the product's parser.
-   * Simulated frames are not compressed.
+   * Finds spans and log records by the protobuf tag and length of their span IDs, independently of the product's
+   * parser. Simulated frames are not compressed.
    */
   #indexSpans({ index, payload }: Entry): void {
     const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
@@ -305,8 +307,8 @@ export class InvariantChecker {
   }
 
   /**
-   * A leader may send timeout-now only to a replica that has the leader's whole log on disk. If the leader is stale, the
-   * replica may since have trimmed its log beyond the leader's last entry.
+   * A leader may send timeout-now only to a replica that has the leader's whole log on disk. If the leader is stale,
+   * the replica may since have trimmed its log beyond the leader's last entry.
    */
   #checkTimeoutNow(
     description: string,

@@ -738,8 +738,8 @@ class Simulation {
   }
 
   /**
-   * Returns the current process of a node, or null if the node is no longer a member. Waits for the restart if a delayed
-   * write failure has stopped the node (see `Nemesis.onStoppedByWriteFailure`).
+   * Returns the current process of a node, or null if the node is no longer a member. Waits for the restart if a
+   * delayed write failure has stopped the node (see `Nemesis.onStoppedByWriteFailure`).
    */
   async #awaitTarget(node: SimNode): Promise<ClientTarget | null> {
     const isSettled = (): boolean =>

@@ -1,7 +1,7 @@
 /**
  * Spreads the simulated traces across tenants that reuse each other's trace IDs. Outside the default tenant, a span ID
- * starts with the name of its tenant. The checkers can therefore tell from raw bytes to which tenant a span or log record
- * was sent, independently of what the node has recorded.
+ * starts with the name of its tenant. The checkers can therefore tell from raw bytes to which tenant a span or log
+ * record was sent, independently of what the node has recorded.
  */
 import { defaultTenant } from '../../src/common/tenants.ts';
 import type { NodeReadApi, TraceStore } from '../../src/service/trace-store.ts';

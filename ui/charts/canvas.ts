@@ -9,15 +9,15 @@ export function prepareCanvas(canvas: HTMLCanvasElement): {
   height: number;
 } {
   const { clientWidth: width, clientHeight: height } = canvas;
-  const ratio = devicePixelRatio;
-  const [pixelWidth, pixelHeight] = [Math.round(width * ratio), Math.round(height * ratio)];
+  const pixelRatio = devicePixelRatio;
+  const [pixelWidth, pixelHeight] = [Math.round(width * pixelRatio), Math.round(height * pixelRatio)];
   const ctx = canvas.getContext('2d');
   if (ctx === null) throw new Error('this browser has no canvas');
   if (canvas.width !== pixelWidth || canvas.height !== pixelHeight) {
     canvas.width = pixelWidth;
     canvas.height = pixelHeight;
   }
-  ctx.setTransform(ratio, 0, 0, ratio, 0, 0);
+  ctx.setTransform(pixelRatio, 0, 0, pixelRatio, 0, 0);
   ctx.clearRect(0, 0, width, height);
   return { ctx, width, height };
 }

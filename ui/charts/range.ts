@@ -42,10 +42,10 @@ const longStepsNs = [
  * Rounds up to a natural tick interval: one of `longStepsNs`, or 1, 2 or 5 times a power of ten of nanoseconds or days.
  */
 function roundStep(minStepNs: number): number {
-  const longStep = minStepNs <= 5e9 ? undefined : longStepsNs.find((step) => step >= minStepNs);
-  if (longStep !== undefined) return longStep;
-  const unit = minStepNs > 5e9 ? dayNs : 1;
-  const power = unit * 10 ** Math.floor(Math.log10(minStepNs / unit));
+  const longStepNs = minStepNs <= 5e9 ? undefined : longStepsNs.find((step) => step >= minStepNs);
+  if (longStepNs !== undefined) return longStepNs;
+  const unitNs = minStepNs > 5e9 ? dayNs : 1;
+  const power = unitNs * 10 ** Math.floor(Math.log10(minStepNs / unitNs));
   return power * ([1, 2, 5, 10].find((factor) => factor * power >= minStepNs) ?? 10);
 }
 

@@ -25,25 +25,25 @@ export function useSuggestions(getInput: () => HTMLInputElement | null, isEnable
   const [list, setList] = useState<readonly Suggestion[]>([]);
   const [selectedIndex, setSelectedIndex] = useState(-1);
   const word = useRef<PartialWord>({ from: 0, text: '' });
-  const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
+  const debounceTimer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
   const generation = useRef(0);
   /** Whether Tab was pressed before the suggestions arrived. */
   const isTabPending = useRef(false);
   const close = (): void => {
     generation.current += 1;
-    clearTimeout(timer.current);
-    timer.current = undefined;
+    clearTimeout(debounceTimer.current);
+    debounceTimer.current = undefined;
     isTabPending.current = false;
     setList([]);
     setSelectedIndex(-1);
   };
   const refresh = (): void => {
-    clearTimeout(timer.current);
+    clearTimeout(debounceTimer.current);
     if (!isEnabled) return;
     generation.current += 1;
     isTabPending.current = false;
     const requestGeneration = generation.current;
-    timer.current = setTimeout(() => {
+    debounceTimer.current = setTimeout(() => {
       const input = getInput();
       if (input === null) return;
       const currentWord = getWordBeforeCaret(input.value, input.selectionStart ?? input.value.length);
@@ -52,7 +52,7 @@ export function useSuggestions(getInput: () => HTMLInputElement | null, isEnable
         .catch(() => [])
         .then((suggestions) => {
           if (requestGeneration !== generation.current) return;
-          timer.current = undefined;
+          debounceTimer.current = undefined;
           word.current = currentWord;
           setList(suggestions);
           setSelectedIndex(-1);
@@ -72,7 +72,7 @@ export function useSuggestions(getInput: () => HTMLInputElement | null, isEnable
     refresh();
   };
   const handleKey = (key: string): boolean => {
-    if (key === 'Tab' && timer.current !== undefined && isCaretInWord(getInput())) {
+    if (key === 'Tab' && debounceTimer.current !== undefined && isCaretInWord(getInput())) {
       isTabPending.current = true;
       return true;
     }

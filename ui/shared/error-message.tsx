@@ -19,23 +19,23 @@ export function ErrorMessage({ error, retry }: { readonly error: unknown; readon
   // The shell prompts for credentials (shell/auth-banner.tsx).
   if (code === 'unauthenticated')
     return <p class="quiet">{getSignInLink() === null ? 'Enter a token' : 'Sign in'} above to view this page.</p>;
-  const isStale = currentLocation.value.parameters['consistency'] === 'stale';
+  const allowsStaleReads = currentLocation.value.parameters['consistency'] === 'stale';
   // Loss of quorum is a cluster state rather than a failure, so it is shown as a warning.
   const severity = noQuorumCodes.includes(code) ? 'warn' : 'error';
-  const links =
+  const peerLinks =
     code === 'no-answer' && clusterStatus.value !== null
       ? getPeerLinks(clusterStatus.value, currentLocation.value)
       : [];
   return (
     <p class={`notice ${severity}`} role="alert">
       <InlineCodeText text={capitalize(getErrorMessage(error))} />{' '}
-      {links.length === 0 ? null : (
+      {peerLinks.length === 0 ? null : (
         <>
-          You can also continue on <PeerLinks links={links} />.{' '}
+          You can also continue on <PeerLinks links={peerLinks} />.{' '}
         </>
       )}
       {retry === undefined || permanentErrorCodes.includes(code) ? null : <button onClick={retry}>Retry</button>}{' '}
-      {noQuorumCodes.includes(code) && !isStale ? (
+      {noQuorumCodes.includes(code) && !allowsStaleReads ? (
         <button onClick={() => replaceParameters({ consistency: 'stale' })}>Show local data</button>
       ) : null}
     </p>

@@ -4,30 +4,30 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 
 export function Menu({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
-  const menu = useRef<HTMLDetailsElement>(null);
+  const menuRef = useRef<HTMLDetailsElement>(null);
   useEffect(() => {
     const controller = new AbortController();
     document.addEventListener(
       'pointerdown',
       ({ target }) => {
-        if (target instanceof Node && menu.current?.contains(target) === false) closeMenu(menu.current);
+        if (target instanceof Node && menuRef.current?.contains(target) === false) closeMenu(menuRef.current);
       },
       controller,
     );
     document.addEventListener(
       'keydown',
       (event) => {
-        if (event.key !== 'Escape' || menu.current?.open !== true) return;
+        if (event.key !== 'Escape' || menuRef.current?.open !== true) return;
         event.preventDefault();
-        closeMenu(menu.current);
-        menu.current.querySelector('summary')?.focus();
+        closeMenu(menuRef.current);
+        menuRef.current.querySelector('summary')?.focus();
       },
       controller,
     );
     return () => controller.abort();
   }, []);
   return (
-    <details ref={menu} class="menu">
+    <details ref={menuRef} class="menu">
       <summary class="button">{label}</summary>
       <div>{children}</div>
     </details>

@@ -112,7 +112,7 @@ export function Shell() {
         )}
       </main>
       <HelpDialog>
-        <LogsSetting />
+        <LogUrlSetting />
       </HelpDialog>
       <div role="status">{toastMessage.value === '' ? null : <div class="toast">{toastMessage.value}</div>}</div>
     </>
@@ -130,7 +130,7 @@ function matchRoute(path: string): { readonly route: UiRoute; readonly parameter
 const sampleLogFields = { traceId: '', spanId: '', service: '', startMs: 0, endMs: 0 };
 
 /** Input for the URL template of a span's logs. */
-function LogsSetting() {
+function LogUrlSetting() {
   const { logs } = settings.value;
   const isInvalid = logs !== '' && buildLogLink(logs, sampleLogFields) === null;
   return (

@@ -16,9 +16,9 @@ export function TenantSwitcher() {
   if (!canSelectAny && tenants.length < 2) return null;
   // Without a selection, a user with several tenants reads all of them.
   const canReadAll = selected.length > 1;
-  const current = getTenant() ?? (canReadAll ? null : formatTenantHeader(selected));
+  const currentTenant = getTenant() ?? (canReadAll ? null : formatTenantHeader(selected));
   const typedName = typedText.trim();
-  const names = [...new Set(canSelectAny ? [defaultTenant, ...tenants, current ?? defaultTenant] : tenants)];
+  const names = [...new Set(canSelectAny ? [defaultTenant, ...tenants, currentTenant ?? defaultTenant] : tenants)];
   const matches = names.filter((name) => name.toLowerCase().includes(typedName.toLowerCase()));
   const isInvalid = canSelectAny && typedName !== '' && !typedName.split('|').every(isTenantName);
   const submit = (event: Event): void => {
@@ -29,7 +29,7 @@ export function TenantSwitcher() {
   const renderItem = (tenant: string | null) => (
     <MenuItem key={tenant} onSelect={() => switchTenant(tenant)}>
       {tenant ?? 'All tenants'}
-      {tenant === current ? (
+      {tenant === currentTenant ? (
         <span role="img" aria-label="(selected)">
           ✓
         </span>
@@ -37,8 +37,8 @@ export function TenantSwitcher() {
     </MenuItem>
   );
   return (
-    <div class="tenant-switcher" role="group" aria-label="Tenant" title={current ?? undefined}>
-      <Menu label={current === null ? 'All tenants' : `Tenant: ${current}`}>
+    <div class="tenant-switcher" role="group" aria-label="Tenant" title={currentTenant ?? undefined}>
+      <Menu label={currentTenant === null ? 'All tenants' : `Tenant: ${currentTenant}`}>
         {canSelectAny || names.length > maxUnfilteredTenants ? (
           <form onSubmit={submit}>
             <input

@@ -26,12 +26,13 @@ export function findFailureCause(trace: Trace, columns: SpanColumnTable): Failur
  */
 function findDeepestFailure(trace: Trace, startSpan: number): number {
   const { isError, descendantErrors } = trace;
-  const rank = (span: number): number => (isError[span] === 1 ? 2 : (descendantErrors[span] as number) > 0 ? 1 : 0);
+  const rankFailure = (span: number): number =>
+    isError[span] === 1 ? 2 : (descendantErrors[span] as number) > 0 ? 1 : 0;
   let deepestFailedSpan = startSpan;
   for (let currentSpan = startSpan; ;) {
     let nextSpan = noIndex;
     for (const child of iterateChildren(trace, currentSpan)) {
-      const rankDifference = rank(child) - (nextSpan === noIndex ? 0 : rank(nextSpan));
+      const rankDifference = rankFailure(child) - (nextSpan === noIndex ? 0 : rankFailure(nextSpan));
       if (
         rankDifference > 0 ||
         (rankDifference === 0 && nextSpan !== noIndex && getEndNs(trace, child) > getEndNs(trace, nextSpan))

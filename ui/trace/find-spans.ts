@@ -90,10 +90,13 @@ function containsIgnoreCase(substring: Uint8Array, bytes: Uint8Array, start: num
   for (let offset = start; offset <= lastOffset; offset += 1) {
     const byte = bytes[offset];
     if (byte !== firstByte && byte !== firstByteUpper) continue;
-    let length = 1;
-    while (length < substring.length && toLowerAscii(bytes[offset + length] as number) === substring[length])
-      length += 1;
-    if (length === substring.length) return true;
+    let matchedLength = 1;
+    while (
+      matchedLength < substring.length &&
+      toLowerAscii(bytes[offset + matchedLength] as number) === substring[matchedLength]
+    )
+      matchedLength += 1;
+    if (matchedLength === substring.length) return true;
   }
   return false;
 }

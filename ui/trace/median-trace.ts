@@ -45,8 +45,8 @@ export async function findMedianTrace(
   api = createApi(root),
 ): Promise<MedianTrace | null> {
   const bucketCounts: number[] = [];
-  for (const step of (await api.count()).durations)
-    for (const [bucket, count] of step.entries()) bucketCounts[bucket] = (bucketCounts[bucket] ?? 0) + count;
+  for (const stepCounts of (await api.count()).durations)
+    for (const [bucket, count] of stepCounts.entries()) bucketCounts[bucket] = (bucketCounts[bucket] ?? 0) + count;
   const excludedBucket =
     excludedTrace.durationNs === null ? -1 : Math.max(0, Math.ceil(Math.log2(excludedTrace.durationNs)));
   if ((bucketCounts[excludedBucket] ?? 0) > 0) bucketCounts[excludedBucket] = (bucketCounts[excludedBucket] ?? 0) - 1;

@@ -28,12 +28,12 @@ export function rasterizeTrace(trace: Trace, width: number, maxLevels: number): 
   const cells = new Uint32Array(width * levelCount);
   const errors = new Uint8Array(width);
   /** Union-find pointers to the next free cell of the same level. Each level ends with a sentinel cell. */
-  const freeLinks = Uint32Array.from({ length: (width + 1) * levelCount }, (_, index) => index);
+  const nextFreeCell = Uint32Array.from({ length: (width + 1) * levelCount }, (_, index) => index);
   const findNextFreeCell = (startIndex: number): number => {
     let index = startIndex;
-    while (freeLinks[index] !== index) {
-      freeLinks[index] = freeLinks[freeLinks[index] as number] as number;
-      index = freeLinks[index] as number;
+    while (nextFreeCell[index] !== index) {
+      nextFreeCell[index] = nextFreeCell[nextFreeCell[index] as number] as number;
+      index = nextFreeCell[index] as number;
     }
     return index;
   };
@@ -53,7 +53,7 @@ export function rasterizeTrace(trace: Trace, width: number, maxLevels: number): 
     ) {
       // `cells` has no sentinels, so subtract one for each preceding level.
       cells[index - level] = (service[span] as number) + 1;
-      freeLinks[index] = index + 1;
+      nextFreeCell[index] = index + 1;
     }
   }
   return { width, levelCount, service: cells, errors };
@@ -144,6 +144,6 @@ function drawCells(
       startColumn = endColumn;
     }
   ctx.fillStyle = palette.error;
-  for (let index = 0; index < width; index += 1)
-    if (errors[index] === 1) ctx.fillRect(index - 0.5, height - errorMarkerHeightPx, 2, errorMarkerHeightPx);
+  for (let column = 0; column < width; column += 1)
+    if (errors[column] === 1) ctx.fillRect(column - 0.5, height - errorMarkerHeightPx, 2, errorMarkerHeightPx);
 }

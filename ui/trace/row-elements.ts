@@ -70,9 +70,9 @@ export class RowElementPool {
   }
 
   #createElement(): RowElement {
-    const createSpanElement = (name: string): HTMLElement => {
+    const createSpanElement = (className: string): HTMLElement => {
       const element = document.createElement('span');
-      element.className = name;
+      element.className = className;
       // The text node is reused for every row.
       element.append('');
       return element;

@@ -76,21 +76,21 @@ class SiblingGrouper {
     const countByOperation = this.#countByOperation;
     const nextSlotByOperation = this.#nextSlotByOperation;
     const { members } = this;
-    const calls: number[] = [];
-    for (const call of iterateChildren(this.#trace, span))
-      if (visible === null || visible[call] === 1) calls.push(call);
-    if (!isGrouped || calls.length < minGroupSize)
-      return calls.map((call) => ({ firstMember: members.push(call) - 1, size: 1 }));
-    for (const call of calls) {
-      const operationId = operation[call] as number;
+    const children: number[] = [];
+    for (const child of iterateChildren(this.#trace, span))
+      if (visible === null || visible[child] === 1) children.push(child);
+    if (!isGrouped || children.length < minGroupSize)
+      return children.map((child) => ({ firstMember: members.push(child) - 1, size: 1 }));
+    for (const child of children) {
+      const operationId = operation[child] as number;
       countByOperation[operationId] = (countByOperation[operationId] as number) + 1;
     }
     const entries: RowEntry[] = [];
-    for (const call of calls) {
-      const operationId = operation[call] as number;
+    for (const child of children) {
+      const operationId = operation[child] as number;
       const size = countByOperation[operationId] as number;
-      if (size < minGroupSize || this.#trace.isPlaceholder[call] === 1) {
-        entries.push({ firstMember: members.push(call) - 1, size: 1 });
+      if (size < minGroupSize || this.#trace.isPlaceholder[child] === 1) {
+        entries.push({ firstMember: members.push(child) - 1, size: 1 });
         continue;
       }
       if (nextSlotByOperation[operationId] === noIndex) {
@@ -99,11 +99,11 @@ class SiblingGrouper {
         members.length += size;
       }
       const slot = nextSlotByOperation[operationId] as number;
-      members[slot] = call;
+      members[slot] = child;
       nextSlotByOperation[operationId] = slot + 1;
     }
-    for (const call of calls) {
-      const operationId = operation[call] as number;
+    for (const child of children) {
+      const operationId = operation[child] as number;
       countByOperation[operationId] = 0;
       nextSlotByOperation[operationId] = noIndex;
     }
@@ -127,19 +127,19 @@ export function buildRows(trace: Trace, expansion: ExpansionState): TraceRows {
     for (const entry of entries.toReversed()) stack.push({ entry, depth: rowDepth, parent: parentRow });
   };
   const hasVisibleChildren = (parentSpan: number): boolean => {
-    for (const call of iterateChildren(trace, parentSpan)) if (visible === null || visible[call] === 1) return true;
+    for (const child of iterateChildren(trace, parentSpan)) if (visible === null || visible[child] === 1) return true;
     return false;
   };
   const gapsBySpan = Map.groupBy(expansion.gaps ?? [], (gap) => gap.span);
   const gaps = new Map<number, UntracedGap>();
   /** Returns the children of a span and the gaps between them, in start order. */
   const getChildEntries = (parentSpan: number): readonly RowEntry[] => {
-    const calls = grouper.groupChildren(parentSpan);
+    const entries = grouper.groupChildren(parentSpan);
     const spanGaps = gapsBySpan.get(parentSpan);
-    if (spanGaps === undefined) return calls;
+    if (spanGaps === undefined) return entries;
     const getStartNs = ({ firstMember: memberIndex, gap }: RowEntry): number =>
       gap?.fromNs ?? (trace.startNs[members[memberIndex] as number] as number);
-    return [...calls, ...spanGaps.map((gap) => ({ firstMember: 0, size: 0, gap }))].sort(
+    return [...entries, ...spanGaps.map((gap) => ({ firstMember: 0, size: 0, gap }))].sort(
       (a, b) => getStartNs(a) - getStartNs(b),
     );
   };
@@ -238,7 +238,7 @@ export function pickRows(rows: TraceRows, selectedRows: readonly number[]): Trac
 }
 
 /** Returns a mask of the matching spans and their ancestors. */
-export function withAncestors(trace: Trace, predicate: (span: number) => boolean): Uint8Array {
+export function maskWithAncestors(trace: Trace, predicate: (span: number) => boolean): Uint8Array {
   const isVisible = new Uint8Array(trace.count);
   for (let span = 0; span < trace.count; span += 1)
     if (predicate(span))

@@ -1,5 +1,5 @@
 /** Saves a trace as a self-contained HTML file: the viewer from ui/saved with the trace embedded. It works offline. */
-import page from '../saved/saved.tsx?page';
+import viewerHtml from '../saved/saved.tsx?page';
 import { currentLocation } from '../router.ts';
 import { saveFile } from '../shared/save-file.ts';
 import { getNodeUrl } from '../proxy-path.ts';
@@ -23,7 +23,7 @@ export async function saveTrace(traceId: string, { trace, source }: AnalyzedTrac
   };
   const root = findMainRoot(trace);
   const name = root === noIndex ? '' : getSpanName(trace, root);
-  saveFile(`${name} ${traceId.slice(0, 8)}.html`, 'text/html', embedTrace(page, savedTrace));
+  saveFile(`${name} ${traceId.slice(0, 8)}.html`, 'text/html', embedTrace(viewerHtml, savedTrace));
 }
 
 function encodeBase64(blob: Blob): Promise<string> {

@@ -25,7 +25,7 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
   const { trace } = loaded;
   const root = findMainRoot(trace);
   const canDelete = useCanDelete();
-  const [isDeleting, setIsDeleting] = useState(false);
+  const [isDialogOpen, setIsDialogOpen] = useState(false);
   const openRelatedTrace = async (relation: 'earlier' | 'later' | 'median'): Promise<void> => {
     if (root === noIndex || trace.isOrphan[root] === 1)
       return showToast('Cannot find related traces, because the root span is missing.');
@@ -77,13 +77,15 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
         {canDelete && loaded.isComplete ? (
           <>
             <hr />
-            <MenuItem isDestructive onSelect={() => setIsDeleting(true)}>
+            <MenuItem isDestructive onSelect={() => setIsDialogOpen(true)}>
               Delete trace…
             </MenuItem>
           </>
         ) : null}
       </Menu>
-      {isDeleting ? <DeleteDialog traceId={id} spanCount={trace.spanCount} close={() => setIsDeleting(false)} /> : null}
+      {isDialogOpen ? (
+        <DeleteDialog traceId={id} spanCount={trace.spanCount} close={() => setIsDialogOpen(false)} />
+      ) : null}
     </div>
   );
 }

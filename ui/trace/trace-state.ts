@@ -20,7 +20,7 @@ import {
   getRowSpans,
   type TraceRows,
   buildRows,
-  withAncestors,
+  maskWithAncestors,
 } from './rows.ts';
 import { type SubtreeExtents, computeSubtreeExtents, overlapsRange, filterRowsByRange } from './range-filter.ts';
 import { getEndNs, noIndex, getSpanId, findSpanById } from './trace.ts';
@@ -104,7 +104,7 @@ export class TraceState {
   readonly range = computed(() => this.#pendingZoom.value ?? this.#urlRange.value);
   readonly isZoomed = computed(() => getRangeLength(this.range.value) < getRangeLength(this.fullRange));
 
-  readonly #extents = computed((): SubtreeExtents | null => {
+  readonly #subtreeExtents = computed((): SubtreeExtents | null => {
     const trace = this.loaded.value?.trace;
     return trace === undefined ? null : computeSubtreeExtents(trace);
   });
@@ -118,7 +118,7 @@ export class TraceState {
    * URL.
    */
   readonly rows = computed((): TraceRows | null => {
-    const [rows, extents] = [this.#allRows.value, this.#extents.value];
+    const [rows, extents] = [this.#allRows.value, this.#subtreeExtents.value];
     return rows === null || extents === null ? null : filterRowsByRange(rows, extents, this.#urlRange.value);
   });
 
@@ -179,7 +179,7 @@ export class TraceState {
     if (isGroup || span === noIndex) return;
     // Clear any filter or zoom that would hide the selected span.
     if (this.#expansion.peek()?.visible?.[span] === 0) replaceParameters({ show: null });
-    const extents = this.#extents.peek();
+    const extents = this.#subtreeExtents.peek();
     if (extents !== null && !overlapsRange(extents, span, this.#urlRange.peek())) this.showRange(this.fullRange);
     this.#revealSelection();
   }
@@ -378,7 +378,7 @@ export class TraceState {
       matches: (span: number) => matches?.[span] === 1,
       all: () => true,
     }[filter];
-    const visible = filter === 'all' ? null : withAncestors(trace, predicate);
+    const visible = filter === 'all' ? null : maskWithAncestors(trace, predicate);
     return { open: new Uint8Array(trace.count).fill(1), openGroups: new Set(), isGrouped, visible, gaps };
   }
 

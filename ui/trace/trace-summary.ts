@@ -61,9 +61,9 @@ export const getTraceDurationNs = (trace: Trace): number =>
 
 /** Returns the duration, followed by the extent of all spans if that is noticeably longer. */
 export function formatTraceDuration(trace: Trace): string {
-  const ns = getTraceDurationNs(trace);
-  const duration = formatDuration(ns);
-  return trace.extentNs <= (1 + minOverhangFraction) * ns || isRootMissing(trace)
+  const durationNs = getTraceDurationNs(trace);
+  const duration = formatDuration(durationNs);
+  return trace.extentNs <= (1 + minOverhangFraction) * durationNs || isRootMissing(trace)
     ? duration
     : `${duration} (${formatDuration(trace.extentNs)} end to end)`;
 }
@@ -80,22 +80,22 @@ export interface CompletenessSummary {
 export function summarizeCompleteness(
   trace: Trace,
   source: TraceSource,
-  isComplete: boolean,
+  isLoaded: boolean,
   zone: TimeZone,
 ): CompletenessSummary {
-  if (!isComplete) return { severity: 'warn', text: `${pluralize(trace.spanCount, 'span')} loaded so far.` };
+  if (!isLoaded) return { severity: 'warn', text: `${pluralize(trace.spanCount, 'span')} loaded so far.` };
   const { node, isLinearizable, askedMs: requestedAtMs, unsettled: undrainedMembers } = source;
   const isArchiveUnavailable = source.lacksArchive === true;
   const mayLackOlderSpans = source.hasExpired || isArchiveUnavailable;
   const { orphanCount } = trace;
   const placeholderCount = countMissingLeaves(trace);
   const time = formatTime(requestedAtMs, zone, { fraction: false });
-  const isFullyComplete =
+  const hasAllSpans =
     isLinearizable && !mayLackOlderSpans && undrainedMembers === '' && orphanCount + placeholderCount === 0;
   const sentences: string[] = [];
   if (!isLinearizable) sentences.push(`Stale read from ${node} at ${time}. Other nodes may have more spans.`);
   else if (!mayLackOlderSpans)
-    sentences.push(isFullyComplete ? `Complete as of ${time}` : `Includes all spans received by ${time}.`);
+    sentences.push(hasAllSpans ? `Complete as of ${time}` : `Includes all spans received by ${time}.`);
   if (isArchiveUnavailable) sentences.push('Older spans may be in the archive, which is unavailable.');
   else if (source.hasExpired) sentences.push('Older spans may have expired.');
   if (undrainedMembers !== '') sentences.push(`${undrainedMembers} may have spans that are not replicated yet.`);
@@ -107,7 +107,7 @@ export function summarizeCompleteness(
   }
   if (placeholderCount > 0)
     sentences.push(`${pluralize(placeholderCount, 'span with log records is', 'spans with log records are')} missing.`);
-  return { severity: isFullyComplete ? 'good' : 'warn', text: sentences.join(' ') };
+  return { severity: hasAllSpans ? 'good' : 'warn', text: sentences.join(' ') };
 }
 
 /** Counts the missing spans that have log records, other than those that already count as missing parents. */

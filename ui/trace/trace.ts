@@ -76,8 +76,8 @@ export function buildTrace(columns: SpanColumnTable): Trace {
   const { parent, isOrphan, orphanCount } = resolveParents(columns);
   const spans = sortByStart(times);
   breakCycles(parent, spans);
-  const links = buildTreeLinks(parent, spans);
-  const { order } = links;
+  const treeLinks = buildTreeLinks(parent, spans);
+  const { order } = treeLinks;
 
   const isError = Uint8Array.from(copyColumn('status'), (status) => (status === statusCode.error ? 1 : 0));
   const descendantErrors = new Uint32Array(count);
@@ -108,7 +108,7 @@ export function buildTrace(columns: SpanColumnTable): Trace {
     idHigh: copyColumn('idHigh'),
     idLow: copyColumn('idLow'),
     parent,
-    ...links,
+    ...treeLinks,
     descendantErrors,
     isOrphan,
     orphanCount,
@@ -118,16 +118,18 @@ export function buildTrace(columns: SpanColumnTable): Trace {
 /** Returns the trace with each span shifted by `shiftNs`, and the origin moved to the new earliest start. */
 export function shiftSpans(trace: Trace, shiftNs: Float64Array): Trace {
   const shiftedNs = trace.startNs.map((ns, span) => ns + (shiftNs[span] as number));
-  const isTimed = (span: number): boolean => trace.isPlaceholder[span] === 0 || trace.spanCount === 0;
-  const firstNs = Math.floor(shiftedNs.reduce((min, ns, span) => (isTimed(span) ? Math.min(min, ns) : min), Infinity));
-  const startNs = shiftedNs.map((ns) => ns - firstNs);
+  const affectsExtent = (span: number): boolean => trace.isPlaceholder[span] === 0 || trace.spanCount === 0;
+  const minStartNs = Math.floor(
+    shiftedNs.reduce((min, ns, span) => (affectsExtent(span) ? Math.min(min, ns) : min), Infinity),
+  );
+  const startNs = shiftedNs.map((ns) => ns - minStartNs);
   const times = { startNs, durationNs: trace.durationNs };
   return {
     ...trace,
     ...times,
     ...buildTreeLinks(trace.parent, sortByStart(times)),
-    originNs: trace.originNs + BigInt(firstNs),
-    extentNs: startNs.reduce((max, _, span) => (isTimed(span) ? Math.max(max, getEndNs(times, span)) : max), 0),
+    originNs: trace.originNs + BigInt(minStartNs),
+    extentNs: startNs.reduce((max, _, span) => (affectsExtent(span) ? Math.max(max, getEndNs(times, span)) : max), 0),
     adjustmentNs: trace.adjustmentNs.map((ns, span) => ns + (shiftNs[span] as number)),
   };
 }

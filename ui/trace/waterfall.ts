@@ -206,12 +206,12 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
       pathEndX = Math.max(pathEndX, toX(path.untilNs[span] as number));
     }
     // In a large group, many calls fall on pixels that are already painted.
-    const isAdjacent = left >= paintedStartX && left <= paintedEndX;
-    if ((isAdjacent && right <= paintedEndX) || right < 0 || left > width) continue;
-    const start = Math.max(isAdjacent ? paintedEndX : left, -2);
+    const startsInPainted = left >= paintedStartX && left <= paintedEndX;
+    if ((startsInPainted && right <= paintedEndX) || right < 0 || left > width) continue;
+    const start = Math.max(startsInPainted ? paintedEndX : left, -2);
     const end = Math.min(right, width + 2);
     ctx.fillRect(start, top + barTopPx, end - start - (groupSize > 1 && end - start > 3 ? 1 : 0), barHeightPx);
-    paintedStartX = isAdjacent ? paintedStartX : left;
+    paintedStartX = startsInPainted ? paintedStartX : left;
     paintedEndX = end;
   }
   for (
@@ -283,7 +283,7 @@ export function drawRuler(canvas: HTMLCanvasElement, { range, palette }: Scene):
   ctx.font = chartFont;
   ctx.textBaseline = 'middle';
   const { step, ticks } = computeTicks(range, getTickCount(width));
-  let lastLabelEnd = 0;
+  let lastLabelEndX = 0;
   for (const tick of ticks) {
     const x = Math.round(((tick - range.from) / getRangeLength(range)) * width);
     ctx.fillStyle = palette.faint;
@@ -292,7 +292,7 @@ export function drawRuler(canvas: HTMLCanvasElement, { range, palette }: Scene):
     const text = formatTick(tick, step);
     const textWidth = ctx.measureText(text).width;
     const left = x + 5 + textWidth <= width ? x + 5 : x - 5 - textWidth;
-    if (left > lastLabelEnd) ctx.fillText(text, left, height / 2 + 0.5);
-    lastLabelEnd = left + textWidth + 5;
+    if (left > lastLabelEndX) ctx.fillText(text, left, height / 2 + 0.5);
+    lastLabelEndX = left + textWidth + 5;
   }
 }

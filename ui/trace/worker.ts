@@ -46,7 +46,7 @@ async function loadTrace(firstPath: string): Promise<void> {
   try {
     let previousSource: TraceSource | null = null;
     let hasSentFirstBatch = false;
-    let hasRecords = false;
+    let hasLogRecords = false;
     const decodePage = (page: Uint8Array, source: TraceSource): void => {
       // Post once with the first rows, and once more when the trace is complete.
       for (const _ of columns.addIncrementally(page))
@@ -67,10 +67,10 @@ async function loadTrace(firstPath: string): Promise<void> {
         lacksArchive: pageSource.lacksArchive || previousSource?.lacksArchive === true,
       };
       previousSource = source;
-      hasRecords ||= mayHaveRecords(bytes);
-      if (!hasRecords) decodePage(bytes, source);
+      hasLogRecords ||= mayHaveRecords(bytes);
+      if (!hasLogRecords) decodePage(bytes, source);
       if (pendingPage !== null) continue;
-      if (hasRecords) {
+      if (hasLogRecords) {
         pages = runToCompletion(joinRecords(pages)) as Uint8Array<ArrayBuffer>[];
         columns = new SpanColumnTable();
         for (const page of pages) decodePage(page, source);

@@ -41,6 +41,6 @@ export async function backupRoutes(server: FastifyInstance, { clock, cluster }: 
 }
 
 function sendDeletions(reply: FastifyReply, list: DeletionList): FastifyReply {
-  const record = encodeDeletions(list);
-  return reply.type('application/octet-stream').send(Buffer.from(record.buffer, record.byteOffset, record.length));
+  const encoded = encodeDeletions(list);
+  return reply.type('application/octet-stream').send(Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length));
 }

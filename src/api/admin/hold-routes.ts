@@ -31,9 +31,9 @@ export async function holdRoutes(
   /** Returns false if the client's tenant lacks the trace, because the trace index also covers other tenants. */
   const hasUnprotectedSpans = async (traceId: string, principal: Principal): Promise<boolean> => {
     const tenant = requireOneTenant(principal);
-    const result = await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'), tenant).catch(toError);
-    if (result === false || !(await isStored(traceId, principal))) return false;
-    if (result instanceof Error) throw result;
+    const resultOrError = await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'), tenant).catch(toError);
+    if (resultOrError === false || !(await isStored(traceId, principal))) return false;
+    if (resultOrError instanceof Error) throw resultOrError;
     return true;
   };
 

@@ -17,9 +17,9 @@ import { routes } from '../v1/routes.ts';
 async function readIdentities(reads: Pick<TraceReadApi, 'read'>, traceId: Uint8Array) {
   const [spanIds, recordHashes] = [new Set<string>(), new Set<string>()];
   const skippedFiles: FileFault[] = [];
-  let after: PageCursor | null = null;
+  let cursor: PageCursor | null = null;
   do {
-    const page: TraceReadResult = await reads.read(traceId, null, { after, contents: 'both' });
+    const page: TraceReadResult = await reads.read(traceId, null, { after: cursor, contents: 'both' });
     page.release();
     if (page.trace === null) return null;
     if (page.lacksArchive === true && page.skippedFiles === undefined)
@@ -28,8 +28,8 @@ async function readIdentities(reads: Pick<TraceReadApi, 'read'>, traceId: Uint8A
     for (const id of identities.spanIds) spanIds.add(id);
     for (const hash of identities.recordHashes) recordHashes.add(hash);
     skippedFiles.push(...(page.skippedFiles ?? []));
-    after = page.next;
-  } while (after !== null);
+    cursor = page.next;
+  } while (cursor !== null);
   return { spanIds, recordHashes, skippedFiles };
 }
 

@@ -97,7 +97,7 @@ export class AuditLog {
     const { raw } = reply;
     // A closed TLS socket no longer has its address.
     const address = request.socket.remoteAddress;
-    const log = (): void => {
+    const writeRecords = (): void => {
       const isRead = isReadOnlyRequest(request);
       for (const call of listCalls(request))
         this.#logger.info(
@@ -114,16 +114,16 @@ export class AuditLog {
         );
     };
     // A request is served even if its client disconnected during authorization.
-    if (raw.closed) log();
-    else raw.once('close', log);
+    if (raw.closed) writeRecords();
+    else raw.once('close', writeRecords);
   }
 
   /** Logs a finished gRPC read. */
-  logGrpcRead(call: AuditRecord): void {
-    const parameters = Object.entries(call.asked ?? {})
+  logGrpcRead(record: AuditRecord): void {
+    const parameters = Object.entries(record.asked ?? {})
       .filter(([, value]) => value !== '')
       .map(([name, value]): [string, string] => [name, value.slice(0, maxValueLength)]);
-    this.#logger.info({ audit: 'read', ...call, asked: Object.fromEntries(parameters) }, 'read request');
+    this.#logger.info({ audit: 'read', ...record, asked: Object.fromEntries(parameters) }, 'read request');
   }
 
   /** Logs that a user has signed in or out. */

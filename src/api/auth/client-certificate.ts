@@ -24,11 +24,11 @@ function getCertificateIdentity(socket: Socket | undefined): CertificateIdentity
   if (cached !== undefined) return cached;
   const certificate = socket.getPeerX509Certificate();
   const names = certificate === undefined ? [] : listSubjectAltNames(certificate);
-  const message = `invalid client certificate for ${formatCertificateNames(names)}: ${describeCertificateError(String(socket.authorizationError))}`;
+  const invalidMessage = `invalid client certificate for ${formatCertificateNames(names)}: ${describeCertificateError(String(socket.authorizationError))}`;
   const identity =
     certificate === undefined
       ? noCertificate
-      : { isPresented: true, names: socket.authorized ? names : [], error: socket.authorized ? null : message };
+      : { isPresented: true, names: socket.authorized ? names : [], error: socket.authorized ? null : invalidMessage };
   identityCache.set(socket, identity);
   return identity;
 }

@@ -203,15 +203,15 @@ export class FileAuthorizer implements Authorizer {
 
 function buildClientTable(file: AuthFile, clock: Clock, previousQuotas?: ClientTable['quotas']): ClientTable {
   const quotas = new Map<string, TokenBucket>();
-  const createClient = (entry: Identity): AuthenticatedClient => {
-    const { name, services, roles, writableServices } = entry;
+  const createClient = (identity: Identity): AuthenticatedClient => {
+    const { name, services, roles, writableServices } = identity;
     const quota = quotas.get(name) ?? previousQuotas?.get(name) ?? new TokenBucket(name, clock);
     quota.limit = file.clientLimits.get(name) ?? null;
     quotas.set(name, quota);
-    const writer = entry === file.anonymous ? undefined : name;
+    const writer = identity === file.anonymous ? undefined : name;
     const principal = { name, services, quota, writer, writableServices };
     // A token never grants less than anonymous access does.
-    return { roles: roles.union(file.anonymous.roles), principal, grants: [entry], denialReason: null };
+    return { roles: roles.union(file.anonymous.roles), principal, grants: [identity], denialReason: null };
   };
   const createClients = (identities: ReadonlyMap<string, Identity>): Map<string, AuthenticatedClient> =>
     new Map([...identities].map(([key, identity]) => [key, createClient(identity)]));

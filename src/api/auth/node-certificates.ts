@@ -44,7 +44,7 @@ export async function openCertificates(
     'use',
     'quorate_tls_certificate_not_after_timestamp_seconds',
     'Certificate expiry time in seconds since the Unix epoch, by use (clients or peers).',
-    createCollectorByPurpose(({ expiresMs }) => expiresMs / 1_000),
+    createCollectorByPurpose(({ expiresAtMs: expiresMs }) => expiresMs / 1_000),
   );
   options.metrics.registerLabeledCounter(
     'use',

@@ -43,19 +43,19 @@ export function selectTenants(
   // An entry without `tenants` reads only the default tenant, so it covers the whole cluster only as an administrator.
   const isClusterAdmin =
     clusterGrants.some(({ roles }) => roles.has('admin')) || (role === 'admin' && tenantLists.length === 0);
-  const selection = { ...principal, tenants, grantedTenants, isTenantBound: !hasAnyTenant && !isClusterAdmin };
+  const scopedPrincipal = { ...principal, tenants, grantedTenants, isTenantBound: !hasAnyTenant && !isClusterAdmin };
   if (role !== 'write') {
     // An entry for specific tenants must not lift the service restriction of an entry for the whole cluster.
-    const reader = { ...selection, clusterServices: findServices(clusterGrants, 'read', defaultTenant) };
+    const readPrincipal = { ...scopedPrincipal, clusterServices: findServices(clusterGrants, 'read', defaultTenant) };
     const [services = null, ...others] = Array.from(tenants, (tenant) => findServices(grants, 'read', tenant));
-    if (others.every((other) => isSameSet(other, services))) return { ...reader, services };
-    if (request.readsNoSpans === true) return { ...reader, tenants: new Set(), services: new Set() };
+    if (others.every((other) => isSameSet(other, services))) return { ...readPrincipal, services };
+    if (request.readsNoSpans === true) return { ...readPrincipal, tenants: new Set(), services: new Set() };
     throw badRequest(
       'this client may read different services in each of the selected tenants: select one in the X-Scope-OrgID header',
     );
   }
-  const tenant = requireOneTenant(selection);
-  return { ...selection, tenant, writableServices: findServices(grants, 'write', tenant) ?? undefined };
+  const tenant = requireOneTenant(scopedPrincipal);
+  return { ...scopedPrincipal, tenant, writableServices: findServices(grants, 'write', tenant) ?? undefined };
 }
 
 const allPermissions: Permissions = { roles: new Set(allRoles), services: null, tenants: new Set([anyTenant]) };
@@ -75,10 +75,12 @@ export function requireOneTenant({ tenants = defaultTenants }: Pick<Principal, '
 
 /** Returns the services for which `grants` give the role in `tenant`, or null if they impose no restriction. */
 export function findServices(grants: readonly Permissions[], role: 'read' | 'write', tenant: string): ServiceSet {
-  const sets = grants
+  const serviceSets = grants
     .filter(({ roles, tenants = defaultTenants }) => roles.has(role) && (tenants.has(tenant) || tenants.has(anyTenant)))
     .map(({ services, writableServices = null }) => (role === 'read' ? services : writableServices));
-  return sets.length === 0 || sets.includes(null) ? null : unionOf(sets.filter((set) => set !== null));
+  return serviceSets.length === 0 || serviceSets.includes(null)
+    ? null
+    : unionOf(serviceSets.filter((set) => set !== null));
 }
 
 /** Returns null if the header is absent or empty. */

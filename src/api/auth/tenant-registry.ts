@@ -13,7 +13,7 @@ import { TokenBucket } from './token-bucket.ts';
 
 export type TenantConfig = Pick<AuthFile, 'tenants' | 'tenantLimits'>;
 
-/** The counters of one tenant. See `counters` for their meaning. */
+/** The counters of one tenant. See `counterDefinitions` for their meaning. */
 export interface TenantUsage {
   readonly tenant: string;
   /** Enforces the ingest rate limit, and counts the received bytes and rejected requests. */
@@ -27,7 +27,7 @@ export interface TenantUsage {
   lastExportMs: number;
 }
 
-const counters: Readonly<Record<string, readonly [help: string, read: (usage: TenantUsage) => number]>> = {
+const counterDefinitions: Readonly<Record<string, readonly [help: string, read: (usage: TenantUsage) => number]>> = {
   quorate_tenant_received_bytes_total: [
     'Uncompressed bytes received in export requests, by tenant.',
     ({ quota }) => quota.receivedBytes,
@@ -76,7 +76,7 @@ export class TenantRegistry {
     this.#clock = clock;
     const collect = (read: (usage: TenantUsage) => number): Record<string, number> =>
       Object.fromEntries(this.#usages.values().map((usage) => [usage.tenant, read(usage)]));
-    for (const [name, [help, read]] of Object.entries(counters))
+    for (const [name, [help, read]] of Object.entries(counterDefinitions))
       metrics.registerLabeledCounter('tenant', name, help, () => collect(read));
     metrics.registerLabeledCounter(
       'tenant',

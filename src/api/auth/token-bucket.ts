@@ -8,7 +8,7 @@ import { QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 
 export class TokenBucket {
-  readonly #clientName: string;
+  readonly #ownerName: string;
   readonly #clock: Clock;
   #limit: IngestRateLimit | null = null;
   /** Bytes that the client may send now. Negative if it is in debt. */
@@ -20,7 +20,7 @@ export class TokenBucket {
   rejectedRequestCount = 0;
 
   constructor(clientName: string, clock: Clock) {
-    this.#clientName = clientName;
+    this.#ownerName = clientName;
     this.#clock = clock;
   }
 
@@ -49,8 +49,8 @@ export class TokenBucket {
       this.rejectedRequestCount += 1;
       throw new QuorateError(
         'overloaded',
-        `${this.#clientName} exceeded its rate limit of ${bytesPerSecond} bytes per second: reduce the export rate, or ask your administrator for a higher limit`,
-        { client: this.#clientName, retryAfterSeconds: Math.ceil(deficitBytes / bytesPerSecond) },
+        `${this.#ownerName} exceeded its rate limit of ${bytesPerSecond} bytes per second: reduce the export rate, or ask your administrator for a higher limit`,
+        { client: this.#ownerName, retryAfterSeconds: Math.ceil(deficitBytes / bytesPerSecond) },
       );
     }
     this.#availableBytes -= declaredBytes;

@@ -131,23 +131,23 @@ export const formatAccessHint = (denialReason: string): string => `ask your admi
  * cookie.
  */
 export function trimUserForSession(user: User, rules: readonly UserRule[]): User {
-  const groups = new Set(rules.flatMap((rule) => [...(rule.groups ?? [])]));
-  const names = new Set(rules.flatMap(({ claims }) => [...claims.keys()]));
-  const claims = [...names].flatMap((name) => {
+  const referencedGroups = new Set(rules.flatMap((rule) => [...(rule.groups ?? [])]));
+  const referencedClaimNames = new Set(rules.flatMap(({ claims }) => [...claims.keys()]));
+  const claims = [...referencedClaimNames].flatMap((name) => {
     const referencedValues = new Set(rules.flatMap((rule) => [...(rule.claims.get(name) ?? [])]));
     const retainedValues =
       toClaimStrings(getClaim(user.claims, name))?.filter((value) => referencedValues.has(value)) ?? [];
     return retainedValues.length === 0 ? [] : [[name, retainedValues] as const];
   });
-  const identity = identityClaims.flatMap((name) => {
+  const identityEntries = identityClaims.flatMap((name) => {
     const values = toClaimStrings(user.claims[name]);
     return values === null ? [] : [[name, values] as const];
   });
   return {
     ...user,
-    groups: user.groups?.filter((group) => groups.has(group)) ?? null,
+    groups: user.groups?.filter((group) => referencedGroups.has(group)) ?? null,
     claims: {
-      ...Object.fromEntries([...claims, ...identity]),
+      ...Object.fromEntries([...claims, ...identityEntries]),
       ...(isEmailUnverified(user.claims) && { email_verified: false }),
     },
   };

@@ -89,11 +89,11 @@ export class ChangeAlerts {
  * so that an overloaded node does not resolve an alert during an incident, until they leave the analyzed time range.
  */
 function findUnverifiedChanges(
-  previous: readonly DetectedChange[],
+  previousChanges: readonly DetectedChange[],
   { changes, looked: analyzedRange, unconfirmed = 0 }: ChangesResponse,
 ): DetectedChange[] {
   if (unconfirmed === 0 || analyzedRange === null) return [];
-  return previous.filter(
+  return previousChanges.filter(
     (change) =>
       BigInt(change.time.to) / nsPerMs >= analyzedRange.fromMs && !changes.some((other) => isSameChange(change, other)),
   );

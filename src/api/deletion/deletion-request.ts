@@ -87,15 +87,15 @@ export async function resolveDeletion(
 ): Promise<ResolvedDeletion> {
   const traceIds = new TraceIdList();
   const totals = await collectTotals(accumulateMatches(find(selection), traceIds));
-  const idFields = traceId === null ? {} : { found: traceIds.size > 0 };
+  const foundField = traceId === null ? {} : { found: traceIds.size > 0 };
   // A trace that has expired from the cluster can still exist in backups, from which only a tombstone removes it.
   if (traceId !== null && traceIds.size === 0) traceIds.add([traceId]);
   const coverage = summarizeGaps(
     getReportedGaps(totals).filter((gap) => traceId === null || !gapsCoveredByTombstone.has(gap.reason)),
   );
-  if (traceIds.size === 0 && totals.unfinished === undefined) throw noMatchError(coverage);
+  if (traceIds.size === 0 && totals.unfinished === undefined) throw createNoMatchError(coverage);
   if (confirmedCount === undefined || confirmedCount === traceIds.size || confirmedCount === totals.unfinished?.confirm)
-    return { traceIds: traceIds.bytes, spans: totals.spans, ticket, gaps: coverage.gaps, ...idFields };
+    return { traceIds: traceIds.bytes, spans: totals.spans, ticket, gaps: coverage.gaps, ...foundField };
   throw new QuorateError(
     'conflict',
     `nothing was deleted because the number of matching traces is ${traceIds.size}, not the confirmed ${confirmedCount}: preview the deletion again`,
@@ -104,7 +104,7 @@ export async function resolveDeletion(
 }
 
 /** Only a complete search may report that nothing matches: clients treat `not-found` as "already deleted". */
-function noMatchError(coverage: DeletionCoverage): QuorateError {
+function createNoMatchError(coverage: DeletionCoverage): QuorateError {
   const details = { ...coverage };
   if (coverage.complete)
     return new QuorateError('not-found', 'no trace matches, so nothing was deleted: check the condition', { details });

@@ -116,8 +116,8 @@ async function* formatLines(
   recordTotals: (lastBatch: DeletionPreviewChunk) => DeletionPreview,
 ): AsyncGenerator<string, void, void> {
   let lastBatch: DeletionPreviewChunk | null = null;
-  for (let step = firstResult; step.done !== true; step = await batches.next()) {
-    lastBatch = step.value;
+  for (let result = firstResult; result.done !== true; result = await batches.next()) {
+    lastBatch = result.value;
     yield `${JSON.stringify(lastBatch)}\n`;
   }
   if (lastBatch !== null) yield `${JSON.stringify(recordTotals(lastBatch))}\n`;

@@ -10,7 +10,7 @@ import type { TraceCondition } from '../../query/language/query.ts';
 import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
 
 /** Whether a gap can leave a match readable in the cluster or its archive. */
-const mayRemainReadable: Readonly<Record<DeletionGapReason, boolean>> = {
+const mayRemainReadableByReason: Readonly<Record<DeletionGapReason, boolean>> = {
   'hashed-attribute': true,
   'removed-attribute': true,
   'masked-value': true,
@@ -31,7 +31,7 @@ const mayRemainReadable: Readonly<Record<DeletionGapReason, boolean>> = {
 };
 
 export function createGap(reason: DeletionGapReason, names: readonly string[], message: string): DeletionGap {
-  return { reason, mayRemainReadable: mayRemainReadable[reason], names, message };
+  return { reason, mayRemainReadable: mayRemainReadableByReason[reason], names, message };
 }
 
 /** Returns the gaps of a response, or an `old-version` gap if the server did not report any. */

@@ -33,10 +33,10 @@ type Options = Pick<ApiOptions, 'archive' | 'cluster' | 'deletions' | 'redaction
 export function createNodeDeletionBackend({ archive, cluster, store, deletions, redaction }: Options): DeletionBackend {
   const listTenantDeletions = (client: Principal): CompletedDeletion[] =>
     deletions.completedDeletions.filter((deletion) => getDeletionTenant(deletion) === requireOneTenant(client));
-  const addProgress = ({ index, ...deletion }: CompletedDeletion, client: Principal): Deletion => ({
+  const addProgress = ({ index: entryIndex, ...deletion }: CompletedDeletion, client: Principal): Deletion => ({
     ...deletion,
     nodes: deletions.getNodeStatuses(deletion.deletion),
-    archive: maskFailure(archive.getPurgeProgress(index), client),
+    archive: maskFailure(archive.getPurgeProgress(entryIndex), client),
   });
   /**
    * Returns the faults of archive files whose entries are all still in the log. A search skips these files, so it does

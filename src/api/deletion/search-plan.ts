@@ -55,7 +55,7 @@ export class DeletionSearchPlan {
   /** Attributes that are compared with a plain value, and that this node does not hash. */
   readonly #plainKeys = new Set<string>();
 
-  /** `rules` is null if this node redacts nothing. */
+  /** `ruleNames` is null if this node redacts nothing. */
   constructor(query: Query, rules: RedactionRules | null) {
     this.#rules = rules;
     this.#hashedNames = new AttributeNames(rules?.hash ?? []);
@@ -254,8 +254,8 @@ const getConditionName = (condition: ValueCondition): string =>
   condition.kind === 'attribute' ? (condition.key ?? anyAttribute) : `${condition.kind}:`;
 
 /** Whether a rule such as `login.password` names an entry of the map `key`. Any rule can name an entry of a body. */
-const hasNestedRule = (rules: readonly string[], key: string): boolean =>
-  rules.some((rule) => key === bodyKey || rule.startsWith(`${key}.`));
+const hasNestedRule = (ruleNames: readonly string[], key: string): boolean =>
+  ruleNames.some((rule) => key === bodyKey || rule.startsWith(`${key}.`));
 
 const getExactValue = (condition: ValueCondition): string | null =>
   condition.kind !== 'text' && condition.test.kind === 'equals' ? condition.test.text : null;
@@ -275,8 +275,8 @@ function isDecidedByHash(condition: ValueCondition): boolean {
   if (!('isString' in test) || test.isString || parseCanonicalInteger(test.text) !== null) return true;
   // `1.50` also matches the double 1.5. Searching for the hash of that double is not safe, because the string "1.5",
   // which does not match, has the same hash.
-  const number = parseDecimal(test.text);
-  return Number.isNaN(number) || String(number) === test.text;
+  const numericValue = parseDecimal(test.text);
+  return Number.isNaN(numericValue) || String(numericValue) === test.text;
 }
 
 function mayBeRemoved(condition: ValueCondition, rules: RedactionRules): boolean {

@@ -67,16 +67,16 @@ export class AdmissionController {
   #canGrow({ client, tenant, bytes: requestBytes }: RequestState, extraBytes: number): boolean {
     const account = this.#accounts.get(tenant);
     const freeBytes = this.#maxBytes - this.#reservedBytes - extraBytes;
-    const isWithin = (reservedBytes: number, maxBytes: number): boolean =>
+    const isWithinLimit = (reservedBytes: number, maxBytes: number): boolean =>
       reservedBytes === requestBytes || reservedBytes + extraBytes <= maxBytes;
     const clientBytes = client === null ? requestBytes : (account?.bytesByClient.get(client) ?? 0);
-    if (tenant === null) return freeBytes >= 0 && isWithin(clientBytes, this.#maxBytes / 2);
+    if (tenant === null) return freeBytes >= 0 && isWithinLimit(clientBytes, this.#maxBytes / 2);
     // A request that was admitted keeps its memory, even if the tenant's limit has shrunk since.
     if (extraBytes === 0) return true;
     const tenantBytes = account?.bytes ?? 0;
     if (tenantBytes + extraBytes <= this.#maxBytes * guaranteedFraction)
       return freeBytes + this.#maxBytes * headroomFraction >= 0;
-    return freeBytes >= 0 && isWithin(tenantBytes, freeBytes) && isWithin(clientBytes, this.#maxBytes / 4);
+    return freeBytes >= 0 && isWithinLimit(tenantBytes, freeBytes) && isWithinLimit(clientBytes, this.#maxBytes / 4);
   }
 
   #adjustReservedBytes(request: RequestState, bytes: number): void {

@@ -28,8 +28,8 @@ export class ClientWarnings {
     }
     const line = `${client} ${message}`;
     const count = this.#countByClient.get(client) ?? 0;
-    const isFull = count >= limits.clientWarningsPerSourceMax || this.#loggedLines.size >= limits.clientWarningsMax;
-    if (isFull || this.#loggedLines.has(line)) return;
+    const isAtLimit = count >= limits.clientWarningsPerSourceMax || this.#loggedLines.size >= limits.clientWarningsMax;
+    if (isAtLimit || this.#loggedLines.has(line)) return;
     this.#loggedLines.add(line);
     this.#countByClient.set(client, count + 1);
     this.#logger.warn({ client, ...fields }, message);

@@ -40,8 +40,8 @@ export function rejectGrpc(socket: Socket, firstBytes: Uint8Array, wrongPortMess
   server.on('stream', respond);
   // Adding a listener makes Node.js detach the socket from its HTTP/1 parser. Copy `firstBytes`, because the parser
   // reuses that buffer.
-  const bytes = Buffer.from(firstBytes);
+  const firstBytesCopy = Buffer.from(firstBytes);
   socket.on('data', () => undefined).removeAllListeners('data');
-  socket.pause().unshift(bytes);
+  socket.pause().unshift(firstBytesCopy);
   server.emit('connection', socket);
 }

@@ -36,11 +36,11 @@ const exposedHeaders = [
 const preflightMaxAgeSeconds = '7200';
 
 export class OriginPolicy {
-  readonly #origins: ReadonlySet<string>;
+  readonly #allowedOrigins: ReadonlySet<string>;
   readonly #warnings: ApiOptions['warnings'];
 
   constructor({ corsOrigins, warnings }: Pick<ApiOptions, 'corsOrigins' | 'warnings'>) {
-    this.#origins = new Set(corsOrigins);
+    this.#allowedOrigins = new Set(corsOrigins);
     this.#warnings = warnings;
   }
 
@@ -51,10 +51,10 @@ export class OriginPolicy {
   applyCors(request: IncomingMessage, response: ServerResponse): boolean {
     const { method, url = '', headers } = request;
     const { origin } = headers;
-    if (this.#origins.size > 0) response.setHeader('vary', 'origin');
+    if (this.#allowedOrigins.size > 0) response.setHeader('vary', 'origin');
     if (origin === undefined) return false;
-    const isListed = this.#origins.has(origin);
-    const isAllowed = isListed || this.#origins.has(anyOrigin);
+    const isListed = this.#allowedOrigins.has(origin);
+    const isAllowed = isListed || this.#allowedOrigins.has(anyOrigin);
     if (isAllowed) {
       response.setHeader('access-control-allow-origin', origin);
       response.setHeader('access-control-expose-headers', exposedHeaders);
@@ -84,9 +84,9 @@ export class OriginPolicy {
    * WebSocket requests have no preflight, so this method also checks whether their origin may read.
    */
   checkOrigin({ method, raw, routeOptions }: FastifyRequest): void {
-    if (isWebSocketRequest(raw) && !this.#origins.has(anyOrigin))
+    if (isWebSocketRequest(raw) && !this.#allowedOrigins.has(anyOrigin))
       return this.#requireTrustedOrigin(raw, 'read from this node');
-    if (this.#origins.has(anyOrigin) && ['read', 'write'].includes(routeOptions.config.role)) return;
+    if (this.#allowedOrigins.has(anyOrigin) && ['read', 'write'].includes(routeOptions.config.role)) return;
     const isMutation = method !== 'GET' && method !== 'HEAD' && method !== 'OPTIONS';
     if (isMutation && routeOptions.url?.startsWith('/v1/') !== true)
       this.#requireTrustedOrigin(raw, 'modify this cluster');
@@ -98,7 +98,7 @@ export class OriginPolicy {
     const fetchSite = headers['sec-fetch-site'];
     if (origin === undefined && (fetchSite === undefined || fetchSite === 'same-origin' || fetchSite === 'none'))
       return;
-    if (origin !== undefined && (this.#origins.has(origin) || isTrustedSameOrigin(origin, headers))) return;
+    if (origin !== undefined && (this.#allowedOrigins.has(origin) || isTrustedSameOrigin(origin, headers))) return;
     throw this.#createRejection(request, action);
   }
 

@@ -38,7 +38,7 @@ export function requireTls(server: Server, tls: ClientTls, options: RequireTlsOp
   const { port: portName, alpn } = protocolInfo[protocol];
   const tlsServer = tls.createServer({ ALPNProtocols: [alpn], handshakeTimeout: limits.headersTimeoutMs });
   // A socket no longer has its remote address after a failed handshake.
-  const clientAddress = new AsyncLocalStorage<string>();
+  const clientAddressStorage = new AsyncLocalStorage<string>();
   for (const listener of server.listeners('connection')) server.on('secureConnection', listener as () => void);
   tlsServer.on('secureConnection', (socket) => server.emit('secureConnection', socket));
   tlsServer.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
@@ -46,14 +46,14 @@ export function requireTls(server: Server, tls: ClientTls, options: RequireTlsOp
     socket.destroy();
     const message = describeHandshakeError(error.code ?? '', protocol);
     if (message !== null)
-      warnings.warn(clientAddress.getStore() ?? '', `TLS handshake failed on the ${portName}: ${message}`);
+      warnings.warn(clientAddressStorage.getStore() ?? '', `TLS handshake failed on the ${portName}: ${message}`);
   });
   sniffConnections(server, {
     clock,
     idleTimeoutMs: limits.headersTimeoutMs,
     intercept: (socket, detectedProtocol) => {
       if (detectedProtocol !== 'tls') return !tls.allowsPlaintext && rejectPlaintext(socket, detectedProtocol, options);
-      clientAddress.run(socket.remoteAddress ?? '', () => tlsServer.emit('connection', socket));
+      clientAddressStorage.run(socket.remoteAddress ?? '', () => tlsServer.emit('connection', socket));
       return true;
     },
   });

@@ -26,15 +26,16 @@ export function createNoSuchPathError(
   const path = url.replace(/\?.*/s, '').slice(0, 200);
   // Not logged: by default, every SDK sends these signals once a minute, and logs the response itself.
   const signal = /\/(metrics|logs|profiles)\/?$/.exec(path)?.[1];
-  const isStoredLogs = signal === 'logs' && ingestPipeline?.acceptsLogs === true;
-  if (signal !== undefined && !isStoredLogs) return new QuorateError('no-such-path', describeUnsupportedSignal(signal));
+  const isAcceptedLogExport = signal === 'logs' && ingestPipeline?.acceptsLogs === true;
+  if (signal !== undefined && !isAcceptedLogExport)
+    return new QuorateError('no-such-path', describeUnsupportedSignal(signal));
   const message = `no route for ${method} ${path}`;
   if (method !== 'POST')
     return new QuorateError('no-such-path', `${message}: to read a trace, use /api/v1/traces/TRACE_ID`);
   if (path.startsWith('/api/'))
     return new QuorateError('no-such-path', `${message}: see ${getManualPagePath('http')} for the available routes`);
   const isGrpc = path.includes('/opentelemetry.proto.');
-  const hint = `${message}: send ${isStoredLogs ? 'log records to /v1/logs' : 'traces to /v1/traces'}${isGrpc ? `, or use port ${ports.grpc} for gRPC` : ''}`;
+  const hint = `${message}: send ${isAcceptedLogExport ? 'log records to /v1/logs' : 'traces to /v1/traces'}${isGrpc ? `, or use port ${ports.grpc} for gRPC` : ''}`;
   warnings.warn(ip, hint);
   return new QuorateError('no-such-path', hint);
 }
@@ -45,17 +46,17 @@ export function rejectOtherProtocol(
   firstBytes: Uint8Array,
   { warnings, ports }: EndpointOptions,
 ): void {
-  const client = socket.remoteAddress ?? '';
+  const clientAddress = socket.remoteAddress ?? '';
   const protocol = detectProtocol(firstBytes);
   if (protocol === 'http/2') {
     const hint = `use port ${ports.grpc} for gRPC, or HTTP/1.1 for OTLP/HTTP`;
-    warnings.warn(client, `rejected HTTP/2 connection on the HTTP port: ${hint}`);
+    warnings.warn(clientAddress, `rejected HTTP/2 connection on the HTTP port: ${hint}`);
     rejectGrpc(socket, firstBytes, `this port does not support HTTP/2: ${hint}`);
     return;
   }
   if (protocol === 'tls')
     warnings.warn(
-      client,
+      clientAddress,
       'rejected TLS connection on the plaintext HTTP port: use http:// in the client endpoint, or start this node with --tls',
     );
   sendRawResponse(socket, 400, 'malformed HTTP/1.1 request');

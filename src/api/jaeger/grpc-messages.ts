@@ -23,11 +23,11 @@ const stringMapEntry = defineMessage('AttributesEntry', [
 const unsupportedMessage = defineMessage('Unsupported', []);
 
 /** `extraFields` are the fields of the query whose numbers differ between the two services. */
-function defineSearchRequest(attribute: MessageSchema, extraFields: MessageSchema['fields']): MessageSchema {
+function defineSearchRequest(attributeSchema: MessageSchema, extraFields: MessageSchema['fields']): MessageSchema {
   const query = defineMessage('TraceQueryParameters', [
     scalarField(1, 'serviceName', 'string'),
     scalarField(2, 'operationName', 'string'),
-    repeatedMessageField(3, 'attributes', attribute),
+    repeatedMessageField(3, 'attributes', attributeSchema),
     messageField(4, 'startTimeMin', timeMessage),
     messageField(5, 'startTimeMax', timeMessage),
     messageField(6, 'durationMin', timeMessage),

@@ -132,16 +132,16 @@ function buildFieldCondition(key: string, value: string): SpanCondition | null {
 
 /**
  * Matches spans that meet `condition` and, once fully decoded, also satisfy `predicate`. If the predicate reads events,
- * `records` must select the log records that can satisfy it.
+ * `recordCondition` must select the log records that can satisfy it.
  */
 export const withSpanPredicate = (
   condition: SpanCondition,
   predicate: (span: DecodedSpan) => boolean,
-  records?: SpanCondition,
+  recordCondition?: SpanCondition,
 ): SpanCondition => ({
   kind: 'predicate',
   operands: condition,
-  records,
+  records: recordCondition,
   passes: (scope, bytes, { start, end }) => predicate(decodeStoredSpan({ scope, bytes, start, end })),
 });
 

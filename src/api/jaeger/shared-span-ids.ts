@@ -23,28 +23,28 @@ const derivedIdMask = 0x9e37_79b9_7f4a_7c15n;
  * service name. Returns the input if nothing needs to change. If `isRaw`, shared IDs are kept. Yields periodically.
  */
 export function* splitSharedSpanIds(
-  traces: Uint8Array,
+  tracesData: Uint8Array,
   { isRaw, isSinglePage }: { readonly isRaw: boolean; readonly isSinglePage: boolean },
 ): Generator<void, Uint8Array, void> {
-  const { spanCount, scopes, spans } = yield* walkExport(traces, noSpanLimits);
-  const bytes = Buffer.from(traces.buffer, traces.byteOffset, traces.length);
+  const { spanCount, scopes, spans } = yield* walkExport(tracesData, noSpanLimits);
+  const bytes = Buffer.from(tracesData.buffer, tracesData.byteOffset, tracesData.length);
   const fields = new SpanFields();
-  const ids: { readonly id: string; readonly parent: string; readonly kind: number }[] = [];
+  const spanIdentities: { readonly id: string; readonly parent: string; readonly kind: number }[] = [];
   for (let row = 0; row < spanCount; row += 1) {
     fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind } = fields;
-    ids.push({
+    spanIdentities.push({
       id: bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes),
       parent: bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength),
       kind,
     });
     if (row % spansPerYield === 0) yield;
   }
-  const newIds = assignServerSpanIds(isRaw ? [] : ids, isSinglePage);
+  const newIds = assignServerSpanIds(isRaw ? [] : spanIdentities, isSinglePage);
   const namedScopes = scopes.map(withServiceName);
-  if (newIds.size === 0 && namedScopes.every((scope, index) => scope === scopes[index])) return traces;
+  if (newIds.size === 0 && namedScopes.every((scope, index) => scope === scopes[index])) return tracesData;
   const spansByScope = scopes.map((): Uint8Array[] => []);
-  for (const [row, { id, parent: parentId, kind }] of ids.entries()) {
+  for (const [row, { id, parent: parentId, kind }] of spanIdentities.entries()) {
     const newId = kind === spanKind.server ? newIds.get(id) : undefined;
     // The server span becomes a child of the client span, and adopts all other children of the shared ID.
     const newParentId = newId === undefined ? newIds.get(parentId) : id;

@@ -1,6 +1,6 @@
 /** Response bodies of Jaeger's v1 HTTP API. Traces are streamed, because a response can hold a thousand of them. */
 import type { JsonCodec } from '../json/json-codec.ts';
-import { describeArchiveGap, type OpenedTrace, recordGapMessage } from '../query/full-trace-reader.ts';
+import { describeArchiveGap, type OpenedTrace, omittedLogRecordsMessage } from '../query/full-trace-reader.ts';
 import { shortenTraceId, V1TraceEncoder, type V1TraceOptions } from './v1-trace.ts';
 
 export interface V1Error {
@@ -26,7 +26,7 @@ export interface V1ResponseOptions extends Omit<V1TraceOptions, 'isSinglePage'> 
 export async function* encodeV1Traces(
   traces: Iterable<OpenedTrace> | AsyncIterable<OpenedTrace>,
   { isRaw, isPretty, warning }: V1ResponseOptions,
-  json: Pick<JsonCodec, 'toChunks'>,
+  jsonCodec: Pick<JsonCodec, 'toChunks'>,
 ): AsyncGenerator<string, void, void> {
   const errors: V1Error[] = [];
   let prefix = '{"data":[';
@@ -39,10 +39,10 @@ export async function* encodeV1Traces(
     if (encoder !== null) prefix = `${encoder.suffix},`;
     encoder = new V1TraceEncoder(traceId, { isRaw, isPretty, isSinglePage: trace.isLastPage });
     yield prefix + encoder.prefix;
-    for await (const page of trace.readPages()) yield* json.toChunks(encoder.encodePage(page));
+    for await (const page of trace.readPages()) yield* jsonCodec.toChunks(encoder.encodePage(page));
     if (trace.isArchiveUnavailable) encoder.warnings.push(describeArchiveGap(trace.skippedFiles));
     else if (trace.hasExpired) encoder.warnings.push('part of this trace has expired');
-    if (trace.lacksRecords) encoder.warnings.push(recordGapMessage);
+    if (trace.lacksRecords) encoder.warnings.push(omittedLogRecordsMessage);
   }
   if (encoder !== null && warning !== null) encoder.warnings.push(warning);
   yield `${encoder?.suffix ?? prefix}],"total":0,"limit":0,"offset":0,"errors":${JSON.stringify(errors.length === 0 ? null : errors)}}`;

@@ -78,8 +78,10 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     const toMs = getIntegerParameter(query, 'endTs') ?? clock.nowMs();
     const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? defaultDependenciesLookbackMs);
     const service = getStringParameter(query, 'service');
-    const links = await createListings(principal, reply).listDependencies(fromMs, toMs);
-    return buildV1Body(links.filter(({ parent, child }) => service === null || [parent, child].includes(service)));
+    const dependencies = await createListings(principal, reply).listDependencies(fromMs, toMs);
+    return buildV1Body(
+      dependencies.filter(({ parent, child }) => service === null || [parent, child].includes(service)),
+    );
   });
 
   server.get<CompatibilityRequest>('/api/traces/:traceId', readRoute, async ({ params, query, principal }, reply) => {

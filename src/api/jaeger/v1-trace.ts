@@ -68,9 +68,9 @@ export class V1TraceEncoder {
   /** Yields the JSON of each span in a page of TracesData bytes. */
   *encodePage(page: Uint8Array): Generator<string | void, void, void> {
     const { isRaw, isSinglePage } = this.#options;
-    const traces = yield* splitSharedSpanIds(page, { isRaw, isSinglePage });
-    if (!isRaw && isSinglePage) this.#spanWarnings = yield* findSpanWarnings(traces);
-    for (const span of iterateSpans(traces)) {
+    const tracesData = yield* splitSharedSpanIds(page, { isRaw, isSinglePage });
+    if (!isRaw && isSinglePage) this.#spanWarnings = yield* findSpanWarnings(tracesData);
+    for (const span of iterateSpans(tracesData)) {
       yield `${this.#hasSpans ? ',' : ''}${this.#stringify(this.#convertSpan(span))}`;
       this.#hasSpans = true;
     }

@@ -96,7 +96,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
 async function* encodeOtlpResult(
   traces: AsyncIterable<OpenedTrace>,
   isRaw: boolean,
-  json: Pick<JsonCodec, 'toChunks'>,
+  jsonCodec: Pick<JsonCodec, 'toChunks'>,
 ): AsyncGenerator<string, void, void> {
   const encoder = new TracesJsonEncoder();
   let prefix = '{"result":';
@@ -107,7 +107,7 @@ async function* encodeOtlpResult(
     if (trace === null) continue;
     const isSinglePage = trace.isLastPage;
     for await (const page of trace.readPagesWithWarnings(warningsAttribute))
-      for await (const chunk of json.toChunks(encodePage(page, isSinglePage))) {
+      for await (const chunk of jsonCodec.toChunks(encodePage(page, isSinglePage))) {
         yield prefix + chunk;
         prefix = '';
       }

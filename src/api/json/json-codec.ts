@@ -33,15 +33,15 @@ export class JsonCodec {
    * The encoder thread runs at low priority, because a client can wait for a large response. The decoder thread has
    * normal priority, because an exporter is waiting for its acknowledgment.
    */
-  readonly #encoder: LazyThread;
-  readonly #decoder: LazyThread;
+  readonly #encoderThread: LazyThread;
+  readonly #decoderThread: LazyThread;
   /** Schedules the exports of different tenants fairly, which the decoder thread's FIFO queue would not. */
   readonly #decodeSemaphore: Semaphore;
 
   constructor(options: JsonCodecOptions) {
     this.#executor = options.executor;
-    this.#encoder = new LazyThread(options, limits.jsonNice);
-    this.#decoder = new LazyThread(options, 0);
+    this.#encoderThread = new LazyThread(options, limits.jsonNice);
+    this.#decoderThread = new LazyThread(options, 0);
     this.#decodeSemaphore = new Semaphore({ clock: options.clock, permits: maxPendingDecodes });
   }
 
@@ -52,7 +52,7 @@ export class JsonCodec {
   async encode(traces: Uint8Array, options: JsonEncodeOptions = {}): Promise<string | AsyncIterable<Uint8Array>> {
     if (traces.length < limits.jsonInlineBytesMax)
       return this.#executor.run(concatChunks(streamTracesJson(traces, options)));
-    return this.#encoder.getOrStart().encode(traces, options);
+    return this.#encoderThread.getOrStart().encode(traces, options);
   }
 
   /** Concatenates strings into chunks, on the main thread. `pieces` may yield without a value to let other work run. */
@@ -75,13 +75,13 @@ export class JsonCodec {
     tenant?: string,
   ): Promise<DecodedExport> {
     if (body.length < limits.jsonInlineBytesMax) return decodeJsonExport(body, decodeLimits, signal);
-    const decode = (): Promise<DecodedExport> => this.#decoder.getOrStart().decode(body, decodeLimits, signal);
+    const decode = (): Promise<DecodedExport> => this.#decoderThread.getOrStart().decode(body, decodeLimits, signal);
     return tenant === undefined ? decode() : this.#decodeSemaphore.createLimiter(Infinity, new Set([tenant]))(decode);
   }
 
   /** Stops the workers. Conversions in progress are rejected. */
   async close(): Promise<void> {
-    await Promise.all([this.#encoder.close(), this.#decoder.close()]);
+    await Promise.all([this.#encoderThread.close(), this.#decoderThread.close()]);
   }
 }
 

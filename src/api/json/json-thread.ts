@@ -17,7 +17,7 @@ import {
 } from './json-messages.ts';
 import type { JsonEncodeOptions } from '../../otlp/json/json-encode.ts';
 
-type WithoutId<Request> = Request extends { requestId: number } ? Omit<Request, 'requestId'> : never;
+type WithoutRequestId<Request> = Request extends { requestId: number } ? Omit<Request, 'requestId'> : never;
 
 /** Objects in the worker are short-lived, so a larger young generation would only waste memory. */
 const youngGenerationMb = 3;
@@ -97,7 +97,7 @@ export class JsonThread {
   /** Sends `request` with a new ID, transfers `buffers`, and resolves with the response, which must be of `kind`. */
   async #request<Kind extends JsonWorkerResponse['kind']>(
     kind: Kind,
-    request: WithoutId<JsonWorkerRequest>,
+    request: WithoutRequestId<JsonWorkerRequest>,
     buffers: ArrayBuffer[],
   ): Promise<Extract<JsonWorkerResponse, { kind: Kind }>> {
     if (this.#failure !== null) throw this.#failure;

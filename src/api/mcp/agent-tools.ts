@@ -25,7 +25,7 @@ import type { AddTool, McpOptions, LoadedTrace } from './tool-types.ts';
 import { describeMissingPrices, formatUsageLines, formatUsage } from './format-usage.ts';
 
 const maxTraces = 50;
-const maxValues = 20;
+const maxUsageLines = 20;
 const maxConversationBytes = 256 * 1024 * 1024;
 
 interface AgentToolDeps extends Pick<McpOptions, 'clock' | 'executor' | 'prices'> {
@@ -35,7 +35,7 @@ interface AgentToolDeps extends Pick<McpOptions, 'clock' | 'executor' | 'prices'
   readonly loadTrace: (traceId: string, reader: TraceSpanReader) => Promise<LoadedTrace>;
 }
 
-const matchConversation = (id: string): TraceCondition => ({
+const buildConversationCondition = (id: string): TraceCondition => ({
   kind: 'some',
   spans: buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) }),
 });
@@ -45,7 +45,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
 
   /** Finds the most recent traces of a conversation, and returns their IDs from oldest to newest. */
   const findConversationTraces = async (id: string): Promise<{ readonly ids: string[]; readonly notes: string[] }> => {
-    const query = { traces: matchConversation(id), lastMs: null };
+    const query = { traces: buildConversationCondition(id), lastMs: null };
     const request = { query, time: allTime, limit: maxTraces, after: null, timeBudgetMs: limits.searchStreamMs };
     const { traces, end: pageEnd } = await reads.searches.readPage(request, null);
     const coverageNote =
@@ -74,10 +74,10 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
 
   /** Summarizes the usage of all traces of a conversation. */
   const summarizeUsage = async (id: string): Promise<string[]> => {
-    const calls = toCallSelection(matchConversation(id));
-    if (calls === null) return [];
+    const callSelection = toCallSelection(buildConversationCondition(id));
+    if (callSelection === null) return [];
     const steps = createSingleStep(0, clock.nowMs() + dayMs);
-    const request = { calls, steps, by: 'model', estimateCost } as const;
+    const request = { calls: callSelection, steps, by: 'model', estimateCost } as const;
     const { usage, searchedToNs } = await reads.searches.aggregateUsage(request, null);
     const sinceClause = searchedToNs === null ? '' : ` since ${formatIsoTime(searchedToNs)}`;
     const lines = usage.map((entry) => `- ${quoteName(entry.model ?? 'unknown')}: ${formatUsage(entry, 'model')}`);
@@ -102,7 +102,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
       const usageSummary =
         conversation === undefined || firstStep > 1 || ids.length === 1 ? [] : await summarizeUsage(conversation);
       const page = new ConversationPage(firstStep);
-      const transcript = new ConversationReader();
+      const conversationReader = new ConversationReader();
       const allNotes = new Set([...usageSummary, ...notes]);
       let remainingBytes = maxConversationBytes;
       for (const id of ids) {
@@ -110,7 +110,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
           allNotes.add('Later traces are omitted because the conversation is too large. Use find_traces to list them.');
         if (remainingBytes <= 0 || page.isFull) break;
         const { spans, bytes, notes: traceNotes } = await loadTrace(id, reader);
-        page.add(spans, await executor.run(transcript.readSteps(spans)), sumTraceUsage(spans, estimateCost));
+        page.add(spans, await executor.run(conversationReader.readSteps(spans)), sumTraceUsage(spans, estimateCost));
         for (const note of traceNotes) allNotes.add(note);
         remainingBytes -= bytes;
       }
@@ -162,8 +162,10 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
       const sortOrder = isByTool ? 'most failures first' : 'most tokens first';
       return [
         `${isByTool ? 'Tool' : 'Model'} calls in ${describeLookback(query)} by ${groupKey}, ${sortOrder}:`,
-        ...lines.slice(0, maxValues),
-        ...(lines.length > maxValues || hasMore ? [`… at least ${Math.max(1, lines.length - maxValues)} more`] : []),
+        ...lines.slice(0, maxUsageLines),
+        ...(lines.length > maxUsageLines || hasMore
+          ? [`… at least ${Math.max(1, lines.length - maxUsageLines)} more`]
+          : []),
         ...coverageNote,
         ...describeMissingPrices(usage),
         ...(isByTool

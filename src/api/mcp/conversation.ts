@@ -34,7 +34,7 @@ export class ConversationPage {
   #nextStep: number | null = null;
   #hasMessages = false;
   #hasModelCalls = false;
-  #isPartial = false;
+  #hasDroppedAttributes = false;
   #isTruncated = false;
 
   /** `firstStep` is the number of the first step on the page. Steps are numbered from 1 across all traces. */
@@ -57,7 +57,7 @@ export class ConversationPage {
       (earliestNs, span) => (span.startTimeUnixNano < earliestNs ? span.startTimeUnixNano : earliestNs),
       endOfTimeNs,
     );
-    this.#isPartial ||= isPartial;
+    this.#hasDroppedAttributes ||= isPartial;
     const executedCallIds = new Set(steps.map(({ tool }) => tool?.id ?? null));
     const conversationLabel = conversation === null ? '' : ` in conversation ${quoteName(conversation)}`;
     const usageSummary = `${formatTokenCounts(tokens)}${usage === null ? '' : formatCostSuffix(usage)}`;
@@ -96,7 +96,7 @@ export class ConversationPage {
     const nextPageHint = this.#nextStep === null ? [] : [`To continue, call again with from=${this.#nextStep}.`];
     const outOfRangeHint =
       this.#lines.length === 0 ? [`"from" is out of range: the last step is ${this.#stepCount}.`] : [];
-    const droppedAttributesNote = this.#isPartial
+    const droppedAttributesNote = this.#hasDroppedAttributes
       ? ['The SDK has dropped attributes, so messages may be missing.']
       : [];
     const noMessagesNote =

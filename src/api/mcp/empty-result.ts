@@ -51,15 +51,15 @@ export interface NameReference {
 export async function explainUnknownName(
   reads: TraceReadApi,
   { keyword, text }: NameReference,
-  time: Lookback,
+  lookback: Lookback,
 ): Promise<string | null> {
   const { names, isComplete } = await (keyword === 'service'
-    ? listServiceNames(reads, time)
-    : listCallNames(reads, keyword, time));
+    ? listServiceNames(reads, lookback)
+    : listCallNames(reads, keyword, lookback));
   if (names.includes(text)) return null;
   const similarName = findSimilarName(text, names);
   if (similarName === undefined && !isComplete) return null;
-  const notFoundMessage = `No ${keyword} ${quoteName(text)} found ${isComplete ? `in ${describeLookback(time)}` : 'so far'}.`;
+  const notFoundMessage = `No ${keyword} ${quoteName(text)} found ${isComplete ? `in ${describeLookback(lookback)}` : 'so far'}.`;
   if (similarName !== undefined) return `${notFoundMessage} Did you mean ${keyword}:${quoteName(similarName)}?`;
   const alternatives = `${names.slice(0, maxAlternatives).map(quoteName).join(', ')}${names.length > maxAlternatives ? ' and others' : ''}`;
   return names.length === 0 ? notFoundMessage : `${notFoundMessage} Known values: ${alternatives}.`;
@@ -97,9 +97,9 @@ const findSimilarName = (text: string, names: readonly string[]): string | undef
   (text.length >= 3 ? names.find((name) => name.startsWith(text)) : undefined) ?? findNearestName(text, names);
 
 /** Returns the names that a matching trace must contain, such as those of services, agents and tools. */
-function collectRequiredNames(query: TraceCondition): NameReference[] {
-  if (query.kind === 'some') return collectSpanNames(query.spans);
-  return query.kind === 'and' ? query.operands.flatMap(collectRequiredNames) : [];
+function collectRequiredNames(condition: TraceCondition): NameReference[] {
+  if (condition.kind === 'some') return collectSpanNames(condition.spans);
+  return condition.kind === 'and' ? condition.operands.flatMap(collectRequiredNames) : [];
 }
 
 function collectSpanNames(spans: SpanCondition): NameReference[] {

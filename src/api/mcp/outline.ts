@@ -22,7 +22,7 @@ const maxSummarizedOperations = 3;
 /** Maximum number of spans that are shown with their attributes. */
 const maxDetailedSpans = 6;
 const maxAttributesInTree = 12;
-const maxRecordsInTree = 3;
+const maxLogRecordsInTree = 3;
 const maxValueLength = 400;
 /** Applies to stack traces and the bodies of log records. */
 const maxLongValueLength = 2_000;
@@ -90,8 +90,8 @@ export function computeSelfTimes(spans: readonly DecodedSpan[]): Map<DecodedSpan
 
 const compareBigInts = (a: bigint, b: bigint): number => (a === b ? 0 : a < b ? -1 : 1);
 
-/** Formats the spans as an indented list. If `rootId` is given, they are all descendants of that span. */
-export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): string {
+/** Formats the spans as an indented list. If `rootSpanId` is given, they are all descendants of that span. */
+export function formatOutline(spans: readonly DecodedSpan[], rootSpanId = ''): string {
   const rows = buildRows(spans);
   const selectedRows = selectRows(rows);
   const selfTimesNs = computeSelfTimes(spans);
@@ -116,11 +116,12 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
     if (!selectedRows.has(row)) continue;
     closeRows(row.depth);
     const indent = '  '.repeat(row.depth);
-    lines.push(indent + formatRow(row, traceStartNs, selfTimesNs.get(row.span) ?? 0n, rootId));
+    lines.push(indent + formatRow(row, traceStartNs, selfTimesNs.get(row.span) ?? 0n, rootSpanId));
     if (detailedSpans.has(row.span)) {
       const attributeLines = isPlaceholder(row.span) ? [] : formatAttributes(row.span.attributes, maxAttributesInTree);
       const provenanceLines = formatProvenance(row.span).map((line) => `  ${line}`);
-      for (const line of [...provenanceLines, ...attributeLines, ...formatRecords(row.span)]) lines.push(indent + line);
+      for (const line of [...provenanceLines, ...attributeLines, ...formatLogRecords(row.span)])
+        lines.push(indent + line);
     }
     stack.push(row);
   }
@@ -147,9 +148,9 @@ function selectDetailedSpans(rows: readonly Row[]): DecodedSpan[] {
 }
 
 /** Returns lines such as `  log "WARN retry": "the bank is slow"`. */
-function formatRecords(span: DecodedSpan): string[] {
+function formatLogRecords(span: DecodedSpan): string[] {
   const events = listRecordEvents(span);
-  const lines = events.slice(0, maxRecordsInTree).map((event) => {
+  const lines = events.slice(0, maxLogRecordsInTree).map((event) => {
     const { title, text } = describeRecord(event);
     return `  log ${quoteName(title)}${text === '' ? '' : `: ${quoteName(text)}`}`;
   });
@@ -190,10 +191,11 @@ function selectRows(rows: readonly Row[]): ReadonlySet<Row> {
   const isSmall = rows.length <= maxSimilarSiblings * 4;
   for (const row of rowsByDuration.toSorted((a, b) => (ranks.get(b) ?? 0) - (ranks.get(a) ?? 0))) {
     if (selectedRows.size >= maxRows || (ranks.get(row) === 0 && !isSmall)) break;
-    const path: Row[] = [];
+    const unselectedPath: Row[] = [];
     for (let ancestor: Row | null = row; ancestor !== null && !selectedRows.has(ancestor); ancestor = ancestor.parent)
-      path.push(ancestor);
-    if (selectedRows.size + path.length <= maxRows) for (const ancestor of path) selectedRows.add(ancestor);
+      unselectedPath.push(ancestor);
+    if (selectedRows.size + unselectedPath.length <= maxRows)
+      for (const ancestor of unselectedPath) selectedRows.add(ancestor);
   }
   return selectedRows;
 }
@@ -205,7 +207,12 @@ function findSelectedAncestor({ parent }: Row, selectedRows: ReadonlySet<Row>): 
 }
 
 /** For example, `- checkout "POST /orders" 1.20 s (self 40.0 ms) at +3.00 ms [a1b2c3d4] FAILED: card declined`. */
-function formatRow({ span, hasChildren, depth }: Row, traceStartNs: bigint, selfNs: bigint, rootId: string): string {
+function formatRow(
+  { span, hasChildren, depth }: Row,
+  traceStartNs: bigint,
+  selfNs: bigint,
+  rootSpanId: string,
+): string {
   if (isPlaceholder(span)) return `- ${formatPlaceholder(span)} [${shortenSpanId(span)}]`;
   const durationNs = computeDurationNs(span);
   const recordCount = listRecordEvents(span).length;
@@ -213,7 +220,7 @@ function formatRow({ span, hasChildren, depth }: Row, traceStartNs: bigint, self
     `- ${formatOperation(span)}`,
     span.endTimeUnixNano === 0n ? 'not ended' : formatDuration(durationNs),
     ...(hasChildren && selfNs * 10n >= durationNs ? [`(self ${formatDuration(selfNs)})`] : []),
-    ...(depth === 0 && span.parentSpanId !== rootId ? ['(parent missing)'] : []),
+    ...(depth === 0 && span.parentSpanId !== rootSpanId ? ['(parent missing)'] : []),
     `at +${formatDuration(span.startTimeUnixNano - traceStartNs)}`,
     ...(recordCount === 0 ? [] : [`(${pluralize(recordCount, 'log record')})`]),
     `[${shortenSpanId(span)}]`,
@@ -231,9 +238,9 @@ function summarizeOmitted(spans: readonly DecodedSpan[]): string {
   const groups = [...Map.groupBy(spans, formatOperation)].toSorted(([, a], [, b]) => b.length - a.length);
   const summaries = groups.slice(0, maxSummarizedOperations).map(([operation, group]) => {
     if (group.every(isPlaceholder)) return `${group.length} x ${operation}`;
-    const durations = group.map(computeDurationNs);
-    const maxNs = durations.reduce((longest, ns) => (ns > longest ? ns : longest), 0n);
-    return `${group.length} x ${operation} (total ${formatDuration(sumBigInts(durations))}, max ${formatDuration(maxNs)})`;
+    const durationsNs = group.map(computeDurationNs);
+    const maxNs = durationsNs.reduce((longest, ns) => (ns > longest ? ns : longest), 0n);
+    return `${group.length} x ${operation} (total ${formatDuration(sumBigInts(durationsNs))}, max ${formatDuration(maxNs)})`;
   });
   const otherOperations =
     groups.length > maxSummarizedOperations

@@ -13,14 +13,16 @@ export function formatStepDiff(firstSteps: readonly TurnStep[], secondSteps: rea
   const comparison = compareSteps(firstSteps, secondSteps);
   if (comparison === null) return [];
   const { commonPrefix, divergence, differingArgs, instructionDiff } = comparison;
-  const names = commonPrefix.slice(0, maxCommonSteps).map(describeAction).join(', then ');
+  const commonActions = commonPrefix.slice(0, maxCommonSteps).map(describeAction).join(', then ');
   const omittedNote =
     commonPrefix.length > maxCommonSteps ? `, and ${pluralize(commonPrefix.length - maxCommonSteps, 'more step')}` : '';
   const isSame = divergence.every((step) => step === null);
   return [
     ...(commonPrefix.length === 0
       ? []
-      : [`Both agents ${isSame ? 'took the same steps' : 'started with the same steps'}: ${names}${omittedNote}.`]),
+      : [
+          `Both agents ${isSame ? 'took the same steps' : 'started with the same steps'}: ${commonActions}${omittedNote}.`,
+        ]),
     ...(isSame
       ? []
       : ['First step that differs:', ...divergence.flatMap((step, index) => formatStep(runLabels[index] ?? '', step))]),
@@ -41,11 +43,14 @@ const runLabels = ['first', 'second'];
 const describeAction = ({ tool, error }: TurnStep): string =>
   `${tool === null ? (error === null ? 'responded' : 'called a model') : quoteName(tool.name)}${error === null ? '' : ' (failed)'}`;
 
-function formatStep(run: string, step: TurnStep | null): string[] {
-  if (step === null) return [`- ${run}: no further steps`];
+function formatStep(runLabel: string, step: TurnStep | null): string[] {
+  if (step === null) return [`- ${runLabel}: no further steps`];
   const messageTexts = step.said.at(-1)?.parts.flatMap((part) => (part.kind === 'text' ? [part.text] : [])) ?? [];
   const text = step.error ?? step.tool?.args ?? messageTexts.join('\n');
-  return [`- ${run}: ${describeAction(step)} [${shortenSpanId(step)}]`, ...(text === '' ? [] : [quoteExcerpt(text)])];
+  return [
+    `- ${runLabel}: ${describeAction(step)} [${shortenSpanId(step)}]`,
+    ...(text === '' ? [] : [quoteExcerpt(text)]),
+  ];
 }
 
 const quoteExcerpt = (text: string): string => quoteLines(truncate(text, maxTextLength));

@@ -58,7 +58,7 @@ const maxSeries = 60;
 const maxRankedGroups = 1_000;
 const maxDifferences = 12;
 const exampleCount = 3;
-const maxValues = 50;
+const maxAttributeValues = 50;
 const maxAttributes = 200;
 /** Maximum length of an excerpt from a message or error. */
 const maxExcerptLength = 120;
@@ -121,9 +121,9 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     return { ...(await reads.searches.readPage(request, null)), query, turnCollector };
   };
   const explainNoCalls = async (service: string | null, { fromMs, toMs }: TimeRangeMs): Promise<string> => {
-    const time = { lastMs: toMs - fromMs, nowMs: toMs };
+    const lookback = { lastMs: toMs - fromMs, nowMs: toMs };
     const explanation =
-      service === null ? null : await explainUnknownName(reads, { keyword: 'service', text: service }, time);
+      service === null ? null : await explainUnknownName(reads, { keyword: 'service', text: service }, lookback);
     return explanation ?? 'Try a longer time range.';
   };
 
@@ -179,7 +179,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
           maxAttributes,
         );
       }
-      const request = { key, service, prefix: '', limit: maxValues };
+      const request = { key, service, prefix: '', limit: maxAttributeValues };
       const { result } = await reads.statistics.listAttributeValues(null, time, request);
       const { values, sample, more: hasMore } = result;
       if (values.length === 0)
@@ -409,9 +409,18 @@ function formatCallRate({ name, kind, calls: [calls = 0], errors: [errors = 0], 
   return `- ${label}: ${pluralize(calls, 'call')}, ${formatPercent(errors, calls)} failed, p50 ${formatQuantile(0.5)}, p95 ${formatQuantile(0.95)}, p99 ${formatQuantile(0.99)}`;
 }
 
-function formatEdge({ from, to, query, about: isEstimate, ...calls }: MapEdge): string {
-  const series = { ...calls, name: `${from} > ${to}`, calls: [calls.calls], errors: [calls.errors] };
-  const line = formatCallRate({ ...series, durations: [[...calls.durations]], fineDurations: [calls.fineDurations] });
+function formatEdge({ from, to, query, about: isEstimate, ...edgeStatistics }: MapEdge): string {
+  const series = {
+    ...edgeStatistics,
+    name: `${from} > ${to}`,
+    calls: [edgeStatistics.calls],
+    errors: [edgeStatistics.errors],
+  };
+  const line = formatCallRate({
+    ...series,
+    durations: [[...edgeStatistics.durations]],
+    fineDurations: [edgeStatistics.fineDurations],
+  });
   return `${line}${isEstimate === true ? ' (estimated)' : ''}${query === undefined ? '' : `: ${toSingleLine(query)}`}`;
 }
 
@@ -427,9 +436,9 @@ function formatTraceSummary(
 ): string {
   if (spans === 0)
     return `- ${traceId} ${formatIsoTime(startNs)} log records only${turn === null ? '' : formatTurn(turn)}`;
-  const name = root === null ? 'no root' : `${toSingleLine(root.service)} ${quoteName(root.name)}`;
-  const names = services.slice(0, 8).map((service) => toSingleLine(service.name));
-  return `- ${traceId} ${formatIsoTime(startNs)} ${name} ${formatDuration(durationNs)}, ${pluralize(spans, 'span')}, ${errors} failed${turn === null ? '' : formatTurn(turn)}, services: ${names.join(', ')}${services.length > names.length ? ' …' : ''}`;
+  const rootLabel = root === null ? 'no root' : `${toSingleLine(root.service)} ${quoteName(root.name)}`;
+  const serviceNames = services.slice(0, 8).map((service) => toSingleLine(service.name));
+  return `- ${traceId} ${formatIsoTime(startNs)} ${rootLabel} ${formatDuration(durationNs)}, ${pluralize(spans, 'span')}, ${errors} failed${turn === null ? '' : formatTurn(turn)}, services: ${serviceNames.join(', ')}${services.length > serviceNames.length ? ' …' : ''}`;
 }
 
 /** Summarizes the turn of an AI agent: its prompt, failure, tokens and cost. */

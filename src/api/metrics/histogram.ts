@@ -40,37 +40,37 @@ export class LabeledHistogram {
     this.series.length = 0;
   }
 
-  /** `values` are the label values, in the order of `labelNames`. Trailing labels can be omitted. */
-  add(durationMs: number, ...values: readonly string[]): void {
-    this.getSeries(values).durations.add(durationMs);
+  /** `labelValues` are the label values, in the order of `labelNames`. Trailing labels can be omitted. */
+  add(durationMs: number, ...labelValues: readonly string[]): void {
+    this.getSeries(labelValues).durations.add(durationMs);
   }
 
   /** Attaches an exemplar to the bucket of a request that was recorded with the same label values. */
-  setExemplar(exemplar: Exemplar, ...values: readonly string[]): void {
-    this.getSeries(values).exemplars.set(findLatencyBucket(1_000 * exemplar.value), exemplar);
+  setExemplar(exemplar: Exemplar, ...labelValues: readonly string[]): void {
+    this.getSeries(labelValues).exemplars.set(findLatencyBucket(1_000 * exemplar.value), exemplar);
   }
 
   /** Returns true if the series for the label values exists, or if there are fewer than `maxSeries` series. */
-  canAdd(values: readonly string[], maxSeries: number): boolean {
+  canAdd(labelValues: readonly string[], maxSeries: number): boolean {
     if (this.series.length < maxSeries) return true;
     let node: TrieNode | undefined = this.#root;
-    for (const value of values) node = node?.children.get(value);
+    for (const value of labelValues) node = node?.children.get(value);
     return node?.series != null;
   }
 
   /** Returns the series for the label values, and creates it if necessary. */
-  getSeries(values: readonly string[]): Series {
+  getSeries(labelValues: readonly string[]): Series {
     let node = this.#root;
-    for (const value of values) {
+    for (const value of labelValues) {
       let next = node.children.get(value);
       if (next === undefined) node.children.set(value, (next = { children: new Map(), series: null }));
       node = next;
     }
-    return (node.series ??= this.#createSeries(values));
+    return (node.series ??= this.#createSeries(labelValues));
   }
 
-  #createSeries(values: readonly string[]): Series {
-    const labels = Object.fromEntries(values.map((value, index) => [this.labelNames[index] as string, value]));
+  #createSeries(labelValues: readonly string[]): Series {
+    const labels = Object.fromEntries(labelValues.map((value, index) => [this.labelNames[index] as string, value]));
     const series = { labels, durations: new LatencyHistogram(), exemplars: new Map<number, Exemplar>() };
     this.series.push(series);
     return series;
@@ -103,20 +103,20 @@ export function registerHistogram(
   registerMetric(registry, { name, help, type: 'histogram' }, () => read().flatMap(toSamples));
 
   function toSamples({ labels, durations, exemplars }: Series): object[] {
-    let count = 0;
+    let cumulativeCount = 0;
     const buckets = Array.from(durations.counts, (bucketCount, bucket) => {
-      count += bucketCount;
+      cumulativeCount += bucketCount;
       return {
         metricName: `${name}_bucket`,
         labels: { ...labels, le: latencyBucketsSeconds[bucket] ?? '+Inf' },
-        value: count,
+        value: cumulativeCount,
         exemplar: exemplars.get(bucket),
       };
     });
     return [
       ...buckets,
       { metricName: `${name}_sum`, labels, value: durations.sumMs / 1_000 },
-      { metricName: `${name}_count`, labels, value: count },
+      { metricName: `${name}_count`, labels, value: cumulativeCount },
     ];
   }
 }

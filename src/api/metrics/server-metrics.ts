@@ -47,7 +47,7 @@ const toSamples = (values: ReturnType<ReadLabeledValues>, label: string): { labe
 
 export class ServerMetrics {
   readonly registry = new Registry();
-  readonly #requests = this.#createCounter(
+  readonly #exportRequests = this.#createCounter(
     ['protocol', 'encoding', 'code'],
     'quorate_otlp_requests_total',
     'Export requests, by protocol, encoding and result: ok, partial (some spans rejected), or an error code.',
@@ -72,12 +72,12 @@ export class ServerMetrics {
     'quorate_otlp_spans_rejected_total',
     'Spans rejected and not stored, by reason. Reported to the client in partial_success.',
   );
-  readonly #recordsAccepted = this.#createCounter(
+  readonly #logRecordsAccepted = this.#createCounter(
     [],
     'quorate_otlp_log_records_accepted_total',
     'Log records stored and acknowledged to the client.',
   );
-  readonly #recordsRejected = this.#createCounter(
+  readonly #logRecordsRejected = this.#createCounter(
     ['reason'],
     'quorate_otlp_log_records_rejected_total',
     'Log records rejected and not stored, by reason; not-selected means that --logs does not cover them. Reported to the client in partial_success.',
@@ -99,26 +99,26 @@ export class ServerMetrics {
     registers: [this.registry],
   });
   // These histograms follow the OpenTelemetry semantic conventions.
-  readonly #httpRequests = new LabeledHistogram(['http_request_method', 'http_route', 'http_response_status_code']);
+  readonly #httpDurations = new LabeledHistogram(['http_request_method', 'http_route', 'http_response_status_code']);
   /** Exposes the HTTP histogram a second time, because only the OpenMetrics format supports exemplars. */
   readonly #exemplarRegistry = new Registry<OpenMetricsContentType>();
-  readonly #grpcCalls = new LabeledHistogram(['rpc_method', 'rpc_response_status_code']);
+  readonly #grpcDurations = new LabeledHistogram(['rpc_method', 'rpc_response_status_code']);
 
   constructor() {
     this.#exemplarRegistry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE);
     for (const reason of spanRejectionReasons) this.#spansRejected.inc({ reason }, 0);
-    this.#recordsRejected.inc({ reason: 'not-selected' }, 0);
+    this.#logRecordsRejected.inc({ reason: 'not-selected' }, 0);
     for (const protocol of ['http', 'grpc'] as const) this.#emptyExports.inc({ protocol }, 0);
     for (const registry of [this.registry, this.#exemplarRegistry])
       registerHistogram(registry, {
         name: httpDurationMetric,
         help: 'Duration of HTTP requests in seconds, from the request headers to the end of the response, by method, route and status.',
-        read: () => this.#httpRequests.series,
+        read: () => this.#httpDurations.series,
       });
     registerHistogram(this.registry, {
       name: 'rpc_server_call_duration_seconds',
       help: 'Duration of gRPC exports in seconds, by method and status.',
-      read: () => this.#grpcCalls.series,
+      read: () => this.#grpcDurations.series,
     });
   }
 
@@ -166,13 +166,13 @@ export class ServerMetrics {
   }
 
   recordHttpRequest(durationMs: number, request: HttpRequest): void {
-    this.#httpRequests.add(durationMs, ...toLabelValues(request));
+    this.#httpDurations.add(durationMs, ...toLabelValues(request));
   }
 
   /** Attaches a trace to a request that is also recorded with `recordHttpRequest`. */
   recordExemplar(request: HttpRequest, { durationMs, endMs, ids }: RequestExemplar): void {
     const labelSet = { trace_id: ids.traceId, span_id: ids.spanId };
-    this.#httpRequests.setExemplar(
+    this.#httpDurations.setExemplar(
       { labelSet, value: durationMs / 1_000, timestamp: endMs / 1_000 },
       ...toLabelValues(request),
     );
@@ -193,7 +193,7 @@ export class ServerMetrics {
   }
 
   recordGrpcCall(durationMs: number, method: string, status: string): void {
-    this.#grpcCalls.add(durationMs, method, status);
+    this.#grpcDurations.add(durationMs, method, status);
   }
 
   countReceivedBytes(protocol: ExportProtocol, bytes: { readonly received: number; readonly inflated: number }): void {
@@ -207,8 +207,8 @@ export class ServerMetrics {
   }
 
   countLogRecords(acceptedCount: number, rejectedCounts: ReadonlyMap<RecordRejectionReason, number>): void {
-    this.#recordsAccepted.inc(acceptedCount);
-    for (const [reason, count] of rejectedCounts) this.#recordsRejected.inc({ reason }, count);
+    this.#logRecordsAccepted.inc(acceptedCount);
+    for (const [reason, count] of rejectedCounts) this.#logRecordsRejected.inc({ reason }, count);
   }
 
   countEmptyExport(protocol: ExportProtocol): void {
@@ -220,7 +220,7 @@ export class ServerMetrics {
     encoding: OtlpEncoding | 'unknown',
     code: 'ok' | 'partial' | 'deadline-exceeded' | ErrorCode,
   ): void {
-    this.#requests.inc({ protocol, encoding, code });
+    this.#exportRequests.inc({ protocol, encoding, code });
   }
 
   /** Counts the limit that caused a rejection, if any. */

@@ -277,8 +277,8 @@ export class ServiceGraph implements LogConsumer {
   #registerMetrics(): void {
     const { metrics } = this.#options;
     const { registry } = metrics;
-    const addHistogram = (name: string, help: string, source: LabeledHistogram): void =>
-      registerHistogram(registry, { name, help, read: () => source.series });
+    const addHistogram = (name: string, help: string, histogram: LabeledHistogram): void =>
+      registerHistogram(registry, { name, help, read: () => histogram.series });
     const addCounter = (name: string, help: string, { labelNames, series }: LabeledHistogram): void =>
       registerMetric(registry, { name, help, type: 'counter', labelNames }, () => {
         this.#flushUnpairedCalls();

@@ -11,7 +11,7 @@ import type { Clock } from '../../platform/clock.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { EventFeed } from '../../service/events.ts';
 
-export const getConsumerName = (epoch: string): string => `quorate-${epoch}`;
+export const getConsumerName = (clusterEpoch: string): string => `quorate-${clusterEpoch}`;
 
 /** The JetStream error codes for a consumer that overlaps with another one on a work queue stream. */
 const conflictCodes = [10_099, 10_100];
@@ -37,7 +37,7 @@ export async function ensureConsumer(
   { events, clock, activeConsumers }: EnsureConsumerOptions,
   config: Partial<ConsumerConfig> & { readonly durable_name: string },
 ): Promise<void> {
-  const conflict = await manager.consumers.add(stream, config).then(
+  const conflictError = await manager.consumers.add(stream, config).then(
     () => null,
     (error: unknown) => {
       if (error instanceof JetStreamApiError && conflictCodes.includes(error.code)) return error;
@@ -47,7 +47,7 @@ export async function ensureConsumer(
   const otherConsumers: ConsumerInfo[] = [];
   for await (const info of manager.consumers.list(stream))
     if (info.name !== config.durable_name) otherConsumers.push(info);
-  if (otherConsumers.length === 0 && conflict === null) return;
+  if (otherConsumers.length === 0 && conflictError === null) return;
   const { retention } = (await manager.streams.info(stream)).config;
   if (retention === 'limits') return;
   const ancestorConsumers = new Set([...(await events.listAncestors()).keys()].map(getConsumerName));
@@ -57,13 +57,13 @@ export async function ensureConsumer(
       continue;
     }
     activeConsumers.add(name);
-    if (conflict !== null)
+    if (conflictError !== null)
       throw new Error(
         `the cluster that this one was restored from is also consuming exports from stream ${stream}: use a different stream with --nats-ingest, or shut down the other cluster and restart this node`,
-        { cause: conflict },
+        { cause: conflictError },
       );
   }
-  if (conflict === null) return;
+  if (conflictError === null) return;
   await manager.consumers.add(stream, config).catch((error: unknown) => {
     const names = otherConsumers
       .filter(

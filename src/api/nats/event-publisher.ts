@@ -19,7 +19,7 @@ import type { BlockEvent } from '../../service/block-event.ts';
 import type { EventFeed } from '../../service/events.ts';
 import { NatsBroker, type NatsBrokerOptions } from './broker.ts';
 import { otherClustersHeader, SubjectReader } from './stream-end.ts';
-import { pauseMs, TurnScheduler, turnDurationMs } from './turn-scheduler.ts';
+import { turnPauseMs, TurnScheduler, turnDurationMs } from './turn-scheduler.ts';
 
 export interface PublisherOptions extends NatsBrokerOptions {
   readonly events: EventFeed;
@@ -43,7 +43,7 @@ const reservedHeaderBytes = 256;
 export class EventPublisher {
   readonly #options: PublisherOptions;
   readonly #broker: NatsBroker;
-  readonly #reader: SubjectReader;
+  readonly #subjectReader: SubjectReader;
   /** The log index up to which events are published. Null unless this node is the leader. */
   #publishedIndex: LogIndex | null = null;
   readonly #scheduler: TurnScheduler;
@@ -53,7 +53,7 @@ export class EventPublisher {
   constructor(options: PublisherOptions) {
     this.#options = options;
     this.#scheduler = new TurnScheduler(options);
-    this.#reader = new SubjectReader({ ...options, scheduler: this.#scheduler });
+    this.#subjectReader = new SubjectReader({ ...options, scheduler: this.#scheduler });
     this.#broker = new NatsBroker(options);
     this.#broker.start('failed to publish events to NATS', () => this.#runAsLeader());
   }
@@ -89,7 +89,7 @@ export class EventPublisher {
     const connection = await this.#broker.connect();
     const manager = await jetstreamManager(connection);
     const client = jetstream(connection);
-    const streamEnd = await this.#reader.findEnd(manager);
+    const streamEnd = await this.#subjectReader.findEnd(manager);
     if (streamEnd === null) return;
     const { otherClusters, maxMessageBytes: maxBytes } = streamEnd;
     let { position: afterIndex, sequence } = streamEnd;
@@ -110,7 +110,7 @@ export class EventPublisher {
         if (ack.duplicate) await this.#assertStored(manager, event);
         sequence = ack.seq;
         this.#scheduler.recordPublish();
-        if (this.#scheduler.shouldPause) await this.#broker.sleep(pauseMs);
+        if (this.#scheduler.shouldPause) await this.#broker.sleep(turnPauseMs);
       }
       // Report recovery only after publishing. Otherwise a message that the stream rejects would be logged again on
       // every retry.
@@ -122,7 +122,7 @@ export class EventPublisher {
 
   /** Rejects if a deduplicated event is missing because it was deleted from the stream after its first publication. */
   async #assertStored(manager: JetStreamManager, { id }: BlockEvent): Promise<void> {
-    const streamEnd = await this.#reader.findEnd(manager);
+    const streamEnd = await this.#subjectReader.findEnd(manager);
     if (streamEnd === null || streamEnd.position >= (this.#options.events.parseId(id) ?? 0)) return;
     throw new Error(
       'cannot republish events that were deleted from the stream, because JetStream rejects them as duplicates until the duplicate window has passed (2 minutes by default): no action is needed',

@@ -60,12 +60,12 @@ export class ExportConsumer {
     while (!this.#broker.isClosed) {
       const messages = await consumer.fetch({ max_messages: batchSize, expires: retryDelayMs });
       const pendingWrites: Promise<void>[] = [];
-      for await (const message of messages) pendingWrites.push(this.#store(message));
+      for await (const message of messages) pendingWrites.push(this.#ingestMessage(message));
       await Promise.all(pendingWrites);
     }
   }
 
-  async #store(message: JsMsg): Promise<void> {
+  async #ingestMessage(message: JsMsg): Promise<void> {
     const { data, seq } = message;
     const isJson = data[0] === '{'.charCodeAt(0);
     try {

@@ -43,7 +43,7 @@ const scanBatchSize = 64;
 
 const getMessageId = (message: StoredMsg): string => message.header.get('Nats-Msg-Id');
 /** An event ID consists of the cluster epoch, which identifies the cluster, and a log index. */
-const parseEpoch = (id: string): string | undefined => /^([\da-f]{8})-\d+$/.exec(id)?.[1];
+const parseClusterEpoch = (id: string): string | undefined => /^([\da-f]{8})-\d+$/.exec(id)?.[1];
 
 export class SubjectReader {
   readonly #options: SubjectReaderOptions;
@@ -60,33 +60,38 @@ export class SubjectReader {
   /** Returns null during another cluster's turn. Rejects if the stream's configuration is unsuitable. */
   async findEnd(manager: JetStreamManager): Promise<StreamEnd | null> {
     const { events, subject, scheduler } = this.#options;
-    const name = await findStream(manager, subject);
-    const info = await manager.streams.info(name);
+    const streamName = await findStream(manager, subject);
+    const info = await manager.streams.info(streamName);
     const { retention, max_msg_size: maxMessageSize } = info.config;
     // A stream with any other retention policy is empty once it has been consumed, so every new leader would publish
     // the whole log again.
     if (retention !== 'limits')
       throw new Error(
-        `stream ${name} deletes events once they are consumed (retention ${retention}), so publishing cannot resume from the last event: recreate it with \`--retention limits\``,
+        `stream ${streamName} deletes events once they are consumed (retention ${retention}), so publishing cannot resume from the last event: recreate it with \`--retention limits\``,
       );
-    const lastMessage = await manager.streams.getMessage(name, { last_by_subj: subject });
+    const lastMessage = await manager.streams.getMessage(streamName, { last_by_subj: subject });
     const streamState = {
       sequence: lastMessage?.seq ?? 0,
       maxMessageBytes: maxMessageSize > 0 ? maxMessageSize : Infinity,
     };
-    const newestEvent = await this.#findNewestMessage(manager, info, lastMessage, (id) => parseEpoch(id) !== undefined);
+    const newestEvent = await this.#findNewestMessage(
+      manager,
+      info,
+      lastMessage,
+      (newestEventId) => parseClusterEpoch(newestEventId) !== undefined,
+    );
     if (newestEvent === null) {
       // A stream that was deleted and recreated restarts its sequence numbers at 1.
       this.#lastScannedSequence = 0;
       return { ...streamState, otherClusters: noOtherClusters, position: await this.#findStartPosition(manager, info) };
     }
-    const id = getMessageId(newestEvent);
+    const newestEventId = getMessageId(newestEvent);
     const otherClusters = newestEvent.header.get(otherClustersHeader);
-    const position = events.parseId(id);
+    const position = events.parseId(newestEventId);
     if (position !== null) return { ...streamState, otherClusters: otherClusters || noOtherClusters, position };
     const ancestors = await events.listAncestors();
-    const clusterId = /"source":"\/clusters\/([^"]+)"/.exec(newestEvent.string())?.[1] ?? id;
-    const isAncestor = ancestors.has(parseEpoch(id) ?? '');
+    const clusterId = /"source":"\/clusters\/([^"]+)"/.exec(newestEvent.string())?.[1] ?? newestEventId;
+    const isAncestor = ancestors.has(parseClusterEpoch(newestEventId) ?? '');
     const isLegacy = otherClusters === '';
     if (!scheduler.isOurTurn({ sequence: newestEvent.seq, cluster: clusterId, isLegacy, isAncestor })) return null;
     const resolvePosition = (eventId: string): LogIndex | null => {
@@ -97,8 +102,10 @@ export class SubjectReader {
         (lastSharedIndex === undefined ? null : asIndex(Math.min(lastSharedIndex, Number(index))))
       );
     };
-    const ids = [id, ...otherClusters.split(',')].filter((eventId) => parseEpoch(eventId) !== undefined);
-    const positions = ids.map(resolvePosition).filter((index) => index !== null);
+    const lastEventIds = [newestEventId, ...otherClusters.split(',')].filter(
+      (eventId) => parseClusterEpoch(eventId) !== undefined,
+    );
+    const positions = lastEventIds.map(resolvePosition).filter((index) => index !== null);
     if (positions.length === 0) {
       // Version 0.3.0 does not list other clusters, but the stream may still contain an event of this one.
       const thisClusterMessage = await this.#findNewestMessage(
@@ -114,7 +121,7 @@ export class SubjectReader {
           (await this.#findStartPosition(manager, info)),
       );
     }
-    const otherIds = ids.filter((eventId) => events.parseId(eventId) === null).slice(0, maxOtherClusters);
+    const otherIds = lastEventIds.filter((eventId) => events.parseId(eventId) === null).slice(0, maxOtherClusters);
     return { ...streamState, otherClusters: otherIds.join(), position: asIndex(Math.max(...positions)) };
   }
 

@@ -26,7 +26,7 @@ export const turnDurationMs = 5_000;
  * A cluster that publishes continuously pauses this long after each turn. Otherwise other clusters would always lose
  * the race.
  */
-export const pauseMs = 200;
+export const turnPauseMs = 200;
 
 export class TurnScheduler {
   readonly #options: { readonly clock: Clock; readonly logger: Logger; readonly subject: string };
@@ -57,7 +57,7 @@ export class TurnScheduler {
   recordPublish(): void {
     this.#currentWait = null;
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs - this.lastPublishMs >= pauseMs) this.#busySinceMs = nowMs;
+    if (nowMs - this.lastPublishMs >= turnPauseMs) this.#busySinceMs = nowMs;
     this.lastPublishMs = nowMs;
   }
 

@@ -88,12 +88,12 @@ const msPerUnit: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S
 export function parseGrpcTimeoutMs(header: string | string[] | undefined): number | null {
   if (header === undefined) return null;
   const [, digits = '', unit = ''] = /^(\d{1,8})([HMSmun])$/.exec(String(header)) ?? [];
-  const ms = msPerUnit[unit];
-  if (ms === undefined)
+  const unitMs = msPerUnit[unit];
+  if (unitMs === undefined)
     throw badRequest(`grpc-timeout must be a duration such as 10S, got ${JSON.stringify(header)}`, {
       field: 'grpc-timeout',
     });
-  return Math.ceil(Number(digits) * ms);
+  return Math.ceil(Number(digits) * unitMs);
 }
 
 const responseHeaders = { ':status': 200, 'content-type': 'application/grpc+proto' } as const;

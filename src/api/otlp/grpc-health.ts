@@ -40,15 +40,15 @@ export function watchHealth(stream: ServerHttp2Stream, request: Uint8Array, opti
   const service = decodeServiceName(request);
   let lastStatus: ServingStatus | null = null;
   let cancelTimer: () => void = () => undefined;
-  const send = (): void => {
+  const pollStatus = (): void => {
     const status = getServingStatus(service, options);
     if (status !== lastStatus && !stream.writableEnded) stream.write(encodeGrpcFrame(encodeHealthResponse(status)));
     lastStatus = status;
-    cancelTimer = options.clock.after(pollIntervalMs, send);
+    cancelTimer = options.clock.after(pollIntervalMs, pollStatus);
   };
   startResponse(stream);
   stream.once('close', () => cancelTimer());
-  send();
+  pollStatus();
   return {
     end: () => {
       cancelTimer();

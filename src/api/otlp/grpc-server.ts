@@ -44,7 +44,7 @@ import { type IncomingBody, readChunks, codingNames, parseContentCoding, readBod
 import { sendRawResponse } from '../http/wrong-endpoint.ts';
 
 const traceService = 'opentelemetry.proto.collector.trace.v1.TraceService';
-const paths = {
+const methodPaths = {
   export: `/${traceService}/Export`,
   exportLogs: '/opentelemetry.proto.collector.logs.v1.LogsService/Export',
   check: '/grpc.health.v1.Health/Check',
@@ -52,10 +52,10 @@ const paths = {
 } as const;
 /** The role that each method requires. */
 export const methodRoles: Readonly<Record<string, Role>> = {
-  [paths.export]: 'write',
-  [paths.exportLogs]: 'write',
-  [paths.check]: 'open',
-  [paths.watch]: 'open',
+  [methodPaths.export]: 'write',
+  [methodPaths.exportLogs]: 'write',
+  [methodPaths.check]: 'open',
+  [methodPaths.watch]: 'open',
   ...Object.fromEntries([...jaegerMethods.keys()].map((path) => [path, 'read'])),
 };
 /** The OTLP services for the signals that a server may not accept. */
@@ -177,9 +177,9 @@ function isGrpc(headers: IncomingHttpHeaders): boolean {
 const formatWrongPortMessage = ({ ports }: GrpcOptions): string =>
   `this port accepts only gRPC: send OTLP/HTTP to port ${ports.http}, path /v1/traces`;
 
-function warnAboutHttpClient(client: string | undefined, { warnings, ports }: GrpcOptions): void {
+function warnAboutHttpClient(clientAddress: string | undefined, { warnings, ports }: GrpcOptions): void {
   warnings.warn(
-    client ?? '',
+    clientAddress ?? '',
     `rejected HTTP request on the gRPC port: configure the client to use port ${ports.http}, path /v1/traces`,
   );
 }
@@ -276,7 +276,8 @@ class GrpcCall {
     const { audit, clock, authorizer, signals, store } = this.#options;
     const path = this.#path;
     const handleSignal = signals?.get(path);
-    const isServed = Object.hasOwn(methodRoles, path) && (path !== paths.exportLogs || this.#signal !== null);
+    const isServed =
+      Object.hasOwn(methodRoles, path) && (path !== methodPaths.exportLogs || this.#exportSignal !== null);
     const role = handleSignal !== undefined ? 'write' : isServed ? methodRoles[path] : undefined;
     if (role === undefined)
       throw new QuorateError(
@@ -284,7 +285,7 @@ class GrpcCall {
         otherSignalPathPattern.test(path)
           ? describeUnsupportedSignal(otherSignalPathPattern.exec(path)?.[1] ?? '')
           : (getTempoStreamingHint(path) ??
-              `unknown gRPC method ${path.slice(0, 200)}: send traces to ${paths.export}`),
+              `unknown gRPC method ${path.slice(0, 200)}: send traces to ${methodPaths.export}`),
       );
     const principal = await audit.runAuthorization(
       () => ({ address: this.#metadata.socket?.remoteAddress, request: path }),
@@ -294,12 +295,12 @@ class GrpcCall {
       sendUnaryResponse(this.#stream, await handleSignal(await this.#openBody()));
       return;
     }
-    if (this.#signal !== null) return this.#serveExport(this.#signal, principal);
+    if (this.#exportSignal !== null) return this.#serveExport(this.#exportSignal, principal);
     const method = jaegerMethods.get(path);
     if (method !== undefined) return this.#serveRead(method, principal);
     this.#admitHealthCall();
     const healthOptions: HealthOptions = { clock, isReady: () => store.ready, services: [traceService] };
-    if (path === paths.watch) return this.#serveWatch(healthOptions);
+    if (path === methodPaths.watch) return this.#serveWatch(healthOptions);
     sendUnaryResponse(this.#stream, checkHealth(await this.#readSmallMessage(), healthOptions));
   }
 
@@ -400,16 +401,17 @@ class GrpcCall {
   }
 
   /** The signal that the call exports to the ingest pipeline, or null. */
-  get #signal(): Signal | null {
+  get #exportSignal(): Signal | null {
     const { ingestPipeline, signals } = this.#options;
-    if (this.#path === paths.export) return 'traces';
-    const isStored = this.#path === paths.exportLogs && ingestPipeline.acceptsLogs && signals?.has(this.#path) !== true;
+    if (this.#path === methodPaths.export) return 'traces';
+    const isStored =
+      this.#path === methodPaths.exportLogs && ingestPipeline.acceptsLogs && signals?.has(this.#path) !== true;
     return isStored ? 'logs' : null;
   }
 
   /** True if the call exports traces or another signal. */
   get #isExport(): boolean {
-    return this.#signal !== null || this.#options.signals?.has(this.#path) === true;
+    return this.#exportSignal !== null || this.#options.signals?.has(this.#path) === true;
   }
 
   #fail(thrown: unknown): void {
@@ -419,7 +421,7 @@ class GrpcCall {
     const error = cause.code === 'no-such-path' ? new QuorateError('method-not-allowed', cause.message) : cause;
     const { status, headers } = this.#isExport ? toExportRejection(error) : { status: toRpcStatus(error), headers: {} };
     if (!this.#stream.headersSent) {
-      if (this.#signal !== null) this.#recordExport(error.code, status.code);
+      if (this.#exportSignal !== null) this.#recordExport(error.code, status.code);
       metrics.countRejection(error);
     }
     failCall(this.#stream, status, { ...headers, 'grpc-accept-encoding': acceptedEncodings });
@@ -439,7 +441,7 @@ class GrpcCall {
       this.#fail(this.#isExport ? store.unconfirmedWriteError : new QuorateError('unavailable', readTimeoutMessage));
       return;
     }
-    if (this.#signal !== null) this.#recordExport('deadline-exceeded', deadlineExceededCode);
+    if (this.#exportSignal !== null) this.#recordExport('deadline-exceeded', deadlineExceededCode);
     const message = 'deadline exceeded while receiving the message: send smaller messages, or set a longer deadline';
     failCall(this.#stream, { code: deadlineExceededCode, message });
     this.#stream.close(constants.NGHTTP2_NO_ERROR);

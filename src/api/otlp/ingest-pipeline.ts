@@ -88,7 +88,7 @@ const noRejections: WalkedExport['rejected'] = { count: 0, firstMessage: null, c
 /** Translated spans take up to this many times the memory of their JSON. */
 const translationMemoryFactor = 8;
 /** Converting log records to their stored form needs a buffer of up to roughly this multiple of the request size. */
-const recordMemoryFactor = 2;
+const logRecordMemoryFactor = 2;
 /** A longer User-Agent is truncated in logged warnings. */
 const maxUserAgentLength = 200;
 
@@ -132,14 +132,14 @@ export class IngestPipeline {
       const declaredBytes = body.declaredBytes ?? defaultReservationBytes;
       reservation = this.#admission.admit(declaredBytes, principal.quota, usage?.tenant);
       if (reservation === null) throw createAdmissionError();
-      const reconcile = consumeQuotas([principal.quota, usage?.quota ?? null], declaredBytes);
+      const reconcileQuotas = consumeQuotas([principal.quota, usage?.quota ?? null], declaredBytes);
       const { bytes, receivedBytes } = await this.#readBody(body, reservation).catch((error: unknown) => {
         // Charge for the bytes decompressed before the failure. Otherwise a client could keep the node busy with
         // decompression bombs.
-        reconcile(reservation?.bytes ?? 0);
+        reconcileQuotas(reservation?.bytes ?? 0);
         throw error;
       });
-      reconcile(bytes.length);
+      reconcileQuotas(bytes.length);
       metrics.countReceivedBytes(protocol, { received: receivedBytes, inflated: bytes.length });
       const decoded: DecodedExport & Partial<TranslatedExport> =
         translate !== undefined
@@ -215,7 +215,7 @@ export class IngestPipeline {
     const { store, metrics } = this.#options;
     const { request, hint } = decoded;
     if (store.writeLogs == null) throw createBugError('this server does not accept log records');
-    this.#reserveForConversion(reservation, request.length, recordMemoryFactor);
+    this.#reserveForConversion(reservation, request.length, logRecordMemoryFactor);
     const result = await store.writeLogs(request, principal);
     const isEmptyWithWarnings = request.length === 0 && hasFieldWarnings(decoded);
     if ('rejectedSpans' in result)

@@ -208,9 +208,9 @@ async function buildErrorResponse(
 }
 
 function parseEncoding(headers: IncomingHttpHeaders): OtlpEncoding | null {
-  const type = headers['content-type']?.split(';')[0]?.trim().toLowerCase();
-  if (type === 'application/x-protobuf') return 'protobuf';
-  return type === 'application/json' ? 'json' : null;
+  const mediaType = headers['content-type']?.split(';')[0]?.trim().toLowerCase();
+  if (mediaType === 'application/x-protobuf') return 'protobuf';
+  return mediaType === 'application/json' ? 'json' : null;
 }
 
 export function toIncomingBody(request: IncomingMessage, coding: ContentCoding): IncomingBody {
@@ -233,10 +233,14 @@ async function finalizeResponse(
   encoding: OtlpEncoding,
   { status, headers, body }: OtlpResponse,
 ): Promise<OtlpResponse> {
-  const type = { 'content-type': getContentType(encoding) };
+  const contentTypeHeader = { 'content-type': getContentType(encoding) };
   if (body.length < minGzipBytes || negotiateCoding(acceptEncoding, ['gzip']) === null)
-    return { status, headers: { ...type, ...headers }, body };
-  return { status, headers: { ...type, 'content-encoding': 'gzip', ...headers }, body: await gzipAsync(body) };
+    return { status, headers: { ...contentTypeHeader, ...headers }, body };
+  return {
+    status,
+    headers: { ...contentTypeHeader, 'content-encoding': 'gzip', ...headers },
+    body: await gzipAsync(body),
+  };
 }
 
 /**

@@ -147,8 +147,8 @@ async function decompressSnappy(
       throw createTooLargeError(limits.requestBytesMax);
     if (!reserve(compressedBytes.length + decompressedSizeBytes)) throw createAdmissionError();
     const bytes = new Uint8Array(decompressedSizeBytes);
-    const job = decompress(bytes);
-    while (job.next().done !== true) await nextTurn();
+    const decompression = decompress(bytes);
+    while (decompression.next().done !== true) await nextTurn();
     return bytes;
   } catch (error) {
     throw error instanceof RangeError ? createCorruptBodyError('snappy', error) : error;
@@ -210,11 +210,11 @@ async function collectChunks(
         const capacity = fitsDeclaredSize
           ? declaredBytes
           : Math.min(Math.max(2 * totalBytes, defaultReservationBytes), requestBytesMax);
-        const size = canUseChunk ? totalBytes : capacity;
-        if (!reserve(size)) throw createAdmissionError();
+        const newCapacityBytes = canUseChunk ? totalBytes : capacity;
+        if (!reserve(newCapacityBytes)) throw createAdmissionError();
         if (canUseChunk) buffer = chunk;
         else {
-          const largerBuffer = Buffer.allocUnsafeSlow(size);
+          const largerBuffer = Buffer.allocUnsafeSlow(newCapacityBytes);
           largerBuffer.set(buffer.subarray(0, length));
           ownedMemory?.transfer(0);
           ownedMemory = largerBuffer.buffer;

@@ -10,7 +10,7 @@ const streamHeader = Buffer.from('\u00ff\u0006\u0000\u0000sNaPpY', 'latin1');
 const frameHeaderSizeBytes = 4;
 const checksumSizeBytes = 4;
 /** The largest frame that the format allows. The largest request has 1,024 frames of this size. */
-const maxFrameRawBytes = 64 * 1024;
+const maxDecompressedFrameBytes = 64 * 1024;
 const maxFrames = 4 * 1024;
 const [compressedKind, uncompressedKind, firstSkippableKind] = [0x00, 0x01, 0x80];
 
@@ -73,7 +73,7 @@ function* parseFrames(body: Buffer): Generator<Frame, void, void> {
     const checksum = body.readUInt32LE(payloadOffset);
     const isCompressed = kind === compressedKind;
     const rawBytes = isCompressed ? parseSnappyHeader(bytes).rawBytes : bytes.length;
-    if (rawBytes > maxFrameRawBytes) throw new RangeError(`frame exceeds ${maxFrameRawBytes} bytes`);
+    if (rawBytes > maxDecompressedFrameBytes) throw new RangeError(`frame exceeds ${maxDecompressedFrameBytes} bytes`);
     yield { rawBytes, bytes, isCompressed, checksum };
   }
 }

@@ -68,12 +68,12 @@ export function computeCost(
   // If the counts are summed over several requests, there is no way to tell which of them had the long-context rate.
   if (isTotal && exceededThresholds.length > 0) return null;
   const tier = serviceTier?.toLowerCase() ?? 'standard';
-  const suffix = standardServiceTiers.has(tier) ? '' : tier === 'batch' ? '_batches' : `_${tier}`;
+  const tierSuffix = standardServiceTiers.has(tier) ? '' : tier === 'batch' ? '_batches' : `_${tier}`;
   const getRate = (name: string): number | undefined => {
     const longContextField = exceededThresholds
       .map((kTokens) => `${name}_above_${kTokens}k_tokens`)
       .find((field) => field in fields);
-    return fields[(longContextField ?? name) + suffix];
+    return fields[(longContextField ?? name) + tierSuffix];
   };
   // A model without a cache rate bills these tokens as ordinary input.
   const getCacheRate = (name: string): number | undefined => getRate(name in fields ? name : rateFields.input);

@@ -84,11 +84,11 @@ export class PriceIndex<Price> {
         ? (prefixProvider ?? knownReportedProvider)
         : (knownReportedProvider ?? prefixProvider)) ?? null;
     const modelName = prefixProvider !== null && rest.startsWith(':') ? rest.slice(1) : model.trim().toLowerCase();
-    const names = simplifications.reduce(
+    const nameVariants = simplifications.reduce(
       (variants, [pattern, replacement]) => [...variants, (variants.at(-1) as string).replace(pattern, replacement)],
       [modelName],
     );
-    const candidatesByVariant = names.map((name) => this.#byName.get(name) ?? []);
+    const candidatesByVariant = nameVariants.map((name) => this.#byName.get(name) ?? []);
     const mayBeAnyProvider = provider === null || provider === genericProvider;
     const candidateGroups = [
       ...candidatesByVariant.map((candidates) =>

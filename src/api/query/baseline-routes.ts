@@ -20,7 +20,8 @@ export async function baselineRoutes(
   serve(routes.getLatencyBaseline, async ({ query, nowMs, principal }, reply) => {
     const { traces, lastMs } = query.q;
     const { at: centerNs } = query;
-    const time = centerNs === null ? toEnclosingMs(resolveRange(query, nowMs, lastMs)) : getSurroundingHour(centerNs);
+    const time =
+      centerNs === null ? toEnclosingRangeMs(resolveRange(query, nowMs, lastMs)) : getSurroundingHour(centerNs);
     const { statistics } = store.getScopedReadApi(principal);
     const { result, ...freshness } = await statistics.computeBaselines(query.consistency, time, traces);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
@@ -28,13 +29,13 @@ export async function baselineRoutes(
   });
 }
 
-const withQuantiles = ({ fineDurations, ...calls }: OperationBaseline) => ({
-  ...calls,
+const withQuantiles = ({ fineDurations, ...baseline }: OperationBaseline) => ({
+  ...baseline,
   ...summarizeDurations(fineDurations),
   fineDurations,
 });
 
-function toEnclosingMs({ fromNs, toNs }: RequestedRange): TimeRangeMs {
+function toEnclosingRangeMs({ fromNs, toNs }: RequestedRange): TimeRangeMs {
   return { fromMs: Number(fromNs / nsPerMs), toMs: Number((toNs + nsPerMs - 1n) / nsPerMs) };
 }
 

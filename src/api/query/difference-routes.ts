@@ -52,11 +52,11 @@ export async function findDifferences(
 ): Promise<TraceComparison> {
   const { traces, lastMs } = query.q;
   const time = resolveRange(query, nowMs, lastMs);
-  const { slow: isSlow, failed: isFailed, alike: shouldMatchOperations, against: baselineQuery } = query;
+  const { slow: selectsSlow, failed: selectsFailed, alike: shouldMatchOperations, against: baselineQuery } = query;
   const durationCondition = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
-  const baselines = isSlow ? await statistics.computeBaselines(consistency, toRangeMs(time), traces) : null;
-  const slowCondition = baselines && buildSlowCallCondition(baselines.result.operations);
-  const selectors = [durationCondition, slowCondition, isFailed ? failedCondition : null].filter(
+  const latencyBaselines = selectsSlow ? await statistics.computeBaselines(consistency, toRangeMs(time), traces) : null;
+  const slowCondition = latencyBaselines && buildSlowCallCondition(latencyBaselines.result.operations);
+  const selectors = [durationCondition, slowCondition, selectsFailed ? failedCondition : null].filter(
     (item) => item !== null,
   );
   const selection = selectors.length === 0 ? null : combineOperands('and', selectors);
@@ -76,8 +76,9 @@ export async function findDifferences(
       inside: selectedCondition,
       outside: baselineCondition,
       time,
-      isStratified: shouldMatchOperations || (baselineQuery === null && (isSlow || isFailed)),
-      isImplied: (condition) => isInQuery(condition) || ((isFailed || outcome !== null) && isErrorIndicator(condition)),
+      isStratified: shouldMatchOperations || (baselineQuery === null && (selectsSlow || selectsFailed)),
+      isImplied: (condition) =>
+        isInQuery(condition) || ((selectsFailed || outcome !== null) && isErrorIndicator(condition)),
     },
     consistency,
   );
@@ -124,16 +125,16 @@ function createQueryMembershipTest(query: TraceCondition): (condition: SpanCondi
  * Returns the condition for the baseline: the traces that match the query but have no selected span. Without a
  * selection, the baseline is the traces that do not match the query.
  */
-function buildBaselineCondition(traces: TraceCondition, selection: SpanCondition | null): TraceCondition {
+function buildBaselineCondition(queryCondition: TraceCondition, selection: SpanCondition | null): TraceCondition {
   if (selection === null) {
-    const matchesAll = ['', 'root'].includes(formatQuery({ traces, lastMs: null }));
+    const matchesAll = ['', 'root'].includes(formatQuery({ traces: queryCondition, lastMs: null }));
     if (matchesAll) throw badRequest(noBaselineMessage);
     // A purely negative search would scan every span, so also require a root span, which nearly all traces have.
-    return withOperand({ kind: 'some', spans: { kind: 'root' } }, negateQuery(traces));
+    return withOperand({ kind: 'some', spans: { kind: 'root' } }, negateQuery(queryCondition));
   }
-  const unselectedCondition = narrowQuery(traces, { kind: 'not', operands: selection });
+  const unselectedCondition = narrowQuery(queryCondition, { kind: 'not', operands: selection });
   return withOperand(unselectedCondition, {
     kind: 'none',
-    spans: { kind: 'and', operands: [getPrimarySpanCondition(traces), selection] },
+    spans: { kind: 'and', operands: [getPrimarySpanCondition(queryCondition), selection] },
   });
 }

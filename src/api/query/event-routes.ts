@@ -94,13 +94,13 @@ async function longPollEvents(
   deadlineMs: number,
   clock: ApiOptions['clock'],
 ): Promise<EventPage> {
-  for (let position = subscriber.afterIndex; ;) {
+  for (let afterIndex = subscriber.afterIndex; ;) {
     await subscriber.reauthorize();
-    const page = await subscriber.events.read(position, filter);
+    const page = await subscriber.events.read(afterIndex, filter);
     const isTimedOut = clock.monotonicMs() >= deadlineMs;
     if (page.events.length > 0 || isTimedOut || subscriber.isClosed()) return page;
-    if (page.lastIndex === position) await waitForEntries(position, subscriber, clock, deadlineMs);
-    position = page.lastIndex;
+    if (page.lastIndex === afterIndex) await waitForEntries(afterIndex, subscriber, clock, deadlineMs);
+    afterIndex = page.lastIndex;
   }
 }
 

@@ -120,14 +120,14 @@ export function sendEventStream(reply: FastifyReply, chunks: AsyncIterable<strin
 }
 
 /**
- * Formats a stream that starts after the cursor `id`. An ID without data is not dispatched as an event, but clients
- * store it, so they miss nothing if the connection drops before the first message.
+ * Formats a stream that starts after the cursor `startCursor`. An ID without data is not dispatched as an event, but
+ * clients store it, so they miss nothing if the connection drops before the first message.
  */
 export async function* formatServerSentEvents(
-  id: string,
+  startCursor: string,
   updates: AsyncIterable<StreamUpdate>,
 ): AsyncGenerator<string, void, void> {
-  yield `retry: ${reconnectDelayMs}\nid: ${id}\n\n`;
+  yield `retry: ${reconnectDelayMs}\nid: ${startCursor}\n\n`;
   for await (const { messages, id: cursor } of updates)
     yield messages.length > 0
       ? messages.map((message) => `id: ${message.id}\ndata: ${message.json}\n\n`).join('')
@@ -180,30 +180,30 @@ async function* followLog(
   readPage: (afterIndex: LogIndex) => Promise<LogPage>,
   { clock, intervalMs }: StreamPacing,
 ): AsyncGenerator<StreamUpdate, void, void> {
-  let position = afterIndex;
+  let lastReadIndex = afterIndex;
   let lastSentMs = clock.monotonicMs();
   while (!isClosed()) {
     const startMs = clock.monotonicMs();
     await reauthorize();
-    const { messages, lastIndex, isBehind = false } = await readPage(position);
+    const { messages, lastIndex, isBehind = false } = await readPage(lastReadIndex);
     const needsHeartbeat = clock.monotonicMs() - lastSentMs >= limits.eventSilenceMs;
     if (messages.length > 0 || needsHeartbeat) {
       yield { messages, id: events.formatId(lastIndex) };
       lastSentMs = clock.monotonicMs();
     }
-    if (lastIndex === position)
-      await waitForEntries(position, { events, isClosed }, clock, lastSentMs + limits.eventSilenceMs);
-    position = lastIndex;
+    if (lastIndex === lastReadIndex)
+      await waitForEntries(lastReadIndex, { events, isClosed }, clock, lastSentMs + limits.eventSilenceMs);
+    lastReadIndex = lastIndex;
     if (!isBehind) await waitUntil(clock, isClosed, { deadlineMs: startMs + intervalMs, pollIntervalMs });
   }
 }
 
-/** Resolves when the log advances past `position`, the deadline passes, or the subscriber is closed. */
+/** Resolves when the log advances past `afterIndex`, the deadline passes, or the subscriber is closed. */
 export async function waitForEntries(
-  position: LogIndex,
+  afterIndex: LogIndex,
   { events, isClosed }: Pick<Subscriber, 'events' | 'isClosed'>,
   clock: ApiOptions['clock'],
   deadlineMs: number,
 ): Promise<void> {
-  await waitUntil(clock, () => isClosed() || events.appliedIndex > position, { deadlineMs, pollIntervalMs });
+  await waitUntil(clock, () => isClosed() || events.appliedIndex > afterIndex, { deadlineMs, pollIntervalMs });
 }

@@ -17,7 +17,7 @@ export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =
     ? 'Part of this trace may be missing: the archive is unavailable.'
     : `Part of this trace may be missing: ${describeFaults(skippedFiles)}.`;
 
-export const recordGapMessage = 'This trace has too many log records, so the later ones are omitted.';
+export const omittedLogRecordsMessage = 'This trace has too many log records, so the later ones are omitted.';
 const expiryMessage = 'Part of this trace has expired.';
 
 type TraceSource = Pick<TraceReadApi, 'read' | 'executor'>;
@@ -26,7 +26,7 @@ export class FullTraceReader {
   readonly #reads: TraceSource;
   readonly #traceId: Uint8Array;
   #page: TraceReadResult;
-  readonly #joiner = new RecordJoiner({ mergesExceptions: true });
+  readonly #recordJoiner = new RecordJoiner({ mergesExceptions: true });
   /** Whether the log records exceeded `joinedRecordBytesMax`, so that those on later pages were not read. */
   lacksRecords = false;
   /** Whether any page read so far reported that part of the trace has expired. */
@@ -40,10 +40,10 @@ export class FullTraceReader {
     this.#reads = reads;
     this.#traceId = traceId;
     this.#page = firstPage;
-    this.#recordGaps(firstPage);
+    this.#trackGaps(firstPage);
   }
 
-  #recordGaps({ expired, lacksArchive, skippedFiles = [] }: TraceReadResult): void {
+  #trackGaps({ expired, lacksArchive, skippedFiles = [] }: TraceReadResult): void {
     this.hasExpired ||= expired;
     this.isArchiveUnavailable ||= lacksArchive === true;
     this.skippedFiles = deduplicateFaults([...this.skippedFiles, ...skippedFiles]);
@@ -75,7 +75,7 @@ export class FullTraceReader {
     if (firstPage.trace === null) return null;
     const reader = new FullTraceReader(reads, id, firstPage);
     try {
-      await reader.#readRecords();
+      await reader.#readLogRecords();
     } catch (error) {
       reader.release();
       throw error;
@@ -83,32 +83,34 @@ export class FullTraceReader {
     return reader;
   }
 
-  async #readRecords(): Promise<void> {
+  async #readLogRecords(): Promise<void> {
     const { executor } = this.#reads;
     let page = this.#page;
     for (;;) {
-      await executor.run(this.#joiner.addAll(page.trace ?? new Uint8Array(0)));
+      await executor.run(this.#recordJoiner.addAll(page.trace ?? new Uint8Array(0)));
       if (page.next === null) break;
       // A lookup that waits for a permit while it holds another could deadlock.
       page.release();
-      this.lacksRecords = this.#joiner.bytes > limits.joinedRecordBytesMax;
+      this.lacksRecords = this.#recordJoiner.bytes > limits.joinedRecordBytesMax;
       if (this.lacksRecords) break;
       page = await this.#reads.read(this.#traceId, page.consistency, { after: page.next, contents: 'records' });
     }
     if (page !== this.#page) page.release();
   }
 
-  /** Like `open`, for protocols that cannot mark a trace as partial: rejects if archived spans or records are omitted. */
+  /**
+   * Like `open`, for protocols that cannot mark a trace as partial: rejects if archived spans or records are omitted.
+   */
   static async openComplete(
     reads: TraceSource,
     traceId: string,
     consistency: Consistency | null,
   ): Promise<FullTraceReader | null> {
-    const trace = await FullTraceReader.open(reads, traceId, consistency);
-    if (trace === null) return null;
-    trace.#mustBeComplete = true;
-    trace.#checkComplete();
-    return trace;
+    const reader = await FullTraceReader.open(reads, traceId, consistency);
+    if (reader === null) return null;
+    reader.#mustBeComplete = true;
+    reader.#checkComplete();
+    return reader;
   }
 
   /** Whether the current page is the last one. */
@@ -124,7 +126,7 @@ export class FullTraceReader {
   #describeGaps(): string[] {
     return [
       ...(this.isArchiveUnavailable ? [describeArchiveGap(this.skippedFiles)] : []),
-      ...(this.lacksRecords ? [recordGapMessage] : []),
+      ...(this.lacksRecords ? [omittedLogRecordsMessage] : []),
       ...(this.hasExpired ? [expiryMessage] : []),
     ];
   }
@@ -142,13 +144,13 @@ export class FullTraceReader {
       for (;;) {
         const { trace, next: nextCursor, consistency } = this.#page;
         if (trace !== null)
-          yield this.#joiner.isEmpty
+          yield this.#recordJoiner.isEmpty
             ? trace
-            : await this.#reads.executor.run(this.#joiner.joinAll(trace, { isLast: nextCursor === null }));
+            : await this.#reads.executor.run(this.#recordJoiner.joinAll(trace, { isLast: nextCursor === null }));
         this.release();
         if (nextCursor === null) return;
         this.#page = await this.#reads.read(this.#traceId, consistency, { after: nextCursor });
-        this.#recordGaps(this.#page);
+        this.#trackGaps(this.#page);
         this.#checkComplete();
       }
     } finally {

@@ -93,8 +93,8 @@ export class ListingService {
     );
     await this.#searches.withSearchView(limits.searchStreamMs, null, async (options) => {
       for (const address of new Set(addresses).difference(names)) {
-        const isPeer = matchAttribute(key, { kind: 'equals', text: address, isString: true });
-        const spans: SpanCondition = { kind: 'and', operands: [matchName('service', service), isPeer] };
+        const peerCondition = matchAttribute(key, { kind: 'equals', text: address, isString: true });
+        const spans: SpanCondition = { kind: 'and', operands: [matchName('service', service), peerCondition] };
         const matches = search({ traces: { kind: 'some', spans }, time: allTime, limit: 1, after: null }, options);
         for await (const _ of matches) names.add(address);
         if (this.#clock.monotonicMs() >= options.deadlineMs) {

@@ -18,15 +18,15 @@ export async function findOrderedTraces(
 ): Promise<OrderedTraces & Pick<SearchPageEnd, 'hasExpired'> & Freshness> {
   const criteria = { traces, time, limit };
   const rangeMs = { fromMs: Number(time.fromNs / nsPerMs), toMs: Number(time.toNs / nsPerMs) + 1 };
-  const durations =
+  const baselineDurations =
     order === 'oldest' ? null : (await statistics.computeBaselines(consistency, rangeMs, traces)).result.all;
   return searches.withSearchView(limits.searchStreamMs, consistency, async (options) => {
     // These searches scan sub-ranges, but the visitor must match spans against the full range.
     const fullRangeOptions: typeof options =
       visit === undefined ? options : { ...options, visit: (id, spans, rankNs) => visit(id, spans, rankNs, time) };
-    const result = await (durations === null
+    const result = await (baselineDurations === null
       ? findOldestTraces(criteria, fullRangeOptions)
-      : findLongestTraces(criteria, durations, fullRangeOptions));
+      : findLongestTraces(criteria, baselineDurations, fullRangeOptions));
     return { ...result, hasExpired: options.isPartlyExpired?.(time) === true };
   });
 }

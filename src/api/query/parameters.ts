@@ -62,15 +62,15 @@ const durationPartPattern = /(\d+(?:\.\d*)?|\.\d+)([a-zµμ]+)/gy;
 export function getDurationParameter(query: RawParameters, name: string): bigint | null {
   const text = getStringParameter(query, name);
   if (text === null) return null;
-  let ns = 0;
-  let length = 0;
+  let durationNs = 0;
+  let parsedLength = 0;
   for (const [match, amount, unit = ''] of text.matchAll(durationPartPattern)) {
-    length += match.length;
-    ns += Number(amount) * Number(durationUnits.get(unit) ?? Number.NaN);
+    parsedLength += match.length;
+    durationNs += Number(amount) * Number(durationUnits.get(unit) ?? Number.NaN);
   }
-  if (length !== text.length || !Number.isFinite(ns))
+  if (parsedLength !== text.length || !Number.isFinite(durationNs))
     throw badRequest(`${name} must be a duration with a unit, such as 1.5s or 200ms, got ${quote(text)}`);
-  return BigInt(Math.round(ns));
+  return BigInt(Math.round(durationNs));
 }
 
 /** Parses a JSON object whose values are strings. */

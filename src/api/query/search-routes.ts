@@ -50,11 +50,11 @@ export async function searchRoutes(
       const { traces, isTruncated, hasExpired, ...freshness } = result;
       const pageEnd = toPageEnd({ next: null, searchedToNs: null, isTruncated, hasExpired }, search);
       void reply.headers(buildFreshnessHeaders(store.id, freshness));
-      const bodies = traces.map(formatTrace);
-      if (!isStreaming) return { traces: bodies, ...pageEnd };
+      const rankedTraces = traces.map(formatTrace);
+      if (!isStreaming) return { traces: rankedTraces, ...pageEnd };
       return reply
         .type(ndjsonContentType)
-        .send([...bodies, pageEnd].map((line) => `${JSON.stringify(line)}\n`).join(''));
+        .send([...rankedTraces, pageEnd].map((line) => `${JSON.stringify(line)}\n`).join(''));
     }
     if (isStreaming) {
       const timeBudgetMs = Math.max(search.timeBudgetMs, limits.searchStreamMs);

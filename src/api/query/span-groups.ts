@@ -98,11 +98,11 @@ async function groupSampledTraces(
  * Returns the query narrowed to one group, or null if it is too long. Users read it, so redundant parentheses are
  * avoided.
  */
-function formatGroupQuery(traces: TraceCondition, group: SpanCondition): string | null {
-  const groupCondition: TraceCondition =
+function formatGroupQuery(traces: TraceCondition, spanCondition: SpanCondition): string | null {
+  const narrowedCondition: TraceCondition =
     traces.kind === 'some'
-      ? { kind: 'some', spans: { kind: 'and', operands: [traces.spans, group].flatMap(listConjuncts) } }
-      : narrowQuery(traces, group);
-  const text = formatQuery({ traces: groupCondition, lastMs: null });
+      ? { kind: 'some', spans: { kind: 'and', operands: [traces.spans, spanCondition].flatMap(listConjuncts) } }
+      : narrowQuery(traces, spanCondition);
+  const text = formatQuery({ traces: narrowedCondition, lastMs: null });
   return text.length > limits.queryCharactersMax ? null : text;
 }

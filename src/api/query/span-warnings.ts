@@ -12,11 +12,11 @@ const [stringField, arrayField, elementField] = [1, 5, 1];
  * no span. Yields periodically.
  */
 export function* addSpanWarnings(
-  traces: Uint8Array,
+  tracesData: Uint8Array,
   key: string,
   warnings: readonly string[],
 ): Generator<void, Uint8Array | null, void> {
-  const [group, ...otherGroups] = [...splitByScope(traces)].filter(({ spans }) => spans.length > 0);
+  const [group, ...otherGroups] = [...splitByScope(tracesData)].filter(({ spans }) => spans.length > 0);
   if (group?.spans[0] === undefined) return null;
   const spans = group.spans.with(0, appendToAttribute(group.spans[0], key, warnings));
   return yield* encodeScopedSpans([{ ...group, spans }, ...otherGroups]);

@@ -88,24 +88,33 @@ function parseUnixTime(text: string): bigint | null {
   const paddedFraction = fraction.padEnd(Number(exponent), '0');
   const digits = `${integerDigits}${paddedFraction.slice(0, Number(exponent))}`;
   if (/^0+$/.test(digits)) return 0n;
-  const power = digits.length >= minNsDigits ? 0 : digits.length >= 15 ? 3 : digits.length >= 12 ? 6 : 9;
+  const nsScaleExponent = digits.length >= minNsDigits ? 0 : digits.length >= 15 ? 3 : digits.length >= 12 ? 6 : 9;
   if (digits.length < 9 || digits.length > 20) return null;
-  return BigInt(digits + paddedFraction.slice(Number(exponent)).padEnd(power, '0').slice(0, power));
+  return BigInt(digits + paddedFraction.slice(Number(exponent)).padEnd(nsScaleExponent, '0').slice(0, nsScaleExponent));
 }
 
 /** Also accepts a space before the zone offset, which is how an unescaped plus sign arrives. */
 function parseDateTime(text: string): bigint | null {
-  const [, day = '', minute = '00:00', second = ':00', fraction = '', sign = '+', hours = '00', minutes = '00'] =
+  const [
+    ,
+    day = '',
+    hourAndMinute = '00:00',
+    second = ':00',
+    fraction = '',
+    sign = '+',
+    offsetHours = '00',
+    offsetMinutes = '00',
+  ] =
     /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d)?(?:[.,](\d{1,9})\d*)?)?(?: ?(?:Z|UTC|GMT)|([+ -])(\d\d):?(\d\d)?)?$/i.exec(
       text,
     ) ?? [];
   // oxlint-disable-next-line no-restricted-globals -- Parses a string without reading the clock.
-  const parseInZone = (zone: string): number => Date.parse(`${day}T${minute}${second}${zone}`);
-  const ms = parseInZone(`${sign === '-' ? '-' : '+'}${hours}:${minutes}`);
+  const parseInZone = (zone: string): number => Date.parse(`${day}T${hourAndMinute}${second}${zone}`);
+  const ms = parseInZone(`${sign === '-' ? '-' : '+'}${offsetHours}:${offsetMinutes}`);
   if (Number.isNaN(ms)) return null;
   // oxlint-disable-next-line no-restricted-globals -- JavaScript would parse February 30 as March 2.
   const isValidDate = new Date(parseInZone('Z')).toISOString().startsWith(day);
-  return isValidDate || minute.startsWith('24') ? BigInt(ms) * nsPerMs + BigInt(fraction.padEnd(9, '0')) : null;
+  return isValidDate || hourAndMinute.startsWith('24') ? BigInt(ms) * nsPerMs + BigInt(fraction.padEnd(9, '0')) : null;
 }
 
 /** Grafana's syntax: `now`, `now-1h`, and `now-1h/m` or `now-7d/h` to round down to the minute or hour. */
@@ -126,7 +135,7 @@ export function parseStepLength(step: unknown): number {
 }
 
 /** Rounds a step up to whole minutes, and raises it until the range has at most `maxSteps` steps. */
-function fitStep(stepMs: number | null, range: RequestedRange): number {
+function fitStepMs(stepMs: number | null, range: RequestedRange): number {
   if (stepMs === null) return chooseDefaultStepMs(range);
   const minStepMs = roundUpToMinutes(Number((range.toNs - range.fromNs) / nsPerMs) / (maxSteps - 1));
   return Math.max(minStepMs, roundUpToMinutes(stepMs));
@@ -134,21 +143,21 @@ function fitStep(stepMs: number | null, range: RequestedRange): number {
 
 /** Returns the effective length of a step in milliseconds, which can exceed the requested one. Throws `bad-request`. */
 export const parseStep = (step: unknown, range: RequestedRange): number =>
-  fitStep(step === undefined ? null : parseStepLength(step), range);
+  fitStepMs(step === undefined ? null : parseStepLength(step), range);
 
 /**
  * Divides a range into steps. `stepsFrom` is the start of the first step, which a gateway sets so that all of its cells
  * use the same steps. Throws `bad-request`.
  */
 export function resolveSteps(
-  { step, stepsFrom: firstNs }: { readonly step: number | null; readonly stepsFrom: bigint | null },
+  { step, stepsFrom: firstStepNs }: { readonly step: number | null; readonly stepsFrom: bigint | null },
   range: RequestedRange,
 ): TimeSteps {
-  if (step === null && firstNs === null) return createDefaultSteps(range);
-  const stepMs = fitStep(step, range);
-  if (firstNs === null) return createStepsWithin(range, stepMs);
-  if (firstNs <= range.fromNs && firstNs + BigInt(stepMs) * nsPerMs > range.fromNs)
-    return createStepsWithin(range, stepMs, Number(firstNs / nsPerMs));
+  if (step === null && firstStepNs === null) return createDefaultSteps(range);
+  const stepMs = fitStepMs(step, range);
+  if (firstStepNs === null) return createStepsWithin(range, stepMs);
+  if (firstStepNs <= range.fromNs && firstStepNs + BigInt(stepMs) * nsPerMs > range.fromNs)
+    return createStepsWithin(range, stepMs, Number(firstStepNs / nsPerMs));
   throw badRequest('stepsFrom must be less than one step before "from"');
 }
 

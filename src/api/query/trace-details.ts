@@ -29,11 +29,13 @@ export function createTraceDetails(
   query: QueryParameters<typeof routes.searchTraces>,
   { order, traces, prices }: TraceDetailsOptions,
 ): TraceDetails {
-  const { columns: names, matching: maxSpansPerTrace } = query;
+  const { columns: columnNames, matching: maxSpansPerTrace } = query;
   const turnCollector = query.turns ? new TurnCollector(prices.computeCost.bind(prices)) : null;
-  const columnCollector = names.length === 0 ? null : new TraceColumnCollector(names);
+  const columnCollector = columnNames.length === 0 ? null : new TraceColumnCollector(columnNames);
   const spanCollector =
-    maxSpansPerTrace === 0 ? null : new MatchingSpanCollector(traces, { order, maxSpansPerTrace, columns: names });
+    maxSpansPerTrace === 0
+      ? null
+      : new MatchingSpanCollector(traces, { order, maxSpansPerTrace, columns: columnNames });
   if (columnCollector === null && spanCollector === null && turnCollector === null)
     return { searchOptions: {}, takeFields: () => ({}) };
   return {

@@ -40,11 +40,11 @@ export async function traceRoutes(
   server: FastifyInstance,
   { clock, json, metrics, store }: Pick<ApiOptions, 'clock' | 'json' | 'metrics'> & QueryDeps,
 ): Promise<void> {
-  const durations = new LatencyHistogram();
+  const lookupDurations = new LatencyHistogram();
   metrics.registerHistogram(
     'quorate_lookup_duration_seconds',
     'Time to find and read a trace, in seconds, excluding the time to send the response.',
-    () => durations,
+    () => lookupDurations,
   );
   const serve = createRouter(server, clock);
 
@@ -66,7 +66,7 @@ export async function traceRoutes(
       skipsArchive,
       requiresAllFiles,
     });
-    durations.add(clock.monotonicMs() - startMs);
+    lookupDurations.add(clock.monotonicMs() - startMs);
     const { trace, next: nextCursor, expired: hasExpired, lacksArchive, skippedFiles = [], release } = result;
     // A large lookup holds its permit until the response has been sent.
     onDisconnect(reply, release);

@@ -61,7 +61,7 @@ async function* serializePage(
   { traces, offset, isTruncated, hasExpired }: TurnPage,
   { reader, json }: { readonly reader: TraceSpanReader } & Pick<ApiOptions, 'json'>,
 ): AsyncGenerator<string, void, void> {
-  const conversation = new ConversationReader();
+  const conversationReader = new ConversationReader();
   const pageTraces = traces.slice(offset, Math.min(offset + maxTurnsPerPage, limits.searchResultsMax));
   let traceCount = 0;
   let totalBytes = 0;
@@ -75,7 +75,7 @@ async function* serializePage(
     const decoded = await reader.read(trace);
     const isIncomplete = decoded.isTruncated || trace.gapMessage !== null;
     yield separator;
-    yield* json.toChunks(serializeTurn(summary, { ...decoded, isTruncated: isIncomplete }, conversation));
+    yield* json.toChunks(serializeTurn(summary, { ...decoded, isTruncated: isIncomplete }, conversationReader));
     separator = ',';
     totalBytes += decoded.bytes;
     if (totalBytes >= maxReadBytes) break;
@@ -92,9 +92,9 @@ async function* serializePage(
 function* serializeTurn(
   summary: TraceSummary,
   { spans, isTruncated }: DecodedSpans,
-  conversation: ConversationReader,
+  conversationReader: ConversationReader,
 ): Generator<string | void, void, void> {
-  const { steps, ...turn } = yield* conversation.readSteps(spans);
+  const { steps, ...turn } = yield* conversationReader.readSteps(spans);
   // Messages may be missing because the sender omitted them, or because the trace was not read completely.
   const header = { ...toTraceOverview(summary), ...turn, isPartial: turn.isPartial || isTruncated };
   yield `${JSON.stringify(header).slice(0, -1)},"steps":[`;

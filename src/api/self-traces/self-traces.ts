@@ -44,7 +44,7 @@ const flushIntervalMs = 1_000;
 
 export class SelfTracer {
   readonly #options: Options;
-  #spans: object[] = [];
+  #bufferedSpans: object[] = [];
   #cancelFlush = (): void => undefined;
 
   constructor(options: Options) {
@@ -96,11 +96,11 @@ export class SelfTracer {
     ids: SpanIds,
     kind: number = spanKind.server,
   ): boolean {
-    if (this.#spans.length === limits.selfSpansPerSecondMax) return false;
+    if (this.#bufferedSpans.length === limits.selfSpansPerSecondMax) return false;
     const { clock } = this.#options;
-    if (this.#spans.length === 0) this.#cancelFlush = clock.after(flushIntervalMs, () => this.#flush());
+    if (this.#bufferedSpans.length === 0) this.#cancelFlush = clock.after(flushIntervalMs, () => this.#flush());
     const endMs = explicitEndMs ?? clock.nowMs();
-    this.#spans.push({
+    this.#bufferedSpans.push({
       ...ids,
       name,
       kind,
@@ -115,8 +115,8 @@ export class SelfTracer {
   #flush(): void {
     const { id, write } = this.#options;
     const resource = { 'service.name': 'quorate', 'service.version': version, 'service.instance.id': id };
-    const scopeSpans = [{ spans: this.#spans }];
-    this.#spans = [];
+    const scopeSpans = [{ spans: this.#bufferedSpans }];
+    this.#bufferedSpans = [];
     const json = JSON.stringify({
       resourceSpans: [{ resource: { attributes: toOtlpAttributes(resource) }, scopeSpans }],
     });

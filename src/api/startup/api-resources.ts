@@ -37,7 +37,7 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
     config.audit === null ? null : await AuditFile.open(config.audit, { node: config.id, clock, logger });
   if (auditFile !== null) registerAuditMetrics(auditFile, metrics);
   const audit = new AuditLog({ clock, logger: auditFile ?? logger });
-  const { tls, peerTls, files } = await openCertificates(config, deps);
+  const { tls, peerTls, files: certificateFiles } = await openCertificates(config, deps);
   const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, deps);
   const prices = config.prices === null ? null : await FilePriceList.open(config.prices, deps);
   return {
@@ -50,7 +50,9 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
     peerTls,
     webhook: webhook?.webhook ?? null,
     prices: prices?.prices,
-    watchedFiles: [...files, prices?.file, ...auth.files, webhook?.file].filter((file) => file !== undefined),
+    watchedFiles: [...certificateFiles, prices?.file, ...auth.files, webhook?.file].filter(
+      (file) => file !== undefined,
+    ),
   };
 }
 

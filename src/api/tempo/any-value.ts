@@ -34,8 +34,8 @@ function formatGoDuration(ns: bigint): string {
   if (ns < nsPerMs) return `${Number(ns) / 1e3}µs`;
   if (ns < nsPerSecond) return `${Number(ns) / 1e6}ms`;
   const minutes = ns / nsPerMinute;
-  const seconds = `${Number(ns % nsPerMinute) / 1e9}s`;
-  if (minutes === 0n) return seconds;
+  const secondsText = `${Number(ns % nsPerMinute) / 1e9}s`;
+  if (minutes === 0n) return secondsText;
   const hours = minutes / 60n;
-  return `${hours === 0n ? '' : `${hours}h`}${minutes % 60n}m${seconds}`;
+  return `${hours === 0n ? '' : `${hours}h`}${minutes % 60n}m${secondsText}`;
 }

@@ -96,9 +96,9 @@ export async function tempoMetricRoutes(
 
   server.get<CompatibilityRequest>('/api/metrics/query', readRoute, async (request, reply) => {
     const metricRequest = parseMetricRequest(request.query, ({ startNs, endNs }, isByMinute) => {
-      const unit = isByMinute ? nsPerMinute : nsPerSecond;
-      const afterNs = (startNs / unit) * unit;
-      const firstNs = roundUp(endNs, unit);
+      const unitNs = isByMinute ? nsPerMinute : nsPerSecond;
+      const afterNs = (startNs / unitNs) * unitNs;
+      const firstNs = roundUp(endNs, unitNs);
       return { firstNs, stepNs: firstNs - afterNs, count: 1, afterNs };
     });
     return respond(request, reply, metricRequest, formatInstantSeries);
@@ -147,7 +147,7 @@ async function evaluateMetric(
   };
 }
 
-const roundUp = (ns: bigint, unit: bigint): bigint => ((ns + unit - 1n) / unit) * unit;
+const roundUp = (ns: bigint, unitNs: bigint): bigint => ((ns + unitNs - 1n) / unitNs) * unitNs;
 
 /** Samples are aligned to multiples of the step, so the first and last may extend beyond the range. */
 function buildRangeGrid({ startNs, endNs }: TempoTimeRange, stepNs: bigint): SampleGrid {

@@ -139,10 +139,10 @@ function translateTagParameters(query: RawParameters): string[] {
 
 function translateTags(text: string): string[] {
   const conditions = new Map<string, string>();
-  for (const [term, key = '', quotedValue, bareValue = ''] of text.matchAll(
+  for (const [pair, key = '', quotedValue, bareValue = ''] of text.matchAll(
     /([^\s=]+)=(?:"((?:\\.|[^"\\])*)"|(\S*))|\S+/g,
   )) {
-    if (key === '') throw badRequest(`invalid tags: ${JSON.stringify(term.slice(0, 64))} must have the form key=value`);
+    if (key === '') throw badRequest(`invalid tags: ${JSON.stringify(pair.slice(0, 64))} must have the form key=value`);
     if (conditions.has(key)) throw badRequest(`invalid tags: duplicate key ${key}`);
     conditions.set(key, translateTag(key, quotedValue === undefined ? bareValue : unescapeTagValue(quotedValue)));
   }

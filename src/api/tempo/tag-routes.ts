@@ -35,7 +35,7 @@ const maxListLength = 5_000;
 const intrinsicTags = [...Object.keys(intrinsics), ...Object.keys(intrinsicAliases)]
   .filter((name) => !name.startsWith('nestedSet') && name !== 'span:childCount')
   .toSorted();
-const scopes = ['none', 'trace', 'intrinsic', 'event', 'instrumentation', 'link', 'resource', 'span'];
+const scopeNames = ['none', 'trace', 'intrinsic', 'event', 'instrumentation', 'link', 'resource', 'span'];
 
 interface TagScope {
   readonly name: string;
@@ -67,7 +67,8 @@ export async function tagListingRoutes(
 ): Promise<void> {
   const listNames = async ({ query, principal }: FastifyRequest<TagNamesRequest>, reply: FastifyReply) => {
     const scope = getStringParameter(query, 'scope') ?? 'none';
-    if (!scopes.includes(scope)) throw badRequest(`invalid scope: ${scope} (must be one of ${scopes.join(', ')})`);
+    if (!scopeNames.includes(scope))
+      throw badRequest(`invalid scope: ${scope} (must be one of ${scopeNames.join(', ')})`);
     const time = parseSearchTimeRange(query, clock.nowMs());
     const limit = parseListLimit(query);
     const { searches } = store.getScopedReadApi(principal);

@@ -17,7 +17,7 @@ import { extname, join, relative, sep } from 'node:path';
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
 
-const builtDirectory = fileURLToPath(builtUiUrl);
+const builtUiDirectory = fileURLToPath(builtUiUrl);
 
 const commonHeaders = {
   'x-content-type-options': 'nosniff',
@@ -38,7 +38,7 @@ export async function uiRoutes(
   // Tests override `folder`, the directory of the built UI.
   options: Pick<ServerOptions, 'warnings' | 'ports' | 'signInRoutes'> & { readonly folder?: string },
 ): Promise<void> {
-  const files = await readBuiltFiles(options.folder ?? builtDirectory);
+  const files = await readBuiltFiles(options.folder ?? builtUiDirectory);
 
   const send = (
     { headers, query }: FastifyRequest,

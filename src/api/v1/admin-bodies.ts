@@ -76,7 +76,7 @@ export const newMember = declareBody(
 );
 
 /** Parses to the ID of the new leader, or to null if the cluster should choose one. */
-export const successor = declareBody(
+export const leaderTransfer = declareBody(
   z.strictObject({ to: optionalString.describe('The new leader. By default, the cluster chooses one.') }).optional(),
   (body, schema): NodeId | null => {
     if (body === undefined) return null;

@@ -24,7 +24,7 @@ import type { Route } from './route.ts';
 const octetStream = 'application/octet-stream';
 
 /** Why a route rejects clients that may read only some services. `checkRouteAccess` puts the reason in its error. */
-const scopeReasons = {
+const allServicesReasons = {
   wholeTraces: 'this request covers whole traces',
   // A digest covers the IDs of all traces, and the difference between two digests reveals the trace IDs of one block.
   digest: 'a digest covers all services',
@@ -57,14 +57,14 @@ const adminWriteDefaults = { ...adminReadDefaults, method: 'POST', maxBodyBytes:
 const holdDefaults = {
   gateway: 'fan-out',
   tenantScope: 'one',
-  requiresAllServices: scopeReasons.wholeTraces,
+  requiresAllServices: allServicesReasons.wholeTraces,
 } as const;
-const backupDefaults = { ...adminReadDefaults, requiresAllServices: scopeReasons.log } as const;
+const backupDefaults = { ...adminReadDefaults, requiresAllServices: allServicesReasons.log } as const;
 const deletionDefaults = {
   role: 'admin',
   gateway: 'merge',
   tenantScope: 'one',
-  requiresAllServices: scopeReasons.deletion,
+  requiresAllServices: allServicesReasons.deletion,
 } as const;
 
 export const adminRoutes = {
@@ -87,7 +87,7 @@ export const adminRoutes = {
     path: '/api/v1/cluster/digest',
     summary: 'Get checksums of the data of a node, to compare replicas',
     tenantScope: 'cluster',
-    requiresAllServices: scopeReasons.digest,
+    requiresAllServices: allServicesReasons.digest,
     query: {
       index: field(logIndexSchema, 'The last log entry that the checksums cover.', (value) =>
         parseLogIndex(value, 'index must be a log index, such as ?index=42'),
@@ -123,7 +123,7 @@ export const adminRoutes = {
     ...adminWriteDefaults,
     path: '/api/v1/cluster/leader',
     summary: 'Transfer leadership to another node',
-    body: bodies.successor,
+    body: bodies.leaderTransfer,
     response: { description: 'The new leader.', json: 'leader' },
   },
   requestStopPermit: {
@@ -154,7 +154,7 @@ export const adminRoutes = {
     path: '/api/v1/cluster/archive/verification',
     summary: 'Verify archive files against the checksums in the log',
     tenantScope: 'cluster',
-    requiresAllServices: scopeReasons.archiveFiles,
+    requiresAllServices: allServicesReasons.archiveFiles,
     query: {
       after: {
         schema: z.string().regex(bodies.sha256Pattern).optional().describe('The `next` cursor of the previous page.'),
@@ -173,7 +173,7 @@ export const adminRoutes = {
     ...adminWriteDefaults,
     path: '/api/v1/cluster/archive/accept',
     summary: 'Inspect an archive file, or accept one that differs from the log',
-    requiresAllServices: scopeReasons.archiveFiles,
+    requiresAllServices: allServicesReasons.archiveFiles,
     body: bodies.fileAcceptance,
     response: { description: 'The recorded and the stored state of the file.', json: 'fileInspection' },
   },
@@ -181,7 +181,7 @@ export const adminRoutes = {
     ...adminReadDefaults,
     path: '/api/v1/cluster/archive/journal',
     summary: 'Download the archive journal for a backup',
-    requiresAllServices: scopeReasons.wholeTraces,
+    requiresAllServices: allServicesReasons.wholeTraces,
     skipsParameterCheck: true,
     response: { description: 'The journal, in the format of `quorate backup`.', binary: octetStream },
   },
@@ -189,7 +189,7 @@ export const adminRoutes = {
     ...adminReadDefaults,
     path: '/api/v1/cluster/archive/take-over',
     summary: 'Preview a take-over of the archive',
-    requiresAllServices: scopeReasons.wholeTraces,
+    requiresAllServices: allServicesReasons.wholeTraces,
     query: { acceptLoss: createBooleanField('acceptLoss'), inPlace: createBooleanField('inPlace'), cell },
     skipsParameterCheck: true,
     response: { description: 'What a take-over would change.', json: 'takeOverPreview', headers: skippedCellsHeader },
@@ -198,7 +198,7 @@ export const adminRoutes = {
     ...adminWriteDefaults,
     path: '/api/v1/cluster/archive/take-over',
     summary: 'Make a restored or recovered cluster the owner of the archive',
-    requiresAllServices: scopeReasons.wholeTraces,
+    requiresAllServices: allServicesReasons.wholeTraces,
     body: bodies.takeOverOptions,
     response: { description: 'The status of the archive after the take-over.', json: 'optionalArchiveStatus' },
   },
@@ -263,7 +263,7 @@ export const adminRoutes = {
     path: '/api/v1/cluster/proofs/:traceId',
     summary: 'Get a Merkle proof that a trace is in the archive',
     tenantScope: 'one',
-    requiresAllServices: scopeReasons.proof,
+    requiresAllServices: allServicesReasons.proof,
     gateway: 'fan-out',
     audit: { readsSpans: true },
     params: { traceId },

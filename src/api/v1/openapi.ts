@@ -115,11 +115,11 @@ export function buildOpenApiDocument(): object {
 
 function buildOperation(operationId: string, route: Route): object {
   const { path, summary, role, requiresAllServices, params = {}, query = {}, body, response } = route;
-  const scope = requiresAllServices === undefined ? '' : ' and access to all services';
+  const servicesNote = requiresAllServices === undefined ? '' : ' and access to all services';
   return {
     operationId,
     summary,
-    description: `With \`--auth\`, this requires the role \`${role}\`${scope}.${getTenantScope(route) === 'cluster' ? clusterScopeNote : ''}`,
+    description: `With \`--auth\`, this requires the role \`${role}\`${servicesNote}.${getTenantScope(route) === 'cluster' ? clusterScopeNote : ''}`,
     tags: [tags.find(({ paths }) => paths.test(path))?.name],
     // The empty requirement stands for a server without `--auth`, or one that grants the role to anonymous clients.
     security: [...Object.keys(securitySchemes).map((scheme) => ({ [scheme]: [role] })), {}],

@@ -399,9 +399,9 @@ export const readRoutes = {
 /** Parses `[ORIGIN-]LOG_INDEX[.FILES_HASH]`, as written by `formatPageCursor`. Returns null for the first page. */
 function parseTraceCursor(value: unknown): PageCursor | null {
   if (value === undefined) return null;
-  const [, origin = null, digits, filesHash] =
+  const [, origin = null, indexDigits, filesHash] =
     (typeof value === 'string' && /^(?:([\w-]{16,})-)?([1-9]\d{0,15})(?:\.(\d{1,10}))?$/.exec(value)) || [];
-  const index = Number(digits);
+  const index = Number(indexDigits);
   if (Number.isSafeInteger(index) && (filesHash === undefined || origin !== null))
     return { origin, index: asIndex(index), ...(filesHash !== undefined && { filesHash: Number(filesHash) }) };
   throw badRequest(

@@ -53,12 +53,12 @@ export function checkQueryParameters(server: FastifyInstance): void {
   server.addHook('preHandler', async ({ query, routeOptions }, reply) => {
     const route = routeOptions.config.declaration;
     if (route?.method !== 'GET' || route.skipsParameterCheck === true) return;
-    const names = Object.keys(route.query ?? {});
+    const knownNames = Object.keys(route.query ?? {});
     const unknownNames = Object.keys(query as object)
-      .filter((name) => !names.includes(name) && !ignoredPattern.test(name))
+      .filter((name) => !knownNames.includes(name) && !ignoredPattern.test(name))
       .map((name) => name.slice(0, 64).toWellFormed());
     for (const name of unknownNames) {
-      const correction = suggestCorrection(normalizeName(name), names);
+      const correction = suggestCorrection(normalizeName(name), knownNames);
       if (correction !== null)
         throw badRequest(`unknown parameter ${JSON.stringify(name)} for ${route.path}: ${correction}`);
     }
@@ -71,13 +71,13 @@ export function checkQueryParameters(server: FastifyInstance): void {
 }
 
 /** Returns null if the name resembles none of the route's parameters. */
-function suggestCorrection(normalizedName: string, names: readonly string[]): string | null {
+function suggestCorrection(normalizedName: string, knownNames: readonly string[]): string | null {
   const intendedName =
-    names.find((name) => normalizeName(name) === normalizedName) ??
-    names.find((name) => aliases[name]?.includes(normalizedName) === true);
+    knownNames.find((name) => normalizeName(name) === normalizedName) ??
+    knownNames.find((name) => aliases[name]?.includes(normalizedName) === true);
   if (intendedName !== undefined) return `did you mean "${intendedName}"?`;
   const condition =
-    names.includes('q') && Object.hasOwn(queryEquivalents, normalizedName)
+    knownNames.includes('q') && Object.hasOwn(queryEquivalents, normalizedName)
       ? queryEquivalents[normalizedName]
       : undefined;
   if (condition !== undefined)
@@ -85,8 +85,8 @@ function suggestCorrection(normalizedName: string, names: readonly string[]): st
   const closestName =
     normalizedName.length < minTypoCheckLength
       ? undefined
-      : findTypoCorrection(normalizedName, names.map(normalizeName));
+      : findTypoCorrection(normalizedName, knownNames.map(normalizeName));
   return closestName === undefined
     ? null
-    : `did you mean "${names.find((name) => normalizeName(name) === closestName)}"? Valid parameters: ${names.join(', ')}`;
+    : `did you mean "${knownNames.find((name) => normalizeName(name) === closestName)}"? Valid parameters: ${knownNames.join(', ')}`;
 }

@@ -68,7 +68,7 @@ function buildTags(
   { resource, scope, kind, status }: DecodedSpan,
   attributes: ReadonlyMap<string, AttributeValue>,
 ): Record<string, string> {
-  const fields = {
+  const fieldTags = {
     'otel.scope.name': scope.name,
     'otel.scope.version': scope.version,
     'otel.status_code': statusNames[status.code] ?? '',
@@ -83,7 +83,7 @@ function buildTags(
   };
   add(resource.attributes.filter(([key]) => key !== 'service.name'));
   add(scope.attributes);
-  add(Object.entries(fields).filter(([, text]) => text !== ''));
+  add(Object.entries(fieldTags).filter(([, text]) => text !== ''));
   add(attributes);
   return Object.fromEntries(tags);
 }

@@ -44,11 +44,11 @@ export async function parseZipkinSearch(
     ...(minUs === null ? [] : [{ kind: 'duration', operator: '>=', ns: BigInt(minUs) * nsPerUs } as const]),
     ...(maxUs === null ? [] : [{ kind: 'duration', operator: '<=', ns: BigInt(maxUs) * nsPerUs } as const]),
   ];
-  const [service, name, remoteService] = ['serviceName', 'spanName', 'remoteServiceName'].map((key) =>
+  const [service, spanName, remoteService] = ['serviceName', 'spanName', 'remoteServiceName'].map((key) =>
     parseNameFilter(query, key),
   );
   const criteria: SpanCondition[] = [
-    ...(name == null ? [] : [{ kind: 'operation', test: buildCaseInsensitiveTest(name) } as const]),
+    ...(spanName == null ? [] : [{ kind: 'operation', test: buildCaseInsensitiveTest(spanName) } as const]),
     ...(remoteService == null
       ? []
       : [{ kind: 'attribute', key: 'peer.service', test: buildCaseInsensitiveTest(remoteService) } as const]),
@@ -56,15 +56,15 @@ export async function parseZipkinSearch(
     ...parseAnnotationQuery(query),
   ];
   const serviceConditions = service == null ? [] : [await buildServiceCondition(service, listings)];
-  const requireOneSpan = (spans: readonly SpanCondition[]): TraceCondition => ({
+  const requireSomeSpan = (spans: readonly SpanCondition[]): TraceCondition => ({
     kind: 'some',
     spans: { kind: 'and', operands: spans },
   });
   return {
     traces:
       criteria.length < 2
-        ? requireOneSpan([...serviceConditions, ...criteria])
-        : { kind: 'and', operands: criteria.map((criterion) => requireOneSpan([...serviceConditions, criterion])) },
+        ? requireSomeSpan([...serviceConditions, ...criteria])
+        : { kind: 'and', operands: criteria.map((criterion) => requireSomeSpan([...serviceConditions, criterion])) },
     // Zipkin compares times at microsecond precision.
     time: { fromNs: BigInt(fromMs) * nsPerMs, toNs: BigInt(endMs) * nsPerMs + nsPerUs - 1n },
     limit,
@@ -100,12 +100,12 @@ function parseNameFilter(query: RawParameters, name: string): string | null {
 }
 
 /** Returns the stored service names that equal `service`, ignoring case. */
-export const findStoredNames = async (service: string, listings: ListingService): Promise<string[]> =>
+export const findStoredServiceNames = async (service: string, listings: ListingService): Promise<string[]> =>
   (await listings.listServices()).filter((name) => name.toLowerCase() === service.toLowerCase());
 
 /** Matches every stored spelling of the service name, because the trace index is case-sensitive. */
 async function buildServiceCondition(service: string, listings: ListingService): Promise<SpanCondition> {
-  const storedNames = await findStoredNames(service, listings);
+  const storedNames = await findStoredServiceNames(service, listings);
   return {
     kind: 'or',
     operands: [...new Set([service, ...storedNames])].map((text) => ({

@@ -235,11 +235,16 @@ function parseId(span: JsonObject, name: string, digitCount: 16 | 32): string {
 function parseTimeNs(object: JsonObject, name: string): bigint {
   const value = object[name];
   // Reporters in some languages write 1.7e15, or a fractional value.
-  const raw =
+  const digitsOrNumber =
     typeof value === 'string' && /^\d+$/.test(value) ? value : Math.trunc(Number(stringifyValue(value ?? '')));
-  const number = typeof raw === 'string' ? BigInt(raw.slice(0, 20)) : raw > 0 && raw < 1e20 ? BigInt(raw) : 0n;
+  const timestamp =
+    typeof digitsOrNumber === 'string'
+      ? BigInt(digitsOrNumber.slice(0, 20))
+      : digitsOrNumber > 0 && digitsOrNumber < 1e20
+        ? BigInt(digitsOrNumber)
+        : 0n;
   // A value too large to be microseconds is nanoseconds, which JSON parsing has rounded.
-  const us = [number, (number + nsPerUs / 2n) / nsPerUs].find((candidate) => candidate * nsPerUs <= maxTimeNs);
+  const us = [timestamp, (timestamp + nsPerUs / 2n) / nsPerUs].find((candidate) => candidate * nsPerUs <= maxTimeNs);
   return (us ?? 0n) * nsPerUs;
 }
 

@@ -15,7 +15,7 @@ import {
   getRequiredParameter,
 } from '../query/parameters.ts';
 import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
-import { findStoredNames, findZipkinTraces, parseZipkinSearch } from './search.ts';
+import { findStoredServiceNames, findZipkinTraces, parseZipkinSearch } from './search.ts';
 import { encodeZipkinSpans } from './encode-spans.ts';
 
 /** The configuration that Lens fetches on startup. */
@@ -48,13 +48,13 @@ export async function zipkinRoutes(
   );
   server.get<CompatibilityRequest>('/api/v2/spans', readRoute, async ({ query, principal }, reply) => {
     const listings = createListingService(principal, reply);
-    const storedNames = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
+    const storedNames = await findStoredServiceNames(getRequiredParameter(query, 'serviceName'), listings);
     const operations = await Promise.all(storedNames.map((service) => listings.listOperations(service)));
     return normalizeNames(operations.flat().map(({ name }) => name));
   });
   server.get<CompatibilityRequest>('/api/v2/remoteServices', readRoute, async ({ query, principal }, reply) => {
     const listings = createListingService(principal, reply);
-    const storedNames = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
+    const storedNames = await findStoredServiceNames(getRequiredParameter(query, 'serviceName'), listings);
     const remoteServices = await Promise.all(storedNames.map((service) => listings.listRemoteServices(service)));
     return normalizeNames(remoteServices.flat());
   });

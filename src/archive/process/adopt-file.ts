@@ -26,9 +26,9 @@ async function* readChunks(store: ObjectStore, key: string): AsyncGenerator<Uint
 export async function inspectFile(store: ObjectStore, name: string): Promise<FileContents> {
   const chunks: Uint8Array[] = [];
   for await (const chunk of readChunks(store, toFilterKey(name))) chunks.push(chunk);
-  const filter = Buffer.concat(chunks);
+  const filterFile = Buffer.concat(chunks);
   // The Merkle tree leaves follow the filter's last part, which is the one for the highest attribute hash.
-  const leaves = filter.subarray(new FilterReader(filter, `filter file ${name}`).getPartRange(0xffff_ffff).end);
+  const leaves = filterFile.subarray(new FilterReader(filterFile, `filter file ${name}`).getPartRange(0xffff_ffff).end);
   const hash = createHash('sha256');
   let sizeBytes = 0;
   for await (const chunk of readChunks(store, toParquetKey(name))) {
@@ -39,8 +39,8 @@ export async function inspectFile(store: ObjectStore, name: string): Promise<Fil
     ...(await readStartTimes(openUnverified(store, toParquetKey(name), sizeBytes))),
     bytes: sizeBytes,
     sha256: hash.digest('hex'),
-    filterBytes: filter.length,
-    filterSha256: fullSha256(filter).toString('hex'),
+    filterBytes: filterFile.length,
+    filterSha256: fullSha256(filterFile).toString('hex'),
     ...(leaves.length > 0 && leaves.length % merkleHashSizeBytes === 0 ? { tree: buildMerkleTree(leaves) } : {}),
   };
 }

@@ -73,7 +73,7 @@ export class ArchiveTraceIndex {
   #faultyFiles = new Map<string, FaultyFile>();
   #isRetrying = false;
   /** The list of files that was last checked. Each of them is in the index or in `#faultyFiles`. */
-  #coveredFiles: readonly ArchivedFile[] = [];
+  #checkedFiles: readonly ArchivedFile[] = [];
 
   /** `fetchFilter` fetches the leading section of an archive file's filter. That section lists the file's traces. */
   constructor(
@@ -126,7 +126,7 @@ export class ArchiveTraceIndex {
     if (!this.#faultyFiles.has(name)) return;
     this.#faultyFiles = new Map(this.#faultyFiles);
     this.#faultyFiles.delete(name);
-    this.#coveredFiles = [];
+    this.#checkedFiles = [];
   }
 
   /**
@@ -180,12 +180,12 @@ export class ArchiveTraceIndex {
   /** Almost always, `files` is the same list as in the previous lookup, so the common prefix is skipped. */
   #listUnindexedFiles(files: readonly ArchivedFile[]): readonly ArchivedFile[] {
     let commonPrefixLength = 0;
-    while (commonPrefixLength < files.length && files[commonPrefixLength] === this.#coveredFiles[commonPrefixLength])
+    while (commonPrefixLength < files.length && files[commonPrefixLength] === this.#checkedFiles[commonPrefixLength])
       commonPrefixLength += 1;
     const unindexedFiles = files
       .slice(commonPrefixLength)
       .filter(({ name }) => !this.#state.fileNumbers.has(name) && !this.#faultyFiles.has(name));
-    if (unindexedFiles.length === 0 && commonPrefixLength < files.length) this.#coveredFiles = files;
+    if (unindexedFiles.length === 0 && commonPrefixLength < files.length) this.#checkedFiles = files;
     return unindexedFiles;
   }
 
@@ -242,10 +242,10 @@ export class ArchiveTraceIndex {
     const { names, runs } = this.#state;
     const needsCompaction = names.length > 2 * liveFiles.length + compactionSlackFiles;
     let firstMergedRun = runs.length;
-    for (let mergedLength = 0; firstMergedRun > 0; firstMergedRun -= 1) {
-      const runLength = countEntries(runs[firstMergedRun - 1] as IndexRun);
-      if (!needsCompaction && mergedLength > 0 && runLength >= 2 * mergedLength) break;
-      mergedLength += runLength;
+    for (let mergedEntryCount = 0; firstMergedRun > 0; firstMergedRun -= 1) {
+      const runEntryCount = countEntries(runs[firstMergedRun - 1] as IndexRun);
+      if (!needsCompaction && mergedEntryCount > 0 && runEntryCount >= 2 * mergedEntryCount) break;
+      mergedEntryCount += runEntryCount;
     }
     if (runs.length - firstMergedRun < 2 && !needsCompaction) return;
     const liveNames = new Set(liveFiles.map(({ name }) => name));
@@ -306,7 +306,7 @@ export class ArchiveTraceIndex {
 
   #setState(names: readonly string[], runs: readonly IndexRun[]): void {
     this.#state = { names, fileNumbers: new Map(names.map((name, fileNumber) => [name, fileNumber])), runs };
-    this.#coveredFiles = [];
+    this.#checkedFiles = [];
   }
 
   async #loadManifest(): Promise<void> {

@@ -186,8 +186,8 @@ const buildScanSql = (copies: readonly LocalCopy[], where: string): string =>
     Map.groupBy(copies, ({ hasProvenance }) => hasProvenance),
     ([hasProvenance, group]) => {
       const pathList = group.map(({ path }) => `'${path.replaceAll("'", "''")}'`).join(', ');
-      const files = `read_parquet([${pathList}], hive_partitioning = false)`;
-      const source = hasProvenance ? files : `(SELECT *, ${defaultProvenanceSql} FROM ${files})`;
+      const readFilesSql = `read_parquet([${pathList}], hive_partitioning = false)`;
+      const source = hasProvenance ? readFilesSql : `(SELECT *, ${defaultProvenanceSql} FROM ${readFilesSql})`;
       return `SELECT TraceId, Timestamp FROM ${source} WHERE ${where}`;
     },
   ).join(' UNION ALL ');

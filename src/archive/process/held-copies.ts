@@ -39,8 +39,8 @@ export async function copyHeldTraces(
     if (traceGroups.length === 0) continue;
     const path = await store.createTempPath();
     const blocks = readTraceBlocks(reader, codec, { file, id, tenant, groups: traceGroups });
-    const rows = readSpanBatches(blocks, { codec, includesTrace: null, kind });
-    const written = await writeParquetFile(path, rows, { kind, proofs: file.tree !== undefined });
+    const spanBatches = readSpanBatches(blocks, { codec, includesTrace: null, kind });
+    const written = await writeParquetFile(path, spanBatches, { kind, proofs: file.tree !== undefined });
     const name = toHeldCopyName(file.name, traceId, tenant);
     if (written !== null) copies.push(await storeFile(store, { ...file, name }, { path, written }));
   }
@@ -58,11 +58,11 @@ export async function removeOrphanedCopies(
   listedCopies: ReadonlySet<string>,
 ): Promise<readonly string[]> {
   const { store } = verifyingReader;
-  const prefix = toHeldCopyName(file.name, '');
+  const namePrefix = toHeldCopyName(file.name, '');
   const orphanNames: string[] = [];
-  for await (const { key } of store.list(`${dirname(toFilterKey(prefix))}/`)) {
+  for await (const { key } of store.list(`${dirname(toFilterKey(namePrefix))}/`)) {
     const name = key.replace(/^filters\/|\.filter$/g, '');
-    if (name.startsWith(prefix) && !listedCopies.has(name)) orphanNames.push(name);
+    if (name.startsWith(namePrefix) && !listedCopies.has(name)) orphanNames.push(name);
   }
   if (orphanNames.length === 0) return [];
   // Delete only copies of this file's traces. A file with another retention rule can have the same range, and even the

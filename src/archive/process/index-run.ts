@@ -51,7 +51,7 @@ export async function findRowGroups(
   fingerprint: Fingerprint,
 ): Promise<ReadonlyMap<number, readonly number[]>> {
   const [bucket, lowBits] = [getBucket(fingerprint), getLowBits(fingerprint)];
-  const groups = new Map<number, number[]>();
+  const groupsByFile = new Map<number, number[]>();
   // Start all reads immediately, because a merge may replace a run at any time. Its file is closed only after pending
   // reads finish.
   for (const [entries] of await Promise.all(runs.map(({ readBuckets }) => readBuckets(bucket, bucket + 1)))) {
@@ -60,10 +60,10 @@ export async function findRowGroups(
       if (view.getUint32(offset) !== lowBits) continue;
       const packedLocation = view.getUint32(offset + 4);
       const fileNumber = Math.floor(packedLocation / maxRowGroups);
-      groups.set(fileNumber, [...(groups.get(fileNumber) ?? []), packedLocation % maxRowGroups]);
+      groupsByFile.set(fileNumber, [...(groupsByFile.get(fileNumber) ?? []), packedLocation % maxRowGroups]);
     }
   }
-  return groups;
+  return groupsByFile;
 }
 
 /**
@@ -82,14 +82,14 @@ export async function buildEntries(
   }
   for (let bucket = 1; bucket < bucketCount; bucket += 1)
     bucketEnds[bucket] = (bucketEnds[bucket] as number) + getBucketStart(bucketEnds, bucket);
-  const cursors = new Uint32Array(bucketCount);
-  cursors.set(bucketEnds.subarray(0, -1), 1);
+  const nextEntryByBucket = new Uint32Array(bucketCount);
+  nextEntryByBucket.set(bucketEnds.subarray(0, -1), 1);
   const bytes = new Uint8Array(entryBytes * (bucketEnds[bucketCount - 1] as number));
   const view = toDataView(bytes);
   for (const [filterIndex, filter] of filters.entries()) {
     for (const [fingerprint, group] of filter.listTraces()) {
-      const entryIndex = cursors[getBucket(fingerprint)] as number;
-      cursors[getBucket(fingerprint)] = entryIndex + 1;
+      const entryIndex = nextEntryByBucket[getBucket(fingerprint)] as number;
+      nextEntryByBucket[getBucket(fingerprint)] = entryIndex + 1;
       view.setUint32(entryBytes * entryIndex, getLowBits(fingerprint));
       view.setUint32(entryBytes * entryIndex + 4, (firstFileNumber + filterIndex) * maxRowGroups + group);
     }

@@ -37,10 +37,12 @@ export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTas
   const [sourcePath, path] = [await store.createTempPath(), await store.createTempPath()];
   try {
     const sourceExists = await downloadSource(verifyingReader, task, sourcePath);
-    const rows = sourceExists ? readStoredSpans(await openAsBlob(sourcePath), toTraceSet(deletedTraces), kind) : null;
+    const spanBatches = sourceExists
+      ? readStoredSpans(await openAsBlob(sourcePath), toTraceSet(deletedTraces), kind)
+      : null;
     const writtenFile =
-      rows &&
-      (await writeParquetFile(path, rows, { kind }).catch((error: unknown) => {
+      spanBatches &&
+      (await writeParquetFile(path, spanBatches, { kind }).catch((error: unknown) => {
         throw new Error(`failed to rewrite archive file ${toParquetKey(file.name)}: ${toError(error).message}`);
       }));
     if (accepted !== undefined) await requireHeldTraces(verifyingReader, file, accepted, writtenFile);
@@ -48,8 +50,8 @@ export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTas
     if (writtenFile.spans === file.spans && accepted === undefined) return [file];
     // The old Merkle tree is kept, so a span that was altered in an accepted file can never be proven.
     const leaves = await readMerkleLeaves(verifyingReader, file).catch(ignoreLostFilter);
-    const record = { ...file, name: buildNextName(task), cleanTo: purgedThrough };
-    return [await storeFile(store, record, { path, written: { ...writtenFile, leaves } })];
+    const fileMetadata = { ...file, name: buildNextRevisionName(task), cleanTo: purgedThrough };
+    return [await storeFile(store, fileMetadata, { path, written: { ...writtenFile, leaves } })];
   } finally {
     for (const tempPath of [sourcePath, path]) await rm(tempPath, { force: true });
   }
@@ -79,7 +81,7 @@ async function downloadSource(
 }
 
 /** Increases the revision. In the name of a held copy, the trace ID and tenant stay at the end. */
-function buildNextName({ file: { name }, cleanTo: purgedThrough }: PurgeTask): string {
+function buildNextRevisionName({ file: { name }, cleanTo: purgedThrough }: PurgeTask): string {
   const trace = parseHeldTrace(name);
   const nextName = toPurgedName(withoutHeldTrace(name), purgedThrough);
   return trace === null ? nextName : toHeldCopyName(nextName, trace.traceId, trace.tenant);

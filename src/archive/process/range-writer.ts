@@ -66,7 +66,7 @@ async function writePeriodFiles(
   range: LogRange,
 ): Promise<readonly ArchivedFile[]> {
   let [first, last, blockTimeRangeMs]: [LogIndex | null, LogIndex | null, number[]] = [range.first, range.last, []];
-  let recordCount = 0;
+  let logRecordCount = 0;
   async function* readBlocks(): AsyncGenerator<Uint8Array, void, undefined> {
     for await (const { index, kind, timeMs, payload } of range.entries()) {
       first ??= index;
@@ -74,7 +74,7 @@ async function writePeriodFiles(
       if (kind !== 'block') continue;
       blockTimeRangeMs = [blockTimeRangeMs[0] ?? timeMs, timeMs];
       yield payload;
-      recordCount += readRecordCount(payload);
+      logRecordCount += readRecordCount(payload);
     }
   }
   async function* rereadBlocks(): AsyncGenerator<Uint8Array, void, undefined> {
@@ -82,8 +82,8 @@ async function writePeriodFiles(
   }
   const write = async (kind: FileContentKind, blocks: AsyncIterable<Uint8Array>): Promise<NamedFile | null> => {
     const path = await store.createTempPath();
-    const rows = readSpanBatches(blocks, { ...options, kind });
-    const written = await writeParquetFile(path, rows, { kind, proofs: range.proofs ?? false });
+    const spanBatches = readSpanBatches(blocks, { ...options, kind });
+    const written = await writeParquetFile(path, spanBatches, { kind, proofs: range.proofs ?? false });
     const [firstMs, lastMs] = blockTimeRangeMs;
     if (written === null || first === null || last === null || firstMs === undefined || lastMs === undefined)
       return null;
@@ -92,19 +92,19 @@ async function writePeriodFiles(
     return { record: { name, first, last, firstMs, lastMs, cleanTo }, path, written };
   };
   const spanFile = await write('spans', readBlocks());
-  let recordFile: NamedFile | null = null;
+  let logRecordFile: NamedFile | null = null;
   try {
-    if (recordCount > 0) recordFile = await write('records', rereadBlocks());
+    if (logRecordCount > 0) logRecordFile = await write('records', rereadBlocks());
     // Store the span file's filter first, and the span file itself last. `quorate archive write` has no log that lists
     // its files, so it recognizes an incomplete range by a filter without a Parquet file.
-    if (spanFile !== null && recordFile !== null)
+    if (spanFile !== null && logRecordFile !== null)
       await store.putBytes(toFilterKey(spanFile.record.name), encodeFilter(spanFile.written));
     const files: ArchivedFile[] = [];
-    for (const file of [recordFile, spanFile])
+    for (const file of [logRecordFile, spanFile])
       if (file !== null) files.unshift(await storeFile(store, file.record, file));
     return files;
   } finally {
-    for (const file of [recordFile, spanFile]) if (file !== null) await rm(file.path, { force: true });
+    for (const file of [logRecordFile, spanFile]) if (file !== null) await rm(file.path, { force: true });
   }
 }
 

@@ -35,12 +35,14 @@ export interface ReadingProcessOptions extends Pick<WorkerClientOptions, 'onCras
 }
 
 export class ReadingProcess implements ArchiveReader {
-  readonly #index: ArchiveTraceIndex;
+  readonly #traceIndex: ArchiveTraceIndex;
   readonly #worker: WorkerClient<ReaderRequest>;
   #isClosed = false;
 
   constructor({ location, duckdb, directory, onCrash }: ReadingProcessOptions) {
-    this.#index = new ArchiveTraceIndex(join(directory, 'filters'), (file) => this.#request({ kind: 'filter', file }));
+    this.#traceIndex = new ArchiveTraceIndex(join(directory, 'filters'), (file) =>
+      this.#request({ kind: 'filter', file }),
+    );
     this.#worker = new WorkerClient({
       entryPoint: archiveReaderUrl,
       getArgs: () => [location, join(directory, searchDirectoryName), duckdb ?? '', join(directory, 'digests')],
@@ -52,7 +54,7 @@ export class ReadingProcess implements ArchiveReader {
   }
 
   locateTrace(...args: Parameters<ArchiveReader['locateTrace']>): Promise<readonly TraceLocation[]> {
-    return this.#index.locateTrace(...args);
+    return this.#traceIndex.locateTrace(...args);
   }
 
   readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
@@ -70,7 +72,7 @@ export class ReadingProcess implements ArchiveReader {
   async verify(file: ArchivedFile): Promise<readonly FileFault[]> {
     const faults = await this.#request<readonly FileFault[]>({ kind: 'verify', file });
     // Either the Parquet file or its filter is enough to list the file's traces.
-    if (faults.length < 2) this.#index.clearFault(file);
+    if (faults.length < 2) this.#traceIndex.clearFault(file);
     return faults;
   }
 
@@ -85,7 +87,7 @@ export class ReadingProcess implements ArchiveReader {
   async close(): Promise<void> {
     this.#isClosed = true;
     // Close the index first, or it would restart the worker to fetch the next filter.
-    const indexClosed = this.#index.close();
+    const indexClosed = this.#traceIndex.close();
     void this.#worker.stop();
     await indexClosed;
   }

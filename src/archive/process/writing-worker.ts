@@ -46,8 +46,8 @@ async function* pullBlocks(
   { pull }: Context,
   stream: BlockStreamSelector,
 ): AsyncGenerator<BlockEntry, void, undefined> {
-  for (let source = stream; ; source = 'next') {
-    const entries = (await pull(source)) as readonly BlockEntry[] | null;
+  for (let selector = stream; ; selector = 'next') {
+    const entries = (await pull(selector)) as readonly BlockEntry[] | null;
     if (entries === null) return;
     yield* entries;
   }

@@ -142,18 +142,18 @@ function buildChain(
   payloads: readonly Uint8Array[],
   locatedParts: readonly LocatedPart[],
 ): Omit<TraceProof, 'traceId'> {
-  const records = payloads.map(decodeArchiveRecord);
+  const archiveRecords = payloads.map(decodeArchiveRecord);
   const parts = locatedParts.map(({ source, ...part }) => {
     const findFileIndex = (record: ArchiveRecord): number =>
       summarizeFiles(record).findIndex(({ root }) => root === source.tree.root);
-    const entryPosition = records.findIndex((record) => findFileIndex(record) >= 0);
-    const fileIndex = findFileIndex(records[entryPosition] as ArchiveRecord);
+    const entryPosition = archiveRecords.findIndex((record) => findFileIndex(record) >= 0);
+    const fileIndex = findFileIndex(archiveRecords[entryPosition] as ArchiveRecord);
     const summary = proveSummary(payloads[entryPosition] as Uint8Array, fileIndex);
     return { ...part, entry: entryPosition, file: fileIndex, ...(summary && { summary }) };
   });
   const firstEntryPosition = Math.min(...parts.map(({ entry: entryPosition }) => entryPosition));
-  const disclosedEntries = new Set(parts.flatMap(({ entry, summary }) => (summary === undefined ? [entry] : [])));
-  const entryDigests = payloads.map((payload, index) => computeEntryDigest(payload, records[index]));
+  const disclosedPositions = new Set(parts.flatMap(({ entry, summary }) => (summary === undefined ? [entry] : [])));
+  const entryDigests = payloads.map((payload, index) => computeEntryDigest(payload, archiveRecords[index]));
   return {
     before: {
       entries: firstEntryPosition,
@@ -162,7 +162,7 @@ function buildChain(
     chain: payloads.flatMap((payload, index) =>
       index < firstEntryPosition
         ? []
-        : [disclosedEntries.has(index) ? Buffer.from(payload).toString() : (entryDigests[index] as Buffer)],
+        : [disclosedPositions.has(index) ? Buffer.from(payload).toString() : (entryDigests[index] as Buffer)],
     ),
     parts: parts.map((part) => ({ ...part, entry: part.entry - firstEntryPosition })),
   };

@@ -73,13 +73,13 @@ export class LeafBuilder {
   }
 
   #getTenantNumber(tenant: string): Buffer {
-    let number = this.#tenantNumbers.get(tenant);
-    if (number === undefined) {
-      number = Buffer.alloc(tenantNumberBytes);
-      number.writeUInt32BE(this.#tenantNumbers.size);
-      this.#tenantNumbers.set(tenant, number);
+    let tenantNumber = this.#tenantNumbers.get(tenant);
+    if (tenantNumber === undefined) {
+      tenantNumber = Buffer.alloc(tenantNumberBytes);
+      tenantNumber.writeUInt32BE(this.#tenantNumbers.size);
+      this.#tenantNumbers.set(tenant, tenantNumber);
     }
-    return number;
+    return tenantNumber;
   }
 
   /** Equivalent to `computeTraceLeaf` for each trace, but retains no object per span or trace. */

@@ -37,11 +37,11 @@ export async function getAuthHeaders(url: string): Promise<Readonly<Record<strin
   initialUrl ??= url;
   const { token } = await (cachedCredentials ??= configureTls(readCredentials()));
   const tenants = getSelectedTenants();
-  const selection = tenants === null ? {} : { [tenantHeader]: formatTenantHeader(tenants), ...strictHeaders };
+  const tenantHeaders = tenants === null ? {} : { [tenantHeader]: formatTenantHeader(tenants), ...strictHeaders };
   const bearerToken = token ?? (findSession(url) ?? (isSecureTransport(url) ? findSession(initialUrl) : null))?.session;
-  if (bearerToken !== undefined) return { ...selection, authorization: `Bearer ${bearerToken}` };
+  if (bearerToken !== undefined) return { ...tenantHeaders, authorization: `Bearer ${bearerToken}` };
   if (findSession(initialUrl) !== null) sessionWithheldUrls.add(url);
-  return selection;
+  return tenantHeaders;
 }
 
 /** Makes the server reject all later requests if it would ignore `--tenant`. */

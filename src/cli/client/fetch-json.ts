@@ -95,8 +95,8 @@ export async function openResponse(url: string, path: string, options: FetchOpti
     );
   if (options.shouldReportSkippedCells === true) reportSkippedCells(response.headers);
   if (response.status === 200) return response;
-  const message = typeof notFoundMessage === 'function' ? notFoundMessage(response.headers) : notFoundMessage;
-  throw createApiRequestError(url, path, response, decodeUtf8(await readBody(url, response)), message);
+  const notFoundText = typeof notFoundMessage === 'function' ? notFoundMessage(response.headers) : notFoundMessage;
+  throw createApiRequestError(url, path, response, decodeUtf8(await readBody(url, response)), notFoundText);
 }
 
 const reportedCells = new Set<string>();

@@ -35,22 +35,22 @@ const unsupportedFormats: readonly (readonly [magic: string, message: string])[]
   ['53514c697465', 'is a SQLite database'],
 ];
 
-const startsWith = (bytes: Uint8Array, hex: string): boolean =>
+const startsWithHex = (bytes: Uint8Array, hex: string): boolean =>
   Buffer.from(hex, 'hex').equals(bytes.subarray(0, hex.length / 2));
 
 export async function* decodeInput(rawChunks: Chunks, depth = 0): AsyncGenerator<Buffer, void, undefined> {
   const { prefix, stream } = await peek(rawChunks);
-  const compression = compressions.find(([magic]) => startsWith(prefix, magic));
+  const compression = compressions.find(([magic]) => startsWithHex(prefix, magic));
   if (compression !== undefined && depth < maxCompressionDepth) {
     yield* decodeInput(decompress(stream, compression[1]()), depth + 1);
     return;
   }
-  const unsupportedFormat = unsupportedFormats.find(([magic]) => startsWith(prefix, magic));
+  const unsupportedFormat = unsupportedFormats.find(([magic]) => startsWithHex(prefix, magic));
   if (unsupportedFormat !== undefined) throw new SourceError(unsupportedFormat[1]);
   if (prefix.toString('latin1', 257, 262) === 'ustar') throw new SourceError('is a tar archive: extract it first');
   const encoding = detectUtf16(prefix);
   if (encoding === null) {
-    let bomBytes = startsWith(prefix, 'efbbbf') ? 3 : 0;
+    let bomBytes = startsWithHex(prefix, 'efbbbf') ? 3 : 0;
     for await (const chunk of stream) {
       yield chunk.subarray(bomBytes);
       bomBytes = 0;
@@ -67,8 +67,8 @@ export async function* decodeInput(rawChunks: Chunks, depth = 0): AsyncGenerator
  * position of the zero bytes reveals the encoding.
  */
 function detectUtf16(prefix: Buffer): 'utf-16le' | 'utf-16be' | null {
-  if (startsWith(prefix, 'fffe') || /^[[{\s]\0[^\0]\0/.test(prefix.toString('latin1', 0, 4))) return 'utf-16le';
-  return startsWith(prefix, 'feff') || /^\0[[{\s]\0[^\0]\0[^\0]\0/.test(prefix.toString('latin1', 0, 7))
+  if (startsWithHex(prefix, 'fffe') || /^[[{\s]\0[^\0]\0/.test(prefix.toString('latin1', 0, 4))) return 'utf-16le';
+  return startsWithHex(prefix, 'feff') || /^\0[[{\s]\0[^\0]\0[^\0]\0/.test(prefix.toString('latin1', 0, 7))
     ? 'utf-16be'
     : null;
 }

@@ -79,10 +79,10 @@ export class ImportRun {
   #sourceReader: SourceReader | null = null;
   #sourceTenant: string | undefined;
   /** Whether the interrupted run that this one resumes skipped any data. */
-  #hadLosses = false;
+  #previousRunHadLosses = false;
   #isResumed = false;
   /** When a retry was last reported. */
-  #waitReportedAtMs = -Infinity;
+  #retryReportedAtMs = -Infinity;
 
   constructor(
     url: string,
@@ -92,7 +92,7 @@ export class ImportRun {
     this.#targetTenant = targetTenant;
     this.#url = url;
     this.#clusterId = clusterId;
-    this.#sender = new SpanSender({ url, maxOutageMs, onRetry: (reason) => this.#reportWait(reason) });
+    this.#sender = new SpanSender({ url, maxOutageMs, onRetry: (reason) => this.#reportRetry(reason) });
   }
 
   async importFiles(files: readonly InputFile[]): Promise<void> {
@@ -159,7 +159,9 @@ export class ImportRun {
 
   async importFromServer(sourceReader: SourceReader, sourceUrl: string, lookbackMs: number): Promise<void> {
     const { name } = sourceReader;
-    const checkpointFile = this.#openCheckpointFile<Checkpoint<SearchPeriod>>(qualify(sourceUrl, sourceReader.tenant));
+    const checkpointFile = this.#openCheckpointFile<Checkpoint<SearchPeriod>>(
+      qualifyWithTenant(sourceUrl, sourceReader.tenant),
+    );
     const checkpoint = checkpointFile.read();
     const nowMs = Date.now();
     // Allow for clocks that run ahead.
@@ -205,7 +207,7 @@ export class ImportRun {
   #markResumed({ hasLosses = false, sourceTenant }: Checkpoint<object>): void {
     if (sourceTenant !== undefined) this.#checkSourceTenants([sourceTenant]);
     this.#isResumed = true;
-    this.#hadLosses ||= hasLosses;
+    this.#previousRunHadLosses ||= hasLosses;
   }
 
   #createCheckpoint<Position extends object>(position: Position): Checkpoint<Position> {
@@ -216,7 +218,9 @@ export class ImportRun {
     };
   }
 
-  /** An import writes to one tenant. Throws CommandError if it would merge tenants, or change one without `--tenant`. */
+  /**
+   * An import writes to one tenant. Throws CommandError if it would merge tenants, or change one without `--tenant`.
+   */
   #checkSourceTenants(tenants: Iterable<string>): void {
     for (const tenant of tenants) {
       const firstTenant = (this.#sourceTenant ??= tenant);
@@ -233,7 +237,7 @@ export class ImportRun {
   }
 
   get #hasLosses(): boolean {
-    return this.#hadLosses || this.#problemCount + this.#sender.rejectedSpanCounts.size > 0;
+    return this.#previousRunHadLosses || this.#problemCount + this.#sender.rejectedSpanCounts.size > 0;
   }
 
   /** Saves the checkpoints and exits. Called on a signal. */
@@ -269,7 +273,7 @@ export class ImportRun {
       if (tenant !== null)
         process.stdout.write(`Only tenant "${sanitizeForTerminal(tenant)}" of the source was imported.\n`);
     }
-    if (this.#hadLosses)
+    if (this.#previousRunHadLosses)
       process.stdout.write(
         'The interrupted import skipped some data. Run the command again to retry everything and list what is missing.\n',
       );
@@ -287,7 +291,7 @@ export class ImportRun {
   #openCheckpointFile<State extends object>(source: string): CheckpointFile<State> {
     const checkpointFile = new CheckpointFile<State>(
       source,
-      this.#clusterId && qualify(this.#clusterId, this.#targetTenant.name),
+      this.#clusterId && qualifyWithTenant(this.#clusterId, this.#targetTenant.name),
     );
     this.#checkpointFiles.push(checkpointFile);
     return checkpointFile;
@@ -348,10 +352,10 @@ export class ImportRun {
     process.stderr.write(`${sanitizeForTerminal(message)}\n`);
   }
 
-  #reportWait(reason: string): void {
+  #reportRetry(reason: string): void {
     const nowMs = performance.now();
-    if (nowMs - this.#waitReportedAtMs < 30_000) return;
-    this.#waitReportedAtMs = nowMs;
+    if (nowMs - this.#retryReportedAtMs < 30_000) return;
+    this.#retryReportedAtMs = nowMs;
     this.#warn(`${reason.replace(/\.$/, '')}; retrying automatically`);
   }
 
@@ -372,7 +376,7 @@ async function* readChunks(path: string, onProgress: (bytes: number) => void): A
 }
 
 /** Adds the tenant to a checkpoint's name. The default tenant is omitted, as in releases without tenants. */
-const qualify = (name: string, tenant: string | null): string =>
+const qualifyWithTenant = (name: string, tenant: string | null): string =>
   tenant === null || tenant === defaultTenant ? name : `${name} ${tenant}`;
 
 /** Batches small records of the same format. */

@@ -214,11 +214,13 @@ function parseDurationNs(us: string | number): bigint {
 function convertTag({ key, type, value }: Tag): JsonObject {
   const text = typeof value === 'string' ? value : JSON.stringify(value ?? '');
   const isInteger = /^-?\d{1,19}$/.test(text);
-  const kind = (type ?? (typeof value === 'number' ? (isInteger ? 'int64' : 'float64') : typeof value)).toLowerCase();
-  if (kind === 'int64' && isInteger) return { key, value: { intValue: text } };
-  if (['float64', 'int64'].includes(kind) && text !== '' && (text === 'NaN' || !Number.isNaN(Number(text))))
+  const valueType = (
+    type ?? (typeof value === 'number' ? (isInteger ? 'int64' : 'float64') : typeof value)
+  ).toLowerCase();
+  if (valueType === 'int64' && isInteger) return { key, value: { intValue: text } };
+  if (['float64', 'int64'].includes(valueType) && text !== '' && (text === 'NaN' || !Number.isNaN(Number(text))))
     return { key, value: { doubleValue: text } };
-  if (kind.startsWith('bool') && ['true', 'false'].includes(text))
+  if (valueType.startsWith('bool') && ['true', 'false'].includes(text))
     return { key, value: { boolValue: text === 'true' } };
-  return { key, value: kind === 'binary' ? { bytesValue: text } : { stringValue: text } };
+  return { key, value: valueType === 'binary' ? { bytesValue: text } : { stringValue: text } };
 }

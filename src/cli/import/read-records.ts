@@ -33,14 +33,14 @@ const zstdMagic = Buffer.from('28b52ffd', 'hex');
 const jsonStartPattern = /^[\s\0\u001E]*(\{\s*["}]|\[\s*["{}[\]])/;
 /** The status field of Tempo's TraceByIDResponse, in which 1 means that the trace is truncated. */
 const tempoStatusTag = makeTag(3, wireTypes.varint);
-const recordTag = makeTag(1, wireTypes.bytes);
+const firstFieldTag = makeTag(1, wireTypes.bytes);
 
 export async function* readRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<InputRecord, void, undefined> {
   const { prefix, stream } = await peek(chunks);
   const text = prefix.toString('latin1');
   if (isFramed(prefix)) yield* readFramedMessages(new ChunkReader(stream));
   else if (jsonStartPattern.test(text) || /^[\s\0]*$/.test(text)) yield* readJsonRecords(stream);
-  else if (prefix[0] === recordTag) yield* readMessageFields(new ChunkReader(stream));
+  else if (prefix[0] === firstFieldTag) yield* readMessageFields(new ChunkReader(stream));
   else if (/^\s*</.test(text))
     throw new SourceError('is an HTML page, possibly a sign-in page: save the API response instead');
   // The first line may be a fragment, as in a file that was split by size.
@@ -76,7 +76,7 @@ function isFramed(prefix: Buffer): boolean {
   if (length === 0 || length > maxMessageBytes) return false;
   const message = prefix.subarray(lengthPrefixBytes);
   return (
-    message[0] === recordTag || message[0] === openBrace || message.subarray(0, zstdMagic.length).equals(zstdMagic)
+    message[0] === firstFieldTag || message[0] === openBrace || message.subarray(0, zstdMagic.length).equals(zstdMagic)
   );
 }
 
@@ -126,7 +126,7 @@ async function* readMessageFields(reader: ChunkReader): AsyncGenerator<InputReco
       throw new SourceError(`is not in a supported format (${location})`);
     const content = await reader.read(sizeBytes);
     const problem = content.length < sizeBytes ? 'the file ends in the middle of a message' : null;
-    if (tag === recordTag)
+    if (tag === firstFieldTag)
       yield { format: 'protobuf', bytes: Buffer.from(encodeBytesField(1, content)), location, problem };
     else if (problem !== null) throw new SourceError(`is corrupt or truncated (${location})`);
   }

@@ -63,8 +63,8 @@ const createJaegerResultSchema = <Item>(item: z.ZodType<Item>) =>
  */
 export async function detectSource(client: SourceClient, onGap: GapListener): Promise<SourceAdapter | null> {
   for (const probe of [probeQuorate, probeTempo, probeZipkin, probeJaeger]) {
-    const store = await probe(client, onGap);
-    if (store !== null) return store;
+    const adapter = await probe(client, onGap);
+    if (adapter !== null) return adapter;
   }
   return null;
 }
@@ -214,9 +214,9 @@ async function probeJaeger(client: SourceClient): Promise<SourceAdapter | null> 
       );
       // The original text is imported, because parsing rounds 64-bit integers.
       const splitter = new JsonSplitter();
-      const texts = [...splitter.add(body), ...splitter.end()];
+      const jsonRecords = [...splitter.add(body), ...splitter.end()];
       return (value.data ?? []).map(({ traceID: id }, index) => {
-        const { text, problem } = texts[index] ?? {};
+        const { text, problem } = jsonRecords[index] ?? {};
         return text === undefined || problem !== null ? { id, read: async () => null } : toInlineTrace(id, text);
       });
     },

@@ -39,7 +39,7 @@ export class SourceReader {
   #seenIds = new Set<string>();
   #previousSeenIds = new Set<string>();
   /** The store's result limit, as inferred so far. */
-  #maxLimit = Infinity;
+  #inferredResultLimit = Infinity;
   /** The largest result size that has been shown not to be truncated by the store. */
   #maxCompleteCount = assumedCompleteCount;
   /** The size of the largest result so far. The store's result limit is at least this high. */
@@ -135,7 +135,7 @@ export class SourceReader {
       const maxHalfCount = Math.max(newerHalf.listedCount, olderHalf.listedCount);
       if (listedCount < limit && ids.size > listedCount && maxHalfCount <= listedCount)
         // The halves had traces that this result lacked, so the store silently truncated it.
-        this.#maxLimit = Math.min(this.#maxLimit, listedCount);
+        this.#inferredResultLimit = Math.min(this.#inferredResultLimit, listedCount);
       else if (listedCount < limit && maxHalfCount < listedCount)
         // This result was complete, but its size may equal the store's limit, so only smaller results are safe.
         this.#maxCompleteCount = listedCount - 1;
@@ -166,7 +166,7 @@ export class SourceReader {
     period: SearchPeriod,
     desiredLimit: number,
   ): Promise<{ readonly traces: readonly ListedTrace[] | null; readonly limit: number }> {
-    const limit = Math.min(desiredLimit, this.#maxLimit);
+    const limit = Math.min(desiredLimit, this.#inferredResultLimit);
     try {
       const traces = await this.#adapter.search(service, period, limit);
       if (traces.length > this.#maxListedCount) {
@@ -178,7 +178,7 @@ export class SourceReader {
       if (!(error instanceof RequestRejectedError)) throw error;
       const allowedLimit = Number(/exceeds max limit (\d+)/.exec(error.message)?.[1]);
       if (allowedLimit > 0 && allowedLimit < limit) {
-        this.#maxLimit = allowedLimit;
+        this.#inferredResultLimit = allowedLimit;
         return this.#search(service, period, desiredLimit);
       }
       if (period.toMs - period.fromMs <= this.#adapter.minPeriodMs) throw error;

@@ -64,7 +64,7 @@ export class JsonSplitter {
   #lastKey = '';
   #keyChunks: Buffer[] = [];
   /** The last character that is not whitespace. */
-  #lastCharacter = '';
+  #lastNonSpaceCharacter = '';
 
   /** Returns the records that end in `chunk`. */
   add(chunk: Uint8Array): readonly JsonRecord[] {
@@ -104,7 +104,7 @@ export class JsonSplitter {
   /** Discards the open value if the value that starts at the cursor cannot be a part of it. */
   #resynchronize(isNewLine: boolean, isExport: boolean): void {
     // An export may also be nested as a member's value, as in Tempo's responses.
-    const canBeNested = (isExport ? /:/ : /[:,[]/).test(this.#lastCharacter);
+    const canBeNested = (isExport ? /:/ : /[:,[]/).test(this.#lastNonSpaceCharacter);
     const isInObject = this.#depth > 0 || (!isExport && this.#containers.at(-1) === 'object');
     if (!this.#isInString && (!isInObject || canBeNested)) return;
     // `#scan` does not count a line break within a string.
@@ -136,7 +136,7 @@ export class JsonSplitter {
   #scan(bytes: Buffer): void {
     if (bytes.length === 0) return;
     const lastByte = bytes.findLast((byte) => byte > space);
-    if (lastByte !== undefined) this.#lastCharacter = String.fromCharCode(lastByte);
+    if (lastByte !== undefined) this.#lastNonSpaceCharacter = String.fromCharCode(lastByte);
     /** Bytes before this offset have already been buffered or skipped. */
     let startOffset = 0;
     for (let offset = 0; offset < bytes.length; offset += 1) {

@@ -48,7 +48,7 @@ const resourceStartPattern = /^\s*\{\s*"(resource|scopeSpans|instrumentationLibr
 /** Translates records that have the same source and format. Throws RecordError. */
 export function translateRecords(records: readonly InputRecord[]): TranslatedRecords {
   const [firstRecord] = records;
-  const collectedSpans: CollectedSpans = {
+  const state: TranslationState = {
     otlp: [],
     zipkin: [],
     rejected: new Map(),
@@ -59,29 +59,28 @@ export function translateRecords(records: readonly InputRecord[]): TranslatedRec
   };
   const toTranslation = (requests: readonly Uint8Array[]): TranslatedRecords => {
     // The fast paths accept only records without tenants.
-    if (collectedSpans.tenants.size === 0 && requests.some(({ length }) => length > 0))
-      collectedSpans.tenants.add(defaultTenant);
-    return { ...collectedSpans, requests };
+    if (state.tenants.size === 0 && requests.some(({ length }) => length > 0)) state.tenants.add(defaultTenant);
+    return { ...state, requests };
   };
   if (firstRecord?.format === 'protobuf')
-    return toTranslation(records.map(({ bytes }) => fromProtobuf(bytes, collectedSpans)));
+    return toTranslation(records.map(({ bytes }) => translateProtobuf(bytes, state)));
   if (records.every(({ bytes }) => exportStartPattern.test(bytes.toString('latin1', 0, 64)))) {
-    const exports = records.map(({ bytes }) => fromOtlpJson(bytes)).filter((request) => request !== null);
+    const exports = records.map(({ bytes }) => tryDecodeOtlpJson(bytes)).filter((request) => request !== null);
     if (exports.length === records.length) return toTranslation(exports);
   }
   const text = Buffer.concat(
     records.flatMap(({ bytes }, index) => (index === 0 ? [bytes] : [Buffer.from(','), bytes])),
   );
   const otlp = resourceStartPattern.test(text.toString('latin1', 0, 64))
-    ? fromOtlpJson(Buffer.concat([Buffer.from('{"resourceSpans":['), text, Buffer.from(']}')]))
+    ? tryDecodeOtlpJson(Buffer.concat([Buffer.from('{"resourceSpans":['), text, Buffer.from(']}')]))
     : null;
   return toTranslation(
-    otlp === null ? fromValues(parseJsonLossless(`[${text.toString()}]`) as JsonValue[], collectedSpans) : [otlp],
+    otlp === null ? translateJsonValues(parseJsonLossless(`[${text.toString()}]`) as JsonValue[], state) : [otlp],
   );
 }
 
 /** The fast path. Returns null unless the text is strictly valid OTLP JSON, and names no tenant. */
-function fromOtlpJson(text: Buffer): Uint8Array | null {
+function tryDecodeOtlpJson(text: Buffer): Uint8Array | null {
   if (text.includes(tenantKey)) return null;
   try {
     const { request, hint, ignoredKey } = decodeJsonExport(text);
@@ -111,18 +110,18 @@ function parseJsonLossless(text: string): unknown {
 
 const otherSignals = { resourceMetrics: 'metrics', resourceLogs: 'log records', resourceProfiles: 'profiles' };
 
-function fromValues(values: readonly JsonValue[], collectedSpans: CollectedSpans): Uint8Array[] {
-  for (const value of values) collectValue(value, collectedSpans);
+function translateJsonValues(values: readonly JsonValue[], state: TranslationState): Uint8Array[] {
+  for (const value of values) collectValue(value, state);
   const requests: Uint8Array[] = [];
-  if (collectedSpans.otlp.length > 0) requests.push(encodeTraces({ resourceSpans: collectedSpans.otlp }));
-  if (collectedSpans.zipkin.length > 0) requests.push(...fromZipkin(collectedSpans.zipkin, collectedSpans.rejected));
-  for (const span of collectedSpans.zipkin)
-    for (const change of listZipkinChanges(span)) incrementCount(collectedSpans.warnings, change);
+  if (state.otlp.length > 0) requests.push(encodeTraces({ resourceSpans: state.otlp }));
+  if (state.zipkin.length > 0) requests.push(...translateZipkinJson(state.zipkin, state.rejected));
+  for (const span of state.zipkin)
+    for (const warning of listZipkinWarnings(span)) incrementCount(state.warnings, warning);
   return requests;
 }
 
 /** The state of a translation in progress. */
-interface CollectedSpans extends TranslationReport {
+interface TranslationState extends TranslationReport {
   /** ResourceSpans messages in OTLP JSON. */
   readonly otlp: JsonValue[];
   readonly zipkin: JsonObject[];
@@ -140,37 +139,36 @@ export function countRejectedSpans(
     incrementCount(countsByReason, firstMessage.replace(/^span \d+: /, ''), count);
 }
 
-function collectValue(value: JsonValue | null, collectedSpans: CollectedSpans): void {
+function collectValue(value: JsonValue | null, state: TranslationState): void {
   if (Array.isArray(value)) {
-    for (const item of value) collectValue(item, collectedSpans);
+    for (const item of value) collectValue(item, state);
     return;
   }
   if (typeof value !== 'object' || value === null) throw new RecordError('not a trace');
   const list = value['resourceSpans'] ?? value['resource_spans'] ?? value['batches'];
   const wrappedValue = value['trace'] ?? value['result'] ?? value['data'] ?? value['_source'];
-  if (Array.isArray(list)) for (const item of list) addResourceSpans(item, collectedSpans);
+  if (Array.isArray(list)) for (const item of list) addResourceSpans(item, state);
   else if (Array.isArray(value['spans']) && ('traceID' in value || 'processes' in value))
-    addJaegerTrace(value as unknown as JaegerTrace, collectedSpans);
-  else if ('spanID' in value && 'traceID' in value)
-    addJaegerTrace({ spans: [value as unknown as JaegerSpan] }, collectedSpans);
+    addJaegerTrace(value as unknown as JaegerTrace, state);
+  else if ('spanID' in value && 'traceID' in value) addJaegerTrace({ spans: [value as unknown as JaegerSpan] }, state);
   else if (['scopeSpans', 'scope_spans', 'instrumentationLibrarySpans'].some((name) => name in value))
-    addResourceSpans(value, collectedSpans);
-  else if ('traceId' in value && 'id' in value) collectedSpans.zipkin.push(value);
+    addResourceSpans(value, state);
+  else if ('traceId' in value && 'id' in value) state.zipkin.push(value);
   else if (typeof wrappedValue === 'object' && wrappedValue !== null && !('schema' in value))
-    collectValue(wrappedValue, collectedSpans);
-  else handleValueWithoutSpans(value, collectedSpans);
+    collectValue(wrappedValue, state);
+  else handleValueWithoutSpans(value, state);
 }
 
-function addResourceSpans(value: JsonValue, collectedSpans: CollectedSpans): void {
-  collectedSpans.otlp.push(canonicalize(resourceSpans, value, collectedSpans));
+function addResourceSpans(value: JsonValue, state: TranslationState): void {
+  state.otlp.push(canonicalize(resourceSpans, value, state));
   const tenant = (value as JsonObject)[tenantKey];
-  collectedSpans.tenants.add(typeof tenant === 'string' ? tenant : defaultTenant);
+  state.tenants.add(typeof tenant === 'string' ? tenant : defaultTenant);
 }
 
 const emptyResponseKeys = ['trace', 'result', 'data', 'traces', 'total', 'limit', 'offset', 'errors', 'metrics'];
 
 /** Counts another signal, ignores an empty response, and throws RecordError for anything else. */
-function handleValueWithoutSpans(value: JsonObject, { otherSignalCounts }: CollectedSpans): void {
+function handleValueWithoutSpans(value: JsonObject, { otherSignalCounts }: TranslationState): void {
   const signal = Object.entries(otherSignals).find(([name]) => name in value)?.[1];
   if (signal !== undefined) {
     incrementCount(otherSignalCounts, signal);
@@ -183,20 +181,20 @@ function handleValueWithoutSpans(value: JsonObject, { otherSignalCounts }: Colle
     throw new RecordError(describeUnsupported(value));
 }
 
-function addJaegerTrace(trace: JaegerTrace, collectedSpans: CollectedSpans): void {
+function addJaegerTrace(trace: JaegerTrace, state: TranslationState): void {
   try {
-    collectedSpans.otlp.push(...convertJaegerTrace(trace));
-    for (const span of trace.spans) if (isMarkedTruncated(span)) collectedSpans.truncatedTraceIds.add(span.traceID);
+    state.otlp.push(...convertJaegerTrace(trace));
+    for (const span of trace.spans) if (isMarkedTruncated(span)) state.truncatedTraceIds.add(span.traceID);
   } catch (error) {
     // Retry the spans individually, so that only the invalid ones are rejected.
     if (trace.spans.length === 1) {
       incrementCount(
-        collectedSpans.rejected,
+        state.rejected,
         error instanceof SyntaxError ? error.message : 'a Jaeger span is missing an ID or a timestamp',
       );
       return;
     }
-    for (const span of trace.spans) addJaegerTrace({ ...trace, spans: [span] }, collectedSpans);
+    for (const span of trace.spans) addJaegerTrace({ ...trace, spans: [span] }, state);
   }
 }
 
@@ -209,7 +207,7 @@ function encodeTraces(traces: JsonObject): Uint8Array {
 }
 
 /** Lists what the translation drops or replaces in a Zipkin span. */
-function listZipkinChanges({ kind, timestamp, duration, shared }: JsonObject): string[] {
+function listZipkinWarnings({ kind, timestamp, duration, shared }: JsonObject): string[] {
   const isNumber = (value: unknown): boolean => ['number', 'string'].includes(typeof value) && Number(value) >= 0;
   const isKnownKind =
     typeof kind === 'string' && ['', 'INTERNAL', ...Object.keys(zipkinKinds)].includes(kind.toUpperCase());
@@ -222,7 +220,7 @@ function listZipkinChanges({ kind, timestamp, duration, shared }: JsonObject): s
   ];
 }
 
-function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>): Uint8Array[] {
+function translateZipkinJson(spans: readonly JsonObject[], rejected: Map<string, number>): Uint8Array[] {
   const startTimesByTrace = new Map<JsonValue | undefined, JsonValue>();
   for (const { traceId, timestamp } of spans)
     if (timestamp !== undefined && Number(timestamp) < Number(startTimesByTrace.get(traceId) ?? Infinity))
@@ -239,7 +237,7 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
     return translated.spanCount === 0 ? [] : [translated.request];
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
-    if (timestampedSpans.length > 1) return timestampedSpans.flatMap((span) => fromZipkin([span], rejected));
+    if (timestampedSpans.length > 1) return timestampedSpans.flatMap((span) => translateZipkinJson([span], rejected));
     countRejectedSpans(rejected, { count: 1, firstMessage: error.message });
     return [];
   }
@@ -258,17 +256,17 @@ function readFirstField(bytes: Buffer): Buffer {
 }
 
 /** Accepts an OTLP message, a Tempo response that wraps one, or a Zipkin span list. All three use field 1. */
-function fromProtobuf(bytes: Buffer, collectedSpans: CollectedSpans): Uint8Array {
-  if (inspectExport(bytes, collectedSpans)) return bytes;
+function translateProtobuf(bytes: Buffer, state: TranslationState): Uint8Array {
+  if (inspectExport(bytes, state)) return bytes;
   const innerMessage = readFirstField(bytes);
-  if (inspectExport(innerMessage, collectedSpans)) return innerMessage;
+  if (inspectExport(innerMessage, state)) return innerMessage;
   if (hasLogRecords(bytes)) {
-    incrementCount(collectedSpans.otherSignalCounts, otherSignals.resourceLogs);
+    incrementCount(state.otherSignalCounts, otherSignals.resourceLogs);
     return new Uint8Array(0);
   }
   try {
     const { request, rejected } = runSync(translateZipkinSpans(bytes, true, 0));
-    countRejectedSpans(collectedSpans.rejected, rejected);
+    countRejectedSpans(state.rejected, rejected);
     return request;
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
@@ -277,7 +275,7 @@ function fromProtobuf(bytes: Buffer, collectedSpans: CollectedSpans): Uint8Array
 }
 
 /** Returns whether the bytes are an OTLP export with spans. If they are, adds its tenants. */
-function inspectExport(bytes: Uint8Array, { tenants }: CollectedSpans): boolean {
+function inspectExport(bytes: Uint8Array, { tenants }: TranslationState): boolean {
   const walkedExport = tryWalkExport(bytes);
   if (walkedExport === null || walkedExport.spanCount === 0) return false;
   for (const scope of walkedExport.scopes) tenants.add(readTenant(scope));
@@ -317,7 +315,7 @@ const legacyFieldNames = new Map([
  * Converts standard protobuf JSON, which Tempo writes, to OTLP JSON. The standard mapping has base64 IDs and named
  * enums.
  */
-function canonicalize(message: MessageSchema, value: JsonValue | null, collectedSpans: CollectedSpans): JsonObject {
+function canonicalize(message: MessageSchema, value: JsonValue | null, state: TranslationState): JsonObject {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw new RecordError(`${message.name} must be an object`);
   const object: JsonObject = {};
@@ -328,27 +326,27 @@ function canonicalize(message: MessageSchema, value: JsonValue | null, collected
     const field = message.fields.find((candidate) => candidate.name === name);
     if (field === undefined || fieldValue === null) continue;
     const convert = (item: JsonValue): JsonValue => {
-      if (field.message !== null) return canonicalize(field.message, item, collectedSpans);
+      if (field.message !== null) return canonicalize(field.message, item, state);
       // Grafana's download puts maps and arrays into stringValue.
       if (field.type === 'string' && typeof item !== 'string') return JSON.stringify(item);
       if (field.type === 'id') return toHexId(item as string, name === 'traceId' ? 32 : 16);
       return field.type === 'enum' ? (enumValuesByName.get(item as string) ?? item) : item;
     };
     if (field.message === spanSchema)
-      object[name] = [fieldValue].flat().flatMap((item) => canonicalizeSpan(item, collectedSpans) ?? []);
+      object[name] = [fieldValue].flat().flatMap((item) => canonicalizeSpan(item, state) ?? []);
     else object[name] = field.repeated && Array.isArray(fieldValue) ? fieldValue.map(convert) : convert(fieldValue);
   }
   return object;
 }
 
 /** Returns null for a span with an invalid value, so that the other spans are still imported. */
-function canonicalizeSpan(value: JsonValue | null, collectedSpans: CollectedSpans): JsonObject | null {
+function canonicalizeSpan(value: JsonValue | null, state: TranslationState): JsonObject | null {
   try {
-    const span = canonicalize(spanSchema, value, collectedSpans);
+    const span = canonicalize(spanSchema, value, state);
     writeObject(spanSchema, span);
     return span;
   } catch {
-    incrementCount(collectedSpans.rejected, 'a field has a value of the wrong type for OTLP');
+    incrementCount(state.rejected, 'a field has a value of the wrong type for OTLP');
     return null;
   }
 }

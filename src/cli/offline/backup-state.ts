@@ -56,10 +56,13 @@ export class BackupStateCollector {
     // The index of the newest tombstone that was trimmed from the restored log. `facts` is the log metadata, and
     // `erased` is the head of the tombstone journal.
     const tombstonedThrough = base.facts?.erased?.newest.index ?? 0;
-    const hasTrimmedTombstones =
+    const areTrimmedTombstonesKnown =
       this.#tombstones.has(tombstonedThrough as LogIndex) ||
       (deletionList?.parts.at(-1)?.index ?? 0) >= tombstonedThrough;
-    if (!hasTrimmedTombstones || (archive !== null && !(archive.hasAllHolds && archive.chain?.isComplete === true))) {
+    if (
+      !areTrimmedTombstonesKnown ||
+      (archive !== null && !(archive.hasAllHolds && archive.chain?.isComplete === true))
+    ) {
       await this.#scanFiles(({ first }) => first <= base.position.index);
       archive = await this.#readArchive();
     }

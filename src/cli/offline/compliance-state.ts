@@ -36,25 +36,27 @@ export interface CarriedState {
  * archive entry or a tombstone (`erased`) after that index.
  */
 export async function readComplianceState(
-  log: KeyValueStore,
+  logStore: KeyValueStore,
   base: BaseRecord,
   endIndex: LogIndex,
 ): Promise<ComplianceState> {
   const findEntry: EntryFinder = async ({ index, hash }) => {
-    const journalCopy = await readStoredEntry(log, journalKey(index));
-    return journalCopy?.hash === hash ? journalCopy : readStoredEntry(log, entryKey(index));
+    const journalCopy = await readStoredEntry(logStore, journalKey(index));
+    return journalCopy?.hash === hash ? journalCopy : readStoredEntry(logStore, entryKey(index));
   };
-  const states = [await findNewestArchiveState(log, base), base.facts?.archive].filter((state) => state != null);
-  const logChain = await readStoredTombstones(log, base);
+  const archiveStates = [await findNewestArchiveState(logStore, base), base.facts?.archive].filter(
+    (state) => state != null,
+  );
+  const logChain = await readStoredTombstones(logStore, base);
   const baseHead = base.facts?.erased?.newest;
   const isJournalAheadOfLog = (baseHead?.index ?? 0) > endIndex;
   const { parts, missing: missingIndex } = isJournalAheadOfLog
-    ? await readStoredTombstones(log, base, baseHead)
+    ? await readStoredTombstones(logStore, base, baseHead)
     : logChain;
   // If the base's chain is broken, the log may still have the tombstones that precede the gap.
   const olderParts = logChain.parts.filter(({ index }) => index < (missingIndex ?? 0));
   return {
-    archive: await readInheritedArchive(states, { base: base.position.index, end: endIndex }, findEntry),
+    archive: await readInheritedArchive(archiveStates, { base: base.position.index, end: endIndex }, findEntry),
     deletions: [olderParts, parts].flatMap((chain) => groupCompleteDeletions(chain).flat()),
     hasAllDeletions: missingIndex === null,
     isJournalAheadOfLog,
@@ -65,16 +67,16 @@ export async function readComplianceState(
  * Returns the state of the newest `archive` entry in the log, or null. The journal's keys list every index at which the
  * log has had an `archive` entry, but the entry may since have been truncated.
  */
-async function findNewestArchiveState(log: KeyValueStore, base: BaseRecord): Promise<ArchiveState | null> {
+async function findNewestArchiveState(logStore: KeyValueStore, base: BaseRecord): Promise<ArchiveState | null> {
   const range = { gte: journalKey(asIndex(base.position.index + 1)), lt: journalKey(asIndex(Number.MAX_SAFE_INTEGER)) };
-  for (const key of await log.keys({ ...range, reverse: true })) {
-    const entry = await readStoredEntry(log, entryKey(parseJournalKey(key)));
+  for (const key of await logStore.keys({ ...range, reverse: true })) {
+    const entry = await readStoredEntry(logStore, entryKey(parseJournalKey(key)));
     if (entry?.kind === 'archive') return toArchiveState(entry);
   }
   return null;
 }
 
-interface Source {
+interface SourceState {
   readonly end: LogPosition;
   readonly compliance: ComplianceState;
 }
@@ -86,7 +88,7 @@ export interface CarryOverPlan extends CarriedState {
 }
 
 /** Starts from the state of `chosenSource`, and adds the deletions and holds that only the other directories have. */
-export function planCarryOver(sources: readonly Source[], chosenSource: Source): CarryOverPlan {
+export function planCarryOver(sources: readonly SourceState[], chosenSource: SourceState): CarryOverPlan {
   const chosenState = chosenSource.compliance;
   const otherSources = sources.filter((source) => source !== chosenSource);
   const upToDateStates = [

@@ -50,26 +50,26 @@ export interface ExportedLog {
 /** Rejects with `UnsupportedFormatError` if the directory has a newer format, because its blocks could be misread. */
 export async function exportLocalLog({ platform, send, onProgress }: ExportOptions): Promise<ExportedLog> {
   const hardState = await readStoredHardState(platform.disk);
-  const log = await openLocalBlockLog(await platform.disk.openKeyValue(localStoreNames.log));
+  const localLog = await openLocalBlockLog(await platform.disk.openKeyValue(localStoreNames.log));
   const corruptBlocks: string[] = [];
   let blockCount = 0;
   try {
-    const { last } = log;
-    for (let index = (log.base?.position.index ?? 0) + 1; index <= last.index; index += 1) {
+    const { last: lastPosition } = localLog;
+    for (let index = (localLog.base?.position.index ?? 0) + 1; index <= lastPosition.index; index += 1) {
       try {
-        const reader = new BlockReader((await log.read(asIndex(index))).payload, platform.codec);
+        const reader = new BlockReader((await localLog.read(asIndex(index))).payload, platform.codec);
         for (const localExport of splitBlock(reader)) await send(localExport);
         blockCount += 1;
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
         corruptBlocks.push(error.message);
       }
-      onProgress(asIndex(index), last.index);
+      onProgress(asIndex(index), lastPosition.index);
     }
-    const missingBlocks = hardState === null ? null : Math.max(0, (hardState.own?.index ?? 0) - last.index);
+    const missingBlocks = hardState === null ? null : Math.max(0, (hardState.own?.index ?? 0) - lastPosition.index);
     return { blocks: blockCount, corruptBlocks, missingBlocks };
   } finally {
-    await log.close();
+    await localLog.close();
   }
 }
 

@@ -28,18 +28,22 @@ export interface StoredNode {
  * Whether a crash interrupted the bootstrap. Bootstrap writes the base record before it stores the cluster ID in the
  * hard state, and appends no entry in between.
  */
-export const isBootstrapInterrupted = ({ log, state }: StoredNode): boolean =>
-  state?.clusterId === null && log.last === 0;
+export const isBootstrapInterrupted = ({ log, state: hardState }: StoredNode): boolean =>
+  hardState?.clusterId === null && log.last === 0;
 
 /**
  * Whether a new leader has replaced the durable tail that the hard state records. The log is written first, so the hard
  * state briefly records the old tail. Only uncommitted entries can be replaced.
  */
 export async function isDurableTailReplaced(node: StoredNode): Promise<boolean> {
-  const { kvStore, log, state } = node;
-  if (state === null || state.promised.index <= state.commit || (await containsEntry(node, state.promised)))
+  const { kvStore, log, state: hardState } = node;
+  if (
+    hardState === null ||
+    hardState.promised.index <= hardState.commit ||
+    (await containsEntry(node, hardState.promised))
+  )
     return false;
-  const { promised: durableTail, commit } = state;
+  const { promised: durableTail, commit } = hardState;
   const logTail = log.last === log.base.position.index ? log.base.position : await readEntry(kvStore, log.last);
   if (logTail === null) return false;
   if (logTail.term > durableTail.term) return true;
@@ -60,10 +64,11 @@ export async function isDurableTailReplaced(node: StoredNode): Promise<boolean> 
  * Whether the trace index was flushed with entries that had not reached this node's log. A node applies entries as soon
  * as a quorum has them, and rebuilds such an index when it starts.
  */
-export async function isIndexAhead(node: StoredNode, { applied, hash }: FlushRecord): Promise<boolean> {
-  const { state } = node;
-  if (state === null || applied <= state.commit || (await containsEntry(node, { index: applied, hash }))) return false;
-  return (await containsEntry(node, state.promised)) || isDurableTailReplaced(node);
+export async function isTraceIndexAhead(node: StoredNode, { applied, hash }: FlushRecord): Promise<boolean> {
+  const { state: hardState } = node;
+  if (hardState === null || applied <= hardState.commit || (await containsEntry(node, { index: applied, hash })))
+    return false;
+  return (await containsEntry(node, hardState.promised)) || isDurableTailReplaced(node);
 }
 
 /**

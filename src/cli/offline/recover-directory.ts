@@ -69,10 +69,10 @@ export async function recoverDirectory(
   const kvStore = await PackedLogStore.open(platform);
   const slotFile = await disk.openSlotFile('hard-state', hardStateSlots);
   try {
-    const hardState = await HardStateFile.open(slotFile);
-    const log = await openVerifiedLog(kvStore, hardState.state);
+    const hardStateFile = await HardStateFile.open(slotFile);
+    const log = await openVerifiedLog(kvStore, hardStateFile.state);
     const source = await buildRecoverySource(log, {
-      state: hardState.state,
+      state: hardStateFile.state,
       directory: expectedSource.directory,
       localBlockCount: expectedSource.localBlockCount,
     });
@@ -81,7 +81,7 @@ export async function recoverDirectory(
     const generateRandomHex = (): string => Buffer.from(random.bytes(16)).toString('hex');
     const oldBase = requireBase(log);
     const requiredLevels = log.recoveryResult.formatLevelEntries.map(getRequiredFormatLevel);
-    const formatLevel = Math.max(oldBase.formatLevel, hardState.state?.formatLevel ?? 1, ...requiredLevels);
+    const formatLevel = Math.max(oldBase.formatLevel, hardStateFile.state?.formatLevel ?? 1, ...requiredLevels);
     if (source.interruptedRecovery === null) {
       const carried = carriedState ?? {
         archive: (await readComplianceState(kvStore, oldBase, log.last.index)).archive,
@@ -101,10 +101,10 @@ export async function recoverDirectory(
           cluster: clusterId,
           nowMs,
         });
-      const entry = entryBuilder.append('configuration', encodeRecovery(source, generateRandomHex()));
-      const configuration = createVoterConfiguration(readConfiguration(entry).voters);
-      const facts = deriveNewClusterMetadata(oldBase, carried, log.last);
-      const base = { ...oldBase, clusterId, configuration, facts };
+      const recoveryEntry = entryBuilder.append('configuration', encodeRecovery(source, generateRandomHex()));
+      const configuration = createVoterConfiguration(readConfiguration(recoveryEntry).voters);
+      const logMetadata = deriveNewClusterMetadata(oldBase, carried, log.last);
+      const base = { ...oldBase, clusterId, configuration, facts: logMetadata };
       await kvStore.batch(
         [
           { type: 'put', key: baseKey, value: encodeBaseRecord(base) },
@@ -117,11 +117,17 @@ export async function recoverDirectory(
         { sync: true },
       );
       const newFormatLevel = Math.max(formatLevel, getCarriedFormatLevel(carried));
-      return await finishRecovery(hardState, entry, newFormatLevel, { clusterId, lastRetained: source.end });
+      return await finishRecovery(hardStateFile, recoveryEntry, newFormatLevel, {
+        clusterId,
+        lastRetained: source.end,
+      });
     }
-    const entry = await log.read(log.last.index);
-    const lastRetained = (await log.positionAt(asIndex(entry.index - 1))) ?? source.end;
-    return await finishRecovery(hardState, entry, formatLevel, { clusterId: source.clusterId, lastRetained });
+    const recoveryEntry = await log.read(log.last.index);
+    const lastRetained = (await log.positionAt(asIndex(recoveryEntry.index - 1))) ?? source.end;
+    return await finishRecovery(hardStateFile, recoveryEntry, formatLevel, {
+      clusterId: source.clusterId,
+      lastRetained,
+    });
   } finally {
     await kvStore.close();
     await slotFile.close();
@@ -180,26 +186,26 @@ function encodeRecovery(source: RecoverySource, incarnation: string): Uint8Array
  * end of its local log (`own`) is unchanged.
  */
 async function finishRecovery(
-  hardState: HardStateFile,
-  entry: Entry,
+  hardStateFile: HardStateFile,
+  recoveryEntry: Entry,
   formatLevel: number,
   { clusterId, lastRetained }: Omit<RecoveryResult, 'replica'>,
 ): Promise<RecoveryResult> {
-  const configuration = readConfiguration(entry);
+  const configuration = readConfiguration(recoveryEntry);
   const [replica] = configuration.voters;
   if (replica === undefined) throw new Error('a recovery entry must have one voter');
-  await hardState.reinitialize({
+  await hardStateFile.reinitialize({
     clusterId,
     incarnation: replica.slice(replica.indexOf('#') + 1),
-    term: entry.term,
+    term: recoveryEntry.term,
     vote: null,
-    promised: getPosition(entry),
-    commit: entry.index,
-    modeEpoch: hardState.state?.modeEpoch ?? 0,
-    own: hardState.state?.own ?? null,
-    configuration: { index: entry.index, configuration },
+    promised: getPosition(recoveryEntry),
+    commit: recoveryEntry.index,
+    modeEpoch: hardStateFile.state?.modeEpoch ?? 0,
+    own: hardStateFile.state?.own ?? null,
+    configuration: { index: recoveryEntry.index, configuration },
     formatLevel,
-    formatLevelWritten: Math.max(formatLevel, hardState.state?.formatLevelWritten ?? 1),
+    formatLevelWritten: Math.max(formatLevel, hardStateFile.state?.formatLevelWritten ?? 1),
   });
   return { clusterId, replica, lastRetained };
 }

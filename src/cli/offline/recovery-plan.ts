@@ -34,7 +34,7 @@ export interface RecoveryOptions {
 
 const getNodeName = ({ replica, directory }: RecoverySource): string =>
   replica === null ? directory : toNodeId(replica);
-const formatEntry = ({ index, term }: LogPosition): string => `entry ${index} of term ${term}`;
+const formatPosition = ({ index, term }: LogPosition): string => `entry ${index} of term ${term}`;
 
 /** Throws if the directories belong to different clusters, or if none belongs to the node that `--keep` names. */
 export function planRecovery<Source extends RecoverySource>(
@@ -101,7 +101,7 @@ function findRejectionReason(
     );
   if (chosenSource !== longestSource && !RaftLog.isUpToDate(chosenSource.end, longestSource.end) && !acceptLoss)
     return (
-      `${getNodeName(longestSource)} has a longer log (up to ${formatEntry(longestSource.end)}, while ${getNodeName(chosenSource)} ends at ${formatEntry(chosenSource.end)}): ` +
+      `${getNodeName(longestSource)} has a longer log (up to ${formatPosition(longestSource.end)}, while ${getNodeName(chosenSource)} ends at ${formatPosition(chosenSource.end)}): ` +
       `keep ${getNodeName(longestSource)}, or accept the loss with --accept-loss`
     );
   return null;
@@ -130,11 +130,11 @@ function describeLosses(sources: readonly RecoverySource[], chosenSource: Recove
     if (state !== null && !hasDurableTail && !RaftLog.isUpToDate(end, state.promised)) {
       const holder = sources.find((other) => other.hasDurableTail && RaftLog.isUpToDate(other.end, state.promised));
       losses.push(
-        `${getNodeName(source)} acknowledged log entries up to ${formatEntry(state.promised)}, which ` +
+        `${getNodeName(source)} acknowledged log entries up to ${formatPosition(state.promised)}, which ` +
           (holder === undefined
             ? 'no provided directory has'
             : `${getNodeName(holder)} has but ${getNodeName(chosenSource)} does not`) +
-          `: spans acknowledged after ${formatEntry(end)} are lost`,
+          `: spans acknowledged after ${formatPosition(end)} are lost`,
       );
     }
     if (truncationReason !== null && source === chosenSource)
@@ -152,7 +152,7 @@ function describeLosses(sources: readonly RecoverySource[], chosenSource: Recove
       );
     if (source !== chosenSource && !RaftLog.isUpToDate(end, source.end))
       losses.push(
-        `${getNodeName(source)} has log entries up to ${formatEntry(source.end)}, ${getNodeName(chosenSource)} only up to ${formatEntry(end)}: the later ones are lost`,
+        `${getNodeName(source)} has log entries up to ${formatPosition(source.end)}, ${getNodeName(chosenSource)} only up to ${formatPosition(end)}: the later ones are lost`,
       );
   }
   const providedReplicas = new Set(sources.map(({ replica }) => replica));
@@ -161,7 +161,7 @@ function describeLosses(sources: readonly RecoverySource[], chosenSource: Recove
     if (absentVoters.length >= getQuorumSize(voters.length))
       losses.push(
         `${absentVoters.map(toNodeId).join(' and ')} could have acknowledged spans without the provided nodes: ` +
-          `any after ${formatEntry(end)} are lost, and their number is unknown`,
+          `any after ${formatPosition(end)} are lost, and their number is unknown`,
       );
   }
   return losses;

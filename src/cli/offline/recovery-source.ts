@@ -80,9 +80,9 @@ async function inspectLocalLog(
   disk: Disk,
   state: HardState | null,
 ): Promise<{ readonly localBlockCount: number; readonly isLocalLogIncomplete: boolean }> {
-  const log = await openLocalBlockLog(await disk.openKeyValue(localStoreNames.log));
-  const { last, base } = log;
-  await log.close();
+  const localLog = await openLocalBlockLog(await disk.openKeyValue(localStoreNames.log));
+  const { last, base } = localLog;
+  await localLog.close();
   return {
     localBlockCount: last.index - (base?.position.index ?? 0),
     isLocalLogIncomplete: last.index < (state?.own?.index ?? 0),
@@ -109,8 +109,8 @@ export async function buildRecoverySource(
     ...decodedConfigurations,
   ];
   const [configuration = baseConfiguration] = configurations.toSorted((a, b) => b.index - a.index);
-  const newestConfiguration = decodedConfigurations.at(-1);
-  const recoveryMarker = newestConfiguration?.index === log.last.index ? newestConfiguration.recovery : null;
+  const lastConfigurationInLog = decodedConfigurations.at(-1);
+  const recoveryMarker = lastConfigurationInLog?.index === log.last.index ? lastConfigurationInLog.recovery : null;
   const interruptedRecovery =
     recoveryMarker !== null && recoveryMarker.clusterId === state?.clusterId ? recoveryMarker : null;
   return {

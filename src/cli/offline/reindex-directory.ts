@@ -43,8 +43,8 @@ export interface ReindexResult {
 export async function reindexDirectory(options: ReindexOptions): Promise<ReindexResult> {
   const { disk } = options.platform;
   const kvStore = await PackedLogStore.open(options.platform);
-  const state = await readStoredHardState(disk);
-  const durableTail = state && { tail: state.promised, commit: state.commit };
+  const hardState = await readStoredHardState(disk);
+  const durableTail = hardState && { tail: hardState.promised, commit: hardState.commit };
   let log: BlockLog;
   try {
     log = await BlockLog.open({ kvStore, packs: kvStore, durableTail });
@@ -53,13 +53,13 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
     throw error;
   }
   try {
-    if (state === null || log.base === null || !(await log.contains(state.promised)))
+    if (hardState === null || log.base === null || !(await log.contains(hardState.promised)))
       throw new Error(
         'the log is missing entries that this node acknowledged: start the node, which will fetch them from its peers and rebuild its index',
       );
     // The next start rebuilds the index of the local log from its remaining blocks.
     await disk.destroyKeyValue(localStoreNames.index);
-    return await replayLog(log, state, options);
+    return await replayLog(log, hardState, options);
   } catch (error) {
     if (!(error instanceof CorruptEntryError)) throw error;
     throw new Error(`${error.message}; start the node, which will fetch the entry from a peer and rebuild its index`, {
@@ -97,7 +97,7 @@ async function replayLog(
   try {
     await traceIndex.reset({ applied: position.index, hash: position.hash });
     while (traceIndex.applied < last && !shouldStop()) {
-      const previousFlush = traceIndex.flushed;
+      const previousFlushedIndex = traceIndex.flushed;
       const batchEndIndex = asIndex(Math.min(last, traceIndex.applied + batchSize));
       for (const entry of await log.readRange(asIndex(traceIndex.applied + 1), batchEndIndex, limits.appendBytesMax)) {
         if (shouldCloseWindowBefore(entry)) await traceIndex.flush();
@@ -106,7 +106,7 @@ async function replayLog(
         traceIndex.apply(entry.index, entry.hash, block, getEntryStats(entry));
       }
       await traceIndex.maybeFlush();
-      if (traceIndex.flushed !== previousFlush) await traceIndex.updater.writeDueSignatures();
+      if (traceIndex.flushed !== previousFlushedIndex) await traceIndex.updater.writeDueSignatures();
       onProgress?.(traceIndex.applied, last);
       await executor.nextTurn();
     }

@@ -68,8 +68,8 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
       `${missingHoldsMessage}: if the backup had an \`archive\` file, copy it back into the backup directory; otherwise, restore with --accept-loss and place the holds again`,
     );
   const incarnation = Buffer.from(platform.random.bytes(16)).toString('hex');
-  const hardState = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
-  await hardState.write({
+  const hardStateFile = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
+  await hardStateFile.write({
     clusterId: base.clusterId,
     incarnation,
     term: endEntry.term,
@@ -85,15 +85,15 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     formatLevel,
     formatLevelWritten: formatLevel,
   });
-  await hardState.close();
+  await hardStateFile.close();
   // `recoverDirectory` reads and verifies the whole log once more.
-  const expected = {
+  const expectedSource = {
     directory: 'the restored directory',
     end: getPosition(endEntry),
     clusterId: base.clusterId,
     localBlockCount: 0,
   };
-  const recoveryResult = await recoverDirectory(platform, expected, carriedState);
+  const recoveryResult = await recoverDirectory(platform, expectedSource, carriedState);
   const losses = [...(isMissingHolds ? [missingHoldsMessage] : []), ...carriedState.losses];
   const first = (base.position.index + 1) as LogIndex;
   return { ...recoveryResult, ...carriedState, losses, first, endTimeMs: endEntry.timeMs };

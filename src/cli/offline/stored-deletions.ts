@@ -16,13 +16,13 @@ import { entryKey, journalEndKey, journalKey } from '../../store/log/log-keys.ts
  * is absent, and no older ones are returned. The list ends at `head`, by default the newest `erase` entry of the log.
  */
 export async function readStoredTombstones(
-  log: KeyValueStore,
+  logStore: KeyValueStore,
   base: BaseRecord,
   head?: EntryRef,
 ): Promise<{ readonly parts: readonly TombstonePart[]; readonly missing: LogIndex | null }> {
-  const { links, stoppedAt } = await walkHashChain<TombstonePart>(head ?? (await findNewestTombstone(log, base)), {
+  const { links, stoppedAt } = await walkHashChain<TombstonePart>(head ?? (await findNewestTombstone(logStore, base)), {
     read: async ({ index, hash }) => {
-      const entry = await readStoredEntry(log, journalKey(index, 'erase'));
+      const entry = await readStoredEntry(logStore, journalKey(index, 'erase'));
       return entry?.hash === hash ? { ...decodeTombstoneRecord(entry.payload), index, hash } : null;
     },
     getPrevious: (part) => part.previous,
@@ -34,17 +34,17 @@ export async function readStoredTombstones(
  * Returns the newest `erase` entry in the log, or else the newest trimmed one. Ignores journal copies of entries that
  * were truncated.
  */
-async function findNewestTombstone(log: KeyValueStore, base: BaseRecord): Promise<EntryRef> {
-  const keys = await log.keys({
+async function findNewestTombstone(logStore: KeyValueStore, base: BaseRecord): Promise<EntryRef> {
+  const keys = await logStore.keys({
     gte: journalKey(asIndex(base.position.index + 1), 'erase'),
     lt: journalEndKey,
     reverse: true,
   });
   for (const key of keys) {
-    const journalCopy = await readStoredEntry(log, key);
+    const journalCopy = await readStoredEntry(logStore, key);
     if (
       journalCopy?.kind === 'erase' &&
-      (await readStoredEntry(log, entryKey(journalCopy.index)))?.hash === journalCopy.hash
+      (await readStoredEntry(logStore, entryKey(journalCopy.index)))?.hash === journalCopy.hash
     )
       return journalCopy;
   }
@@ -52,8 +52,8 @@ async function findNewestTombstone(log: KeyValueStore, base: BaseRecord): Promis
 }
 
 /** Returns null if the entry is absent or corrupt. */
-export async function readStoredEntry(log: KeyValueStore, key: Uint8Array): Promise<Entry | null> {
-  const record = await log.get(key);
+export async function readStoredEntry(logStore: KeyValueStore, key: Uint8Array): Promise<Entry | null> {
+  const record = await logStore.get(key);
   try {
     return record === undefined ? null : decodeEntry(record);
   } catch (error) {

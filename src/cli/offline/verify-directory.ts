@@ -22,7 +22,7 @@ import {
   isPurgePending,
   isTombstoneUnfetched,
   isBootstrapInterrupted,
-  isIndexAhead,
+  isTraceIndexAhead,
   isDurableTailReplaced,
   type StoredNode,
 } from './interrupted-writes.ts';
@@ -51,8 +51,8 @@ export interface VerifiedDirectory {
   /** The number of deleted traces. */
   readonly deletedTraces: number;
   /**
-   * The number of blocks, in the Raft log and the local log, that still contain spans of deleted traces. The node purges
-   * them when it runs.
+   * The number of blocks, in the Raft log and the local log, that still contain spans of deleted traces. The node
+   * purges them when it runs.
    */
   readonly uncleanBlocks: number;
   /**
@@ -74,7 +74,7 @@ const hardStateProblemMessages = {
 
 export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedDirectory> {
   const { codec, onFinding } = options;
-  const state = await readStoredHardState(options.disk, (problem) => {
+  const hardState = await readStoredHardState(options.disk, (problem) => {
     const description = hardStateProblemMessages[problem];
     if (description !== null) onFinding({ part: 'hard state', where: 'its copies', what: description });
   });
@@ -83,30 +83,30 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
   try {
     const logVerifier = logStore === null ? null : await LogVerifier.open({ kvStore: logStore, codec, onFinding });
     if (logStore === null || logVerifier === null) {
-      if (logStore !== null && state?.clusterId != null)
+      if (logStore !== null && hardState?.clusterId != null)
         onFinding({
           part: 'log',
           where: 'the base record',
           what: 'it is missing, although this node belongs to a cluster',
         });
-      const { blockCount } = await checkLocalLog(options, state, new MutableTombstoneSet());
+      const { blockCount } = await checkLocalLog(options, hardState, new MutableTombstoneSet());
       const indexes = { firstIndex: asIndex(0), lastIndex: asIndex(0), indexedTo: asIndex(0) };
       const counts = { entries: 0, blocks: 0, bytes: 0, deletedTraces: 0, uncleanBlocks: 0 };
       return { ...indexes, lacksDeletions: false, ownBlocks: blockCount, ...counts };
     }
     const indexVerifier =
       indexStore === null ? null : await IndexVerifier.open({ kvStore: indexStore, codec: options.codec, onFinding });
-    const node = { kvStore: logStore, log: logVerifier, state };
+    const node = { kvStore: logStore, log: logVerifier, state: hardState };
     const { tombstones, lacksDeletions: isMissingDeletions } = await checkDeletions(node, onFinding);
-    const localLog = await checkLocalLog(options, state, tombstones);
+    const localLogSummary = await checkLocalLog(options, hardState, tombstones);
     // A trace index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.
-    const comparableIndex =
-      indexVerifier !== null && (await isIndexAhead(node, indexVerifier.flushRecord)) ? null : indexVerifier;
-    const raftLog = await checkEntries(logVerifier, comparableIndex, node, tombstones, options);
+    const comparableIndexVerifier =
+      indexVerifier !== null && (await isTraceIndexAhead(node, indexVerifier.flushRecord)) ? null : indexVerifier;
+    const raftLogSummary = await checkEntries(logVerifier, comparableIndexVerifier, node, tombstones, options);
     return {
-      ...raftLog,
-      uncleanBlocks: raftLog.uncleanBlocks + localLog.unpurgedBlockCount,
-      ownBlocks: localLog.blockCount,
+      ...raftLogSummary,
+      uncleanBlocks: raftLogSummary.uncleanBlocks + localLogSummary.unpurgedBlockCount,
+      ownBlocks: localLogSummary.blockCount,
       lacksDeletions: isMissingDeletions,
     };
   } finally {
@@ -137,14 +137,14 @@ const hasDeletedSpans = ({ kind, payload }: Entry, tombstones: TombstoneSet, cod
 /** Checks and counts the blocks of the local log, which the hard state and the `--json` output call the "own log". */
 async function checkLocalLog(
   options: VerifyOptions,
-  state: HardState | null,
+  hardState: HardState | null,
   tombstones: TombstoneSet,
 ): Promise<{ readonly blockCount: number; readonly unpurgedBlockCount: number }> {
   const kvStore = await openStore(options, localStoreNames.log);
   try {
     const { codec, onFinding } = options;
     const log = kvStore === null ? null : await LogVerifier.open({ kvStore, codec, onFinding, part: 'own log' });
-    const recordedEnd = state?.own?.index ?? 0;
+    const recordedEnd = hardState?.own?.index ?? 0;
     if (recordedEnd > (log?.last ?? 0)) {
       const problem =
         log === null ? 'it is missing or unreadable' : `it ends at block ${log.last} instead of ${recordedEnd}`;
@@ -196,10 +196,10 @@ async function checkEntries(
   { codec, onFinding, onProgress }: VerifyOptions,
 ): Promise<Omit<VerifiedDirectory, 'ownBlocks' | 'lacksDeletions'>> {
   const { base } = log;
-  const { state } = node;
+  const { state: hardState } = node;
   const isPurging = await isPurgePending(node, tombstones.newestIndex);
-  const positions = new Map<LogIndex, LogPosition | null>([[base.position.index, base.position]]);
-  const neededIndexes = new Set([state?.promised.index, indexVerifier?.flushRecord.applied]);
+  const positionsByLogIndex = new Map<LogIndex, LogPosition | null>([[base.position.index, base.position]]);
+  const neededLogIndexes = new Set([hardState?.promised.index, indexVerifier?.flushRecord.applied]);
   let [entryCount, blockCount, bytes, unpurgedBlockCount] = [0, 0, 0, 0];
   for await (const { index: entryIndex, checked } of log.entries()) {
     const entry = checked?.entry ?? null;
@@ -209,18 +209,18 @@ async function checkEntries(
       bytes += entry.payload.length;
       if (hasDeletedSpans(entry, tombstones, codec)) unpurgedBlockCount += 1;
     }
-    if (neededIndexes.has(entryIndex)) positions.set(entryIndex, entry);
+    if (neededLogIndexes.has(entryIndex)) positionsByLogIndex.set(entryIndex, entry);
     // During a purge, the index may still describe the previous contents of a rewritten block.
     const isComparable = !isPurging || entry?.rewritten === undefined;
     await indexVerifier?.addEntry(entryIndex, entry, isComparable ? (checked?.block ?? null) : null);
     onProgress?.(entryIndex, log.last);
   }
-  if (state === null) {
+  if (hardState === null) {
     onFinding({ part: 'hard state', where: 'the file', what: 'it is empty, although there is a log' });
   } else if (!isBootstrapInterrupted(node)) {
-    checkDurableTail(state, log, positions, onFinding, await isDurableTailReplaced(node));
+    checkDurableTail(hardState, log, positionsByLogIndex, onFinding, await isDurableTailReplaced(node));
   }
-  if (indexVerifier !== null) checkFlushRecord(indexVerifier, log, state, positions, onFinding);
+  if (indexVerifier !== null) checkFlushRecord(indexVerifier, log, hardState, positionsByLogIndex, onFinding);
   return {
     firstIndex: asIndex(base.position.index + 1),
     lastIndex: log.last,
@@ -234,7 +234,7 @@ async function checkEntries(
 }
 
 function checkDurableTail(
-  state: HardState,
+  hardState: HardState,
   log: LogVerifier,
   positions: ReadonlyMap<LogIndex, LogPosition | null>,
   onFinding: VerifyOptions['onFinding'],
@@ -242,7 +242,7 @@ function checkDurableTail(
 ): void {
   const report = (location: string, description: string): void =>
     onFinding({ part: 'hard state', where: location, what: description });
-  const { promised: durableTail, clusterId, commit } = state;
+  const { promised: durableTail, clusterId, commit } = hardState;
   if (clusterId !== log.base.clusterId)
     report('its cluster', `it belongs to cluster ${clusterId ?? 'none'}, but the log belongs to ${log.base.clusterId}`);
   if (isTailReplaced) return;
@@ -264,7 +264,7 @@ function checkDurableTail(
 function checkFlushRecord(
   { flushRecord }: IndexVerifier,
   log: LogVerifier,
-  state: HardState | null,
+  hardState: HardState | null,
   positions: ReadonlyMap<LogIndex, LogPosition | null>,
   onFinding: VerifyOptions['onFinding'],
 ): void {
@@ -272,7 +272,7 @@ function checkFlushRecord(
     onFinding({ part: 'index', where: 'the flush record', what: description });
   if (flushRecord.clusterId !== log.base.clusterId)
     report(`the index belongs to cluster ${flushRecord.clusterId}, but the log belongs to ${log.base.clusterId}`);
-  else if (state !== null && flushRecord.incarnation !== state.incarnation)
+  else if (hardState !== null && flushRecord.incarnation !== hardState.incarnation)
     report('the index belongs to another data directory');
   const appliedPosition = positions.get(flushRecord.applied);
   if (flushRecord.applied > log.last)

@@ -158,12 +158,12 @@ async function fetchDeletions(cell: AdminCellClient): Promise<DeletionList> {
     cell
       .requestStream({ path: `/api/v1/deletions/${name}?consistency=linearizable`, accept: 'application/octet-stream' })
       .then(buffer);
-  const list = await download('tombstones').catch((error: unknown) => {
+  const encodedList = await download('tombstones').catch((error: unknown) => {
     // Releases before 0.10.0 have only the `traces` route. All their deletions belong to the default tenant.
     if (error instanceof QuorateError && error.code === 'not-found') return download('traces');
     throw error;
   });
-  const deletions = decodeDeletions(list, 'the list of deletions');
+  const deletions = decodeDeletions(encodedList, 'the list of deletions');
   // The fallback request may have reached an upgraded node, whose list can include other tenants.
   return {
     ...deletions,

@@ -38,7 +38,7 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
     const results =
       responses.length === 1 && reports.every(({ change }) => change.baseline !== undefined)
         ? [reports.map(({ change }) => change)]
-        : await confirmInTurn(deduplicateReports(reports), context);
+        : await confirmSequentially(deduplicateReports(reports), context);
     const changes = removeRepeatedChanges(results.flatMap((result) => result ?? [])).toSorted(compareOngoingFirst);
     const analyzedRanges = responses.flatMap((response) => response.looked ?? []);
     return {
@@ -63,7 +63,7 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
  * Confirms one change at a time, so that the home page cannot occupy all the search capacity of the cells. All changes
  * share one deadline, so those that may need a scan come last.
  */
-async function confirmInTurn(
+async function confirmSequentially(
   reports: readonly CellReport[],
   context: CountContext,
 ): Promise<(DetectedChange[] | null)[]> {
@@ -82,7 +82,7 @@ async function confirmAcrossCells(
 ): Promise<DetectedChange[] | null> {
   // `q` and `qOf` are the queries for the numerator and the denominator of the change's ratio.
   const { kind, q, qOf, time, affects } = change;
-  const suspect = {
+  const suspectedChange = {
     ...change,
     callsQuery: parseQuery(kind === 'calls' ? q : qOf).traces,
     range: { start: Number(BigInt(time.from) / nsPerMinute), end: Number(BigInt(time.to) / nsPerMinute) + 1 },
@@ -92,7 +92,10 @@ async function confirmAcrossCells(
     },
   };
   try {
-    return (await confirmChange(suspect, context)).map((confirmed) => ({ ...confirmed, ...(affects && { affects }) }));
+    return (await confirmChange(suspectedChange, context)).map((confirmed) => ({
+      ...confirmed,
+      ...(affects && { affects }),
+    }));
   } catch (error) {
     if (error instanceof QuorateError) return null;
     throw error;
@@ -101,12 +104,12 @@ async function confirmAcrossCells(
 
 /** Of several cells' reports of the same change, keeps those of the cell with the most spans. */
 function deduplicateReports(reports: readonly CellReport[]): CellReport[] {
-  const unique: CellReport[] = [];
+  const uniqueReports: CellReport[] = [];
   for (const report of reports.toSorted((a, b) => b.change.spans - a.change.spans)) {
     // The reports of one cell share their `analyzedRange` object, and are distinct changes.
     const isRepeat = ({ change, analyzedRange }: CellReport): boolean =>
       analyzedRange !== report.analyzedRange && isSameChange(change, report.change);
-    if (!unique.some(isRepeat)) unique.push(report);
+    if (!uniqueReports.some(isRepeat)) uniqueReports.push(report);
   }
-  return unique;
+  return uniqueReports;
 }

@@ -87,16 +87,16 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
    * receives the final line of each cell's search for such records.
    */
   async function evaluateSplitTraces(
-    { query: { traces }, time }: DeletionCriteria,
+    { query: { traces: traceCondition }, time }: DeletionCriteria,
     client: Principal,
     signal: AbortSignal,
     onSummary: (cell: string, summary: DeletionPreview) => void,
   ): Promise<ReadonlyMap<string, JoinedResult>> {
     const admin = createAdmin(client);
-    const records = selectRelevantRecords(traces);
-    const isDecidedByCells = time.fromNs === 0n && time.toNs >= latestNs && selectsByIdOrAttribute(traces);
-    if (records === null || isDecidedByCells || admin.cells.length < 2) return new Map();
-    const where = formatQuery({ traces: { kind: 'some', spans: selectPlaceholders(records) }, lastMs: null });
+    const recordCondition = selectRelevantRecords(traceCondition);
+    const isDecidedByCells = time.fromNs === 0n && time.toNs >= latestNs && selectsByIdOrAttribute(traceCondition);
+    if (recordCondition === null || isDecidedByCells || admin.cells.length < 2) return new Map();
+    const where = formatQuery({ traces: { kind: 'some', spans: selectPlaceholders(recordCondition) }, lastMs: null });
     const body = { where, ...formatRangeParameters({ fromNs: toRecordTimeRange(time).fromNs, toNs: latestNs }) };
     const traceIds = new Set<string>();
     const gaps: DeletionGap[] = [];
@@ -108,7 +108,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       }
     }
     requireDecidable(
-      traces,
+      traceCondition,
       gaps.filter(({ reason }) => unreadDataReasons.has(reason)),
     );
     if (traceIds.size === 0) return new Map();
@@ -126,7 +126,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
     const context = createStrictClient(client, getUpstreamCredentials(client, token), signal);
     return evaluateJoinedTraces(
       [...traceIds],
-      { traces: includePlaceholders(traces), time },
+      { traces: includePlaceholders(traceCondition), time },
       { ...reads, executor, client: context },
     ).catch((error: unknown) => {
       throw error instanceof QuorateError && error.code === 'forbidden' ? createPermissionError() : error;
@@ -153,7 +153,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const body = { where: conditionText, ...formatRangeParameters(time) };
       const foundIds = new Set<string>();
       const isById = /^trace:[\da-f]{32}$/.test(conditionText);
-      const gaps = [...listGoneGaps(admin), ...(isById ? [] : plan.findGapsCausedByHolds())];
+      const gaps = [...listGoneCellGaps(admin), ...(isById ? [] : plan.findGapsCausedByHolds())];
       const createChunk = (increment: Pick<DeletionMatches, 'traceIds' | 'spans' | 'matching'>): DeletionMatches => ({
         ...increment,
         searchedToNs: null,
@@ -182,15 +182,15 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         [...joinedResults.values()].flatMap(({ skippedFiles = [] }) => skippedFiles),
       );
       gaps.push(...findFileGaps(joinFaults));
-      const remaining = { traceIds: [] as string[], spans: 0, matching: 0 };
+      const joinedOnlyMatches = { traceIds: [] as string[], spans: 0, matching: 0 };
       for (const [id, { isMatch, spans, matching }] of joinedResults) {
         if (!isMatch || foundIds.has(id)) continue;
         foundIds.add(id);
-        remaining.traceIds.push(id);
-        remaining.spans += spans;
-        remaining.matching += matching;
+        joinedOnlyMatches.traceIds.push(id);
+        joinedOnlyMatches.spans += spans;
+        joinedOnlyMatches.matching += matching;
       }
-      yield { ...createChunk(remaining), ...plan.describeUnfinishedDeletions(foundIds) };
+      yield { ...createChunk(joinedOnlyMatches), ...plan.describeUnfinishedDeletions(foundIds) };
     },
 
     async deleteTraces(clientRequest, client) {
@@ -206,7 +206,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
           const result = await deleteInCell(cell, request, clock);
           results.push({ ...qualifyWithCell(cell.name, result), gaps: readCellGaps(cell.name, result) });
         } catch (error) {
-          throw createPartialError(admin.cells.slice(0, results.length), cell, error);
+          throw createPartialDeletionError(admin.cells.slice(0, results.length), cell, error);
         }
       }
       const [firstResult] = results;
@@ -217,7 +217,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         ...firstResult,
         nodes: results.flatMap(({ nodes }) => nodes),
         archive: mergePurgeProgress(results),
-        gaps: [...listGoneGaps(admin), ...holdGaps, ...results.flatMap(getReportedGaps)],
+        gaps: [...listGoneCellGaps(admin), ...holdGaps, ...results.flatMap(getReportedGaps)],
       };
     },
 
@@ -238,11 +238,11 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
 }
 
 /** Returns a condition for the log records that can make a cell's result differ from that of the joined trace. */
-function selectRelevantRecords(traces: TraceCondition): SpanCondition | null {
-  const records = toRecordCondition(includePlaceholders(traces), { includesNegated: true });
-  if (records === null) return null;
-  const { ids, residual } = splitByTraceIds(getPrimarySpanCondition(traces));
-  if (residual !== null) return toExpressibleCondition(records);
+function selectRelevantRecords(traceCondition: TraceCondition): SpanCondition | null {
+  const recordCondition = toRecordCondition(includePlaceholders(traceCondition), { includesNegated: true });
+  if (recordCondition === null) return null;
+  const { ids, residual } = splitByTraceIds(getPrimarySpanCondition(traceCondition));
+  if (residual !== null) return toExpressibleCondition(recordCondition);
   return { kind: 'or', operands: ids.map((id) => ({ kind: 'trace-id', id })) };
 }
 
@@ -308,7 +308,7 @@ async function deleteInCell(
   }
 }
 
-function createPartialError(
+function createPartialDeletionError(
   completedCells: readonly AdminCellClient[],
   failedCell: AdminCellClient,
   error: unknown,
@@ -327,7 +327,7 @@ const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): Del
 const isSameGap = (a: DeletionGap, b: DeletionGap): boolean =>
   a.cell === b.cell && a.reason === b.reason && isDeepStrictEqual(a.names, b.names);
 
-const listGoneGaps = ({ goneFailures }: CellAdmin): DeletionGap[] =>
+const listGoneCellGaps = ({ goneFailures }: CellAdmin): DeletionGap[] =>
   goneFailures.map(({ cell }) => ({
     ...createGap(
       'cell',

@@ -63,8 +63,8 @@ export async function federatedEventRoutes(
   server: FastifyInstance,
   options: Omit<FederationOptions, 'searchSemaphore'>,
 ): Promise<void> {
-  const shutdown = new AbortController();
-  server.addHook('preClose', async () => shutdown.abort());
+  const shutdownController = new AbortController();
+  server.addHook('preClose', async () => shutdownController.abort());
   const serve = createRouter(server, options.clock);
 
   serve(
@@ -74,7 +74,7 @@ export async function federatedEventRoutes(
       const subscription = {
         path: '/api/v1/events',
         parameters: { service, errors: isErrorsOnly ? 'true' : null },
-        signal: AbortSignal.any([createDisconnectSignal(reply), shutdown.signal]),
+        signal: AbortSignal.any([createDisconnectSignal(reply), shutdownController.signal]),
         transform: async (json: string) => json,
       };
       if (acceptsEventStream(request) || isUpgrade(request.raw))
@@ -82,11 +82,11 @@ export async function federatedEventRoutes(
       const startCursors = await resolveCursors(request, fanOut);
       const { events, cursors } = await pollEvents(fanOut, startCursors, subscription, timeoutMs).catch(
         (error: unknown): EventBatch => {
-          if (!shutdown.signal.aborted) throw error;
+          if (!shutdownController.signal.aborted) throw error;
           return { events: [], cursors: startCursors };
         },
       );
-      if (shutdown.signal.aborted) void reply.headers(connectionCloseHeader);
+      if (shutdownController.signal.aborted) void reply.headers(connectionCloseHeader);
       void reply
         .type(eventBatchContentType)
         .header('link', `<${buildNextPath(formatCursors(cursors), request.query)}>; rel="next"`);
@@ -104,7 +104,7 @@ export async function federatedEventRoutes(
     return streamEvents(request, reply, fanOut, {
       path: '/api/v1/tail',
       parameters: { q: formatQuery({ traces: { kind: 'some', spans: spanCondition }, lastMs: null }) },
-      signal: AbortSignal.any([createDisconnectSignal(reply), shutdown.signal]),
+      signal: AbortSignal.any([createDisconnectSignal(reply), shutdownController.signal]),
       transform: createTailTransform(traces, fanOut, options),
     });
   });
@@ -116,10 +116,10 @@ export async function federatedEventRoutes(
     clientSubscription: Subscription,
   ): Promise<FastifyReply | void> {
     // If the cells change, the stream ends, so that the client reconnects to all current cells.
-    const cellsChanged = new AbortController();
+    const cellsChangedController = new AbortController();
     const subscription = {
       ...clientSubscription,
-      signal: AbortSignal.any([clientSubscription.signal, cellsChanged.signal]),
+      signal: AbortSignal.any([clientSubscription.signal, cellsChangedController.signal]),
     };
     const cursors = new Map(await resolveCursors(request, fanOut));
     // A cell rejects an invalid or expired cursor immediately. An unavailable cell is retried later.
@@ -152,7 +152,7 @@ export async function federatedEventRoutes(
           // The connection broke, so reconnect.
           if (!subscription.signal.aborted) throwIfPermanent(error);
         }
-        if (fanOut.haveCellsChanged) cellsChanged.abort();
+        if (fanOut.haveCellsChanged) cellsChangedController.abort();
         if (subscription.signal.aborted) return;
         await new Sleeper(options.clock).sleep(reconnectDelayMs);
       }
@@ -171,8 +171,13 @@ async function resolveCursors(request: FastifyRequest, fanOut: CellFanOut): Prom
 const parseNextCursor = (headers: IncomingHttpHeaders): string =>
   /[?&]after=([\w-]+)/.exec(String(headers['link']))?.[1] ?? '0';
 
-async function openStream(cell: string, fanOut: CellFanOut, after: string, request: Subscription): Promise<Readable> {
-  const { path, parameters, signal } = request;
+async function openStream(
+  cell: string,
+  fanOut: CellFanOut,
+  after: string,
+  subscription: Subscription,
+): Promise<Readable> {
+  const { path, parameters, signal } = subscription;
   const options = { accept: eventStreamContentType, signal };
   return (await fanOut.openCellStream(cell, path, { ...parameters, after }, options)).body;
 }

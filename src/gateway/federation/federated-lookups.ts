@@ -10,7 +10,7 @@ import { federatedRoutes, type FederatedRoutesOptions } from './federated-routes
  * constrained route then takes precedence over the proxy route with the same path.
  */
 const constraintName = 'lookupTargets';
-const perMember = 'per-member';
+const perMemberConstraint = 'per-member';
 
 export async function federatedLookupRoutes(server: FastifyInstance, options: FederatedRoutesOptions): Promise<void> {
   server.addConstraintStrategy({
@@ -22,11 +22,11 @@ export async function federatedLookupRoutes(server: FastifyInstance, options: Fe
         set: (value, handler) => void handlers.set(value, handler),
       };
     },
-    deriveConstraint: () => (options.getLookupTargets()[0] === options.cells()[0] ? undefined : perMember),
+    deriveConstraint: () => (options.getLookupTargets()[0] === options.cells()[0] ? undefined : perMemberConstraint),
   });
   server.addHook('onRoute', (route) => {
     // All routes other than trace lookups are proxied in both modes.
-    route.constraints = { [constraintName]: /\/:traceId(?:\/logs)?$/.test(route.url) ? perMember : 'never' };
+    route.constraints = { [constraintName]: /\/:traceId(?:\/logs)?$/.test(route.url) ? perMemberConstraint : 'never' };
   });
   await server.register(federatedRoutes, options);
 }

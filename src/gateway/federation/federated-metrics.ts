@@ -43,7 +43,7 @@ export async function federatedMetricRoutes(
           const responses = await fanOut.fetchAll(routeOptions.url ?? '', parameters, {
             accept: cellCountsContentType,
           });
-          return responses.map(parseCounts);
+          return responses.map(parseCellCounts);
         };
         const hasSubMinuteGrid = !isSameGrid(getGrid(false), getGrid(true));
         let responses = await fetchCounts(!hasSubMinuteGrid);
@@ -76,7 +76,7 @@ function toRangeParameters({ time: { startNs, endNs }, getGrid }: MetricRequest)
 /** Whole seconds are sent as seconds, because nodes before version 0.3.1 accept nothing else. */
 const formatTime = (ns: bigint): bigint => (ns % nsPerSecond === 0n ? ns / nsPerSecond : ns);
 
-function parseCounts({ cell, headers, body }: CellResponse): CellCounts {
+function parseCellCounts({ cell, headers, body }: CellResponse): CellCounts {
   if (headers['content-type'] === cellCountsContentType) return decodeCellCounts(body);
   throw new QuorateError(
     'unavailable',

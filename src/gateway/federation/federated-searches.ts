@@ -70,7 +70,7 @@ import { addCellToFaults, readAllPages } from './trace-pages.ts';
 const firstPageSize = 20;
 const maxLagAttempts = 10;
 const lagRetryMs = 100;
-const archiveRequired = { headers: { [requireArchiveHeader]: '1' } };
+const requireArchiveOptions = { headers: { [requireArchiveHeader]: '1' } };
 
 type NodeSearches = TraceReadApi['searches'];
 
@@ -141,11 +141,13 @@ export class FederatedSearchService implements NodeSearches {
     const responses = await CellFanOut.run(this.#options, null, (fanOut) =>
       Promise.all(
         fanOut.cellNames.map((cell) =>
-          fanOut.fetchFromCell(cell, '/api/v1/traces/archived', parameters, archiveRequired).catch((error: unknown) => {
-            // Older versions reject the request.
-            if (!isBadRequest(error)) throw error;
-            return null;
-          }),
+          fanOut
+            .fetchFromCell(cell, '/api/v1/traces/archived', parameters, requireArchiveOptions)
+            .catch((error: unknown) => {
+              // Older versions reject the request.
+              if (!isBadRequest(error)) throw error;
+              return null;
+            }),
         ),
       ),
     );
@@ -300,10 +302,10 @@ async function* findSplitRecordsInCell(
   fanOut: CellFanOut,
   state: SearchState,
 ): AsyncGenerator<TraceIdPage, void, void> {
-  const records = toRecordCondition(toExpressibleCondition(spans));
-  if (records === null) return;
+  const recordCondition = toRecordCondition(toExpressibleCondition(spans));
+  if (recordCondition === null) return;
   // Pass a copy of the state: this time range starts before that of the search, so it must not set `hasExpired`.
-  yield* findCandidatesInCell(cell, { spans: selectPlaceholders(records), time }, fanOut, { ...state });
+  yield* findCandidatesInCell(cell, { spans: selectPlaceholders(recordCondition), time }, fanOut, { ...state });
 }
 
 async function* findCandidatesInCell(
@@ -369,7 +371,7 @@ async function fetchPage(
   const path = '/api/v1/traces';
   if (archivedTraceIds === null) return fanOut.fetchFromCell(cell, path, parameters);
   try {
-    return await fanOut.fetchFromCell(cell, path, { ...parameters, archive: 'true' }, archiveRequired);
+    return await fanOut.fetchFromCell(cell, path, { ...parameters, archive: 'true' }, requireArchiveOptions);
   } catch (error) {
     if (!isBadRequest(error)) throw error;
   }

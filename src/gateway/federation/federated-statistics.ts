@@ -118,7 +118,7 @@ export function createFederatedStatistics(
         return mergeGroups(await fetchForSteps<SpanGroupsResult>(fanOut, '/api/v1/groups', steps, parameters), limit);
       }),
     findUnaddressedCalls: (consistency, time) =>
-      runAggregation(consistency, (fanOut) => mergeServiceCalls(fanOut, consistency, time)),
+      runAggregation(consistency, (fanOut) => fetchCallGraph(fanOut, consistency, time)),
     readServiceMap: (consistency, time, focus) => {
       const { client, clock, visibility } = options;
       const keyPrefix = `${getClientCacheKey(client)} ${Math.floor(clock.monotonicMs() / calleeCachePeriodMs)}`;
@@ -146,7 +146,7 @@ export function createFederatedStatistics(
   return statistics;
 
   /** Computes exact calls from complete traces if there are few spans, and otherwise an estimate. */
-  async function mergeServiceCalls(
+  async function fetchCallGraph(
     fanOut: CellFanOut,
     consistency: Consistency | null,
     time: TimeRangeNs,

@@ -49,7 +49,7 @@ export async function computeFederatedUsage(
   const deferredTraceIds = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
   if (deferredTraceIds.length > 0)
     await searches.withSearchView(limits.searchStreamMs, consistency, (view) =>
-      countTotals(deferredTraceIds, request, accumulator, view),
+      countDeferredTotals(deferredTraceIds, request, accumulator, view),
     );
   const searchedToNs = mergeProgress(
     responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
@@ -57,7 +57,7 @@ export async function computeFederatedUsage(
   return { ...accumulator.result(), searchedToNs, ...freshness };
 }
 
-async function countTotals(
+async function countDeferredTotals(
   traceIds: readonly string[],
   request: UsageRequest,
   accumulator: UsageAccumulator,

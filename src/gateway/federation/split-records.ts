@@ -34,7 +34,7 @@ export interface JoinedResult {
   readonly skippedFiles?: readonly FileFault[];
 }
 
-interface Selection {
+interface TraceSelection {
   readonly traces: TraceCondition;
   readonly time: TimeRangeNs;
 }
@@ -45,7 +45,7 @@ interface Selection {
  */
 export async function evaluateJoinedTraces(
   traceIds: readonly string[],
-  selection: Selection,
+  selection: TraceSelection,
   options: FanOutOptions & { readonly executor: Pick<Executor, 'run'> },
 ): Promise<ReadonlyMap<string, JoinedResult>> {
   const results = new Map<string, JoinedResult>();
@@ -67,7 +67,7 @@ export async function evaluateJoinedTraces(
 function* tallyTrace(
   slices: readonly Uint8Array[],
   traceId: Uint8Array,
-  { traces, time }: Selection,
+  { traces, time }: TraceSelection,
 ): Generator<void, JoinedResult, void> {
   const [tallies, fields] = [new TraceTallies(traces, time, 1), new SpanFields()];
   const spans = yield* extractFromMessages(slices, traceId, Visibility.all);

@@ -44,7 +44,7 @@ export async function readTracePage(
   cursors: PageCursors | null,
   { snapshotIndexes, includesRecords, archives, requiresAllFiles = false }: PageOptions,
 ): Promise<TracePage> {
-  const request = {
+  const requestOptions = {
     accept: 'application/x-protobuf',
     headers: {
       ...(includesRecords && { [storedRecordsHeader]: '1' }),
@@ -58,7 +58,7 @@ export async function readTracePage(
   const fetchPage = async (cell: string): Promise<CellResponse | null> => {
     const parameters = { after: cursors?.get(cell) ?? null, asOf: snapshotIndexes?.get(cell) ?? null };
     try {
-      const response = await fanOut.fetchFromCell(cell, path, parameters, request);
+      const response = await fanOut.fetchFromCell(cell, path, parameters, requestOptions);
       faults.push(...addCellToFaults(cell, parseSkippedHeader(response?.headers['quorate-skipped-files']?.toString())));
       return response;
     } catch (error) {

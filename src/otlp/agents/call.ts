@@ -85,8 +85,9 @@ function extractMetadata({ name, events }: GenAiSpan, attributes: ValueMap): Cal
   const tokens = readTokens(readField);
   // Frameworks also put messages on spans that are not calls. Messages therefore imply a model call only on a
   // placeholder, which stands in for a missing span and has no other attributes.
-  const isLostModelCall = attributes.get(placeholderKey) === true && events.some(isMessageEvent);
-  const kind = detectCallKind(attributes) ?? (readField('tool') === null ? (isLostModelCall ? 'model' : null) : 'tool');
+  const isMissingModelSpan = attributes.get(placeholderKey) === true && events.some(isMessageEvent);
+  const kind =
+    detectCallKind(attributes) ?? (readField('tool') === null ? (isMissingModelSpan ? 'model' : null) : 'tool');
   if (kind === null && tokens.read + tokens.written === 0) return null;
   const entityName = scalarToString(attributes.get('traceloop.entity.name'));
   return {
@@ -136,19 +137,19 @@ function readTokens(readField: (name: GenAiField) => AttributeValue): BilledToke
   const details = readField('inputDetails');
   const cached = readCount('cached') ?? readTokenDetail(details, 'cache_read');
   const cacheWritten = readCount('cacheWritten') ?? readTokenDetail(details, 'cache_creation');
-  const [reportedInput, reportedOutput, cacheTotal] = [
+  const [reportedInput, reportedOutput, cacheTokens] = [
     readCount('read') ?? 0,
     readCount('written') ?? 0,
     cached + cacheWritten,
   ];
   // Anthropic and Bedrock leave cached tokens out of the input count, and some SDKs pass that count on unchanged.
   const isCacheExcluded =
-    cacheTotal > reportedInput || readCount('total') === reportedInput + cacheTotal + reportedOutput;
+    cacheTokens > reportedInput || readCount('total') === reportedInput + cacheTokens + reportedOutput;
   const inputTokens =
     reportedInput === 0
-      ? (readCount('uncached') ?? 0) + cacheTotal
+      ? (readCount('uncached') ?? 0) + cacheTokens
       : isCacheExcluded
-        ? reportedInput + cacheTotal
+        ? reportedInput + cacheTokens
         : reportedInput;
   // Gemini bills thinking tokens as output, but leaves them out of the output count. Some SDKs include them only in the
   // total.
@@ -251,13 +252,16 @@ function readOutputMessages({ events }: GenAiSpan, attributes: ValueMap): ChatMe
 function readAiSdkResponse(attributes: ValueMap): ChatMessage[] | null {
   const reasoningContent = attributes.get('ai.response.reasoning') ?? '';
   const text = findFirstValue(attributes, ['ai.response.text', 'ai.response.object']);
-  const calls = attributes.get('ai.response.toolCalls') ?? null;
-  if (text === null && calls === null) return null;
+  const toolCalls = attributes.get('ai.response.toolCalls') ?? null;
+  if (text === null && toolCalls === null) return null;
   const content = [
     ...(reasoningContent === ''
       ? []
       : [new Map<string, AttributeValue>([['type', 'reasoning']]).set('text', reasoningContent)]),
     ...(text === null ? [] : [new Map([['text', text]])]),
   ];
-  return parseMessages(new Map<string, AttributeValue>([['content', content]]).set('tool_calls', calls), 'assistant');
+  return parseMessages(
+    new Map<string, AttributeValue>([['content', content]]).set('tool_calls', toolCalls),
+    'assistant',
+  );
 }

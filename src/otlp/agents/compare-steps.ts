@@ -21,8 +21,8 @@ export function compareSteps(firstRun: readonly TurnStep[], secondRun: readonly 
   const [firstActions, secondActions] = [selectActions(firstRun), selectActions(secondRun)];
   const divergenceIndex = firstActions.findIndex((step, index) => !isSameAction(step, secondActions[index]));
   const commonPrefix = firstActions.slice(0, divergenceIndex === -1 ? firstActions.length : divergenceIndex);
-  const changedIndex = commonPrefix.findIndex((step, index) => step.tool?.args !== secondActions[index]?.tool?.args);
-  const [a, b] = [commonPrefix[changedIndex], secondActions[changedIndex]];
+  const argsDiffIndex = commonPrefix.findIndex((step, index) => step.tool?.args !== secondActions[index]?.tool?.args);
+  const [a, b] = [commonPrefix[argsDiffIndex], secondActions[argsDiffIndex]];
   const [firstInstructions, secondInstructions] = [readInstructionLines(firstRun), readInstructionLines(secondRun)];
   return {
     commonPrefix,

@@ -312,12 +312,12 @@ function attachEvaluations(visitedSpans: readonly VisitedSpan[]): void {
   const stepsByResponseId = new Map<string | null, MutableStep>();
   for (const { owner, metadata } of visitedSpans)
     if (owner?.tool === null && metadata?.responseId) stepsByResponseId.set(metadata.responseId, owner);
-  const identifiedSteps = new Set(stepsByResponseId.values());
+  const stepsWithResponseId = new Set(stepsByResponseId.values());
   for (const [index, { evaluations }] of visitedSpans.entries()) {
     const lastStep = evaluations.length === 0 ? null : findLastResponse(visitedSpans, index);
     // If an evaluation's response ID matches no step, use the last step only if that step has no response ID of its
     // own. Otherwise the evaluation belongs to another trace.
-    const stepForUnknownId = lastStep !== null && identifiedSteps.has(lastStep) ? null : lastStep;
+    const stepForUnknownId = lastStep !== null && stepsWithResponseId.has(lastStep) ? null : lastStep;
     const evaluationsByStep = Map.groupBy(evaluations, ({ responseId }) =>
       responseId === null ? lastStep : (stepsByResponseId.get(responseId) ?? stepForUnknownId),
     );
@@ -330,8 +330,8 @@ function attachEvaluations(visitedSpans: readonly VisitedSpan[]): void {
 function findLastResponse(visitedSpans: readonly VisitedSpan[], index: number): MutableStep | null {
   const { depth, owner } = visitedSpans[index] as VisitedSpan;
   let responseStep = owner?.tool === null ? owner : null;
-  for (let descendant = index + 1; (visitedSpans[descendant]?.depth ?? 0) > depth; descendant += 1) {
-    const step = visitedSpans[descendant]?.step ?? null;
+  for (let descendantIndex = index + 1; (visitedSpans[descendantIndex]?.depth ?? 0) > depth; descendantIndex += 1) {
+    const step = visitedSpans[descendantIndex]?.step ?? null;
     if (step?.tool === null) responseStep = step;
   }
   return responseStep;
@@ -352,9 +352,9 @@ const hashMessage = ({ role, parts }: ChatMessage): number =>
 function hashString(text: string): number {
   let [low, high] = [0x811c_9dc5, 0x9e37_79b9];
   for (let index = 0; index < text.length; index += 1) {
-    const unit = text.charCodeAt(index);
-    low = Math.imul(low ^ unit, 0x0100_0193);
-    high = Math.imul(high ^ unit, 0x85eb_ca6b);
+    const codeUnit = text.charCodeAt(index);
+    low = Math.imul(low ^ codeUnit, 0x0100_0193);
+    high = Math.imul(high ^ codeUnit, 0x85eb_ca6b);
   }
   return (high >>> 12) * 2 ** 32 + (low >>> 0);
 }

@@ -21,7 +21,7 @@ export interface ReportedEvaluation {
   readonly responseId: string | null;
 }
 
-const eventName = 'gen_ai.evaluation.result';
+const evaluationEventName = 'gen_ai.evaluation.result';
 const indexedKeyPattern = /^evaluations\.(\d+)\.evaluation\.(\w+)$/;
 
 export function readEvaluations({ attributes, events }: GenAiSpan): ReportedEvaluation[] {
@@ -35,7 +35,7 @@ export function readEvaluations({ attributes, events }: GenAiSpan): ReportedEval
   // An SDK can copy a log record to a span event, which then has the same time. Count the two once.
   const distinctEvents = new Map<string, ReportedEvaluation>();
   for (const { name, attributes: eventAttributes, timeUnixNano } of events) {
-    if (name !== eventName) continue;
+    if (name !== evaluationEventName) continue;
     const fields = new Map(eventAttributes);
     const report = {
       evaluation: toEvaluation(fields, {

@@ -27,10 +27,10 @@ export interface LocatedEvent {
 /** Returns all steps. Steps from spans keep their order, and steps from events are inserted by start time. */
 export function mergeEventSteps(spanSteps: readonly SpanStep[], events: readonly LocatedEvent[]): MutableStep[] {
   if (events.length === 0) return spanSteps.map(({ step }) => step);
-  const index = new StepIndex(spanSteps);
+  const matcher = new StepMatcher(spanSteps);
   const eventSteps: TimedStep[] = [];
   for (const { event, step, startNs } of events.map(toEventStep).toSorted(compareStartTimes))
-    if (!index.absorb(event, step)) eventSteps.push({ step, startNs });
+    if (!matcher.tryMerge(event, step)) eventSteps.push({ step, startNs });
   const steps: MutableStep[] = [];
   const pendingSteps = eventSteps.toReversed();
   for (const { step, startNs } of spanSteps) {
@@ -63,7 +63,7 @@ const listTexts = (messages: readonly ChatMessage[], role: string): string[] =>
   );
 
 /** Finds the step that an event repeats or completes. */
-class StepIndex {
+class StepMatcher {
   readonly #prompts: ReadonlySet<string>;
   readonly #byRequestId = new Map<string | null, MutableStep>();
   readonly #byCallId = new Map<string | null, MutableStep>();
@@ -82,7 +82,7 @@ class StepIndex {
   }
 
   /** Adds the content of `eventStep` to an existing step. Returns false if there is none. */
-  absorb(event: AgentEvent, eventStep: MutableStep): boolean {
+  tryMerge(event: AgentEvent, eventStep: MutableStep): boolean {
     if (event.kind === 'prompt') return this.#prompts.has(event.text);
     if (event.kind === 'response') {
       const step = this.#byRequestId.get(event.requestId);

@@ -52,8 +52,8 @@ export const isList = (value: AttributeValue | undefined): value is readonly Att
 
 /** Returns the first non-empty value under one of `keys`, or null. */
 export function findFirstValue(map: ValueMap, keys: readonly string[]): AttributeValue {
-  for (const name of keys) {
-    const value = map.get(name);
+  for (const key of keys) {
+    const value = map.get(key);
     if (value !== undefined && value !== null && value !== '') return value;
   }
   return null;

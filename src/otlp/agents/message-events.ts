@@ -16,7 +16,7 @@ export interface GenAiEvent {
 
 interface EventMessage {
   readonly message: ChatMessage;
-  readonly isRecord: boolean;
+  readonly isLogRecord: boolean;
   readonly timeNs: bigint | undefined;
   /** The position among the model's alternative responses. Zero if the event has no `index`. */
   readonly index: number;
@@ -37,7 +37,7 @@ export function readInputEvents(events: readonly GenAiEvent[]): ChatMessage[] {
     return toEventMessages(event, fields, parseMessages(new Map([['role', role], ...fields]), 'user'));
   });
   const distinctMessages = removeDuplicates(messages);
-  return messages.some(({ isRecord }) => isRecord)
+  return messages.some(({ isLogRecord }) => isLogRecord)
     ? placeResultsAfterCalls(breakTimestampTies(distinctMessages))
     : distinctMessages.map(({ message }) => message);
 }
@@ -66,10 +66,10 @@ function readEventFields({ attributes }: GenAiEvent, contentKey: string): ValueM
 
 /** Omits empty messages, which instrumentations send if they are not configured to capture content. */
 function toEventMessages(event: GenAiEvent, fields: ValueMap, messages: readonly ChatMessage[] | null): EventMessage[] {
-  const index = Number(scalarToString(fields.get('index'))) || 0;
+  const choiceIndex = Number(scalarToString(fields.get('index'))) || 0;
   return (messages ?? [])
     .filter(({ parts }) => parts.length > 0)
-    .map((message) => ({ message, isRecord: fields.has(bodyKey), timeNs: event.timeUnixNano, index }));
+    .map((message) => ({ message, isLogRecord: fields.has(bodyKey), timeNs: event.timeUnixNano, index: choiceIndex }));
 }
 
 /**
@@ -77,11 +77,11 @@ function toEventMessages(event: GenAiEvent, fields: ValueMap, messages: readonly
  * repeats is not hidden.
  */
 function removeDuplicates(messages: readonly EventMessage[]): readonly EventMessage[] {
-  const records = messages.filter(({ isRecord }) => isRecord);
+  const records = messages.filter(({ isLogRecord }) => isLogRecord);
   if (records.length === 0 || records.length === messages.length) return messages;
   const unmatchedRecords = Map.groupBy(records, ({ message }) => toMessageKey(message));
   return messages.filter(
-    ({ message, isRecord }) => isRecord || unmatchedRecords.get(toMessageKey(message))?.pop() === undefined,
+    ({ message, isLogRecord }) => isLogRecord || unmatchedRecords.get(toMessageKey(message))?.pop() === undefined,
   );
 }
 

@@ -56,22 +56,22 @@ const isMessage = (value: AttributeValue): boolean =>
   (['role', 'message', 'kwargs', 'tool_calls'].some((key) => value.has(key)) ||
     roleAliases.has(scalarToString(value.get('type')) ?? ''));
 
-function parseMessage(raw: ValueMap, defaultRole: string): ChatMessage {
-  const inner = [raw.get('message'), raw.get('kwargs')].find(isMap);
+function parseMessage(message: ValueMap, defaultRole: string): ChatMessage {
+  const inner = [message.get('message'), message.get('kwargs')].find(isMap);
   if (inner !== undefined) return parseMessage(inner, defaultRole);
-  const rawRole = scalarToString(findFirstValue(raw, ['role', 'type'])) ?? defaultRole;
+  const rawRole = scalarToString(findFirstValue(message, ['role', 'type'])) ?? defaultRole;
   const role = roleAliases.get(rawRole) ?? rawRole;
-  const callId = scalarToString(raw.get('tool_call_id') ?? (role === 'tool' ? raw.get('id') : null));
-  const content = findFirstValue(raw, ['parts', 'contents', 'content']);
+  const callId = scalarToString(message.get('tool_call_id') ?? (role === 'tool' ? message.get('id') : null));
+  const content = findFirstValue(message, ['parts', 'contents', 'content']);
   const parsedContent = parseEmbeddedJson(content);
-  const calls = parseEmbeddedJson(raw.get('tool_calls') ?? null);
+  const toolCalls = parseEmbeddedJson(message.get('tool_calls') ?? null);
   const parts: MessagePart[] = [
     ...(callId !== null
       ? [{ kind: 'result' as const, id: callId, value: parseToolResult(content) }]
       : isList(parsedContent) && parsedContent.every(isMap) && parsedContent.some(isKnownPart)
         ? parsedContent.flatMap(parseParts)
         : parseParts(content)),
-    ...(isList(calls) ? calls.filter(isMap).map(parseToolCall) : []),
+    ...(isList(toolCalls) ? toolCalls.filter(isMap).map(parseToolCall) : []),
   ];
   return { role: parts[0]?.kind === 'result' ? 'tool' : role, parts };
 }
@@ -129,9 +129,9 @@ function parseParts(part: AttributeValue): MessagePart[] {
 }
 
 /** Parses a tool call, from a message part or an element of `tool_calls`. */
-function parseToolCall(raw: ValueMap): MessagePart {
-  const inner = findFirstValue(raw, toolCallKeys);
-  const call = isMap(inner) ? inner : raw;
+function parseToolCall(part: ValueMap): MessagePart {
+  const inner = findFirstValue(part, toolCallKeys);
+  const call = isMap(inner) ? inner : part;
   const functionEntry = call.get('function');
   const invocation = isMap(functionEntry) ? functionEntry : call;
   return {

@@ -177,17 +177,17 @@ const createSubtree = <Span>(): Subtree<Span> => ({
 });
 
 /**
- * Adds `other` to `tree`. Subtrees are merged in reverse order, so the first direct call seen is the last one that was
- * made.
+ * Adds `other` to `target`. Subtrees are merged in reverse order, so the first direct call seen is the last one that
+ * was made.
  */
-function mergeSubtrees<Span>(tree: Subtree<Span>, other: Subtree<Span>): Subtree<Span> {
-  tree.tokens = addTokens(tree.tokens, other.tokens);
-  tree.directTokens = addTokens(tree.directTokens, other.directTokens);
-  tree.lastDirectCall ??= other.lastDirectCall;
-  tree.sampleCall ??= other.sampleCall;
-  tree.hasSeveralModels ||=
-    other.hasSeveralModels || (other.sampleCall !== null && other.sampleCall.model !== tree.sampleCall?.model);
-  return tree;
+function mergeSubtrees<Span>(target: Subtree<Span>, other: Subtree<Span>): Subtree<Span> {
+  target.tokens = addTokens(target.tokens, other.tokens);
+  target.directTokens = addTokens(target.directTokens, other.directTokens);
+  target.lastDirectCall ??= other.lastDirectCall;
+  target.sampleCall ??= other.sampleCall;
+  target.hasSeveralModels ||=
+    other.hasSeveralModels || (other.sampleCall !== null && other.sampleCall.model !== target.sampleCall?.model);
+  return target;
 }
 
 const createTokenOperator =

@@ -138,7 +138,7 @@ class JsonExportDecoder {
     if (message.schema === anyValue && depth > this.#anyValueDepthMax) return reader.skipValue();
     const segments = this.#segments;
     const mark = segments.count;
-    let presentFields = 0;
+    let presenceMask = 0;
     let isOrdered = true;
     let lastFieldNumber = 0;
     let previousField: JsonField | null = null;
@@ -160,16 +160,16 @@ class JsonExportDecoder {
       }
       reader.expectColon();
       previousField = field;
-      if ((presentFields & field.bit) !== 0) {
+      if ((presenceMask & field.bit) !== 0) {
         segments.remove(mark, field.number);
-        presentFields &= ~field.bit;
+        presenceMask &= ~field.bit;
         diagnostics?.delete(field.number);
       }
       if (reader.consumeNull()) {
         hasNullDouble ||= field.schema.type === 'double';
         continue;
       }
-      presentFields |= field.bit;
+      presenceMask |= field.bit;
       isOrdered &&= field.number > lastFieldNumber;
       lastFieldNumber = field.number;
       segments.start(field.number);
@@ -187,7 +187,7 @@ class JsonExportDecoder {
     if (diagnostics !== null) for (const diagnostic of diagnostics.values()) this.#report(diagnostic);
     if (hasNullDouble && segments.count === mark) this.#reportNullDouble();
     this.#ignoredKey ??= ignoredKey;
-    if (message.schema.oneof && segments.count > mark + 1) this.#reportOneofConflict(message, presentFields);
+    if (message.schema.oneof && segments.count > mark + 1) this.#reportOneofConflict(message, presenceMask);
     segments.count = mark;
   }
 
@@ -477,8 +477,8 @@ class JsonExportDecoder {
     this.#report({ isError: true, description, path: [] });
   }
 
-  #reportOneofConflict({ fields }: JsonMessage, presentFields: number): void {
-    const names = new Set(fields.filter(({ bit }) => (presentFields & bit) !== 0).map(({ schema }) => schema.name));
+  #reportOneofConflict({ fields }: JsonMessage, presenceMask: number): void {
+    const names = new Set(fields.filter(({ bit }) => (presenceMask & bit) !== 0).map(({ schema }) => schema.name));
     const [first, second] = names;
     this.#reportError(`must contain exactly one value, not both ${first} and ${second}`);
   }

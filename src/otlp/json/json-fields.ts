@@ -31,15 +31,15 @@ export interface JsonMessage {
 /** No name in the schema is longer, in lowerCamelCase or snake_case, so a longer key is unknown. */
 export const maxFieldNameBytes = 30;
 
-const messages = new Map<MessageSchema, JsonMessage>();
+const messagesBySchema = new Map<MessageSchema, JsonMessage>();
 
 /** Returns the field table of `schema`, which is built on first use. */
 export function getJsonMessage(schema: MessageSchema): JsonMessage {
-  const cached = messages.get(schema);
+  const cached = messagesBySchema.get(schema);
   if (cached) return cached;
   const fields: JsonField[] = [];
   const message: JsonMessage = { schema, fields, predictedFirst: null };
-  messages.set(schema, message);
+  messagesBySchema.set(schema, message);
   for (const field of [...schema.fields, ...schema.legacyFields]) {
     const entry = createJsonField(field);
     fields.push(entry);

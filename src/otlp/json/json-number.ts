@@ -17,8 +17,8 @@ const maxIntegerDigits = 20;
 /** Integers with at most this many digits are exact as a Number. */
 const maxExactDigits = 15;
 /** A longer integer is parsed in two parts: its last nine digits, and the leading digits, which are scaled by 1e9. */
-const lowDigits = 9;
-const lowFactor = 1e9;
+const trailingDigits = 9;
+const leadingScale = 1e9;
 /** Powers of ten that are exact as a Number. */
 const powersOfTen = Array.from({ length: maxExactDigits + 1 }, (_, exponent) => 10 ** exponent);
 
@@ -95,7 +95,7 @@ export class DecimalInteger {
     const digitCount = end - firstDigit;
     if (digitCount < 1 || digitCount > maxIntegerDigits) return false;
     let value = 0;
-    const splitOffset = digitCount > maxExactDigits ? end - lowDigits : end;
+    const splitOffset = digitCount > maxExactDigits ? end - trailingDigits : end;
     for (let offset = firstDigit; offset < splitOffset; offset += 1) {
       const byte = bytes[offset];
       if (!isDigit(byte)) return false;
@@ -128,9 +128,9 @@ export class DecimalInteger {
     while (pointOffset < mantissaEnd && bytes[pointOffset] !== dot) pointOffset += 1;
     // The significant digits are bytes[firstDigit, lastDigit], which may include the decimal point.
     let firstDigit = start;
-    while (firstDigit < mantissaEnd && !isSignificant(bytes[firstDigit])) firstDigit += 1;
+    while (firstDigit < mantissaEnd && !isNonzeroDigit(bytes[firstDigit])) firstDigit += 1;
     let lastDigit = mantissaEnd - 1;
-    while (lastDigit > firstDigit && !isSignificant(bytes[lastDigit])) lastDigit -= 1;
+    while (lastDigit > firstDigit && !isNonzeroDigit(bytes[lastDigit])) lastDigit -= 1;
     this.isNegative = bytes[start] === minus;
     this.high = 0;
     this.low = 0;
@@ -160,8 +160,8 @@ export class DecimalInteger {
   /** Sets the magnitude from up to 11 leading digits and the nine digits after them. Every product stays below 2^53. */
   #setMagnitude(leadingValue: number, trailingValue: number): void {
     const leadingHigh = Math.floor(leadingValue / 2 ** 18);
-    const upper = leadingHigh * lowFactor;
-    const lower = (leadingValue - leadingHigh * 2 ** 18) * lowFactor + trailingValue;
+    const upper = leadingHigh * leadingScale;
+    const lower = (leadingValue - leadingHigh * 2 ** 18) * leadingScale + trailingValue;
     const upperHigh = Math.floor(upper / 2 ** 14);
     const low = (upper - upperHigh * 2 ** 14) * 2 ** 18 + lower;
     this.high = upperHigh + Math.floor(low / twoPow32);
@@ -176,7 +176,7 @@ export class DecimalInteger {
 }
 
 /** Whether the byte is a nonzero digit. */
-function isSignificant(byte: number | undefined): boolean {
+function isNonzeroDigit(byte: number | undefined): boolean {
   return byte !== zero && isDigit(byte);
 }
 

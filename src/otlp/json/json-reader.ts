@@ -76,7 +76,7 @@ export class JsonReader {
   /** Holds unescaped strings. */
   #scratch = noBytes;
   /** The bit stack of `skipValue`: one bit per enclosing container, set if it is an object. */
-  #outerIsObject = new Uint8Array(16);
+  #containerStack = new Uint8Array(16);
 
   /** @throws JsonError when the bytes are not UTF-8. */
   constructor(bytes: Uint8Array) {
@@ -199,18 +199,18 @@ export class JsonReader {
 
   #pushLevel(depth: number, isObject: boolean): void {
     const index = depth >>> 3;
-    if (index === this.#outerIsObject.length) {
-      const newStack = new Uint8Array(this.#outerIsObject.length * 2);
-      newStack.set(this.#outerIsObject);
-      this.#outerIsObject = newStack;
+    if (index === this.#containerStack.length) {
+      const newStack = new Uint8Array(this.#containerStack.length * 2);
+      newStack.set(this.#containerStack);
+      this.#containerStack = newStack;
     }
     const bit = 1 << (depth & 7);
-    const otherBits = (this.#outerIsObject[index] as number) & ~bit;
-    this.#outerIsObject[index] = isObject ? otherBits | bit : otherBits;
+    const otherBits = (this.#containerStack[index] as number) & ~bit;
+    this.#containerStack[index] = isObject ? otherBits | bit : otherBits;
   }
 
   #isObjectAt(depth: number): boolean {
-    return ((this.#outerIsObject[depth >>> 3] as number) & (1 << (depth & 7))) !== 0;
+    return ((this.#containerStack[depth >>> 3] as number) & (1 << (depth & 7))) !== 0;
   }
 
   #skipKey(): void {

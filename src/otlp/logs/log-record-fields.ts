@@ -67,13 +67,13 @@ export class LogRecordFields {
   readonly #reader: WireReader;
   readonly #attributeReader: WireReader;
   /** Indexed by tag. */
-  readonly #values: (FieldValue | undefined)[] = [];
+  readonly #valuesByTag: (FieldValue | undefined)[] = [];
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
     this.#reader = new WireReader(bytes);
     this.#attributeReader = new WireReader(bytes);
-    const createValue = (tag: number): FieldValue => (this.#values[tag] = new FieldValue(bytes));
+    const createValue = (tag: number): FieldValue => (this.#valuesByTag[tag] = new FieldValue(bytes));
     this.time = createValue(logRecordTags.time);
     this.observedTime = createValue(logRecordTags.observedTime);
     this.severityNumber = createValue(logRecordTags.severityNumber);
@@ -95,7 +95,7 @@ export class LogRecordFields {
       const fieldStart = reader.offset;
       const tag = reader.readTag();
       const valueStart = reader.locateValue(tag);
-      const value = tag <= logRecordTags.eventName ? this.#values[tag] : undefined;
+      const value = tag <= logRecordTags.eventName ? this.#valuesByTag[tag] : undefined;
       if (value !== undefined) value.set(valueStart, reader.offset);
       else if (tag === logRecordTags.attributes) this.#readAttribute(valueStart, reader.offset);
       else if (tag === logRecordTags.body) this.body.push(valueStart, reader.offset);
@@ -106,7 +106,7 @@ export class LogRecordFields {
   }
 
   #reset(): void {
-    for (const tag of singularTags) this.#values[tag]?.set(0, 0);
+    for (const tag of singularTags) this.#valuesByTag[tag]?.set(0, 0);
     this.eventNameAttribute.set(0, 0);
     this.body.length = 0;
     this.attributes.length = 0;

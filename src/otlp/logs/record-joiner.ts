@@ -60,7 +60,7 @@ export class RecordJoiner {
   /** The total size of the distinct records. */
   bytes = 0;
   /** Keyed by trace ID, span ID and tenant, so that no tenant can add events to another's span. */
-  readonly #spans = new Map<string, SpanRecords>();
+  readonly #recordsBySpan = new Map<string, SpanRecords>();
   readonly #mergesExceptions: boolean;
 
   /**
@@ -72,7 +72,7 @@ export class RecordJoiner {
   }
 
   get isEmpty(): boolean {
-    return this.#spans.size === 0;
+    return this.#recordsBySpan.size === 0;
   }
 
   /** `record` is retained, and must not change. */
@@ -80,16 +80,16 @@ export class RecordJoiner {
     const fields = readFields(record);
     const [traceId, spanId] = [findValue(fields, spanTags.traceIdTag), findValue(fields, spanTags.spanIdTag)];
     const key = toKey(traceId, spanId, readTenantBytes(scope));
-    const records: SpanRecords = this.#spans.get(key) ?? { traceId, spanId, events: new Map(), hasSpan: false };
-    this.#spans.set(key, records);
+    const records: SpanRecords = this.#recordsBySpan.get(key) ?? { traceId, spanId, events: new Map(), hasSpan: false };
+    this.#recordsBySpan.set(key, records);
     const [time, bytes] = [findValue(fields, spanTags.startTimeTag), findValue(fields, spanTags.eventsTag)];
     const [timeNs, observedNs] = [decodeTime(time), decodeTime(findValue(fields, spanTags.endTimeTag))];
     // The start time is left out, because it may be the time of receipt, which differs between retries.
     const identityFields = fields.filter(({ tag }) => tag !== spanTags.startTimeTag).map(({ value }) => value);
     const identity = toKey(...identityFields, scope.scopeBytes, withoutWriter(scope.resourceBytes));
-    const copy = records.events.get(identity);
-    if (copy === undefined) this.bytes += record.length;
-    if (copy === undefined || timeNs < copy.timeNs)
+    const existing = records.events.get(identity);
+    if (existing === undefined) this.bytes += record.length;
+    if (existing === undefined || timeNs < existing.timeNs)
       records.events.set(identity, { scope, time, timeNs, observedNs, bytes });
   }
 
@@ -105,7 +105,7 @@ export class RecordJoiner {
 
   /** Returns the span followed by the events of its records, or null if it has no records. */
   join(scope: Scope, span: Uint8Array, traceId: Uint8Array, spanId: Uint8Array): Uint8Array | null {
-    const records = this.#spans.get(toKey(traceId, spanId, readTenantBytes(scope)));
+    const records = this.#recordsBySpan.get(toKey(traceId, spanId, readTenantBytes(scope)));
     if (records === undefined) return null;
     records.hasSpan = true;
     const events = sortEvents(records).map(encodeEvent);
@@ -143,8 +143,8 @@ export class RecordJoiner {
    * `recordScopeMarker`. Records without a span ID get one span per resource.
    */
   *createPlaceholders(): Generator<Placeholder, void, void> {
-    for (const key of [...this.#spans.keys()].toSorted()) {
-      const records = this.#spans.get(key) as SpanRecords;
+    for (const key of [...this.#recordsBySpan.keys()].toSorted()) {
+      const records = this.#recordsBySpan.get(key) as SpanRecords;
       if (records.hasSpan) continue;
       const { traceId, spanId } = records;
       const events = sortEvents(records);

@@ -38,18 +38,18 @@ export function* restoreLogs(traces: Uint8Array, { keepsDuplicates = false } = {
 /** Returns an encoded LogRecord with its fields in ascending order. */
 export function restoreLogRecord(storedRecord: Uint8Array): Uint8Array {
   const fields = readFields(storedRecord);
-  const event = readFields(findFieldValue(fields, spanTags.eventsTag) ?? new Uint8Array(0));
-  const attributes = event.flatMap(({ tag, value }) => (tag === spanTags.eventAttributesTag ? [value] : []));
+  const eventFields = readFields(findFieldValue(fields, spanTags.eventsTag) ?? new Uint8Array(0));
+  const attributes = eventFields.flatMap(({ tag, value }) => (tag === spanTags.eventAttributesTag ? [value] : []));
   const body = takeLastAttribute(attributes, bodyKey);
   const severity = takeLastAttribute(attributes, severityKey);
   const spanId = findFieldValue(fields, spanTags.spanIdTag);
   const restoredFields: (readonly [tag: number, value: Uint8Array | undefined])[] = [
-    [logRecordTags.time, findFieldValue(event, spanTags.eventTimeTag)],
+    [logRecordTags.time, findFieldValue(eventFields, spanTags.eventTimeTag)],
     [logRecordTags.severityNumber, findFieldValue(fields, spanTags.kindTag)],
     [logRecordTags.severityText, severity && readFieldValues(severity, spanTags.textTag).at(-1)],
     [logRecordTags.body, body],
     ...attributes.map((attribute) => [logRecordTags.attributes, attribute] as const),
-    [logRecordTags.droppedAttributesCount, findFieldValue(event, storedRecordTags.eventDroppedAttributesCount)],
+    [logRecordTags.droppedAttributesCount, findFieldValue(eventFields, storedRecordTags.eventDroppedAttributesCount)],
     [logRecordTags.flags, findFieldValue(fields, storedRecordTags.flags)],
     [logRecordTags.traceId, findFieldValue(fields, spanTags.traceIdTag)],
     [logRecordTags.spanId, spanId && Buffer.compare(spanId, missingSpanId) === 0 ? undefined : spanId],

@@ -51,7 +51,7 @@ const legacyScopesField = 1000;
 const yieldIntervalBytes = 64 * KiB;
 
 const [bodyKeyBytes, severityKeyBytes] = [Buffer.from(bodyKey), Buffer.from(severityKey)];
-const defaultNames = { exception: Buffer.from('exception'), other: Buffer.from('log') };
+const defaultEventNames = { exception: Buffer.from('exception'), other: Buffer.from('log') };
 const [markerBytes, missingSpanIdBytes] = [Buffer.from(recordScopeMarker), Buffer.from(missingSpanId)];
 
 class LogTranslator {
@@ -63,17 +63,17 @@ class LogTranslator {
   readonly #writer = new WireWriter();
   readonly #fields: LogRecordFields;
   readonly #options: TranslateLogsOptions;
-  readonly #receivedAt = Buffer.alloc(8);
+  readonly #receivedAtBytes = Buffer.alloc(8);
   #recordCount = 0;
   #envelopeCount = 0;
-  #yieldOffset = yieldIntervalBytes;
+  #nextYieldOffset = yieldIntervalBytes;
 
   constructor(logs: Uint8Array, options: TranslateLogsOptions) {
     this.#source = Buffer.from(logs.buffer, logs.byteOffset, logs.length);
     this.#reader = new WireReader(logs);
     this.#fields = new LogRecordFields(this.#source);
     this.#options = options;
-    this.#receivedAt.writeBigUInt64LE(BigInt(Math.round(options.receivedAtMs)) * nsPerMs);
+    this.#receivedAtBytes.writeBigUInt64LE(BigInt(Math.round(options.receivedAtMs)) * nsPerMs);
   }
 
   get request(): Uint8Array {
@@ -105,8 +105,8 @@ class LogTranslator {
         reader.skip(tag);
         if (level > 0 && tag >>> 3 !== legacyScopesField) writer.putRaw(this.#source, fieldStart, reader.offset);
       }
-      if (reader.offset < this.#yieldOffset) continue;
-      this.#yieldOffset = reader.offset + yieldIntervalBytes;
+      if (reader.offset < this.#nextYieldOffset) continue;
+      this.#nextYieldOffset = reader.offset + yieldIntervalBytes;
       yield;
     }
   }
@@ -167,7 +167,8 @@ class LogTranslator {
     if (eventName.length > 0) writer.putBytes(spanTags.nameTag, source, eventName.start, eventName.end);
     if (!severityNumber.isUnset) writer.putScalar(spanTags.kindTag, source, severityNumber.start, severityNumber.end);
     const startTime = time.isUnset ? observedTime : time;
-    if (startTime.isUnset) writer.putScalar(spanTags.startTimeTag, this.#receivedAt, 0, this.#receivedAt.length);
+    if (startTime.isUnset)
+      writer.putScalar(spanTags.startTimeTag, this.#receivedAtBytes, 0, this.#receivedAtBytes.length);
     else writer.putScalar(spanTags.startTimeTag, source, startTime.start, startTime.end);
     if (!observedTime.isUnset) writer.putScalar(spanTags.endTimeTag, source, observedTime.start, observedTime.end);
     const eventStart = writer.open(spanTags.eventsTag);
@@ -182,7 +183,7 @@ class LogTranslator {
     const { time, eventName, eventNameAttribute, attributes, severityText, body, droppedAttributesCount } = fields;
     if (!time.isUnset) writer.putScalar(spanTags.eventTimeTag, source, time.start, time.end);
     const name = eventName.length > 0 ? eventName : eventNameAttribute;
-    const defaultName = fields.isException ? defaultNames.exception : defaultNames.other;
+    const defaultName = fields.isException ? defaultEventNames.exception : defaultEventNames.other;
     if (name.length > 0) writer.putBytes(storedRecordTags.eventName, source, name.start, name.end);
     else writer.putBytes(storedRecordTags.eventName, defaultName, 0, defaultName.length);
     for (let index = 0; index < attributes.length; index += 2)

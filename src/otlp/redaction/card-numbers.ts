@@ -52,7 +52,7 @@ export function maskCardNumbers(text: Uint8Array): { readonly text: Uint8Array; 
   const latin1 = Buffer.from(text.buffer, text.byteOffset, text.length).toString('latin1');
   let maskedText: Uint8Array | null = null;
   let cardCount = 0;
-  let countedEnd = 0;
+  let lastCountedCardEnd = 0;
   for (const { 0: run, index } of latin1.matchAll(digitGroupsPattern)) {
     const runEnd = index + run.length;
     // Other digit groups, such as the expiry date, may precede or follow a card number.
@@ -60,9 +60,9 @@ export function maskCardNumbers(text: Uint8Array): { readonly text: Uint8Array; 
       const cardEnd = findCardEnd(text, cardStart, runEnd);
       if (cardEnd !== null && !isInsideHexId(text, cardStart, cardEnd)) {
         maskedText ??= Uint8Array.from(text);
-        if (cardStart >= countedEnd) {
+        if (cardStart >= lastCountedCardEnd) {
           cardCount += 1;
-          countedEnd = cardEnd;
+          lastCountedCardEnd = cardEnd;
         }
         for (let offset = cardStart; offset < cardEnd; offset += 1)
           if (isDigit(maskedText[offset])) maskedText[offset] = 0x2a;

@@ -39,7 +39,7 @@ const maxSpanNameWords = 3;
 const maxNonAsciiSpanNameBytes = 24;
 /** For `gen_ai.response.finish_reasons`, which has one element per choice. */
 const maxArrayElements = 16;
-const [space, del] = [0x20, 0x7f];
+const [space, asciiDelete] = [0x20, 0x7f];
 
 const labelKeys = new AttributeNames(labelNames);
 const identifierKeys = new AttributeNames(identifierNames);
@@ -162,7 +162,7 @@ export function isAllowedSpanName(name: Uint8Array): boolean {
   if (agentOperations.has(name)) return isAllowedString('label', name);
   let wordCount = 1;
   for (const byte of name) {
-    if (byte < space || (byte > del && name.length > maxNonAsciiSpanNameBytes)) return false;
+    if (byte < space || (byte > asciiDelete && name.length > maxNonAsciiSpanNameBytes)) return false;
     if (byte === space) wordCount += 1;
   }
   // OpenLLMetry names a CrewAI task by its description, followed by `.task`.
@@ -174,7 +174,7 @@ function isPlainName(bytes: Uint8Array, start: number, end: number): boolean {
   if (end - start > maxNameBytes) return false;
   for (let offset = start; offset < end; offset += 1) {
     const byte = bytes[offset] as number;
-    if (byte <= space || byte >= del) return false;
+    if (byte <= space || byte >= asciiDelete) return false;
   }
   return true;
 }

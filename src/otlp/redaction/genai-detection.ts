@@ -36,7 +36,7 @@ const mapTag = makeTag(6, wireTypes.bytes);
 const isGenAiScopeName = (name: string): boolean => genAiScopePattern.test(name);
 
 /** Attributes that identify a GenAI span by their value. Zipkin carries the scope in tags. */
-const valueTests: ReadonlyMap<string, (value: string) => boolean> = new Map([
+const valuePredicates: ReadonlyMap<string, (value: string) => boolean> = new Map([
   ['span.type', (value) => genAiSpanTypes.has(value)],
   ['otel.scope.name', isGenAiScopeName],
   ['otel.library.name', isGenAiScopeName],
@@ -45,7 +45,7 @@ const valueTests: ReadonlyMap<string, (value: string) => boolean> = new Map([
 const genAiNameSet = new AttributeNames(genAiNames);
 const genAiNameExceptions = new AttributeNames(notGenAiNames);
 const ambiguousNameSet = new AttributeNames(ambiguousContentNames);
-const relevantNameSet = new AttributeNames([...genAiNames, ...ambiguousContentNames, ...valueTests.keys()]);
+const relevantNameSet = new AttributeNames([...genAiNames, ...ambiguousContentNames, ...valuePredicates.keys()]);
 const noBytes = new Uint8Array(0);
 const dot = Buffer.from('.');
 
@@ -139,18 +139,19 @@ function classifyEntry(entry: Uint8Array, path: Uint8Array): GenAiVerdict {
   let verdict: GenAiVerdict = verdicts.ordinary;
   let innerPath = path;
   // A set, so that repeating both the key and the value does not take quadratic time.
-  const tests = new Set<(value: string) => boolean>();
+  const predicates = new Set<(value: string) => boolean>();
   for (const key of readFieldValues(entry, keyTag)) {
     const fullName = path.length === 0 ? key : Buffer.concat([path, dot, key]);
     if (isGenAiName(key) || isGenAiName(fullName)) return verdicts.genAi;
     if (ambiguousNameSet.has(key)) verdict = verdicts.hasAmbiguousContent;
-    const test = relevantNameSet.has(key) ? valueTests.get(decodeLatin1(key)) : undefined;
-    if (test !== undefined) tests.add(test);
+    const predicate = relevantNameSet.has(key) ? valuePredicates.get(decodeLatin1(key)) : undefined;
+    if (predicate !== undefined) predicates.add(predicate);
     // Truncated, because every entry of a map copies the path.
     innerPath = fullName.subarray(0, relevantNameSet.maxNameBytes + 1);
   }
-  for (const test of tests)
-    if (values.some((value) => readFieldValues(value, textTag).map(decodeLatin1).some(test))) return verdicts.genAi;
+  for (const predicate of predicates)
+    if (values.some((value) => readFieldValues(value, textTag).map(decodeLatin1).some(predicate)))
+      return verdicts.genAi;
   for (const value of values) verdict = maxVerdict(verdict, classifyValue(value, innerPath));
   return verdict;
 }

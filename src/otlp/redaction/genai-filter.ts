@@ -160,9 +160,9 @@ function compileRules(schema: MessageSchema, isInRecord = false): FieldRules {
  * kept.
  */
 function keepSamplingThreshold(traceState: Uint8Array): Replacement {
-  const entry = decodeLatin1(traceState)
+  const otelMember = decodeLatin1(traceState)
     .split(',')
     .find((member) => member.trimStart().startsWith('ot='));
-  const [threshold] = /(?<=[=;])th:[\da-f]{1,14}(?=[;\s]|$)/.exec(entry ?? '') ?? [];
+  const [threshold] = /(?<=[=;])th:[\da-f]{1,14}(?=[;\s]|$)/.exec(otelMember ?? '') ?? [];
   return threshold === undefined ? null : Buffer.from(`ot=${threshold}`);
 }

@@ -67,12 +67,12 @@ const scopeWords = [
  * Words with other meanings, which count only as the name of an instrumentation. Vector stores record the retrieved
  * documents.
  */
-const instrumentedWords = [
+const ambiguousScopeWords = [
   ...['mcp', 'bedrock', 'sagemaker', 'cohere', 'groq', 'together', 'replicate', 'writer', 'alephalpha', 'voyageai'],
   ...['haystack', 'agno', 'transformers', 'chromadb', 'pinecone', 'qdrant', 'weaviate', 'milvus', 'lancedb', 'marqo'],
 ];
 export const genAiScopePattern = new RegExp(
-  `^ai$|(?:(?<![a-z])(?:${scopeWords.join('|')})|instrumentation[._-](?:${instrumentedWords.join('|')}))(?![a-z])`,
+  `^ai$|(?:(?<![a-z])(?:${scopeWords.join('|')})|instrumentation[._-](?:${ambiguousScopeWords.join('|')}))(?![a-z])`,
   'i',
 );
 

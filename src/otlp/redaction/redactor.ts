@@ -86,7 +86,7 @@ export class Redactor {
   readonly #redactedStatusKeys: readonly Buffer[];
   readonly #hashCache = new Map<string, Uint8Array>();
   readonly #fieldTables = new Map<MessageSchema, readonly (FieldInfo | undefined)[]>();
-  readonly #fields = new SpanFields();
+  readonly #spanFields = new SpanFields();
   /** Whether the current span is a log record. */
   #isInRecord = false;
 
@@ -105,7 +105,7 @@ export class Redactor {
   /** Yields periodically. */
   *redact({ request, walked }: ExportWithSpans): Generator<void, ExportWithSpans, void> {
     const { spanCount, spans } = walked;
-    const resources = new Map<Uint8Array, Uint8Array>();
+    const redactedResources = new Map<Uint8Array, Uint8Array>();
     const scopes: Scope[] = [];
     const genAiFilter = this.#genAiFilter;
     const isGenAiByScope: boolean[] = [];
@@ -116,9 +116,9 @@ export class Redactor {
       const { resourceBytes, scopeBytes } = isRecord ? withoutRecordMarker(walkedScope) : walkedScope;
       // All scopes of a resource share the same bytes object, so each resource is redacted once.
       const resource =
-        resources.get(resourceBytes) ??
+        redactedResources.get(resourceBytes) ??
         this.#redactBuffer(resourceSpans, genAiFilter?.filterResource(resourceBytes) ?? resourceBytes);
-      resources.set(resourceBytes, resource);
+      redactedResources.set(resourceBytes, resource);
       const isGenAi = genAiFilter !== null && (isRecord || isGenAiScope(scopeBytes));
       isGenAiByScope.push(isGenAi);
       let scope = this.#redactBuffer(scopeSpans, genAiFilter?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
@@ -166,8 +166,8 @@ export class Redactor {
 
   /** Removes or hashes a status message that is a copy of a redacted attribute. Returns null if there is no copy. */
   #redactCopiedStatus(bytes: Uint8Array, start: number, end: number): Uint8Array | null {
-    this.#fields.read(bytes, start, end);
-    if (this.#fields.statusCode !== statusCode.error) return null;
+    this.#spanFields.read(bytes, start, end);
+    if (this.#spanFields.statusCode !== statusCode.error) return null;
     const span = bytes.subarray(start, end);
     const [status = noBytes] = readFieldValues(span, statusTag);
     const [message = noBytes] = readFieldValues(status, statusMessageTag);
@@ -214,9 +214,9 @@ export class Redactor {
         relocatedSpans.traceIdOffset[row] = (spans.traceIdOffset[row] as number) - start + offset;
         relocatedSpans.spanIdOffset[row] = (spans.spanIdOffset[row] as number) - start + offset;
       } else {
-        this.#fields.read(packedSpans, offset, end);
-        relocatedSpans.traceIdOffset[row] = this.#fields.traceIdOffset;
-        relocatedSpans.spanIdOffset[row] = this.#fields.spanIdOffset;
+        this.#spanFields.read(packedSpans, offset, end);
+        relocatedSpans.traceIdOffset[row] = this.#spanFields.traceIdOffset;
+        relocatedSpans.spanIdOffset[row] = this.#spanFields.spanIdOffset;
       }
       offset = end;
     }

@@ -20,7 +20,7 @@ export interface AuditFileOptions {
 /** Records are batched for this long or up to this size, to reduce the number of writes. */
 const batchDelayMs = 100;
 const maxBatchBytes = 64 * KiB;
-const retryMs = 1_000;
+const retryDelayMs = 1_000;
 const closeTimeoutMs = 1_000;
 
 export class AuditFile implements Pick<Logger, 'info'> {
@@ -79,14 +79,14 @@ export class AuditFile implements Pick<Logger, 'info'> {
     this.#isClosing = true;
     this.#sleeper.wake();
     const { promise: timeout, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#options.clock.after(closeTimeoutMs, resolve);
+    const cancelTimer = this.#options.clock.after(closeTimeoutMs, resolve);
     await Promise.race([timeout, this.#flushing]);
-    cancel();
+    cancelTimer();
   }
 
   async #flush(): Promise<void> {
     while (this.#buffer.length > 0) {
-      if (!this.#isClosing) await this.#sleeper.sleep(this.isFailing ? retryMs : batchDelayMs);
+      if (!this.#isClosing) await this.#sleeper.sleep(this.isFailing ? retryDelayMs : batchDelayMs);
       await this.#write();
       if (this.#isClosing && this.isFailing) break;
     }

@@ -76,7 +76,7 @@ export class CertificateFiles {
   }
 
   /** When the certificate of this node expires, in ms since the Unix epoch. */
-  get expiresMs(): number {
+  get expiresAtMs(): number {
     return new X509Certificate(this.#files.cert).validToDate.getTime();
   }
 
@@ -128,7 +128,7 @@ export class CertificateFiles {
     const { clock } = this.#options;
     const context = createContext(files, this.#options);
     const isExpired = new X509Certificate(files.cert).validToDate.getTime() < clock.nowMs();
-    if (isExpired && this.expiresMs > clock.nowMs()) throw new Error('tls.crt has expired');
+    if (isExpired && this.expiresAtMs > clock.nowMs()) throw new Error('tls.crt has expired');
     for (const server of this.#servers) server.setSecureContext(toTlsOptions(files, this.#options));
     this.#files = files;
     this.#context = context;
@@ -152,7 +152,7 @@ export class CertificateFiles {
 
   #warnOfExpiry(): void {
     const { flag, clock, logger, directory } = this.#options;
-    const { expiresMs } = this;
+    const { expiresAtMs: expiresMs } = this;
     if (this.#hasWarnedOfExpiry || expiresMs - clock.nowMs() > expiryWarningMs) return;
     this.#hasWarnedOfExpiry = true;
     const expiryPhrase = `${expiresMs < clock.nowMs() ? 'expired' : 'expires'} at ${new Date(expiresMs).toISOString()}`;

@@ -8,12 +8,12 @@ export const realClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),
   after(delayMs, callback) {
-    const dueMs = performance.now() + delayMs;
+    const deadlineMs = performance.now() + delayMs;
     let timer: NodeJS.Timeout;
     // The event loop counts whole milliseconds from a cached time. Without the extra millisecond, nearly every timer
     // would fire early and wake the process twice. If it still fires early, after a long turn, wait for the remainder.
     const wake = (): void => {
-      const remainingMs = dueMs - performance.now();
+      const remainingMs = deadlineMs - performance.now();
       if (remainingMs > 0) arm(remainingMs);
       else callback();
     };

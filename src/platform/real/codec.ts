@@ -82,9 +82,9 @@ const getInternals = (stream: NodeJS.EventEmitter, onError: () => void): StreamI
  * which costs 30% of its time and triggers full garbage collections. The output is identical.
  */
 class FrameCompressor {
-  readonly #internals = getInternals(createZstdCompress({ params }), () => (this.#failed = true));
+  readonly #internals = getInternals(createZstdCompress({ params }), () => (this.#hasFailed = true));
   readonly #output = Buffer.allocUnsafeSlow(compressBound(maxSharedInputBytes));
-  #failed = false;
+  #hasFailed = false;
 
   /** Returns null if this version of Node.js has different internals. */
   static create(): FrameCompressor | null {
@@ -103,13 +103,13 @@ class FrameCompressor {
 
   /** Returns undefined if the frame was not produced in a single write, which permanently disables this compressor. */
   compress(raw: Uint8Array): Uint8Array | undefined {
-    if (this.#failed) return undefined;
+    if (this.#hasFailed) return undefined;
     const { _handle: handle, _writeState: state } = this.#internals;
     const output = this.#output;
     handle.writeSync(constants.ZSTD_e_end, raw, 0, raw.length, output, 0, output.length);
-    const [unusedOutput = 0, unreadInput = 0] = state;
-    this.#failed ||= unreadInput > 0 || unusedOutput === 0 || unusedOutput === output.length;
-    return this.#failed ? undefined : new Uint8Array(output.subarray(0, output.length - unusedOutput));
+    const [unusedOutputBytes = 0, unreadInputBytes = 0] = state;
+    this.#hasFailed ||= unreadInputBytes > 0 || unusedOutputBytes === 0 || unusedOutputBytes === output.length;
+    return this.#hasFailed ? undefined : new Uint8Array(output.subarray(0, output.length - unusedOutputBytes));
   }
 }
 
@@ -124,8 +124,8 @@ const stateUnset = 0xffff_ffff;
  * discarded after any unexpected result, because it may be in the middle of a frame.
  */
 class FrameDecompressor {
-  readonly #internals = getInternals(createZstdDecompress(), () => (this.#failed = true));
-  #failed = false;
+  readonly #internals = getInternals(createZstdDecompress(), () => (this.#hasFailed = true));
+  #hasFailed = false;
 
   /** Returns null if this version of Node.js has different internals. */
   static create(): FrameDecompressor | null {
@@ -142,7 +142,7 @@ class FrameDecompressor {
 
   /** Returns undefined unless `frame` is a single complete frame of exactly `rawBytes` uncompressed bytes. */
   decompress(frame: Uint8Array, rawBytes: number, scratch?: Uint8Array): Uint8Array | undefined {
-    if (this.#failed) return undefined;
+    if (this.#hasFailed) return undefined;
     const { _handle: handle, _writeState: state } = this.#internals;
     // Provide one spare byte, because a full output buffer would not reveal whether the frame has ended.
     const canUseScratch = scratch !== undefined && scratch.length > rawBytes;
@@ -152,9 +152,9 @@ class FrameDecompressor {
     // If zstd rejects the frame, it leaves the state untouched and reports the error asynchronously.
     state.fill(stateUnset);
     handle.writeSync(constants.ZSTD_e_end, frame, 0, frame.length, output, 0, output.length);
-    const [unusedOutput, unreadInput] = state;
-    this.#failed ||= unusedOutput !== 1 || unreadInput !== 0;
-    return this.#failed ? undefined : output.subarray(0, rawBytes);
+    const [unusedOutputBytes, unreadInputBytes] = state;
+    this.#hasFailed ||= unusedOutputBytes !== 1 || unreadInputBytes !== 0;
+    return this.#hasFailed ? undefined : output.subarray(0, rawBytes);
   }
 }
 

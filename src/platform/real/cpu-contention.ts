@@ -21,14 +21,14 @@ export function createContentionDetector(
   clock: Pick<Clock, 'monotonicMs'>,
   readWaitMs: () => number = readRunQueueMs,
 ): () => boolean {
-  let sample = { atMs: clock.monotonicMs(), waitMs: readWaitMs() };
+  let lastSample = { atMs: clock.monotonicMs(), waitMs: readWaitMs() };
   let isContended = false;
   return () => {
     const atMs = clock.monotonicMs();
-    if (atMs - sample.atMs < sampleIntervalMs) return isContended;
+    if (atMs - lastSample.atMs < sampleIntervalMs) return isContended;
     const waitMs = readWaitMs();
-    isContended = waitMs - sample.waitMs > maxWaitFraction * (atMs - sample.atMs);
-    sample = { atMs, waitMs };
+    isContended = waitMs - lastSample.waitMs > maxWaitFraction * (atMs - lastSample.atMs);
+    lastSample = { atMs, waitMs };
     return isContended;
   };
 }

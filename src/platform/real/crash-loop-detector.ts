@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { checkLevelFiles, type LevelFileProblem } from './level-files.ts';
 
 /** Startup verifies the files after this many crashes within `crashWindowMs`. */
-const maxCrashes = 3;
+const crashLoopThreshold = 3;
 const crashWindowMs = 600_000;
 
 export class CrashLoopDetector {
@@ -37,12 +37,14 @@ export class CrashLoopDetector {
 
   /** Whether all tables should be verified. */
   get isCrashLoop(): boolean {
-    return this.recentCrashCount >= maxCrashes;
+    return this.recentCrashCount >= crashLoopThreshold;
   }
 
-  /** Returns the checksum failures in the tables of `store`. Corruption in other files does not crash LevelDB. */
-  async findCorruptTables(store: 'log' | 'log-packs' | 'index' | 'log-own' | 'index-own'): Promise<LevelFileProblem[]> {
-    const problems = await checkLevelFiles(join(this.#dataDir, store));
+  /** Returns the checksum failures in the tables of `storeName`. Corruption in other files does not crash LevelDB. */
+  async findCorruptTables(
+    storeName: 'log' | 'log-packs' | 'index' | 'log-own' | 'index-own',
+  ): Promise<LevelFileProblem[]> {
+    const problems = await checkLevelFiles(join(this.#dataDir, storeName));
     return problems.filter(({ file }) => /\.(ldb|sst)$/.test(file));
   }
 

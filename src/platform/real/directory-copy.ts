@@ -81,8 +81,8 @@ async function createCopyDirectory(dataDir: string): Promise<string> {
   return path;
 }
 
-async function copyUnderLock(dataDir: string, path: string): Promise<void> {
-  const lockStorePath = join(path, 'lock');
+async function copyUnderLock(dataDir: string, copyPath: string): Promise<void> {
+  const lockStorePath = join(copyPath, 'lock');
   await mkdir(lockStorePath);
   const isLinked = await link(join(dataDir, 'log', 'LOCK'), join(lockStorePath, 'LOCK')).then(
     () => true,
@@ -91,8 +91,8 @@ async function copyUnderLock(dataDir: string, path: string): Promise<void> {
   // LevelDB locks the inode, so locking the hard link also locks the original.
   const lock = isLinked ? await openLevel(lockStorePath, { ...lockStoreOptions, dataDir }) : null;
   try {
-    for (const store of storeNames) await copyStore(join(dataDir, store), join(path, store));
-    await copyFile(join(dataDir, 'hard-state'), join(path, 'hard-state')).catch(ignoreNotFound);
+    for (const storeName of storeNames) await copyStore(join(dataDir, storeName), join(copyPath, storeName));
+    await copyFile(join(dataDir, 'hard-state'), join(copyPath, 'hard-state')).catch(ignoreNotFound);
   } finally {
     await lock?.close();
   }

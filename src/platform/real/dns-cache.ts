@@ -11,7 +11,7 @@ type Resolver = (name: string) => Promise<LookupAddress[]>;
 
 export class DnsCache {
   readonly #resolve: Resolver;
-  readonly #pending = new Map<string, Promise<LookupAddress[]>>();
+  readonly #pendingQueries = new Map<string, Promise<LookupAddress[]>>();
   readonly #cache = new Map<string, LookupAddress[]>();
 
   constructor(resolve: Resolver = (name) => lookupName(name, { all: true })) {
@@ -33,7 +33,7 @@ export class DnsCache {
   }
 
   #getAddresses(name: string, timeoutMs: number): Promise<LookupAddress[]> {
-    const pending = this.#pending.get(name) ?? this.#query(name);
+    const pending = this.#pendingQueries.get(name) ?? this.#query(name);
     const cached = this.#cache.get(name);
     if (cached === undefined) return pending;
     return Promise.race([pending.catch(() => cached), delay(timeoutMs, cached, { ref: false })]);
@@ -45,8 +45,8 @@ export class DnsCache {
         this.#cache.set(name, addresses);
         return addresses;
       })
-      .finally(() => this.#pending.delete(name));
-    this.#pending.set(name, pending);
+      .finally(() => this.#pendingQueries.delete(name));
+    this.#pendingQueries.set(name, pending);
     return pending;
   }
 }

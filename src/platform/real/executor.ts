@@ -14,7 +14,7 @@ interface Task {
 
 class RealExecutor implements Executor {
   #tasks: Task[] = [];
-  #scheduled = false;
+  #isScheduled = false;
 
   nextTurn(): Promise<void> {
     return new Promise((resolve) => setImmediate(resolve));
@@ -43,13 +43,13 @@ class RealExecutor implements Executor {
   }
 
   #schedule(): void {
-    if (this.#scheduled) return;
-    this.#scheduled = true;
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
     setImmediate(() => this.#runSlice());
   }
 
   #runSlice(): void {
-    this.#scheduled = false;
+    this.#isScheduled = false;
     const startMs = performance.now();
     // A job that finishes early leaves the rest of the slice to the next one. An unfinished job is requeued.
     for (let task = this.#tasks.shift(); task !== undefined; task = this.#tasks.shift()) {

@@ -22,12 +22,14 @@ export interface LevelOptions {
 }
 
 /** The number of bytes that an iterator fetches per trip to the thread pool. */
-const iteratorBytes = 256 * KiB;
+const iteratorFetchBytes = 256 * KiB;
 /** Every flush or compaction follows a batch, so counting batches bounds how much LevelDB logs between checks. */
 const batchesPerInfoLogCheck = 256;
 
 /** The `level` typings omit `compactRange`, because the browser implementation lacks it. */
-type Store = Level<Uint8Array, Uint8Array> & { compactRange(start: Uint8Array, end: Uint8Array): Promise<void> };
+type CompactableLevel = Level<Uint8Array, Uint8Array> & {
+  compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
+};
 
 export async function openLevel(path: string, options: LevelOptions): Promise<KeyValueStore> {
   // Check before constructing `Level`, which opens the store automatically in the next turn.
@@ -37,7 +39,7 @@ export async function openLevel(path: string, options: LevelOptions): Promise<Ke
     valueEncoding: 'view',
     compression: options.compression,
     writeBufferSize: options.writeBufferBytes,
-  }) as Store;
+  }) as CompactableLevel;
   try {
     await store.open();
   } catch (error) {
@@ -65,13 +67,13 @@ async function assertValidCurrentFile(path: string, dataDir: string): Promise<vo
 }
 
 class LevelKeyValueStore implements KeyValueStore {
-  readonly #store: Store;
+  readonly #store: CompactableLevel;
   readonly #dataDir: string;
   readonly #readTracker = new InFlightReadTracker();
   #failure: DiskError | null = null;
   #batchCount = 0;
 
-  constructor(store: Store, dataDir: string) {
+  constructor(store: CompactableLevel, dataDir: string) {
     this.#store = store;
     this.#dataDir = dataDir;
   }
@@ -170,7 +172,7 @@ function toIteratorOptions(range: KeyValueRange) {
     lt: range.lt,
     reverse: range.reverse ?? false,
     limit: range.limit ?? -1,
-    highWaterMarkBytes: iteratorBytes,
+    highWaterMarkBytes: iteratorFetchBytes,
   };
 }
 
@@ -196,7 +198,7 @@ const createGeneration = (): ReadGeneration => ({ readCount: 0, onDrained: () =>
  */
 class InFlightReadTracker {
   #current = createGeneration();
-  #earlierGenerations = Promise.resolve();
+  #earlierReadsDrained = Promise.resolve();
 
   async run<T>(read: () => Promise<T>): Promise<T> {
     const generation = this.#current;
@@ -215,8 +217,8 @@ class InFlightReadTracker {
     if (generation.readCount > 0) {
       this.#current = createGeneration();
       const drained = new Promise<void>((resolve) => (generation.onDrained = resolve));
-      this.#earlierGenerations = this.#earlierGenerations.then(() => drained);
+      this.#earlierReadsDrained = this.#earlierReadsDrained.then(() => drained);
     }
-    await this.#earlierGenerations;
+    await this.#earlierReadsDrained;
   }
 }

@@ -74,7 +74,7 @@ async function checkFile(
   progress: CheckProgress,
 ): Promise<string[]> {
   if (file === 'CURRENT') return checkCurrent(path, files);
-  const check = /\.(ldb|sst)$/.test(file) ? checkTable : /\.log$|^MANIFEST-/.test(file) ? checkLog : null;
+  const check = /\.(ldb|sst)$/.test(file) ? checkTable : /\.log$|^MANIFEST-/.test(file) ? checkRecordFile : null;
   if (check === null) return [];
   const handle = await open(path, 'r');
   try {
@@ -94,14 +94,14 @@ async function checkCurrent(path: string, files: ReadonlySet<string>): Promise<s
  * Checks a write-ahead log or MANIFEST, which consists of checksummed records in 32 KiB blocks. A truncated tail is
  * normal after a crash.
  */
-async function checkLog(handle: FileHandle, { read: onRead }: CheckProgress): Promise<string[]> {
+async function checkRecordFile(handle: FileHandle, { read: onRead }: CheckProgress): Promise<string[]> {
   const { size } = await handle.stat();
   const problems: string[] = [];
   for (let chunkOffset = 0; chunkOffset < size; chunkOffset += readChunkBytes) {
     const bytes = await readAt(handle, chunkOffset, Math.min(readChunkBytes, size - chunkOffset));
     for (let blockOffset = 0; blockOffset < bytes.length; blockOffset += logBlockSizeBytes) {
       const block = bytes.subarray(blockOffset, blockOffset + logBlockSizeBytes);
-      const problem = checkLogBlock(block, chunkOffset + blockOffset);
+      const problem = checkRecordBlock(block, chunkOffset + blockOffset);
       if (problem !== null) problems.push(problem);
     }
     onRead?.(bytes.length);
@@ -110,7 +110,7 @@ async function checkLog(handle: FileHandle, { read: onRead }: CheckProgress): Pr
 }
 
 /** Returns the block's first problem, or null. LevelDB also skips the rest of a corrupt block. */
-function checkLogBlock(block: Buffer, offset: number): string | null {
+function checkRecordBlock(block: Buffer, offset: number): string | null {
   for (let position = 0; position + logHeaderSizeBytes <= block.length;) {
     const length = block.readUInt16LE(position + 4);
     const end = position + logHeaderSizeBytes + length;
@@ -141,8 +141,8 @@ async function checkTable(handle: FileHandle, { read: onRead }: CheckProgress): 
   if (size < footerSizeBytes) return ['file is too short to contain a footer'];
   const footer = await readAt(handle, size - footerSizeBytes, footerSizeBytes);
   if (!footer.subarray(footerSizeBytes - tableMagic.length).equals(tableMagic)) return ['invalid footer'];
-  const metaIndex = parseHandle(footer, 0);
-  const index = metaIndex && parseHandle(footer, metaIndex.end);
+  const metaIndex = parseBlockHandle(footer, 0);
+  const index = metaIndex && parseBlockHandle(footer, metaIndex.end);
   if (metaIndex === null || index === null) return ['invalid footer'];
   const problems: string[] = [];
   /** Reads a block with its trailer. If it is corrupt, records the problem and returns null. */
@@ -188,7 +188,7 @@ function parseIndexBlock(block: Buffer): BlockHandle[] | null {
     const [, keyBytes = 0, valueBytes = 0] = lengths.values;
     const valueOffset = lengths.end + keyBytes;
     position = valueOffset + valueBytes;
-    const handle = parseHandle(block.subarray(0, position), valueOffset);
+    const handle = parseBlockHandle(block.subarray(0, position), valueOffset);
     if (handle === null) return null;
     handles.push(handle);
   }
@@ -196,7 +196,7 @@ function parseIndexBlock(block: Buffer): BlockHandle[] | null {
 }
 
 /** Returns the block handle at `position` and the position after it, or null if it is malformed. */
-function parseHandle(bytes: Buffer, position: number): (BlockHandle & { readonly end: number }) | null {
+function parseBlockHandle(bytes: Buffer, position: number): (BlockHandle & { readonly end: number }) | null {
   const varints = readVarints(bytes, position, 2);
   const [offset = 0, size = 0] = varints?.values ?? [];
   return varints && { offset, size, end: varints.end };

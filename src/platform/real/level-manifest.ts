@@ -15,7 +15,7 @@ const fragmentTypes = { full: 1, first: 2, middle: 3, last: 4 };
 const deletedFileTag = 6;
 const newFileTag = 7;
 /** The fields that follow each tag of a version edit: `n` is a varint, and `s` is a length-prefixed string. */
-const editFields: Readonly<Record<number, string>> = {
+const fieldTypesByTag: Readonly<Record<number, string>> = {
   1: 's',
   2: 'n',
   3: 'n',
@@ -36,11 +36,11 @@ export function parseLiveTables(manifest: Buffer): ReadonlySet<number> | null {
 }
 
 /** Reassembles the records. Like LevelDB, it ignores a last record that a crash cut short. */
-function splitRecords(log: Buffer): Buffer[] | null {
+function splitRecords(manifest: Buffer): Buffer[] | null {
   const records: Buffer[] = [];
   let fragments: Buffer[] = [];
-  for (let blockOffset = 0; blockOffset < log.length; blockOffset += logBlockSizeBytes) {
-    const block = log.subarray(blockOffset, blockOffset + logBlockSizeBytes);
+  for (let blockOffset = 0; blockOffset < manifest.length; blockOffset += logBlockSizeBytes) {
+    const block = manifest.subarray(blockOffset, blockOffset + logBlockSizeBytes);
     for (let offset = 0; offset + logHeaderSizeBytes <= block.length;) {
       const end = offset + logHeaderSizeBytes + block.readUInt16LE(offset + 4);
       if (end > block.length) return block.length < logBlockSizeBytes ? records : null;
@@ -71,7 +71,7 @@ function applyEdit(edit: Buffer, liveTables: Set<number>): boolean {
   };
   while (offset < edit.length) {
     const tag = readVarint();
-    const fields = editFields[tag];
+    const fields = fieldTypesByTag[tag];
     if (fields === undefined) return false;
     const [, tableNumber = 0] = Array.from(fields, (field) => {
       const value = readVarint();

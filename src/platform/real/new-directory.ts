@@ -15,23 +15,23 @@ export const lostAndFound = 'lost+found';
 /** Rejects with a `DiskError`, without changing anything, if the directory is not empty. */
 export async function withNewDirectory<Result>(
   dataDir: string,
-  work: (path: string) => Promise<Result>,
+  work: (stagingPath: string) => Promise<Result>,
 ): Promise<Result> {
-  const path = join(dataDir, `new${trashSuffix}`);
+  const stagingPath = join(dataDir, `new${trashSuffix}`);
   await withDiskErrors(dataDir, async () => {
     await mkdir(dataDir, { recursive: true });
     const existing = (await readdir(dataDir)).find((name) => name !== lostAndFound && !name.endsWith(trashSuffix));
     if (existing !== undefined)
       throw new DiskError('io', `${dataDir} is not empty (it contains ${existing}): set --data to an empty directory`);
-    await rm(path, { recursive: true, force: true });
-    await mkdir(path);
+    await rm(stagingPath, { recursive: true, force: true });
+    await mkdir(stagingPath);
   });
   try {
-    const result = await work(path);
-    for (const name of await readdir(path)) await rename(join(path, name), join(dataDir, name));
+    const result = await work(stagingPath);
+    for (const name of await readdir(stagingPath)) await rename(join(stagingPath, name), join(dataDir, name));
     await syncDirectory(dataDir);
     return result;
   } finally {
-    await rm(path, { recursive: true, force: true });
+    await rm(stagingPath, { recursive: true, force: true });
   }
 }

@@ -62,14 +62,14 @@ export class RealPipeNetwork implements PipeNetwork {
       const { host, port } = address;
       const lookup = this.#dnsCache.createLookup(options.timeoutMs / 2);
       const socket = connect({ host, port, noDelay: true, lookup });
-      let isResolved = isIpLiteral(host);
-      socket.once('lookup', (error) => (isResolved = error === null));
+      let isNameResolved = isIpLiteral(host);
+      socket.once('lookup', (error) => (isNameResolved = error === null));
       const timer = setTimeout(() => {
         socket.destroy(new Error(`connection to ${host}:${port} timed out after ${options.timeoutMs} ms`));
       }, options.timeoutMs);
       socket.once('error', (error) => {
         clearTimeout(timer);
-        reject(isResolved ? flattenError(error) : new Error(`${unresolvedNameMessage} ${host}`, { cause: error }));
+        reject(isNameResolved ? flattenError(error) : new Error(`${unresolvedNameMessage} ${host}`, { cause: error }));
       });
       socket.once('connect', () => {
         clearTimeout(timer);
@@ -120,10 +120,10 @@ async function listenOnAll(
   const outcomes = await Promise.allSettled(hosts.map((host) => listenOn({ ...address, host }, onSocket)));
   const listeners = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
   const close = async (): Promise<void> => void (await Promise.all(listeners.map((listener) => listener.close())));
-  const failed = outcomes.find((outcome) => outcome.status === 'rejected');
-  if (failed === undefined) return { address, close };
+  const rejection = outcomes.find((outcome) => outcome.status === 'rejected');
+  if (rejection === undefined) return { address, close };
   await close();
-  throw failed.reason;
+  throw rejection.reason;
 }
 
 /** Returns all addresses of this machine except link-local ones. */

@@ -14,7 +14,7 @@ import type { SlotFile, SlotLayout } from '../slot-file.ts';
 import { ignoreNotFound, toDiskError, withDiskErrors } from './system-error.ts';
 
 /** Opens an existing file for reading and synchronous writing. */
-const syncedFlags = constants.O_RDWR | constants.O_DSYNC;
+const syncOpenFlags = constants.O_RDWR | constants.O_DSYNC;
 
 export function openRealSlotFile(path: string, layout: SlotLayout): Promise<SlotFile> {
   return withDiskErrors(path, async () => {
@@ -33,7 +33,7 @@ export function openRealSlotFile(path: string, layout: SlotLayout): Promise<Slot
 }
 
 async function openOrCreate(path: string, layout: SlotLayout): Promise<FileHandle> {
-  const existing = await open(path, syncedFlags).catch(ignoreNotFound);
+  const existing = await open(path, syncOpenFlags).catch(ignoreNotFound);
   if (existing !== undefined) return existing;
   // Write actual zeros instead of a sparse file, so that later writes cannot fail on a full disk. Rename after syncing.
   const temporaryPath = `${path}.new`;
@@ -47,7 +47,7 @@ async function openOrCreate(path: string, layout: SlotLayout): Promise<FileHandl
   }
   await rename(temporaryPath, path);
   await syncDirectory(dirname(path));
-  return open(path, syncedFlags);
+  return open(path, syncOpenFlags);
 }
 
 /** Makes creations, renames and removals in `path` durable. */
@@ -65,7 +65,7 @@ class RealSlotFile implements SlotFile {
   readonly slotCount: number;
   readonly #path: string;
   readonly #handle: FileHandle;
-  #writing = false;
+  #isWriting = false;
   #failure: DiskError | null = null;
 
   constructor(path: string, handle: FileHandle, layout: SlotLayout) {
@@ -96,9 +96,9 @@ class RealSlotFile implements SlotFile {
         `write of ${bytes.length} bytes at slot ${firstSlot} must cover whole slots within the file`,
       );
     }
-    if (this.#writing) throw new Error('a slot file write is already in progress');
+    if (this.#isWriting) throw new Error('a slot file write is already in progress');
     if (this.#failure !== null) throw this.#failure;
-    this.#writing = true;
+    this.#isWriting = true;
     try {
       for (let offset = 0; offset < bytes.length;) {
         const position = firstSlot * this.slotBytes + offset;
@@ -109,7 +109,7 @@ class RealSlotFile implements SlotFile {
       this.#failure = toDiskError(error, this.#path);
       throw this.#failure;
     } finally {
-      this.#writing = false;
+      this.#isWriting = false;
     }
   }
 

@@ -75,12 +75,13 @@ function findRootCause(error: unknown): { code: string; message: string } {
     if ('code' in cause && typeof cause.code === 'string') code = cause.code;
   }
   if (code === 'LEVEL_IO_ERROR') {
-    for (const [description, errno] of levelErrors) if (message.includes(description)) return { code: errno, message };
+    for (const [description, errno] of errnosByDescription)
+      if (message.includes(description)) return { code: errno, message };
   }
   return { code, message };
 }
 
-const levelErrors: readonly (readonly [description: string, errno: string])[] = [
+const errnosByDescription: readonly (readonly [description: string, errno: string])[] = [
   ['No space left on device', 'ENOSPC'],
   ['Disk quota exceeded', 'EDQUOT'],
   ['Permission denied', 'EACCES'],

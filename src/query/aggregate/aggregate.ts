@@ -132,7 +132,7 @@ export async function addRollups(
   let areRollupsSufficient = true;
   /** `window` is null for rollups that were built from scanned spans, all of which count. */
   const addBatch = function* (rollups: Rollups, window: RollupWindow | null): Generator<void, boolean, void> {
-    const isCounted = (minute: number): boolean => window === null || coverage.isWhole(minute);
+    const isCounted = (minute: number): boolean => window === null || coverage.isFullyCovered(minute);
     const { labels, rows } = rollups;
     const filter = pruner && new RollupFilter(pruner, rollups);
     yield* aggregator.beginRollups?.({ labels, rows }, isCounted) ?? [];
@@ -174,7 +174,11 @@ export async function addRollups(
   );
   if (!areRollupsSufficient) return null;
   if (sourcesWithUnlabeled.size > 0) {
-    const scan = new SpanScan(view, { kind: 'and', operands: [condition, longServiceCondition] }, coverage.wholeRange);
+    const scan = new SpanScan(
+      view,
+      { kind: 'and', operands: [condition, longServiceCondition] },
+      coverage.fullyCoveredRange,
+    );
     const { blocks, estimatedSpanCount } = await scan.plan(
       windows.filter((window) => sourcesWithUnlabeled.has(getRollupSource(window))),
     );
@@ -225,7 +229,7 @@ function countResentInRollups(
   return countResent(windows, async (source, index) => {
     const rollups = await readBlockRollups(view, { source, index }, summarizer);
     if (rollups === null) return 0;
-    const wholeCount = await view.executor.run(countMatches(rollups, (minute) => coverage.isWhole(minute)));
+    const wholeCount = await view.executor.run(countMatches(rollups, (minute) => coverage.isFullyCovered(minute)));
     const maxEdgeCount = await view.executor.run(countMatches(rollups, (minute) => coverage.isEdge(minute)));
     if (maxEdgeCount === 0) return wholeCount;
     edgeCounters ??= coverage.edges.map((edge) => createBlockSpanCounter(new SpanScan(view, condition, edge)));
@@ -246,7 +250,7 @@ async function scanAll<Result extends object>(
   const groups = groupBlocks(candidates.toSorted((a, b) => Number(b.boundNs - a.boundNs)));
   const distinctScan = new DistinctScan(scan, aggregator);
   const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
-  let nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
+  let nextProgressAtMs = clock.monotonicMs() + limits.searchWorkMs;
   let scannedGroupCount = 0;
   const buildPartialResult = (): Aggregated<Result> => {
     const nextBlock = groups[scannedGroupCount]?.[0];
@@ -259,9 +263,9 @@ async function scanAll<Result extends object>(
   while (scannedGroupCount < groups.length && (scannedGroupCount === 0 || clock.monotonicMs() < deadlineMs)) {
     await distinctScan.visit(groups[scannedGroupCount] ?? []);
     scannedGroupCount += 1;
-    if (scannedGroupCount === groups.length || clock.monotonicMs() < nextProgressMs) continue;
+    if (scannedGroupCount === groups.length || clock.monotonicMs() < nextProgressAtMs) continue;
     onProgress?.(buildPartialResult());
-    nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
+    nextProgressAtMs = clock.monotonicMs() + limits.searchWorkMs;
   }
   // The deduplicator has dropped the resent spans, unless it overflowed or their first copy may be in another cell,
   // which `block === original` indicates.

@@ -180,7 +180,7 @@ export interface AttributeInfo {
 
 /** Collects attribute names and the types of their values. */
 class AttributeNameCollector {
-  readonly #types = new Map<string, number>();
+  readonly #typesByName = new Map<string, number>();
   /** Whether some names may be missing. */
   hasMore = false;
 
@@ -189,26 +189,26 @@ class AttributeNameCollector {
     { names, blocks, isComplete }: Pick<WindowSummary, 'names' | 'blocks' | 'isComplete'>,
     time: TimeRangeNs,
   ): Generator<void, void, void> {
-    const flags = new Map<number, number>();
+    const flagsByNameId = new Map<number, number>();
     for (const block of blocks) {
       yield;
       if (getStartUpperBound(block, time) === null) continue;
       for (const [index, nameId] of block.names.entries())
-        flags.set(nameId, (flags.get(nameId) ?? 0) | (block.nameFlags[index] as number));
+        flagsByNameId.set(nameId, (flagsByNameId.get(nameId) ?? 0) | (block.nameFlags[index] as number));
       if (isComplete && block.hasMoreNames) this.hasMore = true;
     }
-    for (const [nameId, types] of flags) this.add(names[nameId] as string, types & ~highCardinalityFlag);
+    for (const [nameId, types] of flagsByNameId) this.add(names[nameId] as string, types & ~highCardinalityFlag);
   }
 
   /** `types` is a bitmask of `valueTypes`. */
   add(name: string, types: number): void {
-    const existing = this.#types.get(name);
-    if (existing === undefined && this.#types.size >= limits.statisticsSeriesMax) this.hasMore = true;
-    else this.#types.set(name, (existing ?? 0) | types);
+    const existing = this.#typesByName.get(name);
+    if (existing === undefined && this.#typesByName.size >= limits.statisticsSeriesMax) this.hasMore = true;
+    else this.#typesByName.set(name, (existing ?? 0) | types);
   }
 
   get attributes(): AttributeInfo[] {
-    return [...this.#types].map(([name, types]) => ({ name, types: toTypeNames(types) })).toSorted(byName);
+    return [...this.#typesByName].map(([name, types]) => ({ name, types: toTypeNames(types) })).toSorted(byName);
   }
 }
 

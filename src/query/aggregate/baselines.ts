@@ -152,7 +152,7 @@ const selectBusiest = (operations: readonly OperationBaseline[]): OperationBasel
     .slice(0, maxListedOperations);
 
 /** With fewer calls than this, the slowest 5% would be less than one call. */
-const minCalls = 20;
+const minCallsForThreshold = 20;
 const slowQuantile = 0.95;
 
 /**
@@ -178,7 +178,12 @@ export function buildSlowCallCondition(operations: readonly OperationBaseline[])
     const [{ service, name, kind }] = baselines as [OperationBaseline, ...OperationBaseline[]];
     const durations = mergeDurations(baselines.map(({ fineDurations }) => fineDurations));
     const thresholdNs = computeQuantileNs(durations, slowQuantile);
-    if (thresholdNs === null || sumCounts(durations.counts) < minCalls || durations.longestNs <= thresholdNs) continue;
+    if (
+      thresholdNs === null ||
+      sumCounts(durations.counts) < minCallsForThreshold ||
+      durations.longestNs <= thresholdNs
+    )
+      continue;
     const condition: SpanCondition = {
       kind: 'and',
       operands: [

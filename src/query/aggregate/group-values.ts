@@ -58,10 +58,10 @@ class FieldValueReader implements GroupValueReader {
   }
 
   read(scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanGroupValues {
-    const series = this.#rollups.getSeriesIndex(scope, bytes, fields);
-    const labels = this.#rollups.labels[series] ?? null;
+    const seriesIndex = this.#rollups.getSeriesIndex(scope, bytes, fields);
+    const labels = this.#rollups.labels[seriesIndex] ?? null;
     const value = labels === null ? null : getLabelValue(this.#field, labels);
-    return (this.#valuesBySeries[series] ??= value === null ? noValues : [value]);
+    return (this.#valuesBySeries[seriesIndex] ??= value === null ? noValues : [value]);
   }
 }
 

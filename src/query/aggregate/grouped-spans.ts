@@ -97,7 +97,7 @@ export function groupSpans(
   return aggregate(view, request, () => new GroupAggregator(groupRequest));
 }
 
-interface SpanBatch {
+interface StepSpans {
   readonly step: number;
   readonly durations: DurationHistogram;
   readonly isError: boolean;
@@ -144,7 +144,7 @@ class SeriesAccumulator {
   readonly #errors = new Map<number, number>();
   readonly #durations = new HistogramAccumulator();
 
-  add({ step, durations, isError, spanCount }: SpanBatch): void {
+  add({ step, durations, isError, spanCount }: StepSpans): void {
     this.#addToStep(step, spanCount, isError);
     this.#durations.add(durations);
   }
@@ -161,8 +161,8 @@ class SeriesAccumulator {
     const durations = new DurationCounter();
     // Consecutive spans usually start in the same step.
     let [runStep, runLength] = [-1, 0];
-    for (let span = 0; span < times.length; span += 1) {
-      const step = findStepIndex(steps, times.getStartMs(span));
+    for (let spanIndex = 0; spanIndex < times.length; spanIndex += 1) {
+      const step = findStepIndex(steps, times.getStartMs(spanIndex));
       if (step < 0) continue;
       if (step !== runStep) {
         if (runLength > 0) this.#addToStep(runStep, runLength, isError);
@@ -170,7 +170,7 @@ class SeriesAccumulator {
         runLength = 0;
       }
       runLength += 1;
-      durations.add(times.getDurationNs(span));
+      durations.add(times.getDurationNs(spanIndex));
     }
     if (runLength > 0) this.#addToStep(runStep, runLength, isError);
     this.#durations.add(durations.finish());
@@ -246,7 +246,7 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
     });
   }
 
-  #add(values: SpanGroupValues, batch: SpanBatch): void {
+  #add(values: SpanGroupValues, batch: StepSpans): void {
     if (batch.step < 0) return;
     this.spanCount += batch.spanCount;
     this.#getAccumulator(values).add(batch);
@@ -280,8 +280,10 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
     const spanCounts = new Map<string, number>();
     for (const { values, sum } of this.#valueSets.values())
       for (const value of values) addToCount(spanCounts, value, sum.spanCount);
-    const largest = [...spanCounts].toSorted(([a, countA], [b, countB]) => countB - countA || compareStrings(a, b));
-    const listedGroups = new Map(largest.slice(0, limit).map(([value]) => [value, new SeriesAccumulator()]));
+    const valuesBySize = [...spanCounts].toSorted(
+      ([a, countA], [b, countB]) => countB - countA || compareStrings(a, b),
+    );
+    const listedGroups = new Map(valuesBySize.slice(0, limit).map(([value]) => [value, new SeriesAccumulator()]));
     const others = new SeriesAccumulator();
     others.merge(this.#otherSpans);
     for (const { values, sum } of this.#valueSets.values()) {

@@ -78,11 +78,11 @@ export function createBlockSpanCounter(scan: SpanScan): BlockSpanCounter {
 async function countScannedSpans(
   scan: SpanScan,
   candidates: readonly CandidateBlock[],
-  block: LogIndex,
+  blockIndex: LogIndex,
 ): Promise<number> {
   let spanCount = 0;
   await scan.visit(
-    candidates.filter(({ index }) => index === block),
+    candidates.filter(({ index }) => index === blockIndex),
     () => (spanCount += 1),
   );
   return spanCount;

@@ -42,7 +42,7 @@ export const labelProjection: SpanProjection = { fieldTags: [nameTag, kindTag, s
 
 export class ScannedRollups implements Rollups {
   readonly labels: (RollupLabels | null)[] = [];
-  readonly #series = new Map<string, number>();
+  readonly #seriesIndexes = new Map<string, number>();
   readonly #rows = new Map<number, RowAccumulator>();
   readonly #servicesByScope = new WeakMap<BlockScope, ServiceVersion>();
   readonly #servicesByKey = new Map<string, ServiceVersion>();
@@ -89,10 +89,10 @@ export class ScannedRollups implements Rollups {
     const peerAddress = decodeLabel(readPeerAddress(bytes, fields));
     const name = bytes.toString('latin1', fields.nameOffset, nameEnd);
     const key = `${serviceVersion.id} ${kind}${status}${isRoot}${peerAddress?.length} ${peerAddress}${name}`;
-    let series = this.#series.get(key);
+    let series = this.#seriesIndexes.get(key);
     if (series === undefined) {
       series = this.labels.length;
-      this.#series.set(key, series);
+      this.#seriesIndexes.set(key, series);
       const { tenant, service, version } = serviceVersion;
       const commonLabels = { tenant, kind, status, isRoot };
       const operation = decodeUtf8Range(bytes, fields.nameOffset, Math.min(nameEnd, fields.nameOffset + maxNameBytes));

@@ -22,7 +22,7 @@ export class SpanDeduplicator implements SpanKeyRecorder {
   /** Per span key: the checksum of the first span with that key, or its block if the checksum is not known yet. */
   readonly #firstSpans: (number | CandidateBlock)[] = [];
   /** The keys and checksums of the spans that share their key with a different span. */
-  readonly #otherSpans = new Set<string>();
+  readonly #collidingSpans = new Set<string>();
   readonly #scopeChecksums = new WeakMap<BlockScope, number>();
 
   /** Spans beyond the first `capacity` are not recorded, so their duplicates go undetected. */
@@ -32,7 +32,7 @@ export class SpanDeduplicator implements SpanKeyRecorder {
 
   /** Whether some duplicates may have gone undetected. */
   get isFull(): boolean {
-    return this.#spanKeys.size + this.#otherSpans.size >= this.#capacity;
+    return this.#spanKeys.size + this.#collidingSpans.size >= this.#capacity;
   }
 
   /** Records a span, and returns false if it is a copy. `findUnreadBlock` must have returned null for the span. */
@@ -44,8 +44,8 @@ export class SpanDeduplicator implements SpanKeyRecorder {
       return true;
     }
     const checksum = this.#computeChecksum(scope, bytes, fields);
-    if (checksum === this.#firstSpans[id] || this.#otherSpans.has(`${key} ${checksum}`)) return false;
-    if (!this.isFull) this.#otherSpans.add(`${key} ${checksum}`);
+    if (checksum === this.#firstSpans[id] || this.#collidingSpans.has(`${key} ${checksum}`)) return false;
+    if (!this.isFull) this.#collidingSpans.add(`${key} ${checksum}`);
     return true;
   }
 

@@ -34,7 +34,7 @@ export class SpanKeyTable {
     this.#insert(high, low, this.size);
   }
 
-  #insert(high: number, low: number, entry: number): void {
+  #insert(high: number, low: number, idPlusOne: number): void {
     const hash = hashKey(high, low);
     const slots = this.#slots;
     let slot = hash & (this.#slotCount - 1);
@@ -42,7 +42,7 @@ export class SpanKeyTable {
     while (slots[wordsPerSlot * slot + 2] !== 0) slot = (slot + 1) & (this.#slotCount - 1);
     slots[wordsPerSlot * slot] = high;
     slots[wordsPerSlot * slot + 1] = low;
-    slots[wordsPerSlot * slot + 2] = entry;
+    slots[wordsPerSlot * slot + 2] = idPlusOne;
   }
 
   #grow(): void {

@@ -139,8 +139,11 @@ export class ModelCallCounter {
         this.#isDuplicate(call)
       )
         continue;
-      const value = by === 'trace' ? traceId : by === 'tool' ? null : call[by];
-      this.#accumulator.addCall(toUsage(call, value, estimateCost), findStepIndex(steps, Number(startNs / nsPerMs)));
+      const groupValue = by === 'trace' ? traceId : by === 'tool' ? null : call[by];
+      this.#accumulator.addCall(
+        toUsage(call, groupValue, estimateCost),
+        findStepIndex(steps, Number(startNs / nsPerMs)),
+      );
       yield;
     }
   }

@@ -84,8 +84,8 @@ export class CallGraphSampler {
     shouldStop: () => boolean,
     applyWeights: SampleConsumer,
   ): Promise<SampledCallGraph> {
-    const runs = new Set(blocks.map(({ window: { log }, runStartIndex }) => `${log} ${runStartIndex}`));
-    const key = JSON.stringify([view.visibility.cacheKey, blocks.length, ...runs]);
+    const runKeys = new Set(blocks.map(({ window: { log }, runStartIndex }) => `${log} ${runStartIndex}`));
+    const key = JSON.stringify([view.visibility.cacheKey, blocks.length, ...runKeys]);
     const sample = this.#cache.getOrCreate(key, () => new CallGraphSample(view.visibility, allTime));
     try {
       return await sample.extend(blocks, view, shouldStop, applyWeights);

@@ -36,7 +36,7 @@ const maxTraces = 1_000_000;
 const maxWaitingSpans = 200_000;
 const maxCounters = 20_000;
 /** Each join also visits the spans of incomplete traces. A minimum batch size amortizes that cost. */
-const minJoinedSpans = 16_384;
+const minSpansPerJoin = 16_384;
 /** The speed of a scan is not extrapolated before it has used this fraction of its time. */
 const warmUpFraction = 1 / 4;
 
@@ -102,7 +102,7 @@ async function scanSegments(
     getLastSegment: (trace) => lastSegments[traces.find(trace)] ?? segments.length,
   });
   const startMs = clock.monotonicMs();
-  let nextJoinSize = minJoinedSpans;
+  let nextJoinSpanCount = minSpansPerJoin;
   for (const [segmentIndex, segment] of segments.entries()) {
     for await (const part of readSegment(segment, view, arena)) {
       await executor.run(part instanceof Pack ? builder.addPack(part, segment) : builder.add(part, 'all'));
@@ -110,10 +110,10 @@ async function scanSegments(
       const allowedFraction = Math.max(warmUpFraction, (segmentIndex + 1) / segments.length);
       if (clock.monotonicMs() - startMs > allowedFraction * (deadlineMs - startMs)) return null;
     }
-    if (builder.waitingSpanCount >= nextJoinSize) {
+    if (builder.waitingSpanCount >= nextJoinSpanCount) {
       await executor.run(builder.join(segmentIndex));
       if (builder.waitingSpanCount > maxWaitingSpans) return null;
-      nextJoinSize = Math.max(minJoinedSpans, 2 * builder.waitingSpanCount);
+      nextJoinSpanCount = Math.max(minSpansPerJoin, 2 * builder.waitingSpanCount);
     }
     if (builder.counterCount > maxCounters) return null;
   }

@@ -72,16 +72,16 @@ export class CalleeResolver {
       callees = await sampleCallees(spans, { fromNs: hour.fromNs, toNs }, options);
       if (callees.length >= minSampledCalls) break;
     }
-    if (this.#isComplete(toNs) && options.clock.monotonicMs() < options.deadlineMs)
+    if (this.#isPastGracePeriod(toNs) && options.clock.monotonicMs() < options.deadlineMs)
       this.#cache.set(toCacheKey(dependencyKey, hour, options.visibility), callees);
     return callees;
   }
 
   #chooseHour(hours: AddressCalls['hours']): TimeRangeNs | undefined {
-    return hours.find(({ toNs }) => this.#isComplete(toNs)) ?? hours[0];
+    return hours.find(({ toNs }) => this.#isPastGracePeriod(toNs)) ?? hours[0];
   }
 
-  #isComplete(toNs: bigint): boolean {
+  #isPastGracePeriod(toNs: bigint): boolean {
     return toNs + lateSpanGraceNs < BigInt(Math.floor(this.#clock.nowMs())) * nsPerMs;
   }
 }
@@ -95,14 +95,14 @@ async function sampleCallees(
   options: SearchOptions,
 ): Promise<readonly Callee[]> {
   const matcher = compileSpanCondition(spans);
-  const byTrace = new Map<string, readonly Callee[]>();
+  const calleesByTraceId = new Map<string, readonly Callee[]>();
   const visit = function* (traceId: string, trace: readonly SpanSlice[]): Generator<void, void, void> {
-    byTrace.set(traceId, yield* findCallees(trace, matcher));
+    calleesByTraceId.set(traceId, yield* findCallees(trace, matcher));
   };
   const request = { traces: { kind: 'some', spans }, time, limit: minSampledCalls, after: null } as const;
   const traceIds: string[] = [];
   for await (const { traceId } of search(request, { ...options, visit })) traceIds.push(traceId);
-  return traceIds.flatMap((traceId) => byTrace.get(traceId) ?? []);
+  return traceIds.flatMap((traceId) => calleesByTraceId.get(traceId) ?? []);
 }
 
 interface TraceSpan {

@@ -28,7 +28,9 @@ export interface TraceComparisonRequest {
 export interface TraceComparison {
   readonly inside: TraceSample;
   readonly outside: TraceSample;
-  /** Whether the inside sample is complete, and the outside sample ended at its target size rather than the deadline. */
+  /**
+   * Whether the inside sample is complete, and the outside sample ended at its target size rather than the deadline.
+   */
   readonly isOutsideCapped: boolean;
   readonly differences: readonly TraceDifference[];
 }

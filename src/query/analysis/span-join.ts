@@ -24,7 +24,7 @@ export type JoinVisitor<Role> = (role: Role, durationNs: number, caller: Role | 
 const keyWord = 0;
 const parentKeyWord = 2;
 const roleWord = 4;
-const startWord = 5;
+const startTimeWord = 5;
 const isCountedWord = 6;
 const lastSegmentWord = 7;
 const wordsPerRow = 8;
@@ -85,7 +85,7 @@ export class SpanJoin<Role extends JoinRole> {
   setDetails(role: Role, startLow: number, durationNs: number, isCounted: boolean): void {
     const start = wordsPerRow * (this.size - 1);
     this.#words[start + roleWord] = role.id;
-    this.#words[start + startWord] = startLow;
+    this.#words[start + startTimeWord] = startLow;
     this.#words[start + isCountedWord] = isCounted ? 1 : 0;
     this.#durationsNs[this.size - 1] = durationNs;
   }
@@ -137,7 +137,7 @@ class SpanLinks<Role extends JoinRole> {
    */
   readonly #slots: Int32Array;
   /** The spans that are not in `#slots` because a different span has the same key and `isCallee` value. */
-  readonly #otherSpans = new Set<string>();
+  readonly #collidingSpans = new Set<string>();
   readonly #parents: Int32Array;
   readonly #callees: Int32Array;
   /** Per row: how many levels below it its callee is, or 0 if it has none. */
@@ -189,8 +189,8 @@ class SpanLinks<Role extends JoinRole> {
       return `${this.#words.subarray(start, start + lastSegmentWord).join()} ${this.#durationsNs[source]}`;
     };
     const span = format(row);
-    if (span === format(firstRow) || this.#otherSpans.has(span)) return true;
-    this.#otherSpans.add(span);
+    if (span === format(firstRow) || this.#collidingSpans.has(span)) return true;
+    this.#collidingSpans.add(span);
     return false;
   }
 

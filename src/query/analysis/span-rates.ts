@@ -62,17 +62,20 @@ export class SpanRates {
     traceCounts: Readonly<Record<Side, number>>,
   ): Generator<void, SpanRates, void> {
     const rates = new SpanRates(traceCounts);
-    const calledBy = { inside: new Set<string>(), outside: new Set<string>() };
+    const operationsBySide = { inside: new Set<string>(), outside: new Set<string>() };
     for (const [index, { side, operation }] of operations.entries()) {
       if (index % operationsPerYield === 0) yield;
-      calledBy[side].add(operation);
+      operationsBySide[side].add(operation);
     }
     const strataByKey = new Map<string, Stratum>();
     for (const [index, spans] of operations.entries()) {
       if (index % operationsPerYield === 0) yield;
       const { side, traceNumber, operation, family, count } = spans;
       // Pool the operations that only one side calls by family, so that names that contain IDs remain comparable.
-      const key = calledBy.inside.has(operation) && calledBy.outside.has(operation) ? `o${operation}` : `f${family}`;
+      const key =
+        operationsBySide.inside.has(operation) && operationsBySide.outside.has(operation)
+          ? `o${operation}`
+          : `f${family}`;
       const stratum = strataByKey.get(key) ?? createStratum();
       strataByKey.set(key, stratum);
       rates.#strata.set(spans, stratum);

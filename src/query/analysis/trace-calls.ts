@@ -61,21 +61,21 @@ export const decodeCallMetadata = (slice: SpanSlice): DecodedSpan =>
 /** Decodes only the spans that can affect the calls. The others just connect the tree. */
 export function* readCallSpans(spans: readonly SpanSlice[]): Generator<void, CallSpan<SpanSlice>[], void> {
   const fields = new SpanFields();
-  const result: CallSpan<SpanSlice>[] = [];
+  const callSpans: CallSpan<SpanSlice>[] = [];
   for (const [index, source] of spans.entries()) {
     if (index % spansPerYield === 0) yield;
     const { scope, bytes, start, end } = source;
     fields.read(bytes, start, end);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs, endNs } = fields;
     if (callSpanMatcher.forScope(scope).matches(bytes, fields))
-      result.push(toCallSpan(decodeCallMetadata(source), source));
+      callSpans.push(toCallSpan(decodeCallMetadata(source), source));
     else {
       const spanId = bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes);
       const parentSpanId = bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
-      result.push({ source, spanId, parentSpanId, name: '', startNs, endNs, isError: false, metadata: null });
+      callSpans.push({ source, spanId, parentSpanId, name: '', startNs, endNs, isError: false, metadata: null });
     }
   }
-  return result;
+  return callSpans;
 }
 
 /**

@@ -135,12 +135,12 @@ export class DifferenceAnalyzer {
   *add(side: Side, spans: readonly SpanSlice[]): Generator<void, void, void> {
     this.#traceCounts[side] += 1;
     const traceNumber = this.#traceCounts.inside + this.#traceCounts.outside;
-    const record = (key: string, operationSpans?: OperationSpans): boolean =>
+    const recordFeature = (key: string, operationSpans?: OperationSpans): boolean =>
       this.#recordFeature(key, side, traceNumber, operationSpans);
     const integerCounts = new Map<string, number>();
     const callsByOperation = new Map<string, number>();
     const spansByOperation = new Map<string, OperationSpans>();
-    const parents = new Set<string>();
+    const parentIds = new Set<string>();
     const calls: Call[] = [];
     for (const [index, { scope, bytes, start, end }] of spans.slice(0, maxSpansPerTrace).entries()) {
       if (index % spansPerYield === 0) yield;
@@ -168,37 +168,38 @@ export class DifferenceAnalyzer {
       };
       spansByOperation.set(operationKey, operationSpans);
       operationSpans.count += 1;
-      for (const key of keys) record(key, operationSpans);
+      for (const key of keys) recordFeature(key, operationSpans);
       // A span can repeat an attribute, for example in several events.
       for (const key of new Set(listAttributeFeatures(bytes, fields.attributes))) {
-        if (keys.has(key) || !record(key, operationSpans) || key.codePointAt(0) !== valueTypes.integer) continue;
+        if (keys.has(key) || !recordFeature(key, operationSpans) || key.codePointAt(0) !== valueTypes.integer) continue;
         const prefix = getAttributePrefix(key);
         const valueCount = (integerCounts.get(prefix) ?? 0) + 1;
         integerCounts.set(prefix, valueCount);
         if (valueCount > maxIntegersPerTrace) this.#counterAttributes.add(prefix);
       }
-      if (fields.statusCode === statusCode.error) record(errorTag, operationSpans);
+      if (fields.statusCode === statusCode.error) recordFeature(errorTag, operationSpans);
       if (name === null) continue;
-      record(operationTag + operation);
+      recordFeature(operationTag + operation);
       addToCount(callsByOperation, operation, 1);
       if (fields.isRoot(bytes)) continue;
-      parents.add(readLatin1(parentSpanIdOffset, parentSpanIdLength));
+      parentIds.add(readLatin1(parentSpanIdOffset, parentSpanIdLength));
       calls.push({ id: readLatin1(spanIdOffset, spanIdBytes), operation, operationSpans, durationNs });
     }
     this.#operationSpans.push(...spansByOperation.values());
     for (const [index, { id, operation, operationSpans, durationNs }] of calls.entries()) {
       if (index % spansPerYield === 0) yield;
-      if (parents.has(id)) continue;
-      for (const [level, ms] of slowThresholdsMs.entries())
-        if (durationNs > ms * nsPerMsNumber) record(slowTag + String.fromCodePoint(level) + operation, operationSpans);
+      if (parentIds.has(id)) continue;
+      for (const [thresholdIndex, ms] of slowThresholdsMs.entries())
+        if (durationNs > ms * nsPerMsNumber)
+          recordFeature(slowTag + String.fromCodePoint(thresholdIndex) + operation, operationSpans);
     }
     for (const [operation, callCount] of callsByOperation) {
       const counts = this.#callCounts.get(operation);
       if (counts !== undefined) counts[side].push(callCount);
       else if (this.#callCounts.size < maxFeatures)
         this.#callCounts.set(operation, { inside: [], outside: [], [side]: [callCount] });
-      for (const [level, threshold] of callCountThresholds.entries())
-        if (callCount > threshold) record(callCountTag + String.fromCodePoint(level) + operation);
+      for (const [thresholdIndex, threshold] of callCountThresholds.entries())
+        if (callCount > threshold) recordFeature(callCountTag + String.fromCodePoint(thresholdIndex) + operation);
     }
   }
 
@@ -245,7 +246,7 @@ export class DifferenceAnalyzer {
    */
   *compare(isImplied: (condition: SpanCondition) => boolean): Generator<void, TraceDifference[], void> {
     const { inside, outside } = this.#traceCounts;
-    const allTraces = (1n << BigInt(inside + outside + 1)) - 2n;
+    const allTracesBitset = (1n << BigInt(inside + outside + 1)) - 2n;
     const significantFeatures: SignificantFeature[] = [];
     const spanRates = yield* SpanRates.build(this.#operationSpans, this.#traceCounts);
     let visitedFeatureCount = 0;
@@ -274,7 +275,7 @@ export class DifferenceAnalyzer {
       .filter(createThresholdFilter());
     // Group the features that split the traces the same way, treating a set and its complement as equal.
     const featuresByTraceSet = Map.groupBy(orderedFeatures, ({ traceBitset, isOverrepresented }) =>
-      isOverrepresented ? traceBitset : allTraces ^ traceBitset,
+      isOverrepresented ? traceBitset : allTracesBitset ^ traceBitset,
     );
     return [...featuresByTraceSet.values()].slice(0, maxDifferences).flatMap((equivalentFeatures) => {
       const isOverrepresented = equivalentFeatures.some((feature) => feature.isOverrepresented);
@@ -335,10 +336,10 @@ function computeScore(hits: Readonly<Record<Side, number>>, totals: Readonly<Rec
   if (totals.inside < minTracesPerSide || totals.outside < minTracesPerSide) return 0;
   const pooledProportion = (hits.inside + hits.outside) / (totals.inside + totals.outside);
   const standardError = Math.sqrt(pooledProportion * (1 - pooledProportion) * (1 / totals.inside + 1 / totals.outside));
-  const excess = Math.abs(hits.inside / totals.inside - hits.outside / totals.outside) - minZScore * standardError;
+  const lowerBound = Math.abs(hits.inside / totals.inside - hits.outside / totals.outside) - minZScore * standardError;
   return Math.abs(computeSignedLikelihoodRoot(hits.inside, totals.inside, hits.outside, totals.outside)) < minZScore
     ? 0
-    : excess;
+    : lowerBound;
 }
 
 /** Lower ranks are shown first: attributes, which are more informative than names, and then shorter conditions. */

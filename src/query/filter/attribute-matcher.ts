@@ -46,13 +46,13 @@ export class AttributeMatcher {
       const keyLength = bytes[offset + 1] as number;
       const valueOffset = offset + 2 + keyLength;
       // Fast path: nearly all attributes are encoded as one short key followed by one short value.
-      const isPlain =
+      const isShortEncoding =
         keyLength < 0x80 &&
         bytes[offset] === keyTag &&
         bytes[valueOffset] === valueTag &&
         valueOffset + 2 + (bytes[valueOffset + 1] as number) === attributeEnd &&
         attributeEnd - valueOffset - 2 < 0x80;
-      if (isPlain) {
+      if (isShortEncoding) {
         if (key !== null && (keyLength !== key.length || !hasBytesAt(key, bytes, offset + 2))) continue;
         if (
           this.#predicate === null ||

@@ -331,9 +331,13 @@ function findRequiredSubstring(test: ValueTest): Buffer | null {
 }
 
 /** Compares the span's duration with high * 2^32 + low ns. The result is negative if shorter, and 0 if equal. */
-function compareDuration({ startHigh, startLow, endHigh, endLow }: SpanFields, high: number, low: number): number {
+function compareDuration(
+  { startHigh, startLow, endHigh, endLow }: SpanFields,
+  thresholdHigh: number,
+  thresholdLow: number,
+): number {
   const borrow = endLow < startLow ? 1 : 0;
   const durationHigh = endHigh - startHigh - borrow;
-  if (durationHigh < 0) return -high || -low;
-  return durationHigh - high || endLow - startLow + borrow * 2 ** 32 - low;
+  if (durationHigh < 0) return -thresholdHigh || -thresholdLow;
+  return durationHigh - thresholdHigh || endLow - startLow + borrow * 2 ** 32 - thresholdLow;
 }

@@ -22,9 +22,9 @@ export class FullTextMatcher {
       text: form,
       bytes: Buffer.from(form),
     }));
-    const runs = text.match(/[ !#-[\]-~]+/g) ?? [];
+    const unescapedRuns = text.match(/[ !#-[\]-~]+/g) ?? [];
     this.commonSubstring = Buffer.from(
-      runs.reduce((longest, run) => (run.length > longest.length ? run : longest), ''),
+      unescapedRuns.reduce((longest, run) => (run.length > longest.length ? run : longest), ''),
     );
   }
 

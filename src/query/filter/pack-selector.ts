@@ -141,9 +141,9 @@ function selectScopes(pack: Pack, scopeVerdicts: Uint8Array): SlotVerdicts {
   const buffer = new FieldBuffer(KiB);
   const valueVerdicts = pack.columns.map((column) => {
     if (column.level !== scopeLevel) return null;
-    return Uint8Array.from({ length: column.valueCount }, (_, number) => {
+    return Uint8Array.from({ length: column.valueCount }, (_, valueNumber) => {
       buffer.length = 0;
-      column.writeField(number, buffer);
+      column.writeField(valueNumber, buffer);
       return scopeVerdicts[buffer.view.getUint32(0, true)] ?? pack.throwCorrupt('span references an unknown scope');
     });
   });
@@ -183,12 +183,12 @@ function* selectSpans(
 function* testValues(column: PackColumn, residual: ResidualPredicate): Generator<void, Uint8Array | null, void> {
   const [buffer, fields] = [new FieldBuffer(KiB), new SpanFields()];
   let verdicts: Uint8Array | null = null;
-  for (let number = 0; number < column.valueCount; number += 1) {
+  for (let valueNumber = 0; valueNumber < column.valueCount; valueNumber += 1) {
     buffer.length = 0;
-    column.writePartialSpan(number, buffer);
+    column.writePartialSpan(valueNumber, buffer);
     fields.read(buffer.bytes, 0, buffer.length);
-    if (residual.matches(buffer.bytes, fields)) (verdicts ??= new Uint8Array(column.valueCount))[number] = yes;
-    if (number % testsPerYield === testsPerYield - 1) yield;
+    if (residual.matches(buffer.bytes, fields)) (verdicts ??= new Uint8Array(column.valueCount))[valueNumber] = yes;
+    if (valueNumber % testsPerYield === testsPerYield - 1) yield;
   }
   return verdicts;
 }

@@ -59,7 +59,7 @@ export interface Pruner {
 export function compilePruner(condition: SpanCondition, contents: 'spans' | 'records' = 'spans'): Pruner {
   const scanCandidates = contents === 'spans' ? scanSpanCandidates : scanRecordCandidates;
   const shards = new Set<number>();
-  const bindPredicate = compile(condition, shards);
+  const bindPredicate = compileSummaryPredicate(condition, shards);
   const labelPredicate = bindPredicate([], null);
   return {
     contents,
@@ -106,12 +106,12 @@ function* scanSpanCandidates(
   const serviceHashes = getServiceHashes(labels);
   const stats = { ...unknownSeries };
   // A window has a few hundred label sets, which recur in thousands of series, so evaluate each label set first.
-  const isPossible = new Uint8Array(labels.length);
+  const canLabelSetMatch = new Uint8Array(labels.length);
   // An indexed loop, because `entries` would allocate two objects per element.
   for (let index = 0; index < labels.length; index += 1) {
     stats.labels = labels[index] as SeriesLabels | null;
     stats.serviceHash = serviceHashes[index] as number;
-    isPossible[index] = predicate(stats) === no ? 0 : 1;
+    canLabelSetMatch[index] = predicate(stats) === no ? 0 : 1;
     if (index % labelsPerYield === 0) yield null;
   }
   for (let blockIndex = 0; blockIndex < blocks.length; blockIndex += 1) {
@@ -126,12 +126,12 @@ function* scanSpanCandidates(
     if (predicate(stats) !== no)
       for (let index = 0; index < block.series.length; index += 1) {
         const labelSetIndex = block.series[index] as number;
-        const frames = block.frames[index] as number;
-        if (isPossible[labelSetIndex] === 0 || (frames & ~frameMask) === 0) continue;
+        const seriesFrameMask = block.frames[index] as number;
+        if (canLabelSetMatch[labelSetIndex] === 0 || (seriesFrameMask & ~frameMask) === 0) continue;
         stats.labels = labels[labelSetIndex] as SeriesLabels | null;
         stats.serviceHash = serviceHashes[labelSetIndex] as number;
         stats.longestNs = getStepLimitNs(block.longest[index] as number);
-        if (predicate(stats) !== no) frameMask |= frames;
+        if (predicate(stats) !== no) frameMask |= seriesFrameMask;
       }
     if (frameMask !== 0) yield { block, frameMask };
     stats.filterOffset += block.shardBytes;
@@ -168,11 +168,11 @@ function getServiceHashes(labels: WindowSummary['labels']): readonly number[] {
   return hashes;
 }
 
-function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicate {
+function compileSummaryPredicate(condition: SpanCondition, shards: Set<number>): SummaryPredicate {
   switch (condition.kind) {
     case 'and':
     case 'or': {
-      const operandBinders = condition.operands.map((operand) => compile(operand, shards));
+      const operandBinders = condition.operands.map((operand) => compileSummaryPredicate(operand, shards));
       const shortCircuit = condition.kind === 'and' ? no : yes;
       return (names, filters) => {
         const predicates = operandBinders.map((operand) => operand(names, filters));
@@ -180,7 +180,7 @@ function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicat
       };
     }
     case 'not': {
-      const bindPredicate = compile(condition.operands, shards);
+      const bindPredicate = compileSummaryPredicate(condition.operands, shards);
       return (names, filters) => {
         const predicate = bindPredicate(names, filters);
         // Three-valued NOT: swaps yes and no, and keeps maybe.
@@ -188,7 +188,7 @@ function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicat
       };
     }
     case 'predicate': {
-      const bindPredicate = compile(condition.operands, shards);
+      const bindPredicate = compileSummaryPredicate(condition.operands, shards);
       return (names, filters) => {
         const predicate = bindPredicate(names, filters);
         return (stats) => (predicate(stats) === no ? no : maybe);

@@ -46,16 +46,17 @@ export function expandValueVerdicts(pack: Pack, valueVerdicts: readonly (Uint8Ar
   for (let shape = 0; shape < shapeCount; shape += 1) {
     const [firstSlot, slotEnd] = [shapeFirstSlot[shape] as number, shapeFirstSlot[shape + 1] as number];
     for (let step = shapeFirstStep[shape] as number; step < (shapeFirstStep[shape + 1] as number); step += 1) {
-      const column = (steps[step] as number) - firstColumnStep;
-      const verdicts = column < 0 ? null : (valueVerdicts[column] ?? null);
+      const columnIndex = (steps[step] as number) - firstColumnStep;
+      const verdicts = columnIndex < 0 ? null : (valueVerdicts[columnIndex] ?? null);
       if (verdicts === null) continue;
       const value = stepValues[step] as number;
-      // A negative step value encodes one value number for the whole shape. Otherwise it is an offset into `numbers`.
+      // A negative step value encodes one value number for the whole shape. Otherwise it is an offset into
+      // `valueNumbers`.
       if (value < 0) {
         if (verdicts[-1 - value] === yes) slotVerdicts.fill(yes, firstSlot, slotEnd);
         continue;
       }
-      const { numbers } = pack.columns[column] as PackColumn;
+      const { valueNumbers: numbers } = pack.columns[columnIndex] as PackColumn;
       for (let slot = firstSlot; slot < slotEnd; slot += 1)
         if (verdicts[numbers[value + slot - firstSlot] as number] === yes) slotVerdicts[slot] = yes;
     }

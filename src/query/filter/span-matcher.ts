@@ -43,12 +43,12 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
   const conjuncts = listConjuncts(condition);
   const tenantSets = conjuncts.filter((conjunct) => conjunct.kind === 'tenant-set');
   // With the tenant tested up front, equal resources of different tenants and writers can usually share a matcher.
-  const remainder: SpanCondition =
+  const remainingCondition: SpanCondition =
     tenantSets.length === 0
       ? condition
       : { kind: 'and', operands: conjuncts.filter(({ kind }) => kind !== 'tenant-set') };
-  const needsProvenance = mayReadProvenance(remainder);
-  const compiled = compile(remainder);
+  const needsProvenance = mayReadProvenance(remainingCondition);
+  const compiled = compileScopePredicate(remainingCondition);
   // Most blocks repeat the same few resources and scopes, with few spans each. Decoding them again for every block
   // would cost more than testing the spans.
   const scopeTable = new ScopeTable();
@@ -85,7 +85,8 @@ function compileRecordPredicate(condition: SpanCondition): ReturnType<ScopePredi
   const recordCondition = toRecordCondition(condition, { ignoresScope: true });
   const noBytes = new Uint8Array(0);
   return (
-    recordCondition !== null && compile(recordCondition)(decodeScope({ resourceBytes: noBytes, scopeBytes: noBytes }))
+    recordCondition !== null &&
+    compileScopePredicate(recordCondition)(decodeScope({ resourceBytes: noBytes, scopeBytes: noBytes }))
   );
 }
 
@@ -104,14 +105,14 @@ function decodeScope({ resourceBytes, scopeBytes }: BlockScope): ScopeFields {
   return { resourceBytes, scopeBytes, service: readServiceName(resourceBytes, resource), resource, scope };
 }
 
-function compile(condition: SpanCondition): ScopePredicate {
+function compileScopePredicate(condition: SpanCondition): ScopePredicate {
   switch (condition.kind) {
     case 'and':
       return compileOperands(condition.operands, false);
     case 'or':
       return compileOperands(condition.operands, true);
     case 'not': {
-      const compiled = compile(condition.operands);
+      const compiled = compileScopePredicate(condition.operands);
       return (scope) => {
         const result = compiled(scope);
         if (typeof result === 'boolean') return !result;
@@ -119,7 +120,7 @@ function compile(condition: SpanCondition): ScopePredicate {
       };
     }
     case 'predicate': {
-      const compiled = compile(condition.operands);
+      const compiled = compileScopePredicate(condition.operands);
       return (scope) => {
         const result = compiled(scope);
         if (result === false) return false;
@@ -158,7 +159,10 @@ function findRequiredSubstring(condition: SpanCondition): Buffer | null {
  * first.
  */
 function compileOperands(conditions: readonly SpanCondition[], shortCircuit: boolean): ScopePredicate {
-  return combinePredicates(conditions.toSorted((a, b) => estimateCost(a) - estimateCost(b)).map(compile), shortCircuit);
+  return combinePredicates(
+    conditions.toSorted((a, b) => estimateCost(a) - estimateCost(b)).map(compileScopePredicate),
+    shortCircuit,
+  );
 }
 
 function combinePredicates(compiled: readonly ScopePredicate[], shortCircuit: boolean): ScopePredicate {

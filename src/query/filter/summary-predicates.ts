@@ -83,7 +83,7 @@ interface FilterProbe {
 export function compileAttributeTest(key: string, test: ValueTest, shards: Set<number>): SummaryPredicate {
   const probes = test.kind === 'equals' ? buildProbes(key, test) : null;
   for (const { hash } of probes ?? []) shards.add(getFilterShard(hash));
-  const types = getMatchableTypes(test);
+  const typeMask = getMatchableTypes(test);
   return (names, filters) => {
     const nameId = names.indexOf(key);
     const isDecodable = !key.includes(replacementCharacter);
@@ -95,7 +95,7 @@ export function compileAttributeTest(key: string, test: ValueTest, shards: Set<n
         lastBlock = block;
         flags = isDecodable ? getNameFlags(block, nameId) : null;
       }
-      if (flags !== null && (flags & types) === 0) return no;
+      if (flags !== null && (flags & typeMask) === 0) return no;
       // Values nested in maps are not in the value filters.
       const isInFilter = flags !== null && (flags & valueTypes.other) === 0;
       if (probes === null || filters === null || block.shardBytes === 0 || !isInFilter) return maybe;
@@ -135,7 +135,7 @@ export function compileLabelTest(
 export function compileAnyAttributeTest(test: ValueTest, shards: Set<number>): SummaryPredicate {
   // The hash depends on the attribute name, which is not known yet, so all shards are needed.
   if (test.kind === 'equals') for (let shard = 0; shard < filterShardCount; shard += 1) shards.add(shard);
-  const types = getMatchableTypes(test);
+  const typeMask = getMatchableTypes(test);
   // The same names recur in every window.
   const probesByKey = new Map<string, readonly FilterProbe[]>();
   const getProbes = (key: string, equalsTest: Extract<ValueTest, { kind: 'equals' }>): readonly FilterProbe[] => {
@@ -148,7 +148,7 @@ export function compileAnyAttributeTest(test: ValueTest, shards: Set<number>): S
       if (block.hasMoreNames) return true;
       for (const [index, nameId] of block.names.entries()) {
         const flags = block.nameFlags[index] as number;
-        if ((flags & types) === 0) continue;
+        if ((flags & typeMask) === 0) continue;
         const key = names[nameId] as string;
         const hasMaps = (flags & valueTypes.other) !== 0;
         if (
@@ -197,7 +197,7 @@ function mayContain(
   return new ValueFilter(shard, block.shardBytes, block.salt).mayContain(filterOffset, hash, keyHash);
 }
 
-const anyType = 0x7f;
+const allTypesMask = 0x7f;
 
 /** Returns the bitmask of the value types that can pass the test. */
 function getMatchableTypes(test: ValueTest): number {
@@ -205,9 +205,9 @@ function getMatchableTypes(test: ValueTest): number {
   const { text, integer, double, other } = valueTypes;
   switch (test.kind) {
     case 'exists':
-      return anyType;
+      return allTypesMask;
     case 'equals':
-      return test.isString ? text | other : anyType;
+      return test.isString ? text | other : allTypesMask;
     case 'compare':
       return text | integer | double | other;
     default:

@@ -68,7 +68,7 @@ interface ServiceTotals extends Interval {
 
 const spansPerYield = 32;
 /** The rank of conditions that have no rank of their own (see ranking.ts). It is higher than any timestamp. */
-const noRankNs = 1n << 64n;
+const unrankedNs = 1n << 64n;
 
 export class TraceMatcher {
   readonly #condition: TraceCondition;
@@ -195,13 +195,13 @@ export class TraceMatcher {
       case 'some':
         return (this.#leaves.get(condition) as Leaf).newestNs;
       case 'none':
-        return (this.#leaves.get(condition) as Leaf).newestNs === null ? noRankNs : null;
+        return (this.#leaves.get(condition) as Leaf).newestNs === null ? unrankedNs : null;
       case 'duration':
         return applyComparison(Number(interval.endNs - interval.startNs - condition.ns), condition.operator, 0)
-          ? noRankNs
+          ? unrankedNs
           : null;
       case 'and': {
-        let lowestRank: bigint | null = noRankNs;
+        let lowestRank: bigint | null = unrankedNs;
         for (const operand of condition.operands) {
           const rank = this.#computeRank(operand, interval);
           if (rank === null) return null;
@@ -250,9 +250,9 @@ export class TraceMatcher {
 export function extendInterval(interval: Interval | null, rawStartNs: bigint, endNs: bigint): Interval {
   const startNs = rawStartNs === 0n ? endNs : rawStartNs;
   // A span that ends before it starts has a duration of zero.
-  const lastNs = endNs > startNs ? endNs : startNs;
-  if (interval === null) return { startNs, endNs: lastNs };
+  const clampedEndNs = endNs > startNs ? endNs : startNs;
+  if (interval === null) return { startNs, endNs: clampedEndNs };
   if (startNs !== 0n && (startNs < interval.startNs || interval.startNs === 0n)) interval.startNs = startNs;
-  if (lastNs > interval.endNs) interval.endNs = lastNs;
+  if (clampedEndNs > interval.endNs) interval.endNs = clampedEndNs;
   return interval;
 }

@@ -278,9 +278,9 @@ const normalizeUnit = (word: string | undefined): string =>
 
 /** A null `value` tests that the attribute exists. */
 function formatCondition(key: string, operator: string, value: string | null): string {
-  const duration = durationKeyPattern.exec(key);
-  if (duration !== null && value !== null && /^\d/.test(value)) {
-    const text = /\D$/.test(value) ? value : `${value}${normalizeUnit(duration[1])}`;
+  const durationMatch = durationKeyPattern.exec(key);
+  if (durationMatch !== null && value !== null && /^\d/.test(value)) {
+    const text = /\D$/.test(value) ? value : `${value}${normalizeUnit(durationMatch[1])}`;
     return `${key.toLowerCase().startsWith('trace') ? 'trace' : ''}${operator}${text}`;
   }
   const isNegated = operator === '!=';
@@ -288,11 +288,11 @@ function formatCondition(key: string, operator: string, value: string | null): s
     return (value === 'true') === isNegated ? '-error' : 'error';
   const name = translateKey(key);
   if (value === null || value === '*') return `${isNegated ? '-' : ''}${name}=*`;
-  const isField = (fieldKeywords as readonly string[]).includes(name);
+  const isFieldKeyword = (fieldKeywords as readonly string[]).includes(name);
   const text = /^[\w.+-]+\*?$/.test(value)
     ? value
     : value.endsWith('*')
       ? `${quoteQueryString(value.slice(0, -1))}*`
       : quoteQueryString(value);
-  return `${name}${operator === '=' && isField ? ':' : operator}${text}`;
+  return `${name}${operator === '=' && isFieldKeyword ? ':' : operator}${text}`;
 }

@@ -71,10 +71,10 @@ function formatOperands<Condition>(
   { kind, operands }: { readonly kind: 'and' | 'or'; readonly operands: readonly Condition[] },
   parent: ParentOperator,
   formatOperand: (operand: Condition, parent: ParentOperator) => string,
-  subject: 'trace' | '',
+  durationPrefix: 'trace' | '',
 ): string {
   const [firstOperand] = operands;
-  if (firstOperand === undefined) return `${subject}${kind === 'and' ? '>=' : '<'}0s`;
+  if (firstOperand === undefined) return `${durationPrefix}${kind === 'and' ? '>=' : '<'}0s`;
   if (operands.length === 1) return formatOperand(firstOperand, parent);
   const text = operands.map((operand) => formatOperand(operand, kind)).join(kind === 'and' ? ' ' : ' or ');
   return parent === null || (parent === 'or' && kind === 'and') ? text : `(${text})`;

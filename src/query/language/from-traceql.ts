@@ -59,11 +59,12 @@ function translateStage(stage: Stage): TraceCondition | null {
 function translateFilter(filter: Expression): TraceCondition | null {
   const conjuncts = flattenAnd(filter);
   const traceLevelConditions = conjuncts.map(translateTraceField);
-  const spans = conjuncts.filter((_, index) => traceLevelConditions[index] === null).map(translateExpression);
-  if (!spans.every((condition) => condition !== null)) return null;
-  const traces = traceLevelConditions.filter((condition) => condition !== null);
-  if (spans.length > 0) traces.unshift({ kind: 'some', spans: combineOperands('and', spans) });
-  return combineOperands('and', traces);
+  const spanConditions = conjuncts.filter((_, index) => traceLevelConditions[index] === null).map(translateExpression);
+  if (!spanConditions.every((condition) => condition !== null)) return null;
+  const traceConditions = traceLevelConditions.filter((condition) => condition !== null);
+  if (spanConditions.length > 0)
+    traceConditions.unshift({ kind: 'some', spans: combineOperands('and', spanConditions) });
+  return combineOperands('and', traceConditions);
 }
 
 const flattenAnd = (expression: Expression): Expression[] =>
@@ -160,13 +161,13 @@ const isServiceName = (field: TraceqlField): boolean =>
   field.kind === 'attribute' && field.name === 'service.name' && (field.level === 'resource' || field.level === '');
 
 function translateFieldTest(field: TraceqlField, test: ValueTest, isNegated: boolean): SpanCondition | null {
-  const name = isServiceName(field)
+  const fieldKeyword = isServiceName(field)
     ? 'service'
     : field.kind === 'intrinsic' && field.name === 'name'
       ? 'operation'
       : null;
-  if (name !== null && test.kind !== 'exists' && test.kind !== 'compare')
-    return negateIf(isNegated, { kind: name, test: test as StringTest });
+  if (fieldKeyword !== null && test.kind !== 'exists' && test.kind !== 'compare')
+    return negateIf(isNegated, { kind: fieldKeyword, test: test as StringTest });
   if (field.kind !== 'attribute') return null;
   const condition = matchAttribute(field.name, test);
   return isNegated ? matchOtherValue(field.name, condition) : condition;

@@ -58,10 +58,10 @@ const maxAttemptedCharacters = 2 * limits.queryCharactersMax;
 
 /** Throws a `QueryError`, and no other error, if `text` is not a valid query. */
 export function parseQuery(text: string): Query {
-  const validPatterns = new Map<string, number>();
+  const maxBytesByPattern = new Map<string, number>();
   const tryParse = (candidate: string): Query | ParseError => {
     try {
-      return new QueryParser(candidate, validPatterns).parse();
+      return new QueryParser(candidate, maxBytesByPattern).parse();
     } catch (error) {
       if (error instanceof ParseError) return error;
       throw error;
@@ -104,8 +104,8 @@ class QueryParser {
   #tokens: readonly QueryToken[];
   #position = 0;
 
-  constructor(text: string, validPatterns: Map<string, number>) {
-    this.#source = new QuerySource(text, validPatterns);
+  constructor(text: string, maxBytesByPattern: Map<string, number>) {
+    this.#source = new QuerySource(text, maxBytesByPattern);
     if (text.length > limits.queryCharactersMax)
       throw new ParseError(
         { start: limits.queryCharactersMax, end: text.length },
@@ -131,15 +131,21 @@ class QueryParser {
     // Without braces, the span conditions form one group, and the trace conditions are further operands.
     const hasTopLevelOr = this.#tokens.some(({ kind, isTopLevel }) => kind === 'or' && isTopLevel);
     const traceConditions = hasTopLevelOr ? [] : this.#extractTopLevel('traces').map(({ condition }) => condition);
-    const first = applyImplicitGroups(this.#parseGroup());
-    if (first === null)
+    const groupedCondition = applyImplicitGroups(this.#parseGroup());
+    if (groupedCondition === null)
       throw new ParseError(
         { start: 0, end: this.#source.text.length },
         'Too many alternatives mix `agent:`, `conversation:` or `said:` with span conditions. Use braces to group the conditions that apply to one span.',
       );
     return traceConditions.length === 0
-      ? first
-      : { kind: 'and', operands: [...(first.kind === 'and' ? first.operands : [first]), ...traceConditions] };
+      ? groupedCondition
+      : {
+          kind: 'and',
+          operands: [
+            ...(groupedCondition.kind === 'and' ? groupedCondition.operands : [groupedCondition]),
+            ...traceConditions,
+          ],
+        };
   }
 
   /** Parses the contents of braces, or a whole query without braces. An empty group matches every span. */
@@ -273,10 +279,10 @@ class QueryParser {
     let copiedEnd = 0;
     let isUnbraced = false;
     let isInBraces = false;
-    let bracketEnd = 0;
+    let spanGroupEnd = 0;
     for (const [index, { kind, start }] of this.#tokens.entries()) {
-      if (kind === '(' && start >= bracketEnd) bracketEnd = this.#findSpanGroupEnd(index);
-      const isSpan = !isInBraces && (kind === 'spans' || kind === '-' || start < bracketEnd);
+      if (kind === '(' && start >= spanGroupEnd) spanGroupEnd = this.#findSpanGroupEnd(index);
+      const isSpan = !isInBraces && (kind === 'spans' || kind === '-' || start < spanGroupEnd);
       if (isSpan !== isUnbraced) {
         const gap = this.#source.text.slice(copiedEnd, start);
         const unbracedConditions = gap.trimEnd();

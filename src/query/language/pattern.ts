@@ -21,11 +21,11 @@ export class PatternError extends Error {
 }
 
 /** Returns how much the pattern counts toward `limits.patternCharactersMax`. */
-export const computePatternCost = (pattern: string): number => (compileList(pattern) === null ? pattern.length : 0);
+export const computePatternCost = (pattern: string): number => (compileNameList(pattern) === null ? pattern.length : 0);
 
 /** Throws a PatternError if the pattern is invalid or too large. */
 export function compilePattern(pattern: string): Pattern {
-  const listPattern = compileList(pattern);
+  const listPattern = compileNameList(pattern);
   if (listPattern !== null) return listPattern;
   if (estimateExpandedSize(pattern) > limits.patternSizeMax)
     throw new PatternError(
@@ -87,7 +87,7 @@ const nativeSpeedup = 16;
  * Without repetition there is no backtracking, so the built-in engine is safe, and the list can be as long as the
  * query.
  */
-function compileList(pattern: string): Pattern | null {
+function compileNameList(pattern: string): Pattern | null {
   if (!pattern.includes('|')) return null;
   const flags = pattern.startsWith('(?i)') ? 'iu' : 'u';
   let inner = pattern.replace(/^\(\?i\)/, '');

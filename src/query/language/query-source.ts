@@ -50,15 +50,15 @@ export const quoteForMessage = (text: string): string => `\`${text.length > 60 ?
 
 export class QuerySource {
   readonly text: string;
-  readonly #validPatterns: Map<string, number>;
+  readonly #maxBytesByPattern: Map<string, number>;
   #patternCharacters = 0;
   /** The lowest `maxBytes` among the patterns read so far. */
   minPatternBytes = Infinity;
 
-  /** `validPatterns` caches the `maxBytes` of the patterns that have compiled, across attempts to parse. */
-  constructor(text: string, validPatterns: Map<string, number>) {
+  /** `maxBytesByPattern` caches the `maxBytes` of the patterns that have compiled, across attempts to parse. */
+  constructor(text: string, maxBytesByPattern: Map<string, number>) {
     this.text = text;
-    this.#validPatterns = validPatterns;
+    this.#maxBytesByPattern = maxBytesByPattern;
   }
 
   /** Reads the value at `start`, whose term begins at `termStart`. */
@@ -74,22 +74,22 @@ export class QuerySource {
       return { ...quoted, end, kind: isPrefix ? 'prefix' : 'text' };
     }
     const end = this.#findWordEnd(start);
-    const term = this.text.slice(termStart, start);
+    const termPrefix = this.text.slice(termStart, start);
     if (end === start) {
       const whitespace = this.match(/\s*/y, start);
       throw new ParseError(
         { start: termStart, end: start },
-        `Expected a value directly after ${quoteForMessage(term)}, with no space.`,
+        `Expected a value directly after ${quoteForMessage(termPrefix)}, with no space.`,
         [...(whitespace.text === '' || whitespace.end === this.text.length ? [] : [this.replaceRange(whitespace, '')])],
       );
     }
     if (this.text[start] === '(') {
       const list = this.match(/\([^()"']*\)/y, start);
       const items = list.text.slice(1, -1).split(/\s+or\s+|[\s,|]+/i);
-      const fix = `(${items.map((item) => `${term}${item}`).join(' or ')})`;
+      const fix = `(${items.map((item) => `${termPrefix}${item}`).join(' or ')})`;
       throw new ParseError(
         { start, end: Math.max(end, list.end) },
-        `Lists are not supported. Repeat ${quoteForMessage(term)} for each value and join the conditions with \`or\`. Quote a value that starts with \`(\`.`,
+        `Lists are not supported. Repeat ${quoteForMessage(termPrefix)} for each value and join the conditions with \`or\`. Quote a value that starts with \`(\`.`,
         list.text === '' ? [] : [this.replaceRange({ start: termStart, end: list.end }, fix)],
       );
     }
@@ -156,7 +156,7 @@ export class QuerySource {
         value,
         `The regular expressions in this query are too long. The combined limit is ${limits.patternCharactersMax} characters.`,
       );
-    let maxBytes = this.#validPatterns.get(value.text);
+    let maxBytes = this.#maxBytesByPattern.get(value.text);
     try {
       maxBytes ??= compilePattern(value.text).maxBytes;
     } catch (error) {
@@ -165,7 +165,7 @@ export class QuerySource {
         this.replaceRange(value, quoteQueryString(this.text.slice(value.start, value.end))),
       ]);
     }
-    this.#validPatterns.set(value.text, maxBytes);
+    this.#maxBytesByPattern.set(value.text, maxBytes);
     this.minPatternBytes = Math.min(this.minPatternBytes, maxBytes);
   }
 
@@ -173,8 +173,11 @@ export class QuerySource {
   readQuoted(start: number): WordToken | null {
     const quoteMark = this.text[start];
     if (quoteMark !== '"' && quoteMark !== "'") return this.#readAlternativeQuotes(start);
-    const { text: raw, end } = this.match(quoteMark === '"' ? /"(?:[^"\\]|\\.)*"/sy : /'(?:[^'\\]|\\.)*'/sy, start);
-    if (raw === '') {
+    const { text: quotedSource, end } = this.match(
+      quoteMark === '"' ? /"(?:[^"\\]|\\.)*"/sy : /'(?:[^'\\]|\\.)*'/sy,
+      start,
+    );
+    if (quotedSource === '') {
       const wordEnd = this.#findWordEnd(start + 1);
       const curlyQuoteIndex = this.text.slice(start).search(/[\u2018-\u201f]/);
       throw new ParseError({ start, end: this.text.length }, `Unterminated string. Add the closing \`${quoteMark}\`.`, [
@@ -184,9 +187,11 @@ export class QuerySource {
         this.replaceRange({ start: wordEnd, end: wordEnd }, quoteMark),
       ]);
     }
-    const unknownEscape = raw.matchAll(/\\(.)/gs).find(([, character = '']) => !escapes.has(character));
+    const unknownEscape = quotedSource.matchAll(/\\(.)/gs).find(([, character = '']) => !escapes.has(character));
     if (unknownEscape !== undefined) {
-      const fix = raw.replaceAll(/\\(.)/gs, (pair, character: string) => (escapes.has(character) ? pair : `\\${pair}`));
+      const fix = quotedSource.replaceAll(/\\(.)/gs, (pair, character: string) =>
+        escapes.has(character) ? pair : `\\${pair}`,
+      );
       const escapeStart = start + unknownEscape.index;
       throw new ParseError(
         { start: escapeStart, end: escapeStart + 2 },
@@ -194,7 +199,9 @@ export class QuerySource {
         [this.replaceRange({ start, end }, fix)],
       );
     }
-    const text = raw.slice(1, -1).replaceAll(/\\(.)/gs, (_, character: string) => escapes.get(character) ?? character);
+    const text = quotedSource
+      .slice(1, -1)
+      .replaceAll(/\\(.)/gs, (_, character: string) => escapes.get(character) ?? character);
     return { start, end, text, isQuoted: true };
   }
 

@@ -89,10 +89,10 @@ export function includePlaceholders(condition: TraceCondition): TraceCondition {
 
 function extendToPlaceholders(condition: SpanCondition): SpanCondition {
   const { ids, residual } = splitByTraceIds(condition);
-  const isKnown = isKnownForPlaceholders(condition);
-  if (condition.kind === 'or' && (ids.length > 0 || !isKnown))
+  const isDecidable = isDecidableForPlaceholders(condition);
+  if (condition.kind === 'or' && (ids.length > 0 || !isDecidable))
     return { kind: 'or', operands: condition.operands.map(extendToPlaceholders) };
-  if (!isKnown) return condition;
+  if (!isDecidable) return condition;
   // Trace IDs must stay outside the `predicate` condition, so that the traces are still found through the index.
   if (residual === null) return { kind: 'and', operands: [condition, everyRecord] };
   return { kind: 'predicate', operands: condition, passes: () => true, projection: {}, includesPlaceholders: true };
@@ -102,9 +102,9 @@ function extendToPlaceholders(condition: SpanCondition): SpanCondition {
  * Whether `condition` can be decided from the records of a missing span. They do not reveal its name, status or
  * duration, and cannot prove that it lacked an attribute.
  */
-const isKnownForPlaceholders = (condition: SpanCondition): boolean =>
+const isDecidableForPlaceholders = (condition: SpanCondition): boolean =>
   condition.kind === 'and' || condition.kind === 'or'
-    ? condition.operands.every(isKnownForPlaceholders)
+    ? condition.operands.every(isDecidableForPlaceholders)
     : ['trace-id', 'service', 'version', 'tenant', 'tenant-set', 'writer', 'attribute', 'text'].includes(
         condition.kind,
       );

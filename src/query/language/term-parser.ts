@@ -188,8 +188,8 @@ export class TermParser {
 
   #createUnexpectedValueError(field: 'error' | 'root', { start, end, key, value }: RawTerm): ParseError {
     const range = { start, end };
-    const flag = /^(true|1)$/i.test(value.text) ? true : /^(false|0)$/i.test(value.text) ? false : null;
-    const word = flag === null ? null : `${flag ? '' : '-'}${field}`;
+    const booleanValue = /^(true|1)$/i.test(value.text) ? true : /^(false|0)$/i.test(value.text) ? false : null;
+    const word = booleanValue === null ? null : `${booleanValue ? '' : '-'}${field}`;
     return new ParseError(
       range,
       `\`${field}\` does not take a value. To match an attribute with this name, quote it: \`"${field}"=...\`.`,
@@ -286,7 +286,7 @@ export class TermParser {
       : this.#source.replaceRange(fullKey, quoteQueryString(fullKey.text));
   }
 
-  #createForeignOperatorError(operator: WordToken, nativeOperator: string, withQuotedKey: string | null): ParseError {
+  #createForeignOperatorError(operator: WordToken, nativeOperator: string, quotedKeyFix: string | null): ParseError {
     const patternStart = this.#source.match(/\s*/y, operator.end).end;
     const pattern = operator.text.includes('~') ? this.#source.readQuoted(patternStart) : null;
     const patternText = `${nativeOperator}/${pattern?.text.replaceAll('/', String.raw`\/`)}/`;
@@ -294,7 +294,7 @@ export class TermParser {
       operator,
       `\`${operator.text}\` is not supported. Use \`${nativeOperator}\`${pattern === null ? '' : ' with a regular expression written as `/.../`'}.`,
       [
-        withQuotedKey ??
+        quotedKeyFix ??
           (pattern === null
             ? this.#source.replaceRange(operator, nativeOperator)
             : this.#source.replaceRange({ ...operator, end: pattern.end }, patternText)),
@@ -336,8 +336,8 @@ export class TermParser {
 
   #suggestFieldFixes({ key, value }: RawTerm): readonly string[] {
     const name = key.isQuoted ? '' : key.text.toLowerCase();
-    const withQuotedKey = this.#suggestQuotedKey(key);
-    if (withQuotedKey !== null) return [withQuotedKey];
+    const quotedKeyFix = this.#suggestQuotedKey(key);
+    if (quotedKeyFix !== null) return [quotedKeyFix];
     const [, lookback] = /^(?:now)?-?(\d+(?:\.\d+)?(?:ms|[smhdw]))$/.exec(value.text) ?? [];
     if (lookback !== undefined && lookbackKeywords.has(name))
       return [this.#source.replaceRange({ start: key.start, end: value.end }, `last:${lookback}`)];
@@ -424,7 +424,9 @@ export class TermParser {
         value,
         `${quoteForMessage(value.text)} is not a valid duration. Use a number and a unit, as in 200ms or 1m30s.`,
       );
-    for (const [part, whole = '', fraction = '', unit = ''] of value.text.matchAll(/(\d+)(?:\.(\d+))?(\D*)/g)) {
+    for (const [part, integerDigits = '', fractionDigits = '', unit = ''] of value.text.matchAll(
+      /(\d+)(?:\.(\d+))?(\D*)/g,
+    )) {
       const unitNs = durationUnits.get(unit);
       if (unitNs === undefined) {
         const lowercaseUnit = unit.toLowerCase();
@@ -439,7 +441,7 @@ export class TermParser {
           ],
         );
       }
-      totalNs += (BigInt(whole + fraction) * unitNs) / 10n ** BigInt(fraction.length);
+      totalNs += (BigInt(integerDigits + fractionDigits) * unitNs) / 10n ** BigInt(fractionDigits.length);
     }
     return totalNs;
   }

@@ -13,15 +13,16 @@ export function splitByTraceIds(condition: SpanCondition): {
   readonly residual: SpanCondition | null;
 } {
   if (condition.kind === 'trace-id') return { ids: [condition.id], residual: null };
-  const operands = condition.kind === 'and' || condition.kind === 'or' ? condition.operands.map(splitByTraceIds) : [];
-  if (condition.kind === 'or' && operands.some(({ ids }) => ids.length > 0)) {
-    const residuals = operands.map(({ residual }) => residual).filter((residual) => residual !== null);
+  const operandSplits =
+    condition.kind === 'and' || condition.kind === 'or' ? condition.operands.map(splitByTraceIds) : [];
+  if (condition.kind === 'or' && operandSplits.some(({ ids }) => ids.length > 0)) {
+    const residuals = operandSplits.map(({ residual }) => residual).filter((residual) => residual !== null);
     return {
-      ids: operands.flatMap(({ ids }) => ids),
+      ids: operandSplits.flatMap(({ ids }) => ids),
       residual: residuals.length === 0 ? null : { kind: 'or', operands: residuals },
     };
   }
-  const idOnlySplit = condition.kind === 'and' ? operands.find(({ residual }) => residual === null) : undefined;
+  const idOnlySplit = condition.kind === 'and' ? operandSplits.find(({ residual }) => residual === null) : undefined;
   return idOnlySplit ?? { ids: [], residual: condition };
 }
 

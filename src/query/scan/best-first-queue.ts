@@ -20,14 +20,14 @@ export class BestFirstQueue<Item extends BoundedItem> {
 
   push(item: Item): void {
     const items = this.#items;
-    let index = items.push(item) - 1;
-    while (index > 0) {
-      const parent = (index - 1) >>> 1;
+    let position = items.push(item) - 1;
+    while (position > 0) {
+      const parent = (position - 1) >>> 1;
       if (!isBefore(item, items[parent] as Item)) break;
-      items[index] = items[parent] as Item;
-      index = parent;
+      items[position] = items[parent] as Item;
+      position = parent;
     }
-    items[index] = item;
+    items[position] = item;
   }
 
   pop(): Item | undefined {
@@ -35,16 +35,16 @@ export class BestFirstQueue<Item extends BoundedItem> {
     const first = items[0];
     const last = items.pop();
     if (last === undefined || items.length === 0) return first;
-    let index = 0;
+    let position = 0;
     for (;;) {
-      let child = 2 * index + 1;
+      let child = 2 * position + 1;
       if (child >= items.length) break;
       if (child + 1 < items.length && isBefore(items[child + 1] as Item, items[child] as Item)) child += 1;
       if (!isBefore(items[child] as Item, last)) break;
-      items[index] = items[child] as Item;
-      index = child;
+      items[position] = items[child] as Item;
+      position = child;
     }
-    items[index] = last;
+    items[position] = last;
     return first;
   }
 }

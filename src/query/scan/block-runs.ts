@@ -28,10 +28,10 @@ const minRuns = 4;
 const minBlocksPerRun = 4;
 const readConcurrency = 16;
 
-/** `windows` must be ordered newest first. `runBytes` is the approximate maximum size of a run. */
-export function selectBlockRuns(windows: readonly RollupWindow[], runBytes: number): RunBlock[] {
+/** `windows` must be ordered newest first. `maxRunBytes` is the approximate maximum size of a run. */
+export function selectBlockRuns(windows: readonly RollupWindow[], maxRunBytes: number): RunBlock[] {
   const entryCount = sumCounts(windows.map(({ first, last }) => last - first + 1));
-  const runCount = sumCounts(windows.map(({ bytes }) => bytes)) / runBytes;
+  const runCount = sumCounts(windows.map(({ bytes }) => bytes)) / maxRunBytes;
   const isFullScan = runCount <= maxRunsForFullScan;
   // Rounding to powers of two keeps the selection stable.
   const runLength = isFullScan

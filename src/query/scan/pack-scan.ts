@@ -71,11 +71,11 @@ const maxBufferBytes = 32 * KiB;
 
 /** Reuses its buffers, so calls must not overlap. */
 export class PackScan {
-  readonly #select: PackSelector;
+  readonly #selectSlots: PackSelector;
   readonly #matcher: SpanMatcher;
   readonly #time: TimeRangeNs;
   /** The bounds of the time range, as high and low words. */
-  readonly #bounds: Uint32Array;
+  readonly #timeBoundWords: Uint32Array;
   readonly #states = new WeakMap<Pack, PackState>();
   readonly #mayMatchByPack = new Map<EntryRange, boolean>();
   readonly #arena = new Arena();
@@ -92,7 +92,7 @@ export class PackScan {
     allowsScope: (scope: BlockScope) => boolean,
   ) {
     const selectMatches = compilePackSelector(condition);
-    this.#select = function* (pack) {
+    this.#selectSlots = function* (pack) {
       const verdicts = selectAllowedScopes(pack, allowsScope);
       return verdicts === no ? no : combineVerdicts(verdicts, yield* selectMatches(pack), 'and');
     };
@@ -101,7 +101,9 @@ export class PackScan {
     const clamp = (ns: bigint): bigint => (ns < 0n ? 0n : ns > maxNs ? maxNs : ns);
     const toWords = (ns: bigint): number[] => [Number(ns >> 32n), Number(ns & 0xffff_ffffn)];
     const isEmpty = time.toNs < 0n || time.fromNs > maxNs;
-    this.#bounds = Uint32Array.from((isEmpty ? [1n, 0n] : [clamp(time.fromNs), clamp(time.toNs)]).flatMap(toWords));
+    this.#timeBoundWords = Uint32Array.from(
+      (isEmpty ? [1n, 0n] : [clamp(time.fromNs), clamp(time.toNs)]).flatMap(toWords),
+    );
   }
 
   /** Opens the pack of a block without caching it. The pack is valid until this method or `mayMatch` runs again. */
@@ -124,7 +126,7 @@ export class PackScan {
   }
 
   *#getState(pack: Pack): Generator<void, PackState, void> {
-    const state = this.#states.get(pack) ?? { verdicts: yield* this.#select(pack), matchers: [] };
+    const state = this.#states.get(pack) ?? { verdicts: yield* this.#selectSlots(pack), matchers: [] };
     this.#states.set(pack, state);
     return state;
   }
@@ -166,7 +168,7 @@ export class PackScan {
     batchRows: BatchRows | null,
   ): number {
     const { rowSlot, rowShape, rowTrace, startTimes } = pack.rows;
-    const bounds = this.#bounds;
+    const bounds = this.#timeBoundWords;
     const [fromHigh, fromLow] = [bounds[0] as number, bounds[1] as number];
     const [toHigh, toLow] = [bounds[2] as number, bounds[3] as number];
     for (let row = start; row < end; row += 1) {
@@ -188,12 +190,12 @@ export class PackScan {
       if (batchRows === null || verdict !== yes || batchRows.slotClasses[slot] === noClass) return row;
       const { spanKeys, spanIds } = batchRows;
       if (spanKeys !== null) {
-        const spanId = spanIdBytes * row;
-        const trace = pack.fingerprints[rowTrace[row] as number] as number;
-        const idHigh = spanIds.getInt32(spanId);
-        const idLow = spanIds.getInt32(spanId + 4);
-        const keyHigh = computeKeyHigh(trace, idHigh, idLow);
-        const keyLow = computeKeyLow(trace, idHigh, idLow);
+        const spanIdOffset = spanIdBytes * row;
+        const fingerprint = pack.fingerprints[rowTrace[row] as number] as number;
+        const idHigh = spanIds.getInt32(spanIdOffset);
+        const idLow = spanIds.getInt32(spanIdOffset + 4);
+        const keyHigh = computeKeyHigh(fingerprint, idHigh, idLow);
+        const keyLow = computeKeyLow(fingerprint, idHigh, idLow);
         if (!spanKeys.tryAddKey(keyHigh, keyLow, block)) return row;
       }
       batchRows.rows[batchRows.length] = row;

@@ -74,11 +74,11 @@ export async function loadRecordOverlay(
   }
   if (joiner.isEmpty) return null;
   if (traceIds.size > maxLookups) return { joiner, affects: () => true };
-  const blocks = new Set<string>();
+  const affectedBlockKeys = new Set<string>();
   const toKey = ({ source: { log }, index }: BlockAddress): string => `${log} ${index}`;
   for (const traceId of traceIds)
-    for (const block of await view.findBlocks(Buffer.from(traceId, 'hex'))) blocks.add(toKey(block));
-  return { joiner, affects: ({ window, index }) => blocks.has(toKey({ source: window, index })) };
+    for (const block of await view.findBlocks(Buffer.from(traceId, 'hex'))) affectedBlockKeys.add(toKey(block));
+  return { joiner, affects: ({ window, index }) => affectedBlockKeys.has(toKey({ source: window, index })) };
 }
 
 /** Returns the attributes that a condition from `toRecordCondition` reads, or null if it may read any part. */

@@ -24,16 +24,16 @@ export async function visitRollups(
     executor.run(visit(visibility.filterRollups(rollups), window));
   const uncountedWindows: RollupWindow[] = [];
   /** Whether the hourly rollups have rows for partial hours. Null if they are unavailable. */
-  const visitedHours = new Map<HourlyRollups, boolean | null>();
+  const hasPartialRowsByHour = new Map<HourlyRollups, boolean | null>();
   for (const window of windows) {
     const { hour } = window;
     let hasPartialHours: boolean | null = null;
     if (wholeHours !== null && hour !== null) {
-      const cached = visitedHours.get(hour);
+      const cached = hasPartialRowsByHour.get(hour);
       if (cached === undefined) {
         const rollups = await hour.readRollups();
         hasPartialHours = rollups && wholeHours.hasPartialHourRows(rollups);
-        visitedHours.set(hour, hasPartialHours);
+        hasPartialRowsByHour.set(hour, hasPartialHours);
         if (rollups !== null && !(await runVisitor(wholeHours.selectWholeHourRows(rollups), window))) break;
       } else hasPartialHours = cached;
       if (hasPartialHours === false || (hasPartialHours === true && !wholeHours.mayOverlapPartialHour(window.times)))
@@ -69,8 +69,8 @@ export async function readBlockRollups(
  */
 export function computeCompleteFromMs(uncountedWindows: readonly Pick<ViewWindow, 'times'>[]): number | null {
   // Spans from clocks that are far ahead would make the whole result look incomplete.
-  const getNewestStart = ({ near, far }: SpanTimes): number => (near.min <= near.max ? near.max : far.max);
+  const getNewestStartMs = ({ near, far }: SpanTimes): number => (near.min <= near.max ? near.max : far.max);
   // Spreading the windows into Math.max could exceed the argument limit.
-  const newestMs = uncountedWindows.reduce((latest, { times }) => Math.max(latest, getNewestStart(times)), 0);
+  const newestMs = uncountedWindows.reduce((latest, { times }) => Math.max(latest, getNewestStartMs(times)), 0);
   return uncountedWindows.length === 0 ? null : minuteMs * (Math.floor(newestMs / minuteMs) + 1);
 }

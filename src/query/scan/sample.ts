@@ -154,12 +154,12 @@ export function planSample(blocks: readonly CandidateBlock[], spanCount: number)
     const sampleMask = quarterFrameMask << (block.index % growthFactor);
     return { ...block, frameMask: block.frameMask & sampleMask, sampleMask };
   });
-  const bounds = [blockFraction / growthFactor ** 2, blockFraction / growthFactor, blockFraction];
+  const roundFractions = [blockFraction / growthFactor ** 2, blockFraction / growthFactor, blockFraction];
   const byRound = Map.groupBy(thinnedBlocks, ({ index }) =>
-    bounds.findIndex((bound) => (index * goldenRatio) % 1 < bound),
+    roundFractions.findIndex((bound) => (index * goldenRatio) % 1 < bound),
   );
   let sampledFrameCount = 0;
-  return bounds.map((_, round) => {
+  return roundFractions.map((_, round) => {
     const selectedBlocks = (byRound.get(round) ?? []).filter(({ frameMask }) => frameMask !== 0);
     sampledFrameCount += countFrames(selectedBlocks);
     return { blocks: selectedBlocks, sampledFraction: totalFrameCount === 0 ? 1 : sampledFrameCount / totalFrameCount };

@@ -30,7 +30,7 @@ import type { SpanVisitor } from './span-slice.ts';
 import { joinSpan } from './trace-spans.ts';
 
 /** The size of a small span in a block, which gives an upper bound on the number of spans in a window. */
-const bytesPerSpan = 50;
+const minBytesPerSpan = 50;
 /** How many times faster packed spans are scanned if neither the condition nor the visitor needs whole spans. */
 const batchSpeedup = 12;
 
@@ -118,7 +118,7 @@ export class SpanScan {
     // This cheap upper bound suffices for nearly all queries for rare values. Scanning their few candidate blocks is
     // faster than reading the rollups.
     const maxSpanCount = sumCounts(
-      candidateWindows.map(({ window, candidateFraction }) => (candidateFraction * window.bytes) / bytesPerSpan),
+      candidateWindows.map(({ window, candidateFraction }) => (candidateFraction * window.bytes) / minBytesPerSpan),
     );
     if (maxSpanCount <= limits.countedSpansMax)
       return { blocks, estimatedSpanCount: maxSpanCount, batchCost: maxSpanCount };
@@ -200,7 +200,7 @@ export function estimateBatchScanBytes(windows: readonly ViewWindow[], packSpeed
 
 async function estimateSpanCount(window: RollupWindow): Promise<number> {
   const rollups = await window.readRollups();
-  if (rollups === null) return window.bytes / bytesPerSpan;
+  if (rollups === null) return window.bytes / minBytesPerSpan;
   let spanCount = 0;
   for (const { counts } of rollups.rows) spanCount += sumCounts(counts);
   return spanCount;

@@ -56,7 +56,7 @@ export async function sampleSpansForListing(
     const nameId = requiredKey === undefined ? null : summary.names.indexOf(requiredKey);
     // Once a summary has reached its series limit, its unlabeled catch-all series can hold spans of any service.
     const includesCatchAll = includesUnlabeled || (summary.isFull && view.visibility.includesAllServices);
-    const isSelected = summary.labels.map((labels) =>
+    const isSeriesSelected = summary.labels.map((labels) =>
       labels === null ? includesCatchAll : visibility.allowsLabels(labels),
     );
     for (const block of summary.blocks) {
@@ -64,7 +64,7 @@ export async function sampleSpansForListing(
         block.index >= source.first &&
         getStartUpperBound(block, time) !== null &&
         (nameId === null || block.hasMoreNames || block.names.includes(nameId)) &&
-        block.series.some((series) => isSelected[series] === true);
+        block.series.some((series) => isSeriesSelected[series] === true);
       if (isCandidate) candidates.push({ source, index: block.index });
       yield;
     }

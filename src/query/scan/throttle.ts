@@ -66,8 +66,8 @@ class TimeBucket {
 
 export class QueryThrottle {
   readonly #options: QueryThrottleOptions;
-  readonly #shared = new TimeBucket();
-  readonly #reserve = new TimeBucket();
+  readonly #sharedBucket = new TimeBucket();
+  readonly #reserveBucket = new TimeBucket();
   /** Keyed by the set of tenants that a request selected. */
   readonly #tenantBuckets = new Map<string, TimeBucket>();
   #lastActivity = { workCount: 0, atMs: -Infinity };
@@ -105,7 +105,7 @@ export class QueryThrottle {
       if (load === 'heavy') await this.#sleep(Math.max(quantumMs, -creditMs / busyTimeFraction));
       else {
         // The time was not needed for other work, so cancel any debt.
-        for (const bucket of [this.#shared, this.#reserve, tenantBucket]) bucket?.cancelDebt();
+        for (const bucket of [this.#sharedBucket, this.#reserveBucket, tenantBucket]) bucket?.cancelDebt();
         if (load === 'light') await this.#sleep(lightLoadDelayMs);
       }
     }
@@ -114,13 +114,13 @@ export class QueryThrottle {
   /** Returns the credit that the query has left. */
   #chargeTime(runTimeMs: number, tenantBucket: TimeBucket | null): number {
     const nowMs = this.#options.clock.monotonicMs();
-    const isSharedEmpty = this.#shared.getCreditMs(nowMs) < runTimeMs;
-    this.#shared.charge(runTimeMs, nowMs);
-    if (tenantBucket === null) return this.#shared.creditMs;
+    const isSharedEmpty = this.#sharedBucket.getCreditMs(nowMs) < runTimeMs;
+    this.#sharedBucket.charge(runTimeMs, nowMs);
+    if (tenantBucket === null) return this.#sharedBucket.creditMs;
     tenantBucket.charge(runTimeMs, nowMs);
-    if (!isSharedEmpty || tenantBucket.creditMs < 0) return this.#shared.creditMs;
-    this.#reserve.charge(runTimeMs, nowMs);
-    return Math.max(this.#shared.creditMs, this.#reserve.creditMs);
+    if (!isSharedEmpty || tenantBucket.creditMs < 0) return this.#sharedBucket.creditMs;
+    this.#reserveBucket.charge(runTimeMs, nowMs);
+    return Math.max(this.#sharedBucket.creditMs, this.#reserveBucket.creditMs);
   }
 
   get #load(): 'none' | 'light' | 'heavy' {

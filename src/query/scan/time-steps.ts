@@ -95,11 +95,11 @@ export class MinuteCoverage {
   }
 
   /** The range of the fully covered minutes. */
-  get wholeRange(): TimeRangeNs {
+  get fullyCoveredRange(): TimeRangeNs {
     return { fromNs: BigInt(this.#firstMinute) * nsPerMinute, toNs: BigInt(this.#endMinute) * nsPerMinute - 1n };
   }
 
-  isWhole(minute: number): boolean {
+  isFullyCovered(minute: number): boolean {
     return minute >= this.#firstMinute && minute < this.#endMinute;
   }
 

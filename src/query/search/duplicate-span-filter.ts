@@ -32,13 +32,13 @@ export class DuplicateSpanFilter {
   }
 
   /**
-   * Adds a span. `trace` is the row number of its trace. Returns false if the trace may already have a span with the
+   * Adds a span. `traceRow` is the row number of its trace. Returns false if the trace may already have a span with the
    * same ID and start time, which is a necessary condition for a duplicate (otlp/trace-merge.ts).
    */
-  add(trace: number, bytes: Uint8Array, { spanIdOffset, startLow }: SpanFields): boolean {
+  add(traceRow: number, bytes: Uint8Array, { spanIdOffset, startLow }: SpanFields): boolean {
     const [idHigh, idLow] = [getUint32(bytes, spanIdOffset), getUint32(bytes, spanIdOffset + 4)];
-    const blockHash = mix32(idLow ^ mix32(idHigh ^ mix32(startLow ^ mix32(trace))));
-    const bitHash = mix32(trace ^ mix32(startLow ^ mix32(idHigh ^ mix32(~idLow))));
+    const blockHash = mix32(idLow ^ mix32(idHigh ^ mix32(startLow ^ mix32(traceRow))));
+    const bitHash = mix32(traceRow ^ mix32(startLow ^ mix32(idHigh ^ mix32(~idLow))));
     const words = this.#words;
     const firstWord = (blockHash & this.#blockMask) * salts.length;
     let newBits = 0;

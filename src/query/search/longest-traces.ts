@@ -26,9 +26,9 @@ export async function findLongestTraces(
 ): Promise<OrderedTraces> {
   for (let tailSpanCount = limit; ; tailSpanCount *= growthFactor) {
     const thresholdNs = findTailThresholdNs(durations, tailSpanCount);
-    const longQuery =
+    const longSpanQuery =
       thresholdNs === 0 ? traces : narrowQuery(traces, { kind: 'duration', operator: '>', ns: BigInt(thresholdNs) });
-    const request = { traces: longQuery, time, limit: Infinity };
+    const request = { traces: longSpanQuery, time, limit: Infinity };
     const result = await findScoredTraces(request, (span) => span.durationNs, options);
     if (result.isTruncated || thresholdNs === 0 || result.traces.length >= limit)
       return { isTruncated: result.isTruncated, traces: result.traces.slice(0, limit) };

@@ -22,7 +22,7 @@ export async function findOldestTraces(
   options: SearchOptions,
 ): Promise<OrderedTraces> {
   const computeScore = ({ startNs }: { readonly startNs: bigint }): number => Number(time.fromNs - startNs);
-  const earliestNs = findEarliestStart(time, options);
+  const earliestNs = findEarliestStartNs(time, options);
   /** The prefix up to `lowNs` has too few traces, and the prefix up to `highNs` too many. */
   let [lowNs, highNs, toNs] = [earliestNs - 1n, time.toNs, time.toNs];
   for (;;) {
@@ -90,7 +90,7 @@ async function findTracesStartingInPrefix(
 }
 
 /** Returns a lower bound on the start times in `time`, according to the index. */
-function findEarliestStart(time: TimeRangeNs, { windows, remote }: ReadView): bigint {
+function findEarliestStartNs(time: TimeRangeNs, { windows, remote }: ReadView): bigint {
   const { fromNs, toNs } = time;
   if (remote !== undefined) return fromNs;
   const startsMs = windows(time).map(({ times: { near, far } }) => Math.min(near.min, far.min));

@@ -69,7 +69,9 @@ export interface SearchOptions extends ReadView {
   ) => Iterable<void, boolean | void>;
   /** Replaces `deadlineMs` while the page has no results, because each page repeats some of the work. */
   readonly emptyPageDeadlineMs?: number;
-  /** Whether the start of `time` has expired. Call it after searching `time`: a gateway derives it from the responses. */
+  /**
+   * Whether the start of `time` has expired. Call it after searching `time`: a gateway derives it from the responses.
+   */
   readonly isPartlyExpired?: (time: TimeRangeNs) => boolean;
 }
 
@@ -129,7 +131,7 @@ const readConcurrency = 4;
 /** The number of traces that are fetched from other clusters concurrently. */
 const remoteConcurrency = 16;
 /** The number of windows that are used to estimate the cost of a driving predicate. */
-const costSampleWindows = 2;
+const costSampleWindowCount = 2;
 
 /** A search result. */
 export interface RankedSummary extends TraceSummary {
@@ -178,7 +180,7 @@ async function chooseDrivingPredicate(
   if (defaultPredicate.operandIndexes.length === 0) return defaultPredicate;
   const summaries = await Promise.all(
     windows(time)
-      .slice(-costSampleWindows)
+      .slice(-costSampleWindowCount)
       .map((window) => window.summary()),
   );
   for (const spans of costs.keys()) {
@@ -211,7 +213,7 @@ class SearchRun {
   readonly #blockCache: OpenBlockCache;
   readonly #queue = new BestFirstQueue<QueueItem>();
   /** The highest bound with which each trace ID has been queued. */
-  readonly #highestBounds = new Map<string, bigint>();
+  readonly #highestBoundByTrace = new Map<string, bigint>();
   readonly #evaluatedTraceIds = new Set<string>();
 
   constructor(
@@ -240,11 +242,11 @@ class SearchRun {
     // A record can lie outside the search's time range although its span does not. Extend the scan only at an end that
     // it shares with that range. Beyond any other end, an adjacent scan or an earlier page covers the records.
     const [{ fromNs, toNs }, recordTime] = [this.#scanTime, toRecordTimeRange(time)];
-    const scannedTime = {
+    const recordScanTime = {
       fromNs: fromNs <= time.fromNs ? recordTime.fromNs : fromNs,
       toNs: toNs >= time.toNs ? recordTime.toNs : toNs,
     };
-    this.#addScan(options.visibility.restrictSpans(recordCondition), scannedTime, 'records', residual);
+    this.#addScan(options.visibility.restrictSpans(recordCondition), recordScanTime, 'records', residual);
   }
 
   /** Queues the windows and remote searches of a scan. `spans` is the span condition that the scan serves. */
@@ -404,8 +406,8 @@ class SearchRun {
   }
 
   #addTrace(id: string, boundNs: bigint): void {
-    if (this.#evaluatedTraceIds.has(id) || boundNs <= (this.#highestBounds.get(id) ?? -1n)) return;
-    this.#highestBounds.set(id, boundNs);
+    if (this.#evaluatedTraceIds.has(id) || boundNs <= (this.#highestBoundByTrace.get(id) ?? -1n)) return;
+    this.#highestBoundByTrace.set(id, boundNs);
     this.#queue.push({ kind: 'trace', tieBreaker: kindOrder.trace, boundNs, id });
   }
 
@@ -413,7 +415,7 @@ class SearchRun {
   async #expandTraces(items: readonly TraceItem[]): Promise<void> {
     // Skip stale items: a trace that was found again through a newer span was queued again with a higher bound.
     const pendingItems = items.filter(
-      ({ id, boundNs }) => !this.#evaluatedTraceIds.has(id) && this.#highestBounds.get(id) === boundNs,
+      ({ id, boundNs }) => !this.#evaluatedTraceIds.has(id) && this.#highestBoundByTrace.get(id) === boundNs,
     );
     for (const { id } of pendingItems) this.#evaluatedTraceIds.add(id);
     const spans = await Promise.all(

@@ -62,7 +62,8 @@ export class TraceIdTable {
   #findSlot(bytes: Uint8Array, offset: number): number {
     const mask = this.#slots.length - 1;
     let hash = 0;
-    for (let word = 0; word < traceIdBytes; word += 4) hash = mix32(hash ^ getUint32(bytes, offset + word));
+    for (let wordOffset = 0; wordOffset < traceIdBytes; wordOffset += 4)
+      hash = mix32(hash ^ getUint32(bytes, offset + wordOffset));
     for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
       const row = (this.#slots[slot] as number) - 1;
       if (row < 0 || this.#hasIdAt(row, bytes, offset)) return slot;

@@ -134,8 +134,8 @@ export class TraceSetSearch {
     return { traceIds, spans, matching, isLast: this.#nextResultRow === table.size };
   }
 
-  /** Yields each phase once the previous one is complete. `scanCost` is the result of `estimateScanCost`. */
-  *#plan({ operandIndexes, scanToNs }: SearchPosition, scanCost: number): Generator<Phase, void, void> {
+  /** Yields each phase once the previous one is complete. `scanCostInLookups` is the result of `estimateScanCost`. */
+  *#plan({ operandIndexes, scanToNs }: SearchPosition, scanCostInLookups: number): Generator<Phase, void, void> {
     const [table, time] = [this.#table, this.#time];
     const { ids, residual } = splitByTraceIds(restoreDrivingPredicate(ensureRanked(this.#query), operandIndexes).spans);
     for (const id of ids) table.add(Buffer.from(id, 'hex'));
@@ -157,7 +157,7 @@ export class TraceSetSearch {
         'records',
       );
     const tallies = new TraceTallies(this.#query, time, table.size);
-    if (table.size - this.#excludedCount <= scanCost) yield this.#createLookupPhase(tallies, () => true);
+    if (table.size - this.#excludedCount <= scanCostInLookups) yield this.#createLookupPhase(tallies, () => true);
     else {
       const suspectRows = new RowSet(table.size);
       yield this.#createTallyPhase(tallies, suspectRows);
@@ -229,21 +229,21 @@ function createScanPhase(
   visitSpan: SpanVisitor,
   contents: 'spans' | 'records' = 'spans',
 ): Phase {
-  let scannedFrom = Infinity;
+  let lowestScannedIndex = Infinity;
   return async (view) => {
     const scan = new SpanScan(view, condition, time, { contents });
     for (const window of view.windows(time, contents).toReversed()) {
-      if (window.first >= scannedFrom) continue;
+      if (window.first >= lowestScannedIndex) continue;
       const blocks = (await scan.findCandidates(window))
-        .filter(({ index }) => index < scannedFrom)
+        .filter(({ index }) => index < lowestScannedIndex)
         .toSorted((a, b) => b.index - a.index);
       for (let offset = 0; offset < blocks.length; offset += scanConcurrency) {
         const batch = blocks.slice(offset, offset + scanConcurrency);
         await scan.visit(batch, visitSpan);
-        scannedFrom = Math.min(...batch.map(({ index }) => index));
+        lowestScannedIndex = Math.min(...batch.map(({ index }) => index));
         if (isPastDeadline(view)) return false;
       }
-      scannedFrom = window.first;
+      lowestScannedIndex = window.first;
       if (isPastDeadline(view)) return false;
     }
     return true;

@@ -103,8 +103,8 @@ export class TraceTallies {
       default: {
         const operands = condition.operands.map((operand) => this.#compile(operand));
         return condition.kind === 'and'
-          ? (row) => operands.every((holds) => holds(row))
-          : (row) => operands.some((holds) => holds(row));
+          ? (row) => operands.every((predicate) => predicate(row))
+          : (row) => operands.some((predicate) => predicate(row));
       }
     }
   }

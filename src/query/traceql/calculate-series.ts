@@ -49,9 +49,9 @@ function joinSeries(
     const leftSeries = leftByLabels.get(key) ?? leftByLabels.get('');
     const rightSeries = rightByLabels.get(key) ?? rightByLabels.get('');
     if (leftSeries === undefined || rightSeries === undefined) continue;
-    const values = new Map(rightSeries.samples.map(({ atNs, value }) => [atNs, value]));
+    const rightValuesByTime = new Map(rightSeries.samples.map(({ atNs, value }) => [atNs, value]));
     const samples = leftSeries.samples.flatMap(({ atNs, value }) => {
-      const result = Number(applyArithmetic(value, operator, values.get(atNs) ?? Number.NaN));
+      const result = Number(applyArithmetic(value, operator, rightValuesByTime.get(atNs) ?? Number.NaN));
       return Number.isFinite(result) ? [{ atNs, value: result }] : [];
     });
     if (samples.length > 0)

@@ -153,8 +153,8 @@ export function testScalar(comparison: Expression, value: Scalar): boolean {
 /** Like `testScalar`, but also for arrays. One passing element is enough, but `!=` and `!~` must hold for all. */
 export function testValue(comparison: Expression, value: TraceqlValue): boolean {
   const elements = toElements(value);
-  const holds = elements.some((element) => testScalar(comparison, element));
-  if (!holds || elements.length === 1) return holds;
+  const hasPassingElement = elements.some((element) => testScalar(comparison, element));
+  if (!hasPassingElement || elements.length === 1) return hasPassingElement;
   if (comparison.kind === 'match' && comparison.isNegated)
     return !elements.some((element) => testScalar({ ...comparison, isNegated: false }, element));
   if (comparison.kind === 'compare' && comparison.operator === '!=')

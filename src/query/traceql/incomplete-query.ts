@@ -6,7 +6,7 @@ import { parseTraceql } from './parse.ts';
 import { type Expression, listFields, type Stage } from './ast.ts';
 import { type TraceqlToken, tokenizeTraceql, TraceqlError } from './lexer.ts';
 
-const comparisons: readonly string[] = ['=', '!=', '<', '<=', '>', '>=', '=~', '!~'];
+const comparisonOperators: readonly string[] = ['=', '!=', '<', '<=', '>', '>=', '=~', '!~'];
 const closers: Readonly<Record<string, string>> = { '{': '}', '(': ')' };
 
 /** Returns the condition in the first braces, or null if there is none or if it is combined with other spansets. */
@@ -61,11 +61,12 @@ function completeQuery(text: string, prefixTokens: readonly TraceqlToken[]): str
   for (let index = 0; index < tokens.length; index += 1) {
     const token = tokens[index] as TraceqlToken;
     const symbol = getSymbol(token);
-    const isWithoutValue = comparisons.includes(getSymbol(tokens[index + 1])) && isConditionEnd(tokens[index + 2]);
+    const isWithoutValue =
+      comparisonOperators.includes(getSymbol(tokens[index + 1])) && isConditionEnd(tokens[index + 2]);
     if (
       isName(token) &&
       (isWithoutValue || index === tokens.length - 1) &&
-      !comparisons.includes(getSymbol(tokens[index - 1]))
+      !comparisonOperators.includes(getSymbol(tokens[index - 1]))
     ) {
       parts.push(getSymbol(tokens[index - 1]) === '!' ? 'false' : 'true');
       if (isWithoutValue) index += 1;

@@ -46,9 +46,9 @@ const whitespacePattern = /(?:\s|\/\/[^\n]*|\/\*[^]*?\*\/)*/y;
 const yearNs = 365 * 86_400 * 1e9;
 
 /** Returns the duration in ns. The input must be one or more numbers, each with a unit. */
-export function parseTraceqlDuration(raw: string): bigint {
+export function parseTraceqlDuration(text: string): bigint {
   let ns = 0;
-  for (const [, number, unit = ''] of raw.matchAll(/([\d.]+)([a-zµ]+)/g))
+  for (const [, number, unit = ''] of text.matchAll(/([\d.]+)([a-zµ]+)/g))
     ns += Number(number) * (Number(durationUnits.get(unit)) || yearNs);
   return BigInt(Math.round(Math.min(ns, Number.MAX_VALUE)));
 }
@@ -133,9 +133,9 @@ const escapes: Readonly<Record<string, string>> = {
 const escapePattern = /((?:\\x[\da-fA-F]{2}|\\[0-3][0-7]{2})+)|\\u([\da-fA-F]{4})|\\U([\da-fA-F]{8})|\\([^]?)/g;
 
 /** Follows the rules of Go string literals, as Tempo's clients do. Also accepts JSON's `\/` and surrogate halves. */
-export function unquoteString(raw: string, offset: number): string {
-  const content = raw.slice(1, -1);
-  if (raw.startsWith('`')) return content;
+export function unquoteString(literal: string, offset: number): string {
+  const content = literal.slice(1, -1);
+  if (literal.startsWith('`')) return content;
   return content.replaceAll(
     escapePattern,
     (sequence, bytes?: string, shortCodePoint?: string, longCodePoint?: string, letter: string = '') => {
@@ -151,8 +151,8 @@ export function unquoteString(raw: string, offset: number): string {
   );
 }
 
-const parseByteEscapes = (raw: string): number[] =>
-  raw
+const parseByteEscapes = (byteEscapes: string): number[] =>
+  byteEscapes
     .slice(1)
     .split('\\')
     .map((digits) => (digits.startsWith('x') ? Number.parseInt(digits.slice(1), 16) : Number.parseInt(digits, 8)));

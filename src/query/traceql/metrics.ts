@@ -203,7 +203,10 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   readonly #needsOnlyTimes: boolean;
   /** Null if rollups lack what the metric needs. */
   readonly #pruner: Pruner | null;
-  readonly #labels: readonly { readonly field: TraceqlField; readonly read: ReturnType<typeof createLabelReader> }[];
+  readonly #labelReaders: readonly {
+    readonly field: TraceqlField;
+    readonly read: ReturnType<typeof createLabelReader>;
+  }[];
   readonly addDecodedSpan: (context: EvalContext) => void;
   readonly batchVisitor: BatchVisitor | null;
   spanCount = 0;
@@ -216,15 +219,15 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     this.batchVisitor = this.#createBatchVisitor();
     this.#needsOnlyTimes =
       !isExtrapolated && groupByFields.length === 0 && (measuredField === null || isDuration(measuredField));
-    this.#labels = groupByFields.map((field) => ({ field, read: createLabelReader(field) }));
+    this.#labelReaders = groupByFields.map((field) => ({ field, read: createLabelReader(field) }));
     const isCount =
       kind === 'rate' ||
       kind === 'count_over_time' ||
       (['histogram_over_time', 'quantile_over_time'].includes(kind) &&
         measuredField !== null &&
         isDuration(measuredField));
-    const isInRollups = isCount && !isExtrapolated && this.#labels.every(({ read }) => read !== null);
-    const condition = isInRollups && stage.kind === 'filter' ? toExactCondition(stage.expression) : null;
+    const canUseRollups = isCount && !isExtrapolated && this.#labelReaders.every(({ read }) => read !== null);
+    const condition = canUseRollups && stage.kind === 'filter' ? toExactCondition(stage.expression) : null;
     this.#pruner = condition && compilePruner(condition);
   }
 
@@ -255,12 +258,12 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   /** Returns false if the labels cannot decide the condition or the series, so that the row was not counted. */
   addRollup(labels: RollupLabels | null, row: Rollup): boolean {
     const { groupByFields } = this.#metric;
-    const matches = this.#pruner?.evaluate(labels) ?? null;
-    if (matches === false) return true;
-    if (matches === null || (labels === null && groupByFields.length > 0)) return false;
+    const verdict = this.#pruner?.evaluate(labels) ?? null;
+    if (verdict === false) return true;
+    if (verdict === null || (labels === null && groupByFields.length > 0)) return false;
     // The overflow series can have any operation name.
     if (labels?.isOverflow === true && groupByFields.some(({ name }) => name === 'name')) return false;
-    const seriesLabels = this.#labels.map(({ field, read }): TypedAttribute => ({
+    const seriesLabels = this.#labelReaders.map(({ field, read }): TypedAttribute => ({
       name: formatField(field),
       value: labels === null ? undefined : read?.(labels),
       type: field.type,

@@ -38,7 +38,7 @@ const operatorPrecedence: Readonly<Partial<Record<TokenSymbol, number>>> = {
   '^': 6,
 };
 export const comparePrecedence = 2;
-const minusPrecedence = 3;
+const unaryMinusPrecedence = 3;
 const notPrecedence = 4;
 
 const keywordTypes: Readonly<Record<string, ValueType>> = {
@@ -211,7 +211,7 @@ export class ExpressionParser {
         return expression;
       }
       case '-': {
-        const operand = this.parseNested(() => this.parseExpression(minusPrecedence));
+        const operand = this.parseNested(() => this.parseExpression(unaryMinusPrecedence));
         if (!isNumericType(operand.type)) return this.fail('unary minus requires a number', token);
         if (operand.kind === 'constant') return { ...operand, value: -(operand.value as number) };
         return { kind: 'minus', operand, type: operand.type };

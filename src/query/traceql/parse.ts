@@ -33,7 +33,7 @@ import {
 import { type TokenSymbol, type TraceqlToken, TraceqlError } from './lexer.ts';
 
 /** The default number of values per attribute in `compare()`. */
-const defaultCompareValues = 10n;
+const defaultMaxCompareValues = 10n;
 
 type Filter = Extract<Stage, { kind: 'filter' }>;
 
@@ -163,7 +163,7 @@ class TraceqlParser extends ExpressionParser {
       selection: this.#parseFilter().expression,
       numbers: this.parseRemainingItems(() => this.#parseInteger()),
     }));
-    const [maxValues = defaultCompareValues, startNs = 0n, endNs = 0n, ...extraArguments] = numbers;
+    const [maxValues = defaultMaxCompareValues, startNs = 0n, endNs = 0n, ...extraArguments] = numbers;
     if (maxValues < 1n) this.fail('the number of values in compare() must be at least 1', token);
     if (numbers.length === 2 || extraArguments.length > 0)
       this.fail('compare() takes a filter, a number of values, and the start and end of the selection', token);

@@ -38,16 +38,16 @@ const spansPerYield = 32;
 
 /** Throws a PatternError if the query has an invalid or oversized pattern. */
 export function compileStages(stage: Stage): (trace: readonly TreeSpan[]) => Job<readonly SpanSet[]> {
-  const run = compile(stage);
+  const run = compileStage(stage);
   return (trace) => run([{ spans: trace, attributes: [] }]);
 }
 
-function compile(stage: Stage): CompiledStage {
+function compileStage(stage: Stage): CompiledStage {
   switch (stage.kind) {
     case 'filter':
       return compileFilter(stage.expression);
     case 'pipeline': {
-      const compiledStages = stage.stages.map(compile);
+      const compiledStages = stage.stages.map(compileStage);
       return function* (sets) {
         let current = sets;
         for (const run of compiledStages) current = yield* run(current);
@@ -107,7 +107,7 @@ function compileFilter(expression: Expression): CompiledStage {
 }
 
 function compileJoin(stage: Extract<Stage, { kind: 'both' | 'either' | 'related' }>): CompiledStage {
-  const [left, right] = [compile(stage.left), compile(stage.right)];
+  const [left, right] = [compileStage(stage.left), compileStage(stage.right)];
   return function* (sets) {
     const joined: SpanSet[] = [];
     for (const set of sets) {

@@ -28,12 +28,12 @@ function compileRelation(operator: Relation['operator'], relatedSpans: readonly 
   const connectedSpans = relatedSpans.filter(({ left }) => left > 0);
   switch (operator) {
     case '>': {
-      const parents = new Set(connectedSpans.map(({ left }) => left));
-      return ({ parent }) => parents.has(parent);
+      const parentLefts = new Set(connectedSpans.map(({ left }) => left));
+      return ({ parent }) => parentLefts.has(parent);
     }
     case '<': {
-      const parents = new Set(connectedSpans.map(({ parent }) => parent));
-      return ({ left }) => left > 0 && parents.has(left);
+      const parentLefts = new Set(connectedSpans.map(({ parent }) => parent));
+      return ({ left }) => left > 0 && parentLefts.has(left);
     }
     case '~': {
       const siblings = new Map<number, Set<TreeSpan>>();
@@ -44,16 +44,16 @@ function compileRelation(operator: Relation['operator'], relatedSpans: readonly 
       };
     }
     case '>>': {
-      const ancestors = Float64Array.from(connectedSpans, ({ left }) => left).sort();
+      const ancestorLefts = Float64Array.from(connectedSpans, ({ left }) => left).sort();
       const rightByLeft = new Map(connectedSpans.map(({ left, right }) => [left, right]));
       // Intervals are nested or disjoint, so a span has an ancestor if an interval that starts before it ends after it.
       let maxRight = 0;
-      const maxRightByPrefix = ancestors.map((left) => (maxRight = Math.max(maxRight, rightByLeft.get(left) ?? 0)));
-      return ({ left }) => left > 0 && (maxRightByPrefix[countBelow(ancestors, left) - 1] ?? 0) > left;
+      const maxRightByPrefix = ancestorLefts.map((left) => (maxRight = Math.max(maxRight, rightByLeft.get(left) ?? 0)));
+      return ({ left }) => left > 0 && (maxRightByPrefix[countBelow(ancestorLefts, left) - 1] ?? 0) > left;
     }
     default: {
-      const descendants = Float64Array.from(connectedSpans, ({ left }) => left).sort();
-      return ({ left, right }) => countBelow(descendants, right) > countBelow(descendants, left + 1);
+      const descendantLefts = Float64Array.from(connectedSpans, ({ left }) => left).sort();
+      return ({ left, right }) => countBelow(descendantLefts, right) > countBelow(descendantLefts, left + 1);
     }
   }
 }

@@ -33,7 +33,7 @@ export function findSampleIndex({ firstNs, stepNs, count, afterNs }: SampleGrid,
 }
 
 /** Returns the first and last millisecond in which every start time has the same sample as `startNs`. */
-function findWholeMilliseconds(grid: SampleGrid, startNs: bigint): [firstMs: number, lastMs: number] {
+function findSampleRangeMs(grid: SampleGrid, startNs: bigint): [firstMs: number, lastMs: number] {
   const index = findSampleIndex(grid, startNs);
   if (index === null) return [Infinity, -Infinity];
   const endNs = grid.firstNs + BigInt(index) * grid.stepNs;
@@ -125,14 +125,14 @@ export class MetricSeries {
     let step: StepAccumulator | undefined;
     // The milliseconds that lie entirely within `step`. Consecutive spans usually start in the same step.
     let [firstMs, lastMs] = [Infinity, -Infinity];
-    for (let span = 0; span < times.length; span += 1) {
-      const startMs = times.getStartMs(span);
+    for (let position = 0; position < times.length; position += 1) {
+      const startMs = times.getStartMs(position);
       if (startMs < firstMs || startMs > lastMs) {
-        const startNs = times.getStartNs(span);
+        const startNs = times.getStartNs(position);
         step = this.#getStep(startNs, labels);
-        [firstMs, lastMs] = findWholeMilliseconds(this.#grid, startNs);
+        [firstMs, lastMs] = findSampleRangeMs(this.#grid, startNs);
       }
-      const measured = value ?? times.getDurationNs(span);
+      const measured = value ?? times.getDurationNs(position);
       if (step !== undefined) addToStep(step, getDurationBucket(Math.ceil(measured)), measured, weight);
     }
   }
@@ -166,13 +166,15 @@ export class MetricSeries {
   }
 
   get counts(): SeriesCounts {
-    const isByBucket = ['histogram_over_time', 'quantile_over_time'].includes(this.#metric.kind);
+    const needsBuckets = ['histogram_over_time', 'quantile_over_time'].includes(this.#metric.kind);
     const series = [...this.#series.values()].map(({ labels, steps }) => ({
       labels,
       cells: steps.flatMap((step, index) => {
         if (step === undefined) return [];
         const { count, sum, min, max, buckets } = step;
-        const pairs = isByBucket ? Object.entries(buckets).flatMap(([bucket, weight]) => [Number(bucket), weight]) : [];
+        const pairs = needsBuckets
+          ? Object.entries(buckets).flatMap(([bucket, weight]) => [Number(bucket), weight])
+          : [];
         return [[index, count, sum, min, max, ...pairs]];
       }),
     }));

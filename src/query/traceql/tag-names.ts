@@ -23,7 +23,7 @@ const maxTargetedBatches = 20;
 /** Spans with the same service, name and status nearly always have the same attributes. */
 const maxSimilarSpans = 4;
 /** This many spans are always decoded before sampling starts, so that the list for a small store is complete. */
-const maxUnsampledSpans = 2_000;
+const maxSpansBeforeSampling = 2_000;
 /** Maximum number of names that the second scan searches for. */
 const maxTargetedNames = 200;
 
@@ -59,7 +59,7 @@ export async function listTagNames(
         const similarCount = countsInScope.get(signature) ?? 0;
         countsInScope.set(signature, similarCount + 1);
         spanCount += 1;
-        if (similarCount < maxSimilarSpans || spanCount <= maxUnsampledSpans)
+        if (similarCount < maxSimilarSpans || spanCount <= maxSpansBeforeSampling)
           collectNames(decodeStoredSpan({ scope, bytes, start: fields.start, end: fields.end }), names);
         else isSample = true;
       },
@@ -85,9 +85,10 @@ export async function listTagNames(
   const unseenNames = (await listIndexedNames(time, view, readNames, isComplete ? null : onPartial)).filter(
     (name) => !isKnown(name),
   );
-  const targets = unseenNames.slice(0, maxTargetedNames);
-  const hasTarget: SpanCondition = { kind: 'or', operands: targets.map(hasAttribute) };
-  if (targets.length > 0) await scanNames(hasTarget, range, maxTargetedBatches, () => targets.every(isKnown));
+  const targetNames = unseenNames.slice(0, maxTargetedNames);
+  const targetCondition: SpanCondition = { kind: 'or', operands: targetNames.map(hasAttribute) };
+  if (targetNames.length > 0)
+    await scanNames(targetCondition, range, maxTargetedBatches, () => targetNames.every(isKnown));
   for (const name of unseenNames) if (!isKnown(name)) names.get('span')?.add(name);
   return names;
 }

@@ -125,21 +125,21 @@ function toNativeCondition(expression: Expression): SpanCondition | null {
   if (expression.kind === 'exists') return alwaysExists(expression.operand) ? everySpan : null;
   if (expression.kind === 'match') {
     const { operand, pattern, isNegated } = expression;
-    const name = toNativeField(operand);
-    if (name === null) return null;
+    const nativeField = toNativeField(operand);
+    if (nativeField === null) return null;
     const tests: readonly StringTest[] =
       pattern.literals === null
         ? [{ kind: 'pattern', pattern: toNativePattern(pattern.source) }]
         : [...pattern.literals].map((text) => ({ kind: 'equals', text }));
-    return negateIf(isNegated, { kind: 'or', operands: tests.map((test) => ({ kind: name, test })) });
+    return negateIf(isNegated, { kind: 'or', operands: tests.map((test) => ({ kind: nativeField, test })) });
   }
   const comparison = asFieldComparison(expression);
   if (comparison === null) return null;
   const { field, operator, value } = comparison;
   const isEquality = operator === '=' || operator === '!=';
-  const name = toNativeField(field);
-  if (name !== null && isEquality && typeof value === 'string')
-    return negateIf(operator === '!=', matchName(name, value));
+  const nativeField = toNativeField(field);
+  if (nativeField !== null && isEquality && typeof value === 'string')
+    return negateIf(operator === '!=', matchName(nativeField, value));
   if (field.kind !== 'intrinsic') return null;
   const findCode = (names: readonly string[]): number => names.indexOf(String(value));
   switch (field.name) {
@@ -299,15 +299,15 @@ function readSpanAttribute(
   const { bytes } = span;
   for (let index = (spanAttributeCount ?? 0) - 1; index >= 0; index -= 1) {
     const start = attributes.start[index] as number;
-    const length = bytes[start + 1] as number;
+    const keyLength = bytes[start + 1] as number;
     // The attribute has an unusual encoding, such as a second key, so fall back to a full decode.
     if (
       bytes[start] !== keyTag ||
-      length >= 0x80 ||
-      !isSingleValue(bytes, start + 2 + length, attributes.end[index] as number)
+      keyLength >= 0x80 ||
+      !isSingleValue(bytes, start + 2 + keyLength, attributes.end[index] as number)
     )
       return findAttributeValue(decodeStoredSpan(span).attributes, name);
-    if (length === key.length && hasBytesAt(key, bytes, start + 2))
+    if (keyLength === key.length && hasBytesAt(key, bytes, start + 2))
       return decodeAttributeValue(bytes, start, attributes.end[index] as number);
   }
   return spanAttributeCount === null || key.length >= 0x80

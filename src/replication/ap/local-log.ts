@@ -72,7 +72,7 @@ const replayBatchBytes = 1024 * 1024;
 export class LocalLog {
   readonly #options: LocalLogOptions;
   readonly #log: BlockLog;
-  readonly #index: TraceIndexer;
+  readonly #indexer: TraceIndexer;
   readonly #deleter: TrimmedEntryDeleter;
   /** The entries that are being written, oldest first. */
   #pendingWrites: { readonly entry: Entry; readonly onSynced: () => void }[] = [];
@@ -85,7 +85,7 @@ export class LocalLog {
   private constructor(options: LocalLogOptions, log: BlockLog, index: TraceIndexer) {
     this.#options = options;
     this.#log = log;
-    this.#index = index;
+    this.#indexer = index;
     this.#deleter = new TrimmedEntryDeleter({ ...options, clock: options.platform.clock, compactor: log.compactor });
     log.onWriteFailure((error) => this.#fail(error));
   }
@@ -177,7 +177,7 @@ export class LocalLog {
 
   /** Whether the files of the local log contain no data from the blocks up to `blockIndex`. */
   isPurgedThrough(blockIndex: LogIndex): boolean {
-    return this.#log.compactor.hasDeletedThrough(blockIndex) && this.#index.hasDeletedThrough(blockIndex);
+    return this.#log.compactor.hasDeletedThrough(blockIndex) && this.#indexer.hasDeletedThrough(blockIndex);
   }
 
   /**
@@ -186,7 +186,7 @@ export class LocalLog {
    */
   async compactTrimmedEntries(): Promise<boolean> {
     if (this.base > emptyLog.index) await this.#log.compactor.compactRange(emptyLog.index, this.base);
-    return this.#index.compactDroppedWindows();
+    return this.#indexer.compactDroppedWindows();
   }
 
   /** Assigns the block its ID and appends it. Resolves with its log index once it is durable and visible to lookups. */
@@ -229,11 +229,11 @@ export class LocalLog {
       while (this.#pendingWrites[0] !== undefined && this.#pendingWrites[0].entry.index <= position.index) {
         const { entry, onSynced } = this.#pendingWrites[0];
         this.#pendingWrites.shift();
-        this.#index.apply(entry);
+        this.#indexer.apply(entry);
         this.#recordBlockId(entry);
         onSynced();
       }
-      this.#index.trimTo(this.#log.durableBase);
+      this.#indexer.trimTo(this.#log.durableBase);
     }
   }
 
@@ -259,21 +259,21 @@ export class LocalLog {
 
   /** Returns the entries that may contain a trace. See `TraceIndexer.lookup`. */
   lookup(fingerprint: Fingerprint, limiter: Limiter): Promise<LogIndex[]> {
-    return this.#index.lookup(fingerprint, limiter);
+    return this.#indexer.lookup(fingerprint, limiter);
   }
 
   /** Returns the index windows that cover the entries after `afterIndex`. */
   getSearchableWindowsAfter(afterIndex: LogIndex): readonly SearchableWindow[] {
-    return this.#index.getSearchableWindowsAfter(afterIndex);
+    return this.#indexer.getSearchableWindowsAfter(afterIndex);
   }
 
   /** The exports of the last few minutes, which are used to detect resent exports. */
   get exports(): RecentExportTracker {
-    return this.#index.exports;
+    return this.#indexer.exports;
   }
 
   get isRebuilding(): boolean {
-    return this.#index.isRebuilding;
+    return this.#indexer.isRebuilding;
   }
 
   /** Deletes the entries up to `blockIndex` in the background. This node's Raft log must hold them (rule H5). */
@@ -297,7 +297,7 @@ export class LocalLog {
   /** Called a few times per second. */
   poll(): void {
     if (this.#log.compactor.hasTrimmedEntries) this.#deleter.wake();
-    void this.#index.maybeFlush();
+    void this.#indexer.maybeFlush();
   }
 
   async close(): Promise<void> {
@@ -305,7 +305,7 @@ export class LocalLog {
     this.#deleter.stop();
     await this.#flushing;
     await this.#deleter.idle();
-    await this.#index.close();
+    await this.#indexer.close();
     await this.#log.close();
   }
 }

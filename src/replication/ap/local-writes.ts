@@ -132,7 +132,8 @@ export class LocalWriteService implements LogConsumer {
 
   /**
    * Whether an export may be acknowledged from the local log right now (rules H6, H11). A new member waits until its
-   * promotion is committed, because the entry could be truncated, and the cluster expects local blocks only from voters.
+   * promotion is committed, because the entry could be truncated, and the cluster expects local blocks only from
+   * voters.
    */
   get canAckLocally(): boolean {
     if (!this.isLocalAckEligible) return false;

@@ -45,7 +45,7 @@ export interface LeaderExpiryState {
    * The entry time up to which everything has expired. This is the time of the log's base or, if nothing has been
    * trimmed, of the end of the trace index's oldest window. Null if there is nothing that could expire.
    */
-  readonly expiredMs: number | null;
+  readonly expiredThroughMs: number | null;
 }
 
 export interface MedianBounds {
@@ -152,20 +152,20 @@ export class ClockGuard {
     this.#setAlarm(this.#computeAlarm(now, bounds));
     const isTrusted = bounds !== null && this.#alarm === null;
     const trustedMs = isTrusted ? Math.min(now.wallMs, bounds.lowerMs) : null;
-    this.#expiryTimeMs = this.#limitExpiryRate(now, leaderState?.expiredMs ?? null, trustedMs);
+    this.#expiryTimeMs = this.#limitExpiryRate(now, leaderState?.expiredThroughMs ?? null, trustedMs);
   }
 
   /**
    * Limits how fast the expiry time advances. Unused allowance does not accumulate, so a later clock jump cannot expire
    * much data at once.
    */
-  #limitExpiryRate(now: ClockReading, expiredMs: number | null, trustedMs: number | null): number | null {
+  #limitExpiryRate(now: ClockReading, expiredThroughMs: number | null, trustedMs: number | null): number | null {
     const { ageMs } = this.#options;
-    if (ageMs === null || expiredMs === null) {
+    if (ageMs === null || expiredThroughMs === null) {
       this.#rateLimit = null;
       return null;
     }
-    const previousMs = Math.max(expiredMs + ageMs, this.#rateLimit?.timeMs ?? 0);
+    const previousMs = Math.max(expiredThroughMs + ageMs, this.#rateLimit?.timeMs ?? 0);
     const elapsedMs = this.#rateLimit === null ? 0 : now.monotonicMs - this.#rateLimit.atMs;
     const timeMs = trustedMs === null ? null : Math.min(trustedMs, previousMs + elapsedMs * limits.expiryPaceMax);
     this.#rateLimit = { timeMs: Math.max(previousMs, timeMs ?? 0), atMs: now.monotonicMs };
@@ -175,9 +175,9 @@ export class ClockGuard {
   #computeAlarm(now: ClockReading, bounds: MedianBounds | null): string | null {
     const isEnforcingAge = this.#options.ageMs !== null && this.#leaderSinceMs !== null;
     if (bounds === null) {
-      const leaderForMs = now.monotonicMs - (this.#leaderSinceMs ?? now.monotonicMs);
+      const leaderDurationMs = now.monotonicMs - (this.#leaderSinceMs ?? now.monotonicMs);
       // A new leader may not have received the other voters' clocks yet.
-      return isEnforcingAge && leaderForMs > limits.clockReportMs ? noMajorityAlarm : null;
+      return isEnforcingAge && leaderDurationMs > limits.clockReportMs ? noMajorityAlarm : null;
     }
     if (!this.#hasAgreement(now)) return noAgreementAlarm;
     const skewMs = getDistanceFromBounds(now.wallMs, bounds);

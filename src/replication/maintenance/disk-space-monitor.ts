@@ -30,16 +30,16 @@ export interface SpaceStatus extends DiskUsage {
 
 const logIntervalMs = 60_000;
 /** The delay before retrying after the ballast could not be written or read. */
-const retryMs = 10_000;
+const retryDelayMs = 10_000;
 
 export class DiskSpaceMonitor {
   readonly #options: DiskSpaceMonitorOptions;
   #usage: DiskUsage;
   #level: SpaceLevel;
   #ballastDueMs: number;
-  #polling: Promise<void> | null = null;
+  #activePoll: Promise<void> | null = null;
   #cancelTimer: () => void = () => undefined;
-  #stopped = false;
+  #isStopped = false;
 
   private constructor(options: DiskSpaceMonitorOptions, usage: DiskUsage) {
     this.#options = options;
@@ -60,7 +60,7 @@ export class DiskSpaceMonitor {
   }
 
   get status(): SpaceStatus {
-    return { ...this.#usage, level: this.#level, lowMarkBytes: this.#lowWatermark };
+    return { ...this.#usage, level: this.#level, lowMarkBytes: this.#lowWatermarkBytes };
   }
 
   /** The error with which this node rejects data, or null if it has enough space. */
@@ -78,22 +78,22 @@ export class DiskSpaceMonitor {
     return this.#level === 'reserve' && entries.some(({ kind }) => kind === 'block');
   }
 
-  get #lowWatermark(): number {
+  get #lowWatermarkBytes(): number {
     return getLowWatermark(this.#usage.totalBytes, this.#options.freeSpaceMin);
   }
 
   get #usageDescription(): string {
     const { freeBytes, totalBytes } = this.#usage;
     const percent = ((100 * freeBytes) / totalBytes).toFixed(1);
-    return `this node is low on disk space (${formatSize(freeBytes)} free, ${percent}%) and rejects exports below ${formatSize(this.#lowWatermark)}`;
+    return `this node is low on disk space (${formatSize(freeBytes)} free, ${percent}%) and rejects exports below ${formatSize(this.#lowWatermarkBytes)}`;
   }
 
   #schedulePoll(): void {
     this.#cancelTimer = this.#options.clock.after(limits.spacePollMs, () => {
       // Poll sequentially, or a hung disk would eventually occupy every thread in the pool.
-      this.#polling = this.#poll().finally(() => {
-        this.#polling = null;
-        if (!this.#stopped) this.#schedulePoll();
+      this.#activePoll = this.#poll().finally(() => {
+        this.#activePoll = null;
+        if (!this.#isStopped) this.#schedulePoll();
       });
     });
   }
@@ -112,7 +112,7 @@ export class DiskSpaceMonitor {
           { error: toError(error).message },
           'failed to read free disk space or write the ballast file; will retry',
         );
-      this.#ballastDueMs = clock.monotonicMs() + retryMs;
+      this.#ballastDueMs = clock.monotonicMs() + retryDelayMs;
     }
   }
 
@@ -120,14 +120,14 @@ export class DiskSpaceMonitor {
   async #addBallast(): Promise<void> {
     const { totalBytes, ballastBytes } = this.#usage;
     const missingBytes = getBallastBytes(totalBytes) - ballastBytes;
-    if (missingBytes <= 0 || this.#stopped) return;
+    if (missingBytes <= 0 || this.#isStopped) return;
     await this.#options.diskSpace.addBallast(Math.min(missingBytes, limits.ballastPieceBytes));
   }
 
   #logLevel(): void {
     const { logger } = this.#options;
     const { freeBytes, totalBytes } = this.#usage;
-    const fields = { level: this.#level, freeBytes, totalBytes, lowMarkBytes: this.#lowWatermark };
+    const fields = { level: this.#level, freeBytes, totalBytes, lowMarkBytes: this.#lowWatermarkBytes };
     if (this.#level === 'ample') logger.info(fields, 'disk space recovered; accepting exports again');
     else if (this.#level === 'low') logger.warn(fields, 'disk space is low; rejecting exports until space is freed');
     else
@@ -135,13 +135,13 @@ export class DiskSpaceMonitor {
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.#cancelTimer();
   }
 
   /** Resolves once no poll is in progress. None starts after `stop`. */
   async idle(): Promise<void> {
-    await this.#polling;
+    await this.#activePoll;
   }
 }
 

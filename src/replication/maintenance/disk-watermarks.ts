@@ -43,16 +43,18 @@ function getUsableBytes({ freeBytes, totalBytes, ballastBytes }: DiskUsage): num
   return freeBytes - Math.max(0, getBallastBytes(totalBytes) - ballastBytes);
 }
 
-/** Returns the space level for this disk usage. `previous` is the current level, which is needed for hysteresis. */
+/**
+ * Returns the space level for this disk usage. `previousLevel` is the current level, which is needed for hysteresis.
+ */
 export function computeSpaceLevel(
   usage: DiskUsage,
-  previous: SpaceLevel,
+  previousLevel: SpaceLevel,
   freeSpaceMin?: FreeSpaceThreshold,
 ): SpaceLevel {
   if (usage.totalBytes === 0) return 'ample';
   const usableBytes = getUsableBytes(usage);
   const isBelow = (watermark: number, level: SpaceLevel): boolean =>
-    usableBytes < watermark * (spaceLevels.indexOf(previous) >= spaceLevels.indexOf(level) ? recoveryFactor : 1);
+    usableBytes < watermark * (spaceLevels.indexOf(previousLevel) >= spaceLevels.indexOf(level) ? recoveryFactor : 1);
   if (isBelow(getReserveWatermark(usage.totalBytes), 'reserve')) return 'reserve';
   return isBelow(getLowWatermark(usage.totalBytes, freeSpaceMin), 'low') ? 'low' : 'ample';
 }

@@ -54,8 +54,8 @@ export class ExpiryCoordinator {
   readonly #clockGuard: ClockGuard;
   readonly #deleter: TrimmedEntryDeleter;
   #replica: Replica | null = null;
-  #retention: RetentionEnforcer | null = null;
-  #stopped = false;
+  #retentionEnforcer: RetentionEnforcer | null = null;
+  #isStopped = false;
 
   constructor(options: ExpiryCoordinatorOptions) {
     const { self, clock, logger, log, peers, retention, limits, diskMonitor, fatal } = options;
@@ -81,14 +81,14 @@ export class ExpiryCoordinator {
   start(replica: Replica, packer: { readonly hasBacklog: boolean }): void {
     const { clock, logReader, index, log, retention, limits } = this.#options;
     this.#replica = replica;
-    this.#retention = new RetentionEnforcer({
+    this.#retentionEnforcer = new RetentionEnforcer({
       retention: retention,
       trimIntervalMs: limits.trimEveryMs,
       archiveLookbackMs: limits.archiveMarginMs,
       clock,
       index,
       getSavedBytes: (window) => this.#options.packs.catalog.estimateSavedBytes(window),
-      initialLastIndex: log.last.index,
+      lastIndexAtStartup: log.last.index,
       hasPackingBacklog: () => packer.hasBacklog,
       // Do not wait for a corrupt entry to be repaired. A later poll reads it again.
       log: { readRange: (first, last, maxBytes) => logReader.tryReadRange(first, last, maxBytes) },
@@ -112,8 +112,8 @@ export class ExpiryCoordinator {
   }
 
   /** Returns the timestamp for the next entry: this node's clock, clamped near the median of the voters' clocks. */
-  computeEntryTimeMs(previousMs: number): number {
-    return this.#clockGuard.computeEntryTimeMs(this.#now, previousMs);
+  computeEntryTimeMs(lastEntryMs: number): number {
+    return this.#clockGuard.computeEntryTimeMs(this.#now, lastEntryMs);
   }
 
   /** A time that no minority of wrong clocks can advance, or null if no majority is known to agree. */
@@ -135,11 +135,11 @@ export class ExpiryCoordinator {
     // Entries become deletable when the log is trimmed, or when a reader that had pinned trimmed entries finishes.
     if (log.compactor.hasTrimmedEntries) this.#deleter.wake();
     const isLeader = this.#replica?.status.role === 'leader';
-    const expiredMs = getRetentionStatus(retention, log).trimmedToMs ?? index.windows[0]?.timeMs ?? null;
-    this.#clockGuard.update(this.#now, isLeader ? { expiredMs } : null);
-    this.#retention?.poll().catch((error: unknown) => {
+    const expiredThroughMs = getRetentionStatus(retention, log).trimmedToMs ?? index.windows[0]?.timeMs ?? null;
+    this.#clockGuard.update(this.#now, isLeader ? { expiredThroughMs } : null);
+    this.#retentionEnforcer?.poll().catch((error: unknown) => {
       // A read may fail because the node is stopping.
-      if (!this.#stopped) this.#options.fatal(toError(error));
+      if (!this.#isStopped) this.#options.fatal(toError(error));
     });
   }
 
@@ -149,7 +149,7 @@ export class ExpiryCoordinator {
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.#deleter.stop();
   }
 

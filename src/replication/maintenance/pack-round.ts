@@ -19,7 +19,7 @@ import { writePack } from '../../store/packs/pack-writer.ts';
 import type { PackCandidate, PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { CorruptEntryError } from '../../store/storage-errors.ts';
 import { type BackgroundRunner, StoppedError } from './background-runner.ts';
-import { describeVersion, type ReceivedPacks } from './received-packs.ts';
+import { computeContentKey, type ReceivedPacks } from './received-packs.ts';
 
 export interface PackRoundDeps {
   readonly codec: Codec;
@@ -73,7 +73,7 @@ export async function packRange(
     if (run.entries.length === 0 || !isWorthPacking) break;
     // The entries differ from the received pack if they have been purged since it arrived.
     const candidate =
-      received?.version === describeVersion(run.entries)
+      received?.version === computeContentKey(run.entries)
         ? adoptCandidate(run.entries, received.record)
         : await buildCandidate(run.entries, deps);
     candidates.push(candidate);

@@ -81,7 +81,7 @@ export class Packer {
   readonly #runner: BackgroundRunner;
   readonly #backoff: Backoff;
   readonly #receivedPacks: ReceivedPacks;
-  #running: Promise<void> | null = null;
+  #activeRun: Promise<void> | null = null;
   #polledAtMs = -Infinity;
   #pendingBytes = 0;
   /** The entries that could not be packed since `#blockedAtMs`. */
@@ -142,12 +142,12 @@ export class Packer {
    */
   shouldDrop({ entries }: AppendOutline): boolean {
     const { platform, limits, packAfterMs, diskMonitor, isLearner } = this.#options;
-    if (packAfterMs === null || this.#running === null || this.#lastError !== null) return false;
+    if (packAfterMs === null || this.#activeRun === null || this.#lastError !== null) return false;
     const isLowOnSpace = diskMonitor.level !== 'ample';
     if (!isLowOnSpace && !isLearner()) return false;
     if (this.#pendingBytes <= (isLowOnSpace ? limits.packRoundBytes : limits.packBacklogBytesMax)) return false;
-    const oldestMs = platform.clock.nowMs() - packAfterMs;
-    return entries.some(({ kind, timeMs }) => kind === 'block' && timeMs <= oldestMs);
+    const cutoffMs = platform.clock.nowMs() - packAfterMs;
+    return entries.some(({ kind, timeMs }) => kind === 'block' && timeMs <= cutoffMs);
   }
 
   /** Caches a pack from the leader for later installation, if its entries are old enough to be packed (rule P6). */
@@ -170,7 +170,7 @@ export class Packer {
     const nowMs = this.#options.platform.clock.monotonicMs();
     if (this.#isStopped || nowMs - this.#polledAtMs < this.#backoff.delayMs) return;
     this.#polledAtMs = nowMs;
-    if (this.#running === null) void this.#start();
+    if (this.#activeRun === null) void this.#start();
     // Keep `#pendingBytes` current during a long round.
     else this.#plan();
   }
@@ -180,18 +180,18 @@ export class Packer {
     if (this.#options.packs.catalog.last === emptyLog.index && !this.#options.packs.hasGarbage) return;
     this.#waiterCount += 1;
     try {
-      await this.#running;
-      if (!this.#isStopped) await (this.#running ?? this.#start());
+      await this.#activeRun;
+      if (!this.#isStopped) await (this.#activeRun ?? this.#start());
     } finally {
       this.#waiterCount -= 1;
     }
   }
 
   #start(): Promise<void> {
-    this.#running = this.#run()
+    this.#activeRun = this.#run()
       .catch((error: unknown) => this.#recordFailure(toError(error)))
-      .finally(() => (this.#running = null));
-    return this.#running;
+      .finally(() => (this.#activeRun = null));
+    return this.#activeRun;
   }
 
   async #run(): Promise<void> {
@@ -298,7 +298,7 @@ export class Packer {
 
   /** After `stop`, resolves once no packing is in progress. */
   async idle(): Promise<void> {
-    await this.#running;
+    await this.#activeRun;
   }
 }
 

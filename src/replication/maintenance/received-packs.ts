@@ -11,7 +11,7 @@ import type { EntryRange } from '../../store/packs/pack-format.ts';
 export interface ReceivedPack extends EntryRange {
   /** The encoded pack. */
   readonly record: Uint8Array;
-  /** The result of `describeVersion` for the entries that the pack reproduces. */
+  /** The result of `computeContentKey` for the entries that the pack reproduces. */
   readonly version: string;
 }
 
@@ -22,11 +22,11 @@ const transferIdleMs = 5_000;
  * Identifies the exact contents of a chain of entries. The last hash covers all headers, but a purge changes a payload
  * without changing its header (rule J7).
  */
-export function describeVersion(entries: readonly Entry[]): string {
-  const marks = entries.flatMap(({ index, rewritten }) =>
+export function computeContentKey(entries: readonly Entry[]): string {
+  const purgeMarks = entries.flatMap(({ index, rewritten }) =>
     rewritten === undefined ? [] : [index, rewritten.payloadHash, rewritten.cleanTo],
   );
-  return [entries.at(-1)?.hash, ...marks].join(' ');
+  return [entries.at(-1)?.hash, ...purgeMarks].join(' ');
 }
 
 export class ReceivedPacks {
@@ -49,7 +49,7 @@ export class ReceivedPacks {
     const [first, last] = [entries[0]?.index, entries.at(-1)?.index];
     const bytes = this.#packs.values().reduce((sum, pack) => sum + pack.record.length, record.length);
     if (first === undefined || last === undefined || bytes > limits.receivedPackBytesMax) return;
-    this.#packs.set(first, { first, last, record, version: describeVersion(entries) });
+    this.#packs.set(first, { first, last, record, version: computeContentKey(entries) });
     this.#receivedAtMs = this.#clock.monotonicMs();
   }
 

@@ -39,7 +39,7 @@ export interface RetentionEnforcerOptions {
   /** Returns how much less space the entries of a window take on this node because they are packed. */
   readonly getSavedBytes: (window: WindowInfo) => number;
   /** The last entry of the log when this node started. */
-  readonly initialLastIndex: LogIndex;
+  readonly lastIndexAtStartup: LogIndex;
   readonly hasPackingBacklog: () => boolean;
   /** Rejects with `NotInLogError` for entries that have been trimmed, and with `CorruptionError` for corrupt ones. */
   readonly log: { readRange(first: LogIndex, last: LogIndex, maxBytes: number): Promise<Entry[]> };
@@ -151,15 +151,15 @@ export class RetentionEnforcer {
   }
 
   /**
-   * Whether the entries that this node started with exceed the limit by themselves, and are still being packed. The wait
-   * also ends if the newer entries exceed the limit, so that slow packing cannot make the log grow without bound.
+   * Whether the entries that this node started with exceed the limit by themselves, and are still being packed. The
+   * wait also ends if the newer entries exceed the limit, so that slow packing cannot make the log grow without bound.
    */
   #isPackingPending(windows: readonly WindowInfo[], limitBytes: number): boolean {
-    const { getSavedBytes, initialLastIndex, hasPackingBacklog } = this.#options;
+    const { getSavedBytes, lastIndexAtStartup, hasPackingBacklog } = this.#options;
     let [initialBytes, newerBytes] = [0, 0];
     for (const window of windows) {
       const bytes = window.bytes - getSavedBytes(window);
-      if (window.first <= initialLastIndex) initialBytes += bytes;
+      if (window.first <= lastIndexAtStartup) initialBytes += bytes;
       else newerBytes += bytes;
     }
     return initialBytes > limitBytes && newerBytes <= limitBytes && hasPackingBacklog();

@@ -57,7 +57,7 @@ export class Scrubber {
   readonly #summarizer = new Summarizer();
   readonly #totals = { entries: 0, bytes: 0, findings: 0 };
   #lastPassMs: number | null = null;
-  #stopped = false;
+  #isStopped = false;
   #running: Promise<void> = Promise.resolve();
 
   private constructor(options: ScrubberOptions) {
@@ -77,15 +77,15 @@ export class Scrubber {
 
   async #run(): Promise<void> {
     const { passDelayMs, logger, platform } = this.#options;
-    while (!this.#stopped) {
+    while (!this.#isStopped) {
       try {
         await this.#runPass();
-        if (!this.#stopped) this.#lastPassMs = platform.clock.nowMs();
+        if (!this.#isStopped) this.#lastPassMs = platform.clock.nowMs();
       } catch (error) {
-        if (this.#stopped) return;
+        if (this.#isStopped) return;
         logger.warn({ error: toError(error).message }, 'log scrub failed; will retry');
       }
-      if (!this.#stopped) await this.#sleeper.sleep(passDelayMs);
+      if (!this.#isStopped) await this.#sleeper.sleep(passDelayMs);
     }
   }
 
@@ -104,12 +104,12 @@ export class Scrubber {
     const { bytesPerSecond, isBusy, log, platform } = this.#options;
     const bytesPerTick = (bytesPerSecond * limits.scrubTickMs) / 1_000;
     let budgetBytes = 0;
-    for (let nextIndex = firstIndex; nextIndex <= lastIndex && !this.#stopped;) {
+    for (let nextIndex = firstIndex; nextIndex <= lastIndex && !this.#isStopped;) {
       await this.#sleeper.sleep(limits.scrubTickMs);
       if (isBusy()) continue;
       // If a large entry exceeds the tick's budget, the following ticks read less.
       budgetBytes = Math.min(0, budgetBytes) + bytesPerTick;
-      for (; budgetBytes > 0 && nextIndex <= lastIndex && !this.#stopped; nextIndex += 1) {
+      for (; budgetBytes > 0 && nextIndex <= lastIndex && !this.#isStopped; nextIndex += 1) {
         nextIndex = Math.max(nextIndex, (log.base?.position.index ?? 0) + 1);
         budgetBytes -= await this.#checkEntry(asIndex(nextIndex));
         await platform.executor.nextTurn();
@@ -124,7 +124,7 @@ export class Scrubber {
       const packedBytes = await this.#checkPackedEntry(index);
       if (packedBytes !== null) return packedBytes + entryCostBytes;
       const entry = await logReader.readStoredEntry(index);
-      if (entry === null || this.#stopped) return 0;
+      if (entry === null || this.#isStopped) return 0;
       this.#totals.entries += 1;
       this.#totals.bytes += entry.payload.length;
       if (!(await this.#verifyBlock(entry))) this.#totals.findings += 1;
@@ -132,7 +132,7 @@ export class Scrubber {
     } catch (error) {
       // The entry was trimmed in the meantime, and may already be deleted (rule D3).
       const isTrimmed = index <= (log.base?.position.index ?? 0);
-      if (error instanceof NotInLogError || isTrimmed || this.#stopped) return entryCostBytes;
+      if (error instanceof NotInLogError || isTrimmed || this.#isStopped) return entryCostBytes;
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
       this.#totals.findings += 1;
       logger.warn({ index, error: error.message }, 'log scrub found a corrupt entry; repairing it from another node');
@@ -175,7 +175,7 @@ export class Scrubber {
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.#sleeper.wake();
   }
 

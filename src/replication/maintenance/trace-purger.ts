@@ -88,12 +88,12 @@ const emptyPurgeRecord: PurgeRecord = { cleanTo: emptyLog.index, sinceMs: 0, blo
 export class TracePurger {
   readonly #options: TracePurgerOptions;
   readonly #sleeper: Sleeper;
-  #record: PurgeRecord | null = null;
-  #state = unknownPurgeStatus;
+  #purgeRecord: PurgeRecord | null = null;
+  #status = unknownPurgeStatus;
   #pendingRemoval: PendingRemoval | null = null;
-  #running: Promise<void> | null = null;
+  #activeRun: Promise<void> | null = null;
   #polledAtMs = -Infinity;
-  #stopped = false;
+  #isStopped = false;
   /** The last error that was logged. */
   #lastLoggedError: string | null = null;
   readonly #backoff = new Backoff(limits.cleaningEveryMs, limits.summaryRetryMs);
@@ -105,17 +105,17 @@ export class TracePurger {
 
   get state(): PurgeStatus {
     const { log, unpurgedBlocks } = this.#options;
-    return unpurgedBlocks.isEmpty && !log.compactor.hasReplacedEntries ? this.#state : unknownPurgeStatus;
+    return unpurgedBlocks.isEmpty && !log.compactor.hasReplacedEntries ? this.#status : unknownPurgeStatus;
   }
 
   /** Called several times per second. */
   poll(): void {
     const { tombstones, platform, logger } = this.#options;
     const nowMs = platform.clock.monotonicMs();
-    if (tombstones.isEmpty || this.#stopped || this.#running !== null) return;
+    if (tombstones.isEmpty || this.#isStopped || this.#activeRun !== null) return;
     if (nowMs - this.#polledAtMs < this.#backoff.delayMs) return;
     this.#polledAtMs = nowMs;
-    this.#running = this.#run()
+    this.#activeRun = this.#run()
       .then(() => {
         this.#lastLoggedError = null;
         this.#backoff.reset();
@@ -125,19 +125,19 @@ export class TracePurger {
         // also be in the middle of a rebuild.
         this.#backoff.nextDelayMs();
         const { message } = toError(error);
-        if (this.#stopped || message === this.#lastLoggedError) return;
+        if (this.#isStopped || message === this.#lastLoggedError) return;
         this.#lastLoggedError = message;
         logger.info(
           { error: message },
           'failed to purge deleted traces from disk; they remain hidden and the purge will be retried',
         );
       })
-      .finally(() => (this.#running = null));
+      .finally(() => (this.#activeRun = null));
   }
 
   async #run(): Promise<void> {
     const { tombstones, index, log, localLog, unpurgedBlocks, platform, packs, packer } = this.#options;
-    let record = (this.#record ??= (await log.compactor.readPurgeRecord()) ?? emptyPurgeRecord);
+    let record = (this.#purgeRecord ??= (await log.compactor.readPurgeRecord()) ?? emptyPurgeRecord);
     const { newestIndex: tombstoneIndex } = tombstones;
     // After a restart, the trace index can lag behind the tombstones, and may then miss affected blocks.
     const isIndexComplete = index.applied >= tombstoneIndex;
@@ -149,28 +149,28 @@ export class TracePurger {
     /** Blocks that cannot be purged now, for example because they are corrupt. They do not delay the others. */
     const failedBlocks = new Map<LogIndex, Error>();
     for (;;) {
-      const newestAtStart = tombstones.newestIndex;
+      const tombstoneIndexAtStart = tombstones.newestIndex;
       const unpurged = await unpurgedBlocks.listBlocks();
-      if (this.#stopped) return;
+      if (this.#isStopped) return;
       // The record lists every block that failed in an earlier run, which can be far more than one batch.
       const recorded = record.blocks.filter((block) => !failedBlocks.has(block));
-      const oldest = unpurged.slice(0, limits.purgeBatchBlocksMax + failedBlocks.size);
+      const oldestUnpurged = unpurged.slice(0, limits.purgeBatchBlocksMax + failedBlocks.size);
       const blocks = this.#selectBatch(
-        [...new Set([...recorded, ...oldest])].filter((block) => !failedBlocks.has(block)),
+        [...new Set([...recorded, ...oldestUnpurged])].filter((block) => !failedBlocks.has(block)),
       );
       if (blocks.length === 0) break;
       const batch = new Set(blocks);
       const deferred = recorded.filter((block) => !batch.has(block));
-      this.#state = unknownPurgeStatus;
+      this.#status = unknownPurgeStatus;
       pendingRemoval.baseIndex = null;
       record = await this.#saveRecord({ ...record, blocks: [...failedBlocks.keys(), ...blocks, ...deferred] });
       const hasPackedBlock = blocks.some((block) => packs.catalog.find(block) !== null);
       await this.#purge(blocks, failedBlocks);
-      if (this.#stopped) return;
+      if (this.#isStopped) return;
       // Reset `cleanTo`, because previously purged traces may have reappeared.
       record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failedBlocks.keys(), ...deferred] });
       // If more traces were deleted in the meantime, these blocks may contain them and must be checked again.
-      if (tombstones.newestIndex === newestAtStart)
+      if (tombstones.newestIndex === tombstoneIndexAtStart)
         for (const block of blocks)
           if (hasIndexInRange(unpurged, block, block) && !failedBlocks.has(block)) unpurgedBlocks.markPurged(block);
       if (hasPackedBlock) await packer.repackGaps();
@@ -197,7 +197,7 @@ export class TracePurger {
       if (!(await localLog.compactTrimmedEntries())) return;
       record = await this.#saveRecord({ cleanTo: tombstoneIndex, sinceMs: platform.clock.nowMs(), blocks: [] });
     }
-    this.#state = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };
+    this.#status = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };
   }
 
   /** Returns the first blocks, up to `purgeBatchBlocksMax` of them in up to `purgeBatchPacksMax` packs. */
@@ -213,7 +213,7 @@ export class TracePurger {
 
   async #saveRecord(record: PurgeRecord): Promise<PurgeRecord> {
     await this.#options.log.compactor.writePurgeRecord(record);
-    this.#record = record;
+    this.#purgeRecord = record;
     return record;
   }
 
@@ -221,14 +221,14 @@ export class TracePurger {
   async #purge(blocks: readonly LogIndex[], failedBlocks: Map<LogIndex, Error>): Promise<void> {
     const { index, log } = this.#options;
     for (const block of this.#filterUnexpired(blocks)) {
-      if (this.#stopped) return;
+      if (this.#isStopped) return;
       await this.#rewrite(block).catch((error: unknown) => failedBlocks.set(block, toError(error)));
     }
     const rewrittenBlocks = blocks.filter((block) => !failedBlocks.has(block));
     const unreadableBlocks = await index.purgeTraces(rewrittenBlocks);
     for (const [block, error] of unreadableBlocks) failedBlocks.set(block, error);
     for (const [first, last] of groupNearbyBlocks(this.#filterUnexpired(rewrittenBlocks))) {
-      if (this.#stopped) return;
+      if (this.#isStopped) return;
       await log.compactor.compactRange(first, last).catch((error: unknown) => {
         for (const block of rewrittenBlocks)
           if (block >= first && block <= last) failedBlocks.set(block, toError(error));
@@ -259,13 +259,13 @@ export class TracePurger {
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.#sleeper.wake();
   }
 
   /** After `stop`, resolves once no purge is in progress. */
   async idle(): Promise<void> {
-    await this.#running;
+    await this.#activeRun;
   }
 }
 

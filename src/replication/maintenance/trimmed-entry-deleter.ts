@@ -26,10 +26,10 @@ const maxDelayMs = 5_000;
 export class TrimmedEntryDeleter {
   readonly #options: TrimmedEntryDeleterOptions;
   readonly #sleeper: Sleeper;
-  #running: Promise<void> | null = null;
+  #activeRun: Promise<void> | null = null;
   #hasPendingWork = false;
   #isDisabled = false;
-  #stopped = false;
+  #isStopped = false;
 
   constructor(options: TrimmedEntryDeleterOptions) {
     this.#options = options;
@@ -38,29 +38,29 @@ export class TrimmedEntryDeleter {
 
   /** Call this when there may be entries to delete, because the log was trimmed or a reader has finished. */
   wake(): void {
-    if (this.#stopped || this.#isDisabled) return;
+    if (this.#isStopped || this.#isDisabled) return;
     this.#hasPendingWork = true;
-    this.#running ??= this.#run()
+    this.#activeRun ??= this.#run()
       .catch((error: unknown) => {
-        if (this.#stopped) return;
+        if (this.#isStopped) return;
         if (error instanceof DiskError) this.#disable(error);
         else this.#options.fatal(toError(error));
       })
       .finally(() => {
-        this.#running = null;
+        this.#activeRun = null;
         if (this.#hasPendingWork) this.wake();
       });
   }
 
   async #run(): Promise<void> {
     const { clock, compactor, isLowOnSpace } = this.#options;
-    while (this.#hasPendingWork && !this.#stopped) {
+    while (this.#hasPendingWork && !this.#isStopped) {
       this.#hasPendingWork = false;
       const startMs = clock.monotonicMs();
       const deletedCount = await compactor.deleteTrimmedEntries();
       if (deletedCount === 0) continue;
       this.#hasPendingWork = true;
-      if (this.#stopped || isLowOnSpace()) continue;
+      if (this.#isStopped || isLowOnSpace()) continue;
       const elapsedMs = Math.max(1, clock.monotonicMs() - startMs);
       await this.#sleeper.sleep(Math.min(maxDelayMs, limits.trimRestRatio * elapsedMs));
     }
@@ -77,12 +77,12 @@ export class TrimmedEntryDeleter {
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.#sleeper.wake();
   }
 
   /** After `stop`, resolves once no deletion is in progress. */
   async idle(): Promise<void> {
-    await this.#running;
+    await this.#activeRun;
   }
 }

@@ -16,12 +16,12 @@ export interface AckSummary {
 
 /** Bucket n ends at 0.1 ms * 2^(n/4). The last bucket also holds everything above 5 s. */
 const bucketCount = 64;
-const firstBucketMs = 0.1;
+const firstBucketEndMs = 0.1;
 const bucketsPerDoubling = 4;
 const halfWindowMs = 5_000;
 
 const toBucket = (durationMs: number): number =>
-  Math.min(bucketCount - 1, Math.max(0, Math.ceil(bucketsPerDoubling * Math.log2(durationMs / firstBucketMs))));
+  Math.min(bucketCount - 1, Math.max(0, Math.ceil(bucketsPerDoubling * Math.log2(durationMs / firstBucketEndMs))));
 
 export class AckLatencyTracker {
   readonly #clock: Clock;
@@ -71,10 +71,11 @@ export function summarizeAcks(histograms: readonly AckHistogram[]): AckSummary |
     let rank = quantile * sum;
     for (const [bucket, count] of counts.entries()) {
       // Interpolate within the bucket.
-      if (count >= rank) return roundToMicros(firstBucketMs * 2 ** ((bucket - 1 + rank / count) / bucketsPerDoubling));
+      if (count >= rank)
+        return roundToMicros(firstBucketEndMs * 2 ** ((bucket - 1 + rank / count) / bucketsPerDoubling));
       rank -= count;
     }
-    return roundToMicros(firstBucketMs * 2 ** ((bucketCount - 1) / bucketsPerDoubling));
+    return roundToMicros(firstBucketEndMs * 2 ** ((bucketCount - 1) / bucketsPerDoubling));
   };
   return { perSecond: Math.round(10 * perSecond) / 10, p50Ms: getPercentileMs(0.5), p99Ms: getPercentileMs(0.99) };
 }

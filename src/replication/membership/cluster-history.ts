@@ -73,7 +73,7 @@ export class ClusterHistory implements LogConsumer {
   /** A ring buffer of span counts per wall-clock second. `#slotSeconds` holds the second that each slot represents. */
   readonly #spanCounts = new Float64Array(stepCount);
   readonly #slotSeconds = new Float64Array(stepCount);
-  #leaders: StoredLeaderRecord[] = [];
+  #leaderRecords: StoredLeaderRecord[] = [];
   #transfers: LeadershipTransfer[] = [];
   #changes: ObservationChange[] = [];
   #observations: ReadonlyMap<string, Observation> | null = null;
@@ -127,17 +127,17 @@ export class ClusterHistory implements LogConsumer {
   #recordLeaderIfWritesResumed(): void {
     if (this.#knownLeader === null) return;
     const { leader, term } = this.#knownLeader;
-    const last = this.#leaders.at(-1);
+    const last = this.#leaderRecords.at(-1);
     const isResumed = last === undefined || last.term === term || this.#appliedTerm >= term;
     if (leader === null || !isResumed) return;
     const nowMs = this.#clock.monotonicMs();
     const gapMs = last === undefined ? null : Math.round(nowMs - this.#lastProgressMs);
     const atMs = Math.round(this.#clock.nowMs());
     const [previousLeader, previousTerm] = [last?.leader ?? null, last?.term ?? null];
-    this.#leaders.push({ atMs, term, leader: toNodeId(leader), before: previousLeader, previousTerm, gapMs });
+    this.#leaderRecords.push({ atMs, term, leader: toNodeId(leader), before: previousLeader, previousTerm, gapMs });
     this.#isProgressing = true;
     this.#lastProgressMs = nowMs;
-    this.#leaders = this.#prune(this.#leaders, 1);
+    this.#leaderRecords = this.#prune(this.#leaderRecords, 1);
   }
 
   /** Records the differences from the previous call's observations. Called several times per second. */
@@ -175,7 +175,7 @@ export class ClusterHistory implements LogConsumer {
 
   /** When this node became the leader, or null if it is not the leader. */
   get leaderSinceMs(): number | null {
-    const last = this.#leaders.at(-1);
+    const last = this.#leaderRecords.at(-1);
     return this.#isProgressing && last?.leader === toNodeId(this.#self) ? last.atMs : null;
   }
 
@@ -193,9 +193,9 @@ export class ClusterHistory implements LogConsumer {
       const second = last - stepCount + 1 + index;
       return this.#slotSeconds[second % stepCount] === second ? (this.#spanCounts[second % stepCount] ?? 0) : 0;
     });
-    this.#leaders = this.#prune(this.#leaders, 1);
+    this.#leaderRecords = this.#prune(this.#leaderRecords, 1);
     this.#changes = this.#prune(this.#changes, 0);
-    const leaders = this.#leaders.map(({ previousTerm, ...record }) => {
+    const leaders = this.#leaderRecords.map(({ previousTerm, ...record }) => {
       const transfer = this.#transfers.find(({ term, to }) => term === previousTerm && to === record.leader);
       return { ...record, why: transfer?.why ?? null };
     });

@@ -52,8 +52,10 @@ export class LeaderHealthMonitor {
     const { leadership, diskMonitor, expiry } = this.#options;
     if (diskMonitor.level !== 'ample' || !expiry.hasTrustedClock) return false;
     const candidates = leadership.transferCandidates;
-    const fullVoterCount = candidates.filter(({ connected, disk }) => connected && disk?.space === 'reserve').length;
-    return candidates.length + 1 - fullVoterCount >= getQuorumSize(candidates.length + 1);
+    const fullDiskVoterCount = candidates.filter(
+      ({ connected, disk }) => connected && disk?.space === 'reserve',
+    ).length;
+    return candidates.length + 1 - fullDiskVoterCount >= getQuorumSize(candidates.length + 1);
   }
 
   /** The fields of this node's peer report that describe its disk and its last leadership transfer (`handOver`). */
@@ -92,7 +94,8 @@ export class LeaderHealthMonitor {
     const durationMs = nowMs - this.#problem.sinceMs;
     if (durationMs < (decision.reason === 'low space' ? limits.reliefLowSpaceMs : limits.reliefSlowDiskMs)) return;
     if (this.#isTransferring || nowMs < this.#nextAttemptMs || this.#hasRecentTransfer(nowMs)) return;
-    // With few writes, the median stays high for ten seconds after a brief slowdown, so the latest write must confirm it.
+    // With few writes, the median stays high for ten seconds after a brief slowdown, so the latest write must confirm
+    // it.
     const currentDisk = { ...this.#localDisk, writeMs: replica.writeLatency.latestSyncMs };
     if (chooseHealthTransfer(currentDisk, candidates, replica.status.commit) !== null) void this.#transfer(decision);
   }

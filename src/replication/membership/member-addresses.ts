@@ -33,9 +33,9 @@ export class AddressBook {
   readonly #options: AddressBookOptions;
   #replica: Pick<Replica, 'configuration'> | null = null;
   /** The address that each node has advertised for itself. */
-  #advertised: Readonly<Record<NodeId, string>> = {};
+  #advertisedAddresses: Readonly<Record<NodeId, string>> = {};
   /** The addresses that other nodes have reported for the members. */
-  #reported: Readonly<Record<NodeId, string>> = {};
+  #reportedAddresses: Readonly<Record<NodeId, string>> = {};
   /**
    * Nodes of this cluster that have connected to this node. They may be members that this node's log does not list yet,
    * so their addresses are kept in order to respond to them.
@@ -66,12 +66,17 @@ export class AddressBook {
   get #addresses(): AddressCache {
     const fromLog = this.#configuration?.addresses ?? noAddresses;
     if (this.#cache?.fromLog === fromLog) return this.#cache;
-    const { node, address, members: configured } = this.#options;
+    const { node, address, members: configuredAddresses } = this.#options;
     // The bootstrap record contains no addresses. Until the log has some, rely on what other nodes report.
-    const members = Object.keys(Object.keys(fromLog).length > 0 ? fromLog : this.#reported) as NodeId[];
+    const members = Object.keys(Object.keys(fromLog).length > 0 ? fromLog : this.#reportedAddresses) as NodeId[];
     const candidatesByNode = new Map<NodeId, readonly string[]>();
-    for (const id of new Set([...members, ...this.#seenNodes, ...configured.keys()])) {
-      const candidates = [this.#advertised[id], configured.get(id), fromLog[id], this.#reported[id]];
+    for (const id of new Set([...members, ...this.#seenNodes, ...configuredAddresses.keys()])) {
+      const candidates = [
+        this.#advertisedAddresses[id],
+        configuredAddresses.get(id),
+        fromLog[id],
+        this.#reportedAddresses[id],
+      ];
       candidatesByNode.set(id, [...new Set(candidates.filter((candidate) => candidate !== undefined))]);
     }
     candidatesByNode.set(node, [address]);
@@ -102,7 +107,13 @@ export class AddressBook {
   get addressesToPersist(): Readonly<Record<NodeId, string>> {
     const { node, address, members } = this.#options;
     const fromLog = this.#configuration?.addresses ?? noAddresses;
-    return { ...this.#reported, ...Object.fromEntries(members), ...fromLog, ...this.#advertised, [node]: address };
+    return {
+      ...this.#reportedAddresses,
+      ...Object.fromEntries(members),
+      ...fromLog,
+      ...this.#advertisedAddresses,
+      [node]: address,
+    };
   }
 
   /**
@@ -118,8 +129,8 @@ export class AddressBook {
 
   /** Records the address that a connecting node advertises. Returns true if it has changed. */
   recordAdvertisedAddress({ node, peer }: Hello): boolean {
-    if (this.#advertised[node] === peer) return false;
-    this.#advertised = { ...this.#advertised, [node]: peer };
+    if (this.#advertisedAddresses[node] === peer) return false;
+    this.#advertisedAddresses = { ...this.#advertisedAddresses, [node]: peer };
     this.#cache = null;
     return true;
   }
@@ -127,10 +138,10 @@ export class AddressBook {
   /** Learns the members from a hello, which is the only source for a node that is joining or has lost its disk. */
   recordHello(hello: Hello): void {
     this.recordAdvertisedAddress(hello);
-    const { node, clusterId, founded, members } = hello;
+    const { node, clusterId, founded: isBootstrapped, members } = hello;
     if (clusterId === null) return;
-    this.#reported = { ...this.#reported, ...members };
-    if (founded) this.#seenNodes.add(node);
+    this.#reportedAddresses = { ...this.#reportedAddresses, ...members };
+    if (isBootstrapped) this.#seenNodes.add(node);
     this.#cache = null;
   }
 
@@ -143,7 +154,9 @@ export class AddressBook {
       ...connected.map(({ node }) => node),
     ]);
     for (const node of this.#seenNodes) if (!presentNodes.has(node)) this.#seenNodes.delete(node);
-    this.#advertised = Object.fromEntries(Object.entries(this.#advertised).filter(([node]) => presentNodes.has(node)));
+    this.#advertisedAddresses = Object.fromEntries(
+      Object.entries(this.#advertisedAddresses).filter(([node]) => presentNodes.has(node)),
+    );
     this.#cache = null;
   }
 }

@@ -84,7 +84,7 @@ export class MembershipManager {
   }
 
   /** Connected nodes that are waiting to be added as members. */
-  get applicants(): readonly Hello[] {
+  get joiningNodes(): readonly Hello[] {
     const { peers, replica } = this.#options;
     const { configuration } = replica.configuration;
     return peers.connected.filter((hello) => !hasMember(configuration, hello.replica));
@@ -96,7 +96,7 @@ export class MembershipManager {
     if (replica.status.role !== 'leader') return;
     const { index, configuration } = replica.configuration;
     // A bootstrapped node can also be waiting to join, if a leader change has rolled back the entry that added it.
-    for (const { node, replica: returnedReplica } of this.applicants) {
+    for (const { node, replica: returnedReplica } of this.joiningNodes) {
       const voter = configuration.voters.find((member) => toNodeId(member) === node);
       // A learner can also lose its disk. Its new incarnation then replaces the same voter.
       const learner = configuration.learners.find((member) => toNodeId(member.replica) === node);
@@ -129,10 +129,10 @@ export class MembershipManager {
     const { replica, peers, clock, addresses, logger } = this.#options;
     if (replica.status.role !== 'leader') return;
     const { index, configuration } = replica.configuration;
-    const sinceMs = clock.monotonicMs() - stableAddressMs;
+    const cutoffMs = clock.monotonicMs() - stableAddressMs;
     const stablePeers = peers.connected.filter(
       (hello) =>
-        hasMember(configuration, hello.replica) && (peers.get(hello.node)?.connectedAtMs ?? Infinity) <= sinceMs,
+        hasMember(configuration, hello.replica) && (peers.get(hello.node)?.connectedAtMs ?? Infinity) <= cutoffMs,
     );
     const movedMembers = addresses.findMovedNodes(stablePeers);
     if (movedMembers.length === 0) return;
@@ -285,8 +285,8 @@ export class MembershipManager {
         ? `${node} is not a member of this cluster: run \`quorate cluster status\` to list the members`
         : { kind, replica: departingReplica };
     }
-    const applicant = this.applicants.find((hello) => hello.node === node);
-    if (applicant === undefined) {
+    const joiningNode = this.joiningNodes.find((hello) => hello.node === node);
+    if (joiningNode === undefined) {
       return listReplicas(configuration).some((replica) => toNodeId(replica) === node)
         ? `${node} is already a member`
         : `${node} is not connected to the leader: start it with --join set to any member's peer address, then retry`;
@@ -295,7 +295,7 @@ export class MembershipManager {
       replaces === null ? null : configuration.voters.find((voter) => toNodeId(voter) === replaces);
     return departingReplica === undefined
       ? `cannot replace ${replaces} because it is not a voter: run \`quorate cluster status\` to list the voters`
-      : this.#createAddChange(applicant.replica, departingReplica);
+      : this.#createAddChange(joiningNode.replica, departingReplica);
   }
 }
 

@@ -65,7 +65,7 @@ const maxTransfers = 16;
 /** How long a rejection remains valid. A peer that still rejects this node repeats it well within this time. */
 const rejectionTtlMs = 10_000;
 /** Maximum number of connected non-members that may wait to be added. */
-const maxApplicants = 8;
+const maxJoiningNodes = 8;
 
 export class PeerRegistry {
   readonly #options: PeerRegistryOptions;
@@ -143,17 +143,17 @@ export class PeerRegistry {
         code: 'stranger',
         sentence: `${hello.node} is not listed in --cluster on ${this.#options.node}: start all nodes with the same --cluster`,
       };
-    const otherApplicants = this.connected.filter(({ node }) => !members.has(node) && node !== hello.node);
-    if (otherApplicants.length < maxApplicants) return null;
+    const otherJoiningNodes = this.connected.filter(({ node }) => !members.has(node) && node !== hello.node);
+    if (otherJoiningNodes.length < maxJoiningNodes) return null;
     return {
       code: 'busy',
-      sentence: `${maxApplicants} nodes are already waiting to be added: add or stop one of them first`,
+      sentence: `${maxJoiningNodes} nodes are already waiting to be added: add or stop one of them first`,
     };
   }
 
   onConnect(hello: Hello): void {
     this.#rejections.delete(hello.node);
-    this.#recordCounter(hello, hello.hardStateCounter);
+    this.#recordHardStateCounter(hello, hello.hardStateCounter);
     const connectedAtMs = this.#options.clock.monotonicMs();
     this.#peers.set(hello.node, {
       hello,
@@ -182,7 +182,7 @@ export class PeerRegistry {
       peer.behind = report.vitals === null ? null : Math.max(0, commit - report.vitals.last);
       if (peer.behind === 0) peer.upToDateMs = this.#options.clock.monotonicMs();
     }
-    this.#recordCounter(hello, report.hardStateCounter);
+    this.#recordHardStateCounter(hello, report.hardStateCounter);
     this.#recordTransfer(hello.node, report);
     this.#recordClock(hello, report, peer?.reportCreatedAfterMs ?? -Infinity);
     this.#recordStopPermit(hello, report);
@@ -208,7 +208,9 @@ export class PeerRegistry {
     else if (ready) this.#stopPermits.delete(node);
   }
 
-  /** A delayed reading looks like a slow clock, so readings with a long round trip are discarded, as in NTP (rule E3). */
+  /**
+   * A delayed reading looks like a slow clock, so readings with a long round trip are discarded, as in NTP (rule E3).
+   */
   #recordClock({ node, replica }: Hello, { clockMs }: PeerReport, createdAfterMs: number): void {
     const arrivalMs = this.#options.clock.monotonicMs();
     // Peers report only over open connections, so no report predates this node's startup.
@@ -260,7 +262,7 @@ export class PeerRegistry {
       : null;
   }
 
-  #recordCounter({ replica, boot }: Hello, counter: number): void {
+  #recordHardStateCounter({ replica, boot }: Hello, counter: number): void {
     const seen = this.#hardStateCounters.get(replica)?.counter ?? 0;
     this.#hardStateCounters.set(replica, { boot, counter: Math.max(counter, seen) });
   }

@@ -136,7 +136,7 @@ export class StopCoordinator {
     for (const voters of getVoterSets(status.configuration.configuration)) {
       if (!voters.includes(requester)) continue;
       const otherVoters = voters.filter((voter) => voter !== requester);
-      const unavailableVoters = otherVoters.filter((voter) => !this.#isUp(voter));
+      const unavailableVoters = otherVoters.filter((voter) => !this.#isAvailable(voter));
       // With one or two voters, each is needed for a quorum. Waiting would not change that, so grant the permit.
       if (otherVoters.length < getQuorumSize(voters.length))
         reason = 'the cluster is too small to keep a quorum, so it will be unavailable until this node is back';
@@ -153,8 +153,12 @@ export class StopCoordinator {
   get #permitHolders(): ReplicaId[] {
     const { self, peers } = this.#options;
     const last = this.#lastPermit;
-    const isLastActive = last !== null && this.#nowMs < last.expiresMs && !this.#hasRestarted(last);
-    return [...(isLastActive ? [last.replica] : []), ...(this.hasPermit ? [self] : []), ...peers.stopPermitHolders];
+    const isLastPermitActive = last !== null && this.#nowMs < last.expiresMs && !this.#hasRestarted(last);
+    return [
+      ...(isLastPermitActive ? [last.replica] : []),
+      ...(this.hasPermit ? [self] : []),
+      ...peers.stopPermitHolders,
+    ];
   }
 
   #hasRestarted({ replica, boot }: Requester): boolean {
@@ -163,7 +167,7 @@ export class StopCoordinator {
   }
 
   /** On the leader, whether a voter is ready and up to date. */
-  #isUp(voter: ReplicaId): boolean {
+  #isAvailable(voter: ReplicaId): boolean {
     const { self, peers, replica, isReady } = this.#options;
     if (voter === self) return isReady();
     const peer = peers.get(toNodeId(voter));

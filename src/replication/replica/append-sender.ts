@@ -45,8 +45,8 @@ export class AppendSender {
   /** The unsent ranges of each follower, in log order. Absent if there are none. */
   readonly #queues = new Map<ReplicaId, AppendRange[]>();
   /** The followers for which `#drain` is running. */
-  readonly #draining = new Set<ReplicaId>();
-  #stopped = false;
+  readonly #drainingFollowers = new Set<ReplicaId>();
+  #isStopped = false;
 
   constructor(options: AppendSenderOptions) {
     this.#options = options;
@@ -62,7 +62,7 @@ export class AppendSender {
     }
     // A retransmission supersedes the unsent ranges from its start onward, which keeps the queue bounded.
     this.#queues.set(range.to, [...(queue ?? []).filter((queued) => isBefore(queued, range)), range]);
-    if (!this.#draining.has(range.to)) void this.#drain(range.to);
+    if (!this.#drainingFollowers.has(range.to)) void this.#drain(range.to);
   }
 
   #getCached(range: AppendRange): readonly Entry[] | null {
@@ -76,7 +76,7 @@ export class AppendSender {
    */
   async #drain(to: ReplicaId): Promise<void> {
     const { packSender } = this.#options;
-    this.#draining.add(to);
+    this.#drainingFollowers.add(to);
     for (let range = this.#queues.get(to)?.[0]; range !== undefined; range = this.#queues.get(to)?.[0]) {
       const unsent = packSender === undefined ? range : packSender.omitSentEntries(range);
       const last = unsent === null ? null : await this.#readAndSend(unsent);
@@ -93,7 +93,7 @@ export class AppendSender {
       else queue.shift();
       if (queue.length === 0) this.#queues.delete(to);
     }
-    this.#draining.delete(to);
+    this.#drainingFollowers.delete(to);
   }
 
   /** Sends the first message of a range. Never rejects. */
@@ -150,10 +150,10 @@ export class AppendSender {
 
   #isLeaderOf(term: Term): boolean {
     const { core } = this.#options;
-    return !this.#stopped && core.role === 'leader' && core.term === term;
+    return !this.#isStopped && core.role === 'leader' && core.term === term;
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
   }
 }

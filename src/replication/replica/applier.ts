@@ -37,7 +37,7 @@ export class Applier {
   #appliedTerm: Term | null = null;
   /** The index of the last tombstone (`erase` entry) applied since startup. */
   #lastTombstoneIndex = emptyLog.index;
-  #applying: Promise<void> | null = null;
+  #applyLoop: Promise<void> | null = null;
 
   constructor(deps: ApplierDeps) {
     this.#deps = deps;
@@ -53,16 +53,16 @@ export class Applier {
     return this.#appliedTerm;
   }
   /** The running apply loop, or null when idle. */
-  get applying(): Promise<void> | null {
-    return this.#applying;
+  get applyLoop(): Promise<void> | null {
+    return this.#applyLoop;
   }
 
   /** Starts the apply loop, unless it is running or there is nothing to apply. */
   apply(): void {
     if (this.#applied >= this.#core.commit) return;
-    this.#applying ??= this.#applyCommitted()
+    this.#applyLoop ??= this.#applyCommitted()
       .catch(this.#deps.fatal)
-      .finally(() => (this.#applying = null));
+      .finally(() => (this.#applyLoop = null));
   }
 
   async #applyCommitted(): Promise<void> {

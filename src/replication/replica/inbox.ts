@@ -108,7 +108,7 @@ export class Inbox {
   /** Appends the batch now or after a delay. Called whenever the reason for waiting may have ended. */
   scheduleAppend(): void {
     if (this.#batch.length === 0) return;
-    const waitMs = this.#waitMs;
+    const waitMs = this.#batchDelayMs;
     if (waitMs === 0) this.#options.onBatchReady();
     else this.#cancelTimer ??= this.#options.clock.after(waitMs, this.#options.onBatchReady);
   }
@@ -121,11 +121,11 @@ export class Inbox {
    * goes to each follower in one append. If that write is slow, the batch is sent before the write finishes, because a
    * quorum of the other replicas may store the batch sooner.
    */
-  get #waitMs(): number {
+  get #batchDelayMs(): number {
     if (this.#shouldGrowBatch && this.#uncommittedBatch !== null)
       return Math.max(limits.gatherMsMax, this.#delayEstimator.timeoutMs);
     if (this.#options.isWriting()) return limits.gatherMsMax;
-    return this.#shouldGrowBatch ? this.#delayEstimator.waitMs : 0;
+    return this.#shouldGrowBatch ? this.#delayEstimator.remainingWaitMs : 0;
   }
 
   /** Whether the batch is small enough to wait for more blocks. The limit is higher if more are expected soon. */

@@ -38,7 +38,7 @@ export interface LeaderChangeTrackerOptions {
 export class LeaderChangeTracker {
   readonly #options: LeaderChangeTrackerOptions;
   readonly #waiters = new Set<Waiter>();
-  #closed = false;
+  #isClosed = false;
 
   constructor(options: LeaderChangeTrackerOptions) {
     this.#options = options;
@@ -78,7 +78,7 @@ export class LeaderChangeTracker {
    */
   transfer(target: ReplicaId): Promise<ElectedLeader> {
     const { core, self } = this.#options;
-    const result = this.#closed ? 'not-leader' : core.transfer(target);
+    const result = this.#isClosed ? 'not-leader' : core.transfer(target);
     if (result !== 'started') return Promise.reject(createTransferError(result, target));
     this.#options.wake();
     return this.waitForChange({ leader: self, term: core.term }, target).nextLeader;
@@ -97,7 +97,7 @@ export class LeaderChangeTracker {
 
   /** Rejects all waiters, because the replica is stopping. */
   close(error: QuorateError): void {
-    this.#closed = true;
+    this.#isClosed = true;
     for (const { settle } of [...this.#waiters]) settle(error);
   }
 }

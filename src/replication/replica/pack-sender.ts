@@ -18,7 +18,7 @@ export interface PackSenderOptions {
 }
 
 /** The state of one replication session. */
-interface Transfer extends Pick<AppendRange, 'term' | 'session'> {
+interface PackTransfer extends Pick<AppendRange, 'term' | 'session'> {
   /** The end of the last range that the core asked for. */
   requestedThrough: LogIndex;
   /** The end of the last pack that was sent, or null if there is none or the core has since retransmitted. */
@@ -29,7 +29,7 @@ interface Transfer extends Pick<AppendRange, 'term' | 'session'> {
 
 export class PackSender {
   readonly #options: PackSenderOptions;
-  readonly #transfers = new Map<ReplicaId, Transfer>();
+  readonly #transfers = new Map<ReplicaId, PackTransfer>();
 
   constructor(options: PackSenderOptions) {
     this.#options = options;
@@ -80,7 +80,7 @@ export class PackSender {
     return isSent;
   }
 
-  #getTransfer({ to, term, session }: AppendRange): Transfer {
+  #getTransfer({ to, term, session }: AppendRange): PackTransfer {
     const current = this.#transfers.get(to);
     if (current?.term === term && current.session === session) return current;
     const transfer = { term, session, requestedThrough: asIndex(0), sentEnd: null, rejectedThrough: asIndex(0) };

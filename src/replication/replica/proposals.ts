@@ -90,9 +90,9 @@ export class ProposalTracker {
 
   /** Retransmits the blocks that have not appeared in this node's log in time, because they may have been lost. */
   tick(): void {
-    const retryBeforeMs = this.#options.clock.monotonicMs() - limits.forwardRetryMs;
+    const cutoffMs = this.#options.clock.monotonicMs() - limits.forwardRetryMs;
     for (const pending of this.#pending.values()) {
-      if (pending.term !== null && pending.term === this.#leaderTerm && pending.sentAtMs <= retryBeforeMs)
+      if (pending.term !== null && pending.term === this.#leaderTerm && pending.sentAtMs <= cutoffMs)
         this.#transmit(pending, pending.term);
     }
   }

@@ -39,7 +39,7 @@ export class ReadIndexQueue {
   #batchesAwaitingApply: { readonly index: LogIndex; readonly readers: Set<Reader> }[] = [];
   #appliedIndex: LogIndex;
   #requestCount = 0;
-  #closed = false;
+  #isClosed = false;
 
   constructor(options: ReadIndexQueueOptions, appliedIndex: LogIndex) {
     this.#options = options;
@@ -49,7 +49,7 @@ export class ReadIndexQueue {
   /** Resolves with an applied index that covers every write acknowledged before the call. Rejects at the deadline. */
   waitForReadIndex(): Promise<LogIndex> {
     return new Promise((resolve, reject) => {
-      if (this.#closed) {
+      if (this.#isClosed) {
         reject(this.unavailableError);
         return;
       }
@@ -151,7 +151,7 @@ export class ReadIndexQueue {
   }
 
   close(): void {
-    this.#closed = true;
+    this.#isClosed = true;
     this.rejectUnconfirmedReads();
     this.#rejectAll(this.#batchesAwaitingApply.flatMap((batch) => [...batch.readers]));
     this.#batchesAwaitingApply = [];

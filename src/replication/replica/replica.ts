@@ -83,15 +83,15 @@ export class Replica {
   #termVoteVersion = 0;
   #durableTermVoteVersion = 0;
   #durableTail: LogPosition;
-  #lastNotifiedBase: LogIndex;
-  #lastNotifiedConfiguration: LogIndex | null = null;
+  #lastNotifiedBaseIndex: LogIndex;
+  #lastNotifiedConfigurationIndex: LogIndex | null = null;
   #lastNotifiedFormatLevel: number;
   /** A format level that the data directory requires, although the log may not have reached it yet. */
   #requiredFormatLevel = 0;
   readonly #followerLag: FollowerLagTracker;
   /** Whether an iteration is scheduled but has not started. */
   #isScheduled = false;
-  #flushing: Promise<void> | null = null;
+  #activeFlush: Promise<void> | null = null;
   #stopped = false;
   #isCaughtUp = false;
   #knownLeader: KnownLeader | null = null;
@@ -107,14 +107,14 @@ export class Replica {
     this.#followerLag = new FollowerLagTracker(core, options.clock);
     this.#leaderlessSinceMs = options.clock.monotonicMs();
     this.#durableTail = options.log.last;
-    this.#lastNotifiedBase = options.log.durableBase;
+    this.#lastNotifiedBaseIndex = options.log.durableBase;
     this.#lastNotifiedFormatLevel = core.formatLevel;
     options.logReader.setRaftState({ committed: () => core.commit, termAt: (index) => core.termAt(index) });
     this.#appendSender = new AppendSender({ ...options, core });
     this.#inbox = new Inbox({
       ...options,
       core,
-      isWriting: () => this.#flushing !== null,
+      isWriting: () => this.#activeFlush !== null,
       onBatchReady: this.#appendBlocks,
     });
     this.proposals = new ProposalTracker({ ...options, inbox: this.#inbox });
@@ -324,7 +324,7 @@ export class Replica {
 
   /** Resolves once no log write is in progress and no entries are being applied. Neither starts again after `stop`. */
   async idle(): Promise<void> {
-    await Promise.all([this.#flushing, this.#applier.applying]);
+    await Promise.all([this.#activeFlush, this.#applier.applyLoop]);
   }
 
   #scheduleTick(): void {
@@ -375,10 +375,10 @@ export class Replica {
     if (ready.writes.length > 0) this.writeLatency.recordQueued();
     // Check even without new writes, because one may have been staged while the last flush was finishing.
     if (this.#options.log.hasStagedWrites)
-      this.#flushing ??= this.#flush()
+      this.#activeFlush ??= this.#flush()
         .catch(this.#fatal)
         .finally(() => {
-          this.#flushing = null;
+          this.#activeFlush = null;
           this.#runOrFail(() => this.#inbox.scheduleAppend());
         });
   }
@@ -479,17 +479,17 @@ export class Replica {
 
   #notifyBaseChange(): void {
     const { durableBase } = this.#options.log;
-    if (durableBase === this.#lastNotifiedBase) return;
-    this.#lastNotifiedBase = durableBase;
+    if (durableBase === this.#lastNotifiedBaseIndex) return;
+    this.#lastNotifiedBaseIndex = durableBase;
     this.#options.logger.info({ base: durableBase }, 'removed expired log entries');
     for (const consumer of this.#options.consumers) consumer.trimTo?.(durableBase);
   }
 
   #notifyConfigurationChange(): void {
     const { index, configuration } = this.#core.configuration;
-    if (this.#lastNotifiedConfiguration === index) return;
-    const isFirst = this.#lastNotifiedConfiguration === null;
-    this.#lastNotifiedConfiguration = index;
+    if (this.#lastNotifiedConfigurationIndex === index) return;
+    const isFirst = this.#lastNotifiedConfigurationIndex === null;
+    this.#lastNotifiedConfigurationIndex = index;
     if (!isFirst) this.#options.logger.info({ index, ...configuration }, 'cluster membership changed');
     this.#options.onMembershipChange();
   }

@@ -74,8 +74,8 @@ export class WriteLatencyTracker {
   get latestSyncMs(): number {
     const nowMs = this.#clock.monotonicMs();
     const last = this.#samples.at(-1);
-    const completedMs = last !== undefined && nowMs - last.atMs <= latestWindowMs ? last.syncMs : 0;
-    return Math.max(completedMs, nowMs - (this.#writingSinceMs ?? nowMs));
+    const lastSyncMs = last !== undefined && nowMs - last.atMs <= latestWindowMs ? last.syncMs : 0;
+    return Math.max(lastSyncMs, nowMs - (this.#writingSinceMs ?? nowMs));
   }
 
   /** The percentiles of the last ten seconds, or null if nothing was written. */

@@ -50,12 +50,12 @@ export function readHeader<T>(parse: () => T): T {
 }
 
 /** The size of the length field for each token from 0xd9 on: three string types, two array types and two map types. */
-const lengthSizes = [1, 2, 4, 2, 4, 2, 4];
+const lengthFieldSizes = [1, 2, 4, 2, 4, 2, 4];
 
 /**
- * Returns the size of the msgpack value at the start of `bytes`, or null if it is incomplete. Throws `FrameError` unless
- * it is made of maps, arrays, strings, numbers, booleans and nil. Every value occupies at least one byte, so a header
- * cannot contain more values than bytes.
+ * Returns the size of the msgpack value at the start of `bytes`, or null if it is incomplete. Throws `FrameError`
+ * unless it is made of maps, arrays, strings, numbers, booleans and nil. Every value occupies at least one byte, so a
+ * header cannot contain more values than bytes.
  */
 export function findValueEnd(bytes: Uint8Array): number | null {
   let offset = 0;
@@ -71,7 +71,7 @@ export function findValueEnd(bytes: Uint8Array): number | null {
     // A number of 1, 2, 4 or 8 bytes.
     else if (token >= 0xca && token <= 0xd3) offset += 1 << (token & 0x03);
     else {
-      const lengthBytes = lengthSizes[token - 0xd9];
+      const lengthBytes = lengthFieldSizes[token - 0xd9];
       if (lengthBytes === undefined) throw new FrameError(`unknown value type 0x${token.toString(16)} in header`);
       if (offset + lengthBytes > bytes.length) return null;
       const length = readLength(bytes, offset, lengthBytes);

@@ -51,13 +51,13 @@ export class OutboundConnection {
   /** The address of the current connection or attempt. */
   #address = '';
   /** The addresses that have failed, with the reasons. If the peer is reached elsewhere, the next round skips them. */
-  readonly #failures = new Map<string, string>();
+  readonly #failuresByAddress = new Map<string, string>();
   /**
    * The first rejection in this round. If it came from another node that has taken over the peer's old address, a later
    * rejection replaces it.
    */
   #rejection: { readonly reason: PeerRejection; readonly isFromPeer: boolean } | null = null;
-  #closed = false;
+  #isClosed = false;
 
   constructor(options: OutboundConnectionOptions) {
     this.#options = options;
@@ -70,7 +70,7 @@ export class OutboundConnection {
 
   /** Dials immediately, unless a connection or an attempt already exists. */
   dial(): void {
-    if (this.#closed || this.#isDialing || this.#connection !== null) return;
+    if (this.#isClosed || this.#isDialing || this.#connection !== null) return;
     this.#cancelRedial?.();
     this.#cancelRedial = null;
     const address = this.#nextAddress;
@@ -83,7 +83,7 @@ export class OutboundConnection {
     this.#options.network.connect(address, { timeoutMs: limits.connectTimeoutMs }).then(
       (pipe) => {
         this.#isDialing = false;
-        if (this.#closed) pipe.close();
+        if (this.#isClosed) pipe.close();
         else this.#open(pipe);
       },
       (error: unknown) => {
@@ -94,20 +94,20 @@ export class OutboundConnection {
   }
 
   get #nextAddress(): Address | undefined {
-    return this.#options.getAddresses().find((address) => !this.#failures.has(formatAddress(address)));
+    return this.#options.getAddresses().find((address) => !this.#failuresByAddress.has(formatAddress(address)));
   }
 
   /** Records a failure at the current address and tries the next one immediately. The round ends when none is left. */
   #onAttemptFailed(reason: string): void {
-    if (this.#closed) return;
-    this.#failures.set(this.#address, reason);
+    if (this.#isClosed) return;
+    this.#failuresByAddress.set(this.#address, reason);
     if (this.#nextAddress !== undefined) {
       this.dial();
       return;
     }
-    const reasons = [...new Set(this.#failures.values())].toSorted().join('; ');
+    const reasons = [...new Set(this.#failuresByAddress.values())].toSorted().join('; ');
     const rejection = this.#rejection;
-    this.#failures.clear();
+    this.#failuresByAddress.clear();
     this.#rejection = null;
     if (rejection !== null) this.#backoff.saturate();
     this.#scheduleRedial();
@@ -117,7 +117,7 @@ export class OutboundConnection {
 
   /** Dials immediately and retries all addresses. Call it when the peer is known to be up. */
   redialNow(): void {
-    this.#failures.clear();
+    this.#failuresByAddress.clear();
     this.dial();
   }
 
@@ -140,13 +140,13 @@ export class OutboundConnection {
     this.#backoff.reset();
     if (this.#connection === null) this.redialNow();
     else {
-      this.#failures.clear();
+      this.#failuresByAddress.clear();
       this.#connection.close(reason);
     }
   }
 
   close(reason: string): void {
-    this.#closed = true;
+    this.#isClosed = true;
     this.#cancelRedial?.();
     this.#connection?.close(reason);
   }
@@ -215,7 +215,7 @@ export class OutboundConnection {
   }
 
   #scheduleRedial(): void {
-    if (this.#closed || this.#cancelRedial !== null) return;
+    if (this.#isClosed || this.#cancelRedial !== null) return;
     // Randomize half of the delay, so that nodes that were disconnected together do not redial together.
     const halfDelayMs = Math.ceil(this.#backoff.nextDelayMs() / 2);
     const delayMs = halfDelayMs + this.#options.random.below(halfDelayMs);

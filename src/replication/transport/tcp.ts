@@ -60,7 +60,7 @@ type InboundPeer = { readonly hello: Hello; readonly name: string };
 
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
-  #peers: ReadonlyMap<NodeId, readonly string[]> = new Map();
+  #addressesByPeer: ReadonlyMap<NodeId, readonly string[]> = new Map();
   readonly #outboundConnections = new Map<NodeId, Record<Channel, OutboundConnection>>();
   #joinConnection: OutboundConnection | null = null;
   /** Admitted inbound connections, keyed by channel and node. */
@@ -98,17 +98,17 @@ export class TcpTransport implements Transport {
   }
 
   setPeers(peers: ReadonlyMap<NodeId, readonly string[]>): void {
-    this.#peers = new Map([...peers].filter(([peer]) => peer !== this.#options.self));
+    this.#addressesByPeer = new Map([...peers].filter(([peer]) => peer !== this.#options.self));
     if (this.#listener !== null && this.#runningState !== null) this.#dialAll();
   }
 
   #dialAll(): void {
     for (const [peer, pair] of this.#outboundConnections) {
-      if (this.#peers.has(peer)) continue;
+      if (this.#addressesByPeer.has(peer)) continue;
       this.#outboundConnections.delete(peer);
-      closePair(pair, `${peer} is no longer a member`);
+      closeBothChannels(pair, `${peer} is no longer a member`);
     }
-    for (const peer of this.#peers.keys()) {
+    for (const peer of this.#addressesByPeer.keys()) {
       if (this.#outboundConnections.has(peer)) continue;
       const pair = { control: this.#createOutbound(peer, 'control'), bulk: this.#createOutbound(peer, 'bulk') };
       this.#outboundConnections.set(peer, pair);
@@ -117,7 +117,7 @@ export class TcpTransport implements Transport {
     }
     const { join } = this.#options;
     if (join === undefined) return;
-    if (this.#peers.size > 0) {
+    if (this.#addressesByPeer.size > 0) {
       this.#joinConnection?.close('cluster members discovered');
       this.#joinConnection = null;
     } else if (this.#joinConnection === null) {
@@ -152,7 +152,7 @@ export class TcpTransport implements Transport {
   async close(): Promise<void> {
     this.#runningState = null;
     this.#cancelReconnect?.();
-    for (const pair of this.#outboundConnections.values()) closePair(pair, 'this node is stopping');
+    for (const pair of this.#outboundConnections.values()) closeBothChannels(pair, 'this node is stopping');
     this.#joinConnection?.close('this node is stopping');
     for (const connection of [...this.#inboundConnections.values(), ...this.#unidentifiedConnections])
       connection.close('this node is stopping');
@@ -167,7 +167,7 @@ export class TcpTransport implements Transport {
       channel,
       getAddresses: () => {
         if (peer === null) return join === undefined ? [] : [join];
-        return (this.#peers.get(peer) ?? []).flatMap((text) => parseHostPort(text) ?? []);
+        return (this.#addressesByPeer.get(peer) ?? []).flatMap((text) => parseHostPort(text) ?? []);
       },
       network,
       clock,
@@ -268,7 +268,7 @@ export class TcpTransport implements Transport {
     const rejection =
       isWrongNode && certificateRejection === null ? createMisdirectedRejection(self, to, hello.node) : localRejection;
     if (rejection !== null) {
-      const subject = this.#peers.has(hello.node) ? `from ${hello.node}` : unknownPeersSubject;
+      const subject = this.#addressesByPeer.has(hello.node) ? `from ${hello.node}` : unknownPeersSubject;
       this.#log(subject, `rejected peer ${hello.node}: ${rejection.sentence}`);
       connection.reject(rejection);
       return null;
@@ -282,7 +282,7 @@ export class TcpTransport implements Transport {
     connection.admit({ idleTimeoutMs: idleTimeoutsMs[channel], shouldSendPings: false });
     this.#ensureOutbound(hello, channel);
     // This node does not dial nodes outside its peer list, so this connection is the only sign that the node is up.
-    if (channel === 'control' && !this.#peers.has(hello.node)) {
+    if (channel === 'control' && !this.#addressesByPeer.has(hello.node)) {
       this.#unlistedPeers.set(name, hello);
       this.#runningState?.handlers.onUp(hello);
     }
@@ -306,7 +306,7 @@ export class TcpTransport implements Transport {
   }
 
   #onUnlistedClosed(node: NodeId, name: string): void {
-    if (this.#unlistedPeers.delete(name) && !this.#peers.has(node)) this.#runningState?.handlers.onDown(node);
+    if (this.#unlistedPeers.delete(name) && !this.#addressesByPeer.has(node)) this.#runningState?.handlers.onDown(node);
   }
 
   /**
@@ -341,7 +341,7 @@ function suggestFix(reason: string, name: string): string {
   return `Check that ${name} is running and reachable`;
 }
 
-function closePair({ control, bulk }: Record<Channel, OutboundConnection>, reason: string): void {
+function closeBothChannels({ control, bulk }: Record<Channel, OutboundConnection>, reason: string): void {
   control.close(reason);
   bulk.close(reason);
 }

@@ -37,8 +37,9 @@ export function findAlternatives({ primary, related }: ChangeGroup): ChangeAlter
     .filter((other) => other.kind === kind)
     .flatMap((other) => {
       const isCaller = other.operation.callee === operation.service && other.attribute === null;
-      const isSameCall = other.operation === operation && other.attribute !== null && other.attribute !== attribute;
-      return isCaller || isSameCall ? [{ other, isCaller, ...countInRange(other) }] : [];
+      const isSiblingAttribute =
+        other.operation === operation && other.attribute !== null && other.attribute !== attribute;
+      return isCaller || isSiblingAttribute ? [{ other, isCaller, ...countInRange(other) }] : [];
     })
     .filter(({ affectedCalls }) => affectedCalls >= minOverlap * primaryCounts.affectedCalls)
     .filter((candidate) => isInformative(candidate, candidate.isCaller))

@@ -90,14 +90,14 @@ export async function countSpans(
     const [older, newer] = splitRange(range);
     return concatCounts(await countSpans(query, older, context), await countSpans(query, newer, context));
   }
-  const skipped = Math.max(0, firstCountedMinute - range.start);
-  const newest = {
-    calls: counts.slice(skipped),
-    failed: errors.slice(skipped),
+  const skippedMinutes = Math.max(0, firstCountedMinute - range.start);
+  const newestCounts = {
+    calls: counts.slice(skippedMinutes),
+    failed: errors.slice(skippedMinutes),
     maxDuplicates: getMaxDuplicates(result),
   };
-  if (skipped === 0) return newest;
-  return concatCounts(await countSpans(query, { start: range.start, end: firstCountedMinute }, context), newest);
+  if (skippedMinutes === 0) return newestCounts;
+  return concatCounts(await countSpans(query, { start: range.start, end: firstCountedMinute }, context), newestCounts);
 }
 
 const concatCounts = (older: CallCounts, newer: CallCounts): CallCounts => ({

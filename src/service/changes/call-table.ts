@@ -156,9 +156,9 @@ export class CallTable {
     this.#counts[index] = calls + 1;
     if (hasFailed) this.#counts[index + maxRows] = (this.#counts[index + maxRows] as number) + 1;
     if (isSlow) this.#counts[index + 2 * maxRows] = (this.#counts[index + 2 * maxRows] as number) + 1;
-    const logIndex = (minute % retainedMinutes) * maxRows + slot;
-    this.#logDurations[logIndex] =
-      (this.#logDurations[logIndex] as number) + Math.log2(Math.max(durationMs, minDurationMs));
+    const logDurationIndex = (minute % retainedMinutes) * maxRows + slot;
+    this.#logDurations[logDurationIndex] =
+      (this.#logDurations[logDurationIndex] as number) + Math.log2(Math.max(durationMs, minDurationMs));
   }
 
   #getRow(operation: WatchedOperation, attribute: CallAttribute | null): SeriesRow {
@@ -223,12 +223,13 @@ export class CallTable {
   ): PrefixSums {
     const { calls, failed, slow, logDuration } = target;
     for (let step = 0; step < endMinute - startMinute; step += 1) {
-      const minute = (startMinute + step) % retainedMinutes;
-      const index = minute * columnCount * maxRows + slot;
+      const ringIndex = (startMinute + step) % retainedMinutes;
+      const index = ringIndex * columnCount * maxRows + slot;
       calls[step + 1] = (calls[step] as number) + (this.#counts[index] as number);
       failed[step + 1] = (failed[step] as number) + (this.#counts[index + maxRows] as number);
       slow[step + 1] = (slow[step] as number) + (this.#counts[index + 2 * maxRows] as number);
-      logDuration[step + 1] = (logDuration[step] as number) + (this.#logDurations[minute * maxRows + slot] as number);
+      logDuration[step + 1] =
+        (logDuration[step] as number) + (this.#logDurations[ringIndex * maxRows + slot] as number);
     }
     return target;
   }
@@ -264,24 +265,27 @@ const retainedIntervals = 36;
 class LatencyBaseline {
   /** A call that takes longer is slow. Infinite until there are enough samples. */
   slowThresholdMs = Infinity;
-  readonly #quantiles: number[] = [];
-  #samples: number[] = [];
-  #interval = 0;
+  readonly #intervalP95sMs: number[] = [];
+  #samplesMs: number[] = [];
+  #currentInterval = 0;
 
   add(durationMs: number, minute: number): void {
     const interval = Math.floor(minute / intervalMinutes);
-    if (this.#samples.length >= minSamples && (interval !== this.#interval || this.#quantiles.length === 0))
+    if (
+      this.#samplesMs.length >= minSamples &&
+      (interval !== this.#currentInterval || this.#intervalP95sMs.length === 0)
+    )
       this.#closeInterval();
-    this.#interval = interval;
-    if (this.#samples.length < maxSamples) this.#samples.push(durationMs);
+    this.#currentInterval = interval;
+    if (this.#samplesMs.length < maxSamples) this.#samplesMs.push(durationMs);
   }
 
   #closeInterval(): void {
-    const sorted = this.#samples.sort((a, b) => a - b);
-    this.#quantiles.push(sorted[Math.floor(slowQuantile * sorted.length)] as number);
-    if (this.#quantiles.length > retainedIntervals) this.#quantiles.shift();
-    this.#samples = [];
-    const thresholds = this.#quantiles.toSorted((a, b) => a - b);
+    const sorted = this.#samplesMs.sort((a, b) => a - b);
+    this.#intervalP95sMs.push(sorted[Math.floor(slowQuantile * sorted.length)] as number);
+    if (this.#intervalP95sMs.length > retainedIntervals) this.#intervalP95sMs.shift();
+    this.#samplesMs = [];
+    const thresholds = this.#intervalP95sMs.toSorted((a, b) => a - b);
     this.slowThresholdMs = thresholds[Math.floor((thresholds.length - 1) / 2)] as number;
   }
 }

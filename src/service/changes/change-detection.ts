@@ -69,8 +69,8 @@ const minVolumeFactor = 1.5;
  */
 const volumeVariation = 0.15;
 /** Minimum ratio of the mean duration to its baseline. A lower ratio suffices for a sustained change. */
-const minSlowdown = 2;
-const minSustainedSlowdown = 1.5;
+const minSlowdownFactor = 2;
+const minSustainedSlowdownFactor = 1.5;
 const sustainedMinutes = 15;
 const minSlowdownMs = 5;
 const minCalls = 5;
@@ -165,7 +165,7 @@ class OperationChangeDetector {
     if (allSlowCalls < thresholds.slow.minCount) return null;
     let best: { readonly range: MinuteRange | null; readonly score: number } = { range: null, score: 0 };
     for (const range of this.#ranges) {
-      if (!this.#isSubstantiallySlower(sums, range, minSlowdown)) continue;
+      if (!this.#isSubstantiallySlower(sums, range, minSlowdownFactor)) continue;
       const slowCalls = sumRange(sums.slow, range.start, range.end);
       const calls = sumRange(sums.calls, range.start, range.end);
       const score = computeSignedLikelihoodRoot(slowCalls, calls, allSlowCalls - slowCalls, allCalls - calls);
@@ -176,8 +176,9 @@ class OperationChangeDetector {
 
   detectRateChanges(attribute: CallAttribute | null, sums: PrefixSums): CallChange[] {
     const calls = sumAll(sums.calls);
-    const isOnlyValue = attribute !== null && sumAll(this.#operationSums.calls) - calls <= minCallsForBreakdown;
-    if (calls < minCalls || isOnlyValue) return [];
+    const isOnlyAttributeValue =
+      attribute !== null && sumAll(this.#operationSums.calls) - calls <= minCallsForBreakdown;
+    if (calls < minCalls || isOnlyAttributeValue) return [];
     return rateChangeKinds.flatMap((kind) => {
       // Skip latency for the total of a service, because it mixes operations with different latencies.
       if (kind === 'slow' && this.#operation.name === null) return [];
@@ -238,7 +239,7 @@ class OperationChangeDetector {
   #isSubstantiallySlower(
     sums: PrefixSums,
     range: MinuteRange,
-    factor = range.end - range.start >= sustainedMinutes ? minSustainedSlowdown : minSlowdown,
+    factor = range.end - range.start >= sustainedMinutes ? minSustainedSlowdownFactor : minSlowdownFactor,
   ): boolean {
     const { baselineMs, durationMs } = this.#computeMeanDurations(sums, range);
     return durationMs >= factor * baselineMs && durationMs - baselineMs >= minSlowdownMs;
@@ -345,7 +346,7 @@ export const sumRange = (sums: Float64Array, start: number, end: number): number
 
 const sumAll = (sums: Float64Array): number => sums[sums.length - 1] as number;
 
-const rangeLengths = [2, 3, 4, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 160];
+const rangeLengthsMinutes = [2, 3, 4, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 160];
 /** The spacing of candidate start minutes is their distance from the end divided by this number. */
 const startResolution = 32;
 
@@ -358,7 +359,7 @@ function listCandidateRanges(minuteCount: number): MinuteRange[] {
   let start = minBaselineMinutes;
   while (start < minuteCount) {
     ranges.push({ start, end: minuteCount });
-    for (const length of rangeLengths)
+    for (const length of rangeLengthsMinutes)
       if (start + length < minuteCount - 1) ranges.push({ start, end: start + length });
     start += Math.max(1, Math.floor((minuteCount - start) / startResolution));
   }

@@ -34,7 +34,7 @@ export function groupChangesByCause(
     if (candidate.start - 1 > primary.end || primary.start > candidate.end + 1 || haveDisjointCalls(candidate, primary))
       return false;
     const [service, causeService] = [candidate.operation.service, primary.operation.service];
-    const isCovered = (): boolean =>
+    const isExplainedByPrimary = (): boolean =>
       computeOverlapFraction(candidate, primary) > 0.5 || !isSignificantWithout(candidate, primary);
     if (isCallToInstrumentedService(candidate)) {
       const { callee } = candidate.operation;
@@ -42,9 +42,9 @@ export function groupChangesByCause(
         service === causeService ||
         callee === causeService ||
         (callee !== null && getDownstream(callee).has(causeService));
-      return isDownstream && isCovered();
+      return isDownstream && isExplainedByPrimary();
     }
-    if (service === causeService) return isCovered();
+    if (service === causeService) return isExplainedByPrimary();
     return (
       candidate.attribute === null &&
       getDownstream(service).has(causeService) &&

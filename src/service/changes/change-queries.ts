@@ -51,25 +51,28 @@ export function buildCallsQuery(
   includesTenant = false,
 ): TraceCondition {
   const { tenant = defaultTenant, name, kind, peer, isRequest } = operation;
-  const service = [...(includesTenant ? [matchText('tenant', tenant)] : []), matchText('service', operation.service)];
-  const call: readonly SpanCondition[] =
+  const serviceConditions = [
+    ...(includesTenant ? [matchText('tenant', tenant)] : []),
+    matchText('service', operation.service),
+  ];
+  const callConditions: readonly SpanCondition[] =
     name === null
-      ? [...service, requestCondition]
+      ? [...serviceConditions, requestCondition]
       : [
-          ...service,
+          ...serviceConditions,
           matchText('operation', name),
           { kind: 'span-kind', value: kind },
           ...(peer === null ? [] : [matchText('to', peer.value)]),
         ];
-  if (attribute === null) return matchAll(...call);
+  if (attribute === null) return matchAll(...callConditions);
   const { key, value, isResourceAttribute } = attribute;
-  const hasAttribute: SpanCondition = requiresScan(attribute)
+  const attributeCondition: SpanCondition = requiresScan(attribute)
     ? { kind: 'attribute', key, test: { kind: 'equals', text: value, isString: false } }
     : matchText('version', value);
   // An outgoing call inherits the attributes of its request, which is a different span of the trace.
   return isResourceAttribute || isRequest
-    ? matchAll(...call, hasAttribute)
-    : { kind: 'and', operands: [matchAll(...call), matchAll(...service, hasAttribute)] };
+    ? matchAll(...callConditions, attributeCondition)
+    : { kind: 'and', operands: [matchAll(...callConditions), matchAll(...serviceConditions, attributeCondition)] };
 }
 
 /** Widens a result of `buildCallsQuery` to all values of its attribute. */

@@ -83,11 +83,11 @@ async function chooseCountedRange(
   const query = kind === 'calls' ? buildRequestsQuery(service, operationQuery) : operationQuery;
   const { calls } = await countSpans(query, { start: analyzedRange.start, end: range.start }, context);
   let [callCount, minuteCount] = [0, 0];
-  for (const [age, count] of calls.toReversed().entries()) {
-    const neededCalls = age >= baselineMinutes.typical ? baselineCalls.min : baselineCalls.enough;
-    if (age >= baselineMinutes.min && callCount >= neededCalls) break;
+  for (const [ageMinutes, count] of calls.toReversed().entries()) {
+    const neededCalls = ageMinutes >= baselineMinutes.typical ? baselineCalls.min : baselineCalls.enough;
+    if (ageMinutes >= baselineMinutes.min && callCount >= neededCalls) break;
     callCount += count;
-    if (count > 0) minuteCount = age + 1;
+    if (count > 0) minuteCount = ageMinutes + 1;
   }
   return minuteCount === 0 ? null : { start: range.start - minuteCount, end: analyzedRange.end };
 }
@@ -169,19 +169,20 @@ async function describeEpisodes(
   // If the other attribute values fared just as badly, attribute the change to the whole operation.
   const widenedSuspect = { ...suspect, attribute: null, alternatives: [] };
   if (episodes.length === 0) return describeEpisodes(widenedSuspect, { ...measurements, own: operation }, context);
-  const select = (measurement: Measurement, { start, end }: MinuteRange): Period => ({
+  const selectPeriod = (measurement: Measurement, { start, end }: MinuteRange): Period => ({
     ...measurement,
     ratio: measurement.series.sum(start, end),
     range: { start: countedRange.start + start, end: countedRange.start + end },
   });
-  const baseline = select(result.hasOwnBaseline ? own : operation, result.baselineRange);
+  const baseline = selectPeriod(result.hasOwnBaseline ? own : operation, result.baselineRange);
   const changes: DetectedChange[] = [];
   for (const episode of episodes) {
     const reportedRange = getReportedRange(request, episode);
-    const observed = select(own, reportedRange);
+    const observed = selectPeriod(own, reportedRange);
     // As in `findEpisodes`, inconclusive minutes count against a change even if they are not reported.
     const isShortened = reportedRange.end < episode.end;
-    if (kind === 'slow' && isShortened && (await compareDurations(select(own, episode), baseline)) === null) continue;
+    if (kind === 'slow' && isShortened && (await compareDurations(selectPeriod(own, episode), baseline)) === null)
+      continue;
     const durations = kind === 'slow' ? await compareDurations(observed, baseline) : {};
     if (durations === null) continue;
     changes.push({

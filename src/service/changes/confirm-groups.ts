@@ -40,12 +40,12 @@ export async function confirmGroups(
   { reads, clock, deadlineMs: totalDeadlineMs, logger }: CountContext & { readonly logger: Logger },
 ): Promise<Required<Pick<ChangesResponse, 'changes' | 'unconfirmed'>>> {
   const { callees, visibility } = suspicions;
-  const remaining = new Set(suspicions.suspects);
-  const confirmed = new Map<CallChange, readonly DetectedChange[]>();
+  const remainingSuspects = new Set(suspicions.suspects);
+  const changesByPrimary = new Map<CallChange, readonly DetectedChange[]>();
   let unconfirmed = 0;
-  let groups = groupChangesByCause([...remaining], callees, visibility).slice(0, maxChanges);
+  let groups = groupChangesByCause([...remainingSuspects], callees, visibility).slice(0, maxChanges);
   for (;;) {
-    const pending = groups.filter(({ primary }) => !confirmed.has(primary));
+    const pending = groups.filter(({ primary }) => !changesByPrimary.has(primary));
     // Scans come last, so that they cannot use up the time of changes that rollups can confirm.
     const group = pending.find(({ primary }) => !requiresScan(primary.attribute)) ?? pending[0];
     if (group === undefined) break;
@@ -57,8 +57,8 @@ export async function confirmGroups(
     const deadlineMs = Math.min(totalDeadlineMs, clock.monotonicMs() + changeTimeoutMs);
     try {
       const changes = await confirmChange(toSuspectedChange(group, suspicions), { reads, clock, deadlineMs });
-      if (changes.length > 0 && !isCoveredByBroaderSuspect(primary, changes, remaining)) {
-        confirmed.set(primary, await addAffectedRoots(changes, reads));
+      if (changes.length > 0 && !isCoveredByBroaderSuspect(primary, changes, remainingSuspects)) {
+        changesByPrimary.set(primary, await addAffectedRoots(changes, reads));
         continue;
       }
     } catch (error) {
@@ -67,12 +67,12 @@ export async function confirmGroups(
       unconfirmed += 1;
       // After a failed scan, a broader symptom may still be confirmed from rollups.
       for (const other of related)
-        if (!requiresScan(primary.attribute) || requiresScan(other.attribute)) remaining.delete(other);
+        if (!requiresScan(primary.attribute) || requiresScan(other.attribute)) remainingSuspects.delete(other);
     }
-    remaining.delete(primary);
-    groups = groupChangesByCause([...remaining], callees, visibility).slice(0, maxChanges);
+    remainingSuspects.delete(primary);
+    groups = groupChangesByCause([...remainingSuspects], callees, visibility).slice(0, maxChanges);
   }
-  const changes = removeRepeatedChanges(groups.flatMap(({ primary }) => confirmed.get(primary) ?? []));
+  const changes = removeRepeatedChanges(groups.flatMap(({ primary }) => changesByPrimary.get(primary) ?? []));
   return { changes: changes.toSorted(compareOngoingFirst).slice(0, maxChanges), unconfirmed };
 }
 
@@ -116,7 +116,7 @@ async function addAffectedRoots(
   changes: readonly DetectedChange[],
   { searches }: ChangeReads,
 ): Promise<DetectedChange[]> {
-  const completed: DetectedChange[] = [];
+  const changesWithRoots: DetectedChange[] = [];
   for (const change of changes) {
     const request = {
       query: parseQuery(change.q),
@@ -135,7 +135,7 @@ async function addAffectedRoots(
       .toSorted((a, b) => b.length - a.length)
       .slice(0, maxAffectedRoots)
       .flatMap(([root]) => root ?? []);
-    completed.push({ ...change, affects });
+    changesWithRoots.push({ ...change, affects });
   }
-  return completed;
+  return changesWithRoots;
 }

@@ -24,19 +24,19 @@ export interface SampledBlock {
 export class FrameSampler {
   /** The number of spans so far, by minute. A block counts toward the minute of its last span. */
   readonly #spanCounts = new Map<number, number>();
-  #logMinute = 0;
+  #lastEntryMinute = 0;
 
   /** Must be called for every block, in log order. Selects no frames of a block that is too old to be analyzed. */
   sample(
     { index, timeMs }: Pick<Entry, 'index' | 'timeMs'>,
     block: SampledBlock,
   ): { readonly samplingFraction: number; readonly frames: readonly number[] } {
-    const logMinute = Math.floor(timeMs / minuteMs);
-    const isExpired = (minute: number): boolean => minute <= logMinute - retainedMinutes;
-    if (logMinute !== this.#logMinute)
+    const entryMinute = Math.floor(timeMs / minuteMs);
+    const isExpired = (minute: number): boolean => minute <= entryMinute - retainedMinutes;
+    if (entryMinute !== this.#lastEntryMinute)
       for (const minute of this.#spanCounts.keys()) if (isExpired(minute)) this.#spanCounts.delete(minute);
-    this.#logMinute = logMinute;
-    const minute = Math.min(logMinute, Math.floor(block.lastSpanMs / minuteMs));
+    this.#lastEntryMinute = entryMinute;
+    const minute = Math.min(entryMinute, Math.floor(block.lastSpanMs / minuteMs));
     if (isExpired(minute)) return { samplingFraction: 1, frames: [] };
     const spanCount = (this.#spanCounts.get(minute) ?? 0) + block.spanCount;
     this.#spanCounts.set(minute, spanCount);

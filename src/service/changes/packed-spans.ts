@@ -52,7 +52,7 @@ export class PackedSpanBuffer {
   /** The number of bytes used in the last chunk. */
   #usedBytes = 0;
   /** Scratch space for the attribute indexes of the span being added. */
-  readonly #selectedAttributes: number[] = [];
+  readonly #selectedAttributeIndexes: number[] = [];
   #allocatedBytes = 0;
 
   /** True if the oldest records must be released. */
@@ -87,7 +87,7 @@ export class PackedSpanBuffer {
     chunk.writeInt32LE(length, start + recordLayout.length);
     bytes.copy(chunk, start + recordLayout.name, nameOffset, nameOffset + nameLength);
     let offset = start + recordLayout.name + nameLength;
-    for (const index of isCounted ? this.#selectedAttributes : []) {
+    for (const index of isCounted ? this.#selectedAttributeIndexes : []) {
       const [attributeStart, attributeEnd] = [attributes.start[index] as number, attributes.end[index] as number];
       chunk[offset] = attributeEnd - attributeStart;
       offset += 1 + bytes.copy(chunk, offset + 1, attributeStart, attributeEnd);
@@ -102,25 +102,25 @@ export class PackedSpanBuffer {
   #selectAttributes({ bytes, fields }: Pick<StoredSpan, 'bytes' | 'fields'>): number {
     const { kind, attributes, spanAttributeCount } = fields;
     const { start, end } = attributes;
-    this.#selectedAttributes.length = 0;
+    this.#selectedAttributeIndexes.length = 0;
     let length = 0;
-    let hasLongAddress = false;
+    let hasLongPeerAddress = false;
     for (let index = 0; index < (spanAttributeCount ?? attributes.length); index += 1) {
       const [attributeStart, attributeEnd] = [start[index] as number, end[index] as number];
-      if (isOutgoingCall({ kind }) && !hasAddressKey(bytes, attributeStart)) continue;
+      if (isOutgoingCall({ kind }) && !hasPeerAddressKey(bytes, attributeStart)) continue;
       if (isShortAttribute(bytes, attributeStart, attributeEnd)) {
-        this.#selectedAttributes.push(index);
+        this.#selectedAttributeIndexes.push(index);
         length += 1 + attributeEnd - attributeStart;
-      } else hasLongAddress ||= isOutgoingCall({ kind });
+      } else hasLongPeerAddress ||= isOutgoingCall({ kind });
     }
-    if (!hasLongAddress) return length;
+    if (!hasLongPeerAddress) return length;
     // The `to:` query condition matches only a span's preferred address. If that one is too long to keep, keep none,
     // because a query for another would find no calls.
     const offset = readPeerAddress(bytes, fields).byteOffset - bytes.byteOffset;
-    const containsAddress = (index: number): boolean =>
+    const containsPeerAddress = (index: number): boolean =>
       (start[index] as number) <= offset && offset < (end[index] as number);
-    if (this.#selectedAttributes.some(containsAddress)) return length;
-    this.#selectedAttributes.length = 0;
+    if (this.#selectedAttributeIndexes.some(containsPeerAddress)) return length;
+    this.#selectedAttributeIndexes.length = 0;
     return 0;
   }
 
@@ -146,8 +146,8 @@ export class PackedSpanBuffer {
     return makeSpanKey(this.#readId(address, recordLayout.id), isIncomingCall({ kind }));
   }
 
-  #readId(address: number, field: number): string {
-    const start = (address % chunkBytes) + field;
+  #readId(address: number, fieldOffset: number): string {
+    const start = (address % chunkBytes) + fieldOffset;
     return this.#getChunk(address).toString('latin1', start, start + spanIdBytes);
   }
 
@@ -168,7 +168,7 @@ export class PackedSpanBuffer {
       resource,
       name: chunk.toString('utf8', start + recordLayout.name, attributesOffset),
       kind,
-      peer: isOutgoingCall({ kind }) ? findAddress(kind, attributes) : null,
+      peer: isOutgoingCall({ kind }) ? findPeerAddress(kind, attributes) : null,
       startMs: chunk.readDoubleLE(start + recordLayout.start),
       durationMs: chunk.readDoubleLE(start + recordLayout.duration),
       hasFailed: (flags & hasFailedFlag) !== 0,
@@ -217,13 +217,13 @@ function decodeAttributes(bytes: Buffer, start: number, end: number): ReadonlyMa
 const addressKeyBytes = addressKeys.map((key) => Buffer.from(key));
 
 /** Whether the KeyValue message at `start` has one of the `addressKeys`. */
-function hasAddressKey(bytes: Uint8Array, start: number): boolean {
+function hasPeerAddressKey(bytes: Uint8Array, start: number): boolean {
   const length = bytes[start + 1];
   return addressKeyBytes.some((key) => key.length === length && hasBytesAt(key, bytes, start + 2));
 }
 
 /** Returns the attribute that best names the target of a call. */
-function findAddress(kind: number, attributes: ReadonlyMap<string, string>): StringAttribute | null {
+function findPeerAddress(kind: number, attributes: ReadonlyMap<string, string>): StringAttribute | null {
   let bestAddress: StringAttribute | null = null;
   let bestRank = Infinity;
   for (const [key, value] of attributes) {

@@ -22,7 +22,7 @@ const maxInternedAttributes = 1_024;
 /** Keys are selected once an hour, from this many traces. */
 const tracesPerSelection = 2_000;
 /** Until the first full sample is complete, the keys are selected again each time this many traces have been added. */
-const initialSelectionInterval = 50;
+const tracesPerInitialSelection = 50;
 /** These attributes record the outcome of a request, so they would trivially explain every failure. */
 const outcomeKeyPattern =
   /^(?:http\.(?:response\.)?status_code|error(?:\..*)?|exception\..*|otel\.status.*|rpc\..*status_code)$/;
@@ -48,7 +48,7 @@ export class RequestKeySelector {
       if (isRequest(span)) for (const [key, value] of span.attributes) this.#observe(key, value, traceValues);
     if (
       this.#traceCount === tracesPerSelection ||
-      (this.#isFirstSelection && this.#traceCount % initialSelectionInterval === 0)
+      (this.#isFirstSelection && this.#traceCount % tracesPerInitialSelection === 0)
     )
       this.#selectKeys();
   }

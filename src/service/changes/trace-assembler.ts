@@ -40,7 +40,7 @@ export class TraceAssembler {
   readonly #spanBuffer = new PackedSpanBuffer();
   #spanCount = 0;
   /** The number of spans in late traces that have been added, and the number that have been taken. */
-  readonly lateSpans = { added: 0, taken: 0 };
+  readonly lateSpanCounts = { added: 0, taken: 0 };
 
   get isEmpty(): boolean {
     return this.#traces.size === 0;
@@ -60,7 +60,7 @@ export class TraceAssembler {
     trace.recordAddresses.push(address);
     trace.resources.push(resource);
     this.#spanCount += 1;
-    if (trace.isLate) this.lateSpans.added += 1;
+    if (trace.isLate) this.lateSpanCounts.added += 1;
   }
 
   /** Removes and yields the traces that are probably complete. Must be called after each block. */
@@ -71,7 +71,7 @@ export class TraceAssembler {
       if (nowMs - trace.firstSeenMs < (trace.isLate ? lateAssemblyWaitMs : assemblyWaitMs) && hasRoom) return;
       this.#traces.delete(id);
       this.#spanCount -= trace.recordAddresses.length;
-      if (trace.isLate) this.lateSpans.taken += trace.recordAddresses.length;
+      if (trace.isLate) this.lateSpanCounts.taken += trace.recordAddresses.length;
       const spans = this.#read(trace);
       const [oldest] = this.#traces.values();
       this.#spanBuffer.releaseBefore(oldest?.recordAddresses[0] ?? this.#spanBuffer.endAddress);

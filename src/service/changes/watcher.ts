@@ -70,7 +70,7 @@ export class WatchState {
   /** The log entries of the changes that were published in the last three hours. */
   changeEntries: readonly Entry[] = [];
   /** The lowest sampling fraction and the number of spans read, for each retained minute of the log. */
-  readonly #minutes = new Map<number, { samplingFraction: number; spanCount: number }>();
+  readonly #totalsByMinute = new Map<number, { samplingFraction: number; spanCount: number }>();
   /** The log's time when the watcher had last read every entry. */
   #caughtUpAtMs = 0;
   /** Keyed by tenant. */
@@ -87,18 +87,18 @@ export class WatchState {
 
   /** The lowest sampling fraction in the retained minutes. */
   get samplingFraction(): number {
-    return Math.min(1, ...Array.from(this.#minutes.values(), ({ samplingFraction }) => samplingFraction));
+    return Math.min(1, ...Array.from(this.#totalsByMinute.values(), ({ samplingFraction }) => samplingFraction));
   }
 
   /** The number of late spans that have been counted, such as those of a backfill. */
   get countedLateSpans(): number {
-    return this.#assembler.lateSpans.taken;
+    return this.#assembler.lateSpanCounts.taken;
   }
 
   /** Whether so many late spans have arrived since `countedLateSpans` was read that a result from then is outdated. */
   isMissingLateSpans(countedLateSpans: number): boolean {
-    const spanCount = sumCounts(Array.from(this.#minutes.values(), (minute) => minute.spanCount));
-    return this.#assembler.lateSpans.added - countedLateSpans > maxLateFraction * spanCount;
+    const spanCount = sumCounts(Array.from(this.#totalsByMinute.values(), (minute) => minute.spanCount));
+    return this.#assembler.lateSpanCounts.added - countedLateSpans > maxLateFraction * spanCount;
   }
 
   /** Returns the services that each service of a tenant calls. */
@@ -132,8 +132,8 @@ export class WatchState {
       const sampledBlock = { spanCount, frames: block.frameCount, lastSpanMs };
       const { samplingFraction, frames } = this.#sampler.sample(entry, sampledBlock);
       const minute = Math.floor(timeMs / minuteMs);
-      const totals = this.#minutes.get(minute) ?? { samplingFraction, spanCount: 0 };
-      this.#minutes.set(minute, totals);
+      const totals = this.#totalsByMinute.get(minute) ?? { samplingFraction, spanCount: 0 };
+      this.#totalsByMinute.set(minute, totals);
       totals.samplingFraction = Math.min(totals.samplingFraction, samplingFraction);
       yield* visitFrameSpans(block, frames, (span) => {
         totals.spanCount += 1;
@@ -165,9 +165,9 @@ export class WatchState {
     if (minute !== Math.floor(this.timeMs / minuteMs))
       for (const [tenant, { lastMinute }] of this.#counters)
         if (lastMinute <= minute - retainedMinutes) this.#counters.delete(tenant);
-    for (const oldMinute of this.#minutes.keys()) {
+    for (const oldMinute of this.#totalsByMinute.keys()) {
       if (oldMinute > minute - retainedMinutes) break;
-      this.#minutes.delete(oldMinute);
+      this.#totalsByMinute.delete(oldMinute);
     }
     this.timeMs = timeMs;
   }
@@ -252,11 +252,11 @@ export class ChangeWatcher {
         });
       }
       if (state.lastIndex >= log.appliedIndex) await this.#advanceWithoutEntries(state);
-      const backlog = log.appliedIndex - state.lastIndex;
+      const backlogEntries = log.appliedIndex - state.lastIndex;
       // Under load there is always another entry, so a small lag counts as caught up. In a backfill, however, a few
       // seconds of the log can hold hours of spans.
-      const isBehindBackfill = state.isInBackfill && backlog > entries.length;
-      this.#hasCaughtUp = backlog <= 0 || (log.logTimeMs - state.timeMs < maxLagMs && !isBehindBackfill);
+      const isBehindBackfill = state.isInBackfill && backlogEntries > entries.length;
+      this.#hasCaughtUp = backlogEntries <= 0 || (log.logTimeMs - state.timeMs < maxLagMs && !isBehindBackfill);
       if (entries.length === 0 && this.#isActive) await this.#sleeper.sleep(pollIntervalMs);
     }
   }

@@ -104,7 +104,7 @@ export class DeletionService {
       throw new QuorateError('bad-request', 'a deletion requires at least one trace ID, and each ID must be 16 bytes');
     const atMs = Math.max(0, Math.round(this.#node.context.platform.clock.nowMs()));
     for (;;) {
-      const lastPart = await this.#appendParts(splitIntoParts(command, atMs), await this.#awaitIdle());
+      const lastPart = await this.#appendParts(splitIntoParts(command, atMs), await this.#awaitOtherDeletions());
       // Another deletion came first. An incomplete deletion has no effect, so it is safe to restart.
       if (lastPart === null) continue;
       await this.#awaitPropagation(lastPart);
@@ -130,7 +130,7 @@ export class DeletionService {
    * Waits until no other deletion is in progress, and returns the newest part. A deletion that stalls is treated as
    * abandoned.
    */
-  async #awaitIdle(): Promise<TombstonePart | null> {
+  async #awaitOtherDeletions(): Promise<TombstonePart | null> {
     const { clock } = this.#node.context.platform;
     let newestPart = (await this.#readCommittedParts()).at(-1);
     let deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
@@ -272,7 +272,7 @@ export class DeletionService {
 
   /** Returns the purge progress of each member. Throws `not-found` if the deletion is unknown to this node. */
   getNodeStatuses(deletionNumber: number): readonly NodeDeletionStatus[] {
-    const index = getIndexesByNumber(this.completedDeletions).get(deletionNumber);
+    const index = getLogIndexesByDeletion(this.completedDeletions).get(deletionNumber);
     if (index === undefined) throw new QuorateError('not-found', `deletion ${deletionNumber} not found`);
     const group = this.#node.requireGroup();
     const { peers, self } = this.#node.context;
@@ -339,7 +339,7 @@ function sortTraceIds(traceIds: Uint8Array): Uint8Array {
   return Buffer.concat(ids.toSorted((a, b) => Buffer.compare(a, b)));
 }
 
-const getIndexesByNumber = memoizeByJournal(
+const getLogIndexesByDeletion = memoizeByJournal(
   (deletions: readonly CompletedDeletion[]) => new Map(deletions.map(({ deletion, index }) => [deletion, index])),
 );
 

@@ -76,13 +76,13 @@ export async function* findTracesToDelete(
   signal: AbortSignal,
   tuning = defaultTuning,
 ): DeletionPages<void> {
-  let canUseSet = canSearchAsSet(query.traces);
+  let canUseSetSearch = canSearchAsSet(query.traces);
   let setSearch: TraceSetSearch | null = null;
   let scanCost: number | null = null;
   let traceCount = 0;
   for await (const { page, logToken } of readRankedPages(searchService, { query, time }, signal, tuning)) {
     yield page;
-    if (!canUseSet || logToken === null) continue;
+    if (!canUseSetSearch || logToken === null) continue;
     setSearch ??= new TraceSetSearch({ traces: query.traces, time }, tuning);
     setSearch.exclude(page.traceIds);
     traceCount += page.traceIds.length;
@@ -92,7 +92,7 @@ export async function* findTracesToDelete(
     scanCost ??= await measureScanCost(searchService, continuation, tuning);
     if (traceCount < rankedCostFraction * scanCost) continue;
     if (yield* readSetPages(searchService, { query, setSearch, continuation, lastPage: page }, signal, tuning)) return;
-    canUseSet = false;
+    canUseSetSearch = false;
     setSearch = null;
   }
 }
@@ -107,7 +107,7 @@ async function measureScanCost(
 }
 
 /** The state with which the set search continues a ranked search. */
-interface Handover {
+interface SetSearchState {
   readonly query: Query;
   readonly setSearch: TraceSetSearch;
   readonly continuation: SearchContinuation;
@@ -118,7 +118,7 @@ interface Handover {
 /** Yields the remaining traces. Returns false, without having yielded any, if the ranked search must find them. */
 async function* readSetPages(
   searchService: DeletionSearchService,
-  { query, setSearch, continuation, lastPage }: Handover,
+  { query, setSearch, continuation, lastPage }: SetSearchState,
   signal: AbortSignal,
   { tracesPerPage }: DeletionSearchTuning,
 ): DeletionPages<boolean> {

@@ -129,24 +129,24 @@ export class BlockBuilder {
     const { scope, start, end, traceIdOffset } = walked.spans;
     const buffer = Buffer.from(request.buffer, request.byteOffset, request.length);
     const view = toDataView(request);
-    let walkedScope = noId;
+    let exportScopeId = noId;
     let [isRecord, recordCount] = [false, 0];
     let span = firstSpan;
     for (; span < walked.spanCount; span += 1) {
-      const newScope = scope[span] !== walkedScope ? walked.scopes[scope[span] as number] : undefined;
+      const newScope = scope[span] !== exportScopeId ? walked.scopes[scope[span] as number] : undefined;
       const spanBytes = (end[span] as number) - (start[span] as number) + maxSpanOverheadBytes;
-      const existingScope = newScope === undefined ? noId : this.#scopes.find(newScope);
+      const existingScopeId = newScope === undefined ? noId : this.#scopes.find(newScope);
       const scopeBytes =
-        newScope === undefined || existingScope !== noId
+        newScope === undefined || existingScopeId !== noId
           ? 0
           : newScope.resourceBytes.length + newScope.scopeBytes.length + maxSpanOverheadBytes;
       if (this.#rawBytes + spanBytes + scopeBytes > this.#targetRawBytes && this.#spanCount > 0) break;
       if (newScope !== undefined) {
-        walkedScope = scope[span] as number;
+        exportScopeId = scope[span] as number;
         isRecord = isRecordScope(newScope);
         this.#sources.push({
           request: buffer,
-          scope: existingScope === noId ? this.#scopes.add(newScope) : existingScope,
+          scope: existingScopeId === noId ? this.#scopes.add(newScope) : existingScopeId,
         });
         this.#rawBytes += scopeBytes;
       }

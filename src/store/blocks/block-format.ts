@@ -95,7 +95,7 @@ export const frameRecordBytes = 16;
 /** The size of the tag and length that precede a section. */
 export const sectionHeaderBytes = 5;
 
-const location = 'block';
+const errorLocation = 'block';
 
 /** A block ID consists of its node's boot ID in hex and a counter. It is never reused (rule C1). */
 export const formatBlockId = (bootId: string, counter: number): string => `${bootId}:${counter}`;
@@ -123,7 +123,7 @@ export interface BlockHeader {
 /** Reads the block's ID, checking only the magic number. Throws `CorruptionError` if the payload is not a block. */
 export function readBlockId(payload: Uint8Array): string {
   if (payload.length < headerOffsets.end || toDataView(payload).getUint32(headerOffsets.magic) !== blockMagic)
-    throw new CorruptionError(location, 'invalid block header');
+    throw new CorruptionError(errorLocation, 'invalid block header');
   return readBlockIdAt(payload, headerOffsets.bootId);
 }
 
@@ -195,7 +195,7 @@ export function readBlockHeader(payload: Uint8Array): BlockHeader {
   const view = toDataView(payload);
   const firstFrameOffset = headerOffsets.end + view.getUint32(headerOffsets.directoryBytes);
   if (firstFrameOffset > payload.length)
-    throw new CorruptionError(location, 'directory extends past the end of the block');
+    throw new CorruptionError(errorLocation, 'directory extends past the end of the block');
   verifyChecksum(payload.subarray(0, firstFrameOffset), `block ${id}`);
   const version = view.getUint8(headerOffsets.version);
   if (version > blockFormatVersion) throw new UnsupportedFormatError(`block ${id}`, `block format ${version}`);

@@ -57,16 +57,17 @@ export class BlockMerger {
     const rawBytes = readers.reduce((sum, { rawBytes: bytes }) => sum + bytes, 0);
     if (rawBytes > limits.frameRawBytesTarget || readers.some(({ frameCount }) => frameCount > 1)) return null;
     const [scopes, traces] = [new ScopeTable(), new FingerprintTable()];
-    const slices: RemappedSlice[][] = [];
+    const slicesByTrace: RemappedSlice[][] = [];
     for (const reader of readers) {
       const scopeIds = reader.scopes.map((scope) => {
         const existingId = scopes.find(scope);
         return existingId === noId ? scopes.add(scope) : existingId;
       });
-      for (const slice of reader.slices()) (slices[traces.add(slice.fingerprint)] ??= []).push({ ...slice, scopeIds });
+      for (const slice of reader.slices())
+        (slicesByTrace[traces.add(slice.fingerprint)] ??= []).push({ ...slice, scopeIds });
     }
     const frames = new FrameWriter(this.#codec, limits.frameRawBytesTarget, this.#frameBuffer);
-    for (const [trace, traceSlices] of slices.entries()) {
+    for (const [trace, traceSlices] of slicesByTrace.entries()) {
       for (const slice of traceSlices) copySpans(slice, frames);
       frames.endSlice(trace);
     }

@@ -90,7 +90,7 @@ export class BlockReader {
       sections.get(sectionTags.fingerprints) ?? this.#throwCorrupt('trace list is missing'),
     );
     if (this.#fingerprints.byteLength % fingerprintBytes !== 0) this.#throwCorrupt('trace list is truncated');
-    this.#sliceLengths = this.#readLengths(
+    this.#sliceLengths = this.#readSliceLengths(
       sections.get(sectionTags.lengths) ?? this.#throwCorrupt('slice lengths are missing'),
     );
     this.#readFrames(sections.get(sectionTags.frames) ?? this.#throwCorrupt('frame list is missing'));
@@ -293,7 +293,7 @@ export class BlockReader {
     return sections;
   }
 
-  #readLengths(section: Uint8Array): Uint32Array {
+  #readSliceLengths(section: Uint8Array): Uint32Array {
     const lengths = new Uint32Array(this.#fingerprints.byteLength / fingerprintBytes);
     const reader = new VarintReader(section);
     for (let slice = 0; slice < lengths.length; slice += 1) lengths[slice] = reader.readVarint();

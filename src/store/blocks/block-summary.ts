@@ -298,8 +298,8 @@ function assignSearchIds({ deployment, deploymentService, operation, bits }: Sum
   const searchIds = new Uint32Array(deployment.length);
   for (let series = 1; series < searchIds.length; series += 1) {
     // Pack the operation and seven label bits into one key. A block has fewer than 2^22 strings, so it fits a u32.
-    const label = (operation[series] as number) * 2 ** 7 + ((bits[series] as number) & searchLabelMask);
-    searchIds[series] = pairs.add(deploymentService[deployment[series] as number] as number, label) + 1;
+    const operationAndBits = (operation[series] as number) * 2 ** 7 + ((bits[series] as number) & searchLabelMask);
+    searchIds[series] = pairs.add(deploymentService[deployment[series] as number] as number, operationAndBits) + 1;
   }
   return { searchIds, count: pairs.size + 1 };
 }

@@ -79,19 +79,24 @@ function fingerprintExport(
   request: Uint8Array,
   { scopes, spans }: WalkedSpans,
   firstSpan: number,
-  end: number,
+  endSpan: number,
 ): Fingerprint {
   const view = toDataView(request);
-  let [high, low] = [mix32(end - firstSpan), mix32(firstSpan - end)];
+  let [high, low] = [mix32(endSpan - firstSpan), mix32(firstSpan - endSpan)];
   const absorb = (word: number): void => {
     high = mix32(high ^ word);
     low = mix32(Math.imul(low, 0x9e3779b1) ^ word);
   };
   for (const byte of readTenantBytes(scopes[spans.scope[firstSpan] as number] as BlockScope)) absorb(byte);
-  for (const span of [firstSpan, end - 1]) {
-    const trace = computeFingerprintAt(view, spans.traceIdOffset[span] as number);
+  for (const span of [firstSpan, endSpan - 1]) {
+    const traceFingerprint = computeFingerprintAt(view, spans.traceIdOffset[span] as number);
     const spanIdOffset = spans.spanIdOffset[span] as number;
-    for (const word of [trace, trace / 2 ** 32, view.getUint32(spanIdOffset), view.getUint32(spanIdOffset + 4)])
+    for (const word of [
+      traceFingerprint,
+      traceFingerprint / 2 ** 32,
+      view.getUint32(spanIdOffset),
+      view.getUint32(spanIdOffset + 4),
+    ])
       absorb(word);
   }
   return (high * fingerprintLowRange + (low % fingerprintLowRange)) as Fingerprint;

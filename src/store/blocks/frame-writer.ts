@@ -66,9 +66,9 @@ export class FrameWriter {
   }
 
   /** Appends the span in source[start, end) to the current slice. */
-  writeSpan(scope: number, source: Buffer, start: number, end: number): void {
-    this.#reserve(measureVarint(scope) + measureVarint(end - start) + end - start);
-    this.#offset = writeVarint(this.#frameBuffer, this.#offset, scope);
+  writeSpan(scopeId: number, source: Buffer, start: number, end: number): void {
+    this.#reserve(measureVarint(scopeId) + measureVarint(end - start) + end - start);
+    this.#offset = writeVarint(this.#frameBuffer, this.#offset, scopeId);
     this.#offset = writeVarint(this.#frameBuffer, this.#offset, end - start);
     this.#offset += source.copy(this.#frameBuffer, this.#offset, start, end);
   }

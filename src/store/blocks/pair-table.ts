@@ -44,8 +44,8 @@ export class PairTable {
     const slots = this.#slots;
     const mask = slots.length - 1;
     let slot = hashPair(first, second) & mask;
-    for (let entry = slots[slot] as number; entry !== 0; entry = slots[slot] as number) {
-      if (this.#first[entry - 1] === first && this.#second[entry - 1] === second) return entry - 1;
+    for (let slotValue = slots[slot] as number; slotValue !== 0; slotValue = slots[slot] as number) {
+      if (this.#first[slotValue - 1] === first && this.#second[slotValue - 1] === second) return slotValue - 1;
       slot = (slot + 1) & mask;
     }
     const id = this.#size;

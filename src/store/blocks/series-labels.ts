@@ -35,15 +35,15 @@ export const decodeLabelBits = (bits: number): Omit<SeriesLabels, 'service' | 'o
  */
 const separator = '\u0001';
 
-const needsTenant = (tenant: string, service: string): boolean =>
+const needsTenantPrefix = (tenant: string, service: string): boolean =>
   tenant !== defaultTenant || service.startsWith(separator);
 
 export const toStoredService = ({ tenant = defaultTenant, service }: ServiceLabels): string =>
-  needsTenant(tenant, service) ? `${separator}${tenant}${separator}${service}` : service;
+  needsTenantPrefix(tenant, service) ? `${separator}${tenant}${separator}${service}` : service;
 
 /** Like `toStoredService`, for a name that may not be valid UTF-8. Returns null if the name is stored as it is. */
 export const encodeStoredService = (tenant: string, service: Uint8Array): Uint8Array | null =>
-  needsTenant(tenant, String.fromCharCode(service[0] ?? 0))
+  needsTenantPrefix(tenant, String.fromCharCode(service[0] ?? 0))
     ? Buffer.concat([Buffer.from(`${separator}${tenant}${separator}`), service])
     : null;
 

@@ -216,7 +216,7 @@ export class Summarizer {
         }
       },
       strings,
-      names: { size: nameCount, writeTo: (writer) => writeNames(writer, instance) },
+      names: { size: nameCount, writeTo: (writer) => writeAttributeNames(writer, instance) },
       nameFlags,
       hasMoreNames: wasm.hasMoreNames.value !== 0,
     });
@@ -302,7 +302,7 @@ function writeFormat1Series(
 }
 
 /** Writes the attribute names in the layout of `ByteWriter.writeStrings`. */
-function writeNames(writer: ByteWriter, instance: WasmSummarizer): void {
+function writeAttributeNames(writer: ByteWriter, instance: WasmSummarizer): void {
   const { wasm, view } = instance;
   const entries = wasm.attributeNames.value;
   const nameBytes = instance.getBytes(wasm.attributeTexts.value, wasm.namesSize.value * maxNameBytes);

@@ -60,15 +60,15 @@ export function removeTracesSync(payload: Uint8Array, traces: TraceSet, codec: C
 export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): Generator<void, Uint8Array, void> {
   const reader = new BlockReader(payload, codec);
   if (!reader.mayContainAny(traces)) return payload;
-  const usedScopes = new Set<number>();
+  const usedScopeIds = new Set<number>();
   const filteredFrames: FilteredFrame[] = [];
   for (let frame = 0; frame < reader.frameCount; frame += 1) {
-    filteredFrames.push(filterFrame(reader.frameSlices(frame), traces, usedScopes));
+    filteredFrames.push(filterFrame(reader.frameSlices(frame), traces, usedScopeIds));
     yield;
   }
   if (!filteredFrames.some(({ isChanged }) => isChanged)) return payload;
 
-  const scopes = reader.scopes.map((scope, id) => (usedScopes.has(id) ? scope : emptyScope));
+  const scopes = reader.scopes.map((scope, id) => (usedScopeIds.has(id) ? scope : emptyScope));
   const summary = reader.storedSummary;
   const summarizer = summary === null ? null : new Summarizer();
   if (summary !== null) summarizer?.begin(summary.blockTimeMs, summary.format);
@@ -109,7 +109,7 @@ export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Code
   });
 }
 
-function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<number>): FilteredFrame {
+function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopeIds: Set<number>): FilteredFrame {
   const fields = new SpanFields();
   const retainedSlices: FilteredFrame['slices'][number][] = [];
   let [spanCount, recordCount] = [0, 0];
@@ -129,7 +129,7 @@ function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<
         retainedSpans.push(raw.subarray(previousEnd, cursor.end));
       }
       if (isRecordScope(getScope(scopes, cursor.scope))) recordCount += 1;
-      usedScopes.add(cursor.scope);
+      usedScopeIds.add(cursor.scope);
       spanCount += 1;
     }
     const bytes = isCandidate ? Buffer.concat(retainedSpans) : raw.subarray(start, end);

@@ -41,14 +41,14 @@ export function readWasmRollups(
   names: SummaryNameTables,
 ): SummaryRollupColumns {
   const { wasm, view } = instance;
-  const [firstRow, rowCount, codeCount] = [wasm.rows.value, wasm.rowsSize.value, wasm.codesSize.value];
+  const [rowsAddress, rowCount, codeCount] = [wasm.rows.value, wasm.rowsSize.value, wasm.codesSize.value];
   const overflowSeries = new OverflowSeries(wasmSeries.deployment.length);
   const series = new Uint32Array(rowCount);
   const minute = new Uint32Array(rowCount);
   const longestUs = new Float64Array(rowCount);
   // The offsets are those of the fields of `Row` in wasm/rollup-rows.ts. Overflow series have negative IDs there.
   for (let row = 0; row < rowCount; row += 1) {
-    const offset = firstRow + row * rowEntryBytes;
+    const offset = rowsAddress + row * rowEntryBytes;
     const id = view.getInt32(offset + 16, true);
     series[row] = id < 0 ? overflowSeries.getId(-1 - id) : id;
     minute[row] = view.getInt32(offset + 20, true);
@@ -57,7 +57,7 @@ export function readWasmRollups(
   // Aggregate the per-series columns that searches use.
   const [longest, frames] = [new Uint8Array(overflowSeries.endId), new Uint8Array(overflowSeries.endId)];
   for (let row = 0; row < rowCount; row += 1) {
-    const offset = firstRow + row * rowEntryBytes;
+    const offset = rowsAddress + row * rowEntryBytes;
     const id = series[row] as number;
     const longestNs = view.getUint32(offset + 4, true) * twoPow32 + view.getUint32(offset, true);
     longest[id] = Math.max(longest[id] as number, toDurationStep(longestNs));

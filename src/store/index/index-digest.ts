@@ -37,10 +37,10 @@ export class IndexDigest {
 
   /** Adds the span counts. The longest duration of a row is not additive, so it is omitted. Yields periodically. */
   *addRollups({ labels, rows }: Rollups): Generator<void, void, void> {
-    const hashes = labels.map(hashLabels);
+    const labelHashes = labels.map(hashLabels);
     let rowCount = 0;
     for (const { minute, series, buckets, counts } of rows) {
-      const [low, high] = hashes[series] as LabelHash;
+      const [low, high] = labelHashes[series] as LabelHash;
       for (const [i, bucket] of buckets.entries()) {
         const hash = mix32(low ^ mix32(minute ^ mix32(bucket + 1)));
         this.#rollupsSum.add(hash, mix32(hash ^ high), counts[i]);

@@ -278,8 +278,8 @@ function describeReadError(error: unknown): string {
 function digestRollups(rollups: WindowRollups): string {
   const digest = new IndexDigest();
   runSync(digest.addRollups(rollups));
-  const longestUs = rollups.columns.longestUs.reduce((sum, value) => sum + value, 0);
-  return `${digest.rollupDigest} ${longestUs}`;
+  const longestSumUs = rollups.columns.longestUs.reduce((sum, value) => sum + value, 0);
+  return `${digest.rollupDigest} ${longestSumUs}`;
 }
 
 interface TraceBlockPair {

@@ -175,16 +175,16 @@ export class IndexWindow {
   /** Returns the entries that contain the fingerprint, in ascending order. */
   find(fingerprint: Fingerprint): LogIndex[] {
     const trace = this.#traces.find(fingerprint);
-    return trace === noId ? [] : this.#getIndices(trace);
+    return trace === noId ? [] : this.#getLogIndexes(trace);
   }
 
   /** Yields all postings in no particular order. Entries may be added during the iteration. */
   *postings(): Generator<Posting> {
     for (let trace = 0; trace < this.#traces.size; trace += 1)
-      yield { fingerprint: this.#traces.at(trace), indices: this.#getIndices(trace) };
+      yield { fingerprint: this.#traces.at(trace), indices: this.#getLogIndexes(trace) };
   }
 
-  #getIndices(trace: number): LogIndex[] {
+  #getLogIndexes(trace: number): LogIndex[] {
     const indices: LogIndex[] = [];
     for (
       let reference = (this.#firstReference[trace] as number) - 1;
@@ -210,7 +210,7 @@ export class IndexWindow {
     for (const [bucket, traces] of tracesByBucket.entries()) {
       if (traces.length > 0) {
         const postings = traces
-          .map((trace) => ({ fingerprint: this.#traces.at(trace), indices: this.#getIndices(trace) }))
+          .map((trace) => ({ fingerprint: this.#traces.at(trace), indices: this.#getLogIndexes(trace) }))
           .toSorted((a, b) => a.fingerprint - b.fingerprint);
         buckets.push({ bucket, postings: encodePostings(postings, this.first) });
       }

@@ -78,13 +78,13 @@ export class RecentExportTracker {
       const original = match === null ? 0 : isContinuation ? match.original : match.block;
       if (original > 0 || isSecondTry)
         resentSpans.push({ block, original: original > 0 ? asIndex(original) : block, spans: spanCount });
-      const exports = this.#currentGeneration;
-      const row = exports.add(fingerprint);
-      exports.block[row] = block;
-      exports.original[row] = original;
-      exports.timeMs[row] = timeMs;
-      exports.sequence[row] = this.#nextSequence;
-      exports.spans[row] = isContinuation ? (match?.spans ?? 0) + spanCount : spanCount;
+      const generation = this.#currentGeneration;
+      const row = generation.add(fingerprint);
+      generation.block[row] = block;
+      generation.original[row] = original;
+      generation.timeMs[row] = timeMs;
+      generation.sequence[row] = this.#nextSequence;
+      generation.spans[row] = isContinuation ? (match?.spans ?? 0) + spanCount : spanCount;
       this.#nextSequence += 1;
     }
     return resentSpans;

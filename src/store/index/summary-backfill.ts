@@ -111,9 +111,9 @@ export class SummaryBackfill {
       if (entryIndex <= getBaseIndex()) continue;
       const [entry] = await entries.readRange(entryIndex, entryIndex, 1);
       if (entry?.kind !== 'block') continue;
-      const block = await loadBlockAggregates(entry, this.#summarizer, platform);
-      summary.add(entryIndex, block.summary);
-      accumulator.add(block.rollups);
+      const aggregates = await loadBlockAggregates(entry, this.#summarizer, platform);
+      summary.add(entryIndex, aggregates.summary);
+      accumulator.add(aggregates.rollups);
       await this.#sleeper.sleep(limits.summaryRestMs);
     }
     await index.updater.addSummary(window, summary, accumulator.snapshot()());

@@ -59,7 +59,7 @@ export interface TraceIndexerOptions extends Partial<
 export class TraceIndexer {
   readonly name = 'index';
   readonly #options: TraceIndexerOptions;
-  readonly #index: TraceIndex;
+  readonly #traceIndex: TraceIndex;
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
   readonly #backfill: SummaryBackfill;
@@ -79,7 +79,7 @@ export class TraceIndexer {
   private constructor(options: TraceIndexerOptions, index: TraceIndex, applied: LogIndex) {
     this.#options = options;
     options.metadata?.merge(index.storedMetadata);
-    this.#index = index;
+    this.#traceIndex = index;
     this.#sleeper = new Sleeper(options.platform.clock);
     this.#appliedIndex = applied;
     this.#partialRollups = new PartialRollupCache(options);
@@ -129,17 +129,17 @@ export class TraceIndexer {
 
   /** The first entry that the trace index covers, or will cover. */
   get first(): LogIndex {
-    return this.#index.first;
+    return this.#traceIndex.first;
   }
 
   /** Whether all data about the trimmed entries up to this one is deleted from disk. False during a rebuild. */
   hasDeletedThrough(index: LogIndex): boolean {
-    return this.#activeRebuild === null && this.#index.hasDeletedThrough(index);
+    return this.#activeRebuild === null && this.#traceIndex.hasDeletedThrough(index);
   }
 
   /** Resolves with whether all dropped windows are physically removed. Rejects with `not-ready` during a rebuild. */
   compactDroppedWindows(): Promise<boolean> {
-    return this.#runGuarded(() => this.#index.compactDroppedWindows());
+    return this.#runGuarded(() => this.#traceIndex.compactDroppedWindows());
   }
 
   get isRebuilding(): boolean {
@@ -148,17 +148,17 @@ export class TraceIndexer {
 
   /** The windows on disk and in memory, oldest first. Empty during a rebuild. */
   get windows(): readonly WindowInfo[] {
-    return this.#activeRebuild === null ? this.#index.windows : [];
+    return this.#activeRebuild === null ? this.#traceIndex.windows : [];
   }
 
   /** The last entry that the index covers on disk. */
   get flushedIndex(): LogIndex {
-    return this.#index.flushed?.applied ?? emptyLog.index;
+    return this.#traceIndex.flushed?.applied ?? emptyLog.index;
   }
 
   /** Records that the log was trimmed up to `base`, which this node has already applied. */
   trimTo(base: LogIndex): void {
-    this.#index.trimTo(base);
+    this.#traceIndex.trimTo(base);
   }
 
   /**
@@ -166,7 +166,7 @@ export class TraceIndexer {
    * applied index, the index is emptied and restarts at the base, and lookups are rejected in the meantime.
    */
   installBase(base: LogPosition): void {
-    this.#index.trimTo(base.index);
+    this.#traceIndex.trimTo(base.index);
     if (base.index <= this.#appliedIndex) return;
     this.#appliedIndex = base.index;
     if (base.index > this.#installedBase.index) this.#installedBase = base;
@@ -184,7 +184,7 @@ export class TraceIndexer {
   #indexEntry(entry: Entry): void {
     const { codec } = this.#options.platform;
     const block = readIndexedBlock(entry, { codec, summarizer: this.#summarizer });
-    this.#index.apply(entry.index, entry.hash, block, getEntryStats(entry));
+    this.#traceIndex.apply(entry.index, entry.hash, block, getEntryStats(entry));
   }
 
   /**
@@ -192,7 +192,7 @@ export class TraceIndexer {
    * below the base, so the caller must ignore those. Rejects with `not-ready` during a rebuild.
    */
   lookup(fingerprint: Fingerprint, limiter?: Limiter): Promise<LogIndex[]> {
-    return this.#runGuarded(() => this.#index.lookup(fingerprint, limiter));
+    return this.#runGuarded(() => this.#traceIndex.lookup(fingerprint, limiter));
   }
 
   /** Scans all windows for entries with a matching fingerprint. Rejects with `not-ready` during a rebuild. */
@@ -201,7 +201,7 @@ export class TraceIndexer {
       if (this.#isStopped) throw this.#createNotReadyError();
       return predicate(fingerprint);
     };
-    return this.#runGuarded(() => this.#index.scanner.findBlocks(abortablePredicate));
+    return this.#runGuarded(() => this.#traceIndex.scanner.findBlocks(abortablePredicate));
   }
 
   /**
@@ -212,7 +212,7 @@ export class TraceIndexer {
   getSearchableWindowsAfter(afterIndex: LogIndex): readonly SearchableWindow[] {
     if (this.#activeRebuild !== null) throw this.#createNotReadyError();
     const lastExcludedIndex = asIndex(Math.max(afterIndex, this.#base.index));
-    return this.#index.getSearchableWindows(this.#readGuard).map((window) => {
+    return this.#traceIndex.getSearchableWindows(this.#readGuard).map((window) => {
       const isFullyIncluded = window.first > lastExcludedIndex;
       const hour = window.hour !== null && window.hour.ref.first > lastExcludedIndex ? window.hour : null;
       // Fast path: nearly all windows need no adjustment.
@@ -239,7 +239,7 @@ export class TraceIndexer {
   }
 
   get exports(): RecentExportTracker {
-    return this.#index.exports;
+    return this.#traceIndex.exports;
   }
 
   /**
@@ -251,9 +251,9 @@ export class TraceIndexer {
       ({ first, last }) => first <= lastIndex && last > afterIndex,
     );
     const digest = await this.#runGuarded(async () => {
-      if (afterIndex + 1 < this.#index.first)
+      if (afterIndex + 1 < this.#traceIndex.first)
         throw new QuorateError('not-ready', `log entries after ${afterIndex} expired during the request: retry`);
-      return this.#index.scanner.computeDigest(afterIndex, lastIndex);
+      return this.#traceIndex.scanner.computeDigest(afterIndex, lastIndex);
     });
     for (const { first, last, rollups: readRollups } of windows) {
       const rollups = await (last <= lastIndex
@@ -287,11 +287,11 @@ export class TraceIndexer {
    * false. Returns true if the check passes or is currently impossible, for example during a rebuild.
    */
   async verifyBlock(block: LogIndex, fingerprints: Iterable<Fingerprint>): Promise<boolean> {
-    if (this.#activeRebuild !== null || block > this.#index.applied) return true;
+    if (this.#activeRebuild !== null || block > this.#traceIndex.applied) return true;
     const resetCount = this.#resetCount;
     let reason: string;
     try {
-      const unindexedFingerprint = await this.#index.scanner.findUnindexed(block, fingerprints);
+      const unindexedFingerprint = await this.#traceIndex.scanner.findUnindexed(block, fingerprints);
       if (unindexedFingerprint === null) return true;
       reason = `index is missing a trace in entry ${block}`;
     } catch (error) {
@@ -314,10 +314,10 @@ export class TraceIndexer {
     if (!this.#canFlush) throw this.#createNotReadyError();
     return this.#runGuarded(async () => {
       const failures = new Map<LogIndex, Error>();
-      await this.#index.flush();
-      for (const window of this.#index.updater.findWindows(blocks)) {
+      await this.#traceIndex.flush();
+      for (const window of this.#traceIndex.updater.findWindows(blocks)) {
         if (this.#isStopped) throw this.#createNotReadyError();
-        const postings = await this.#index.scanner.readPostings(window);
+        const postings = await this.#traceIndex.scanner.readPostings(window);
         if (postings === null) continue;
         const base = this.#base.index;
         const rebuiltWindow = await rebuildWindow(window.info, { platform, entries, base, postings }).catch(toError);
@@ -326,7 +326,7 @@ export class TraceIndexer {
             if (block >= window.first && block <= window.last) failures.set(block, rebuiltWindow);
           continue;
         }
-        await this.#index.updater.replace(window, rebuiltWindow);
+        await this.#traceIndex.updater.replace(window, rebuiltWindow);
         this.#backfill.requestScan();
       }
       return failures;
@@ -335,7 +335,7 @@ export class TraceIndexer {
 
   /** Call this after the last `purgeTraces` of a purge. Until then, the last purged hour has no hourly rollup. */
   endPurge(): void {
-    if (this.#index.updater.endPurge()) this.#backfill.requestScan();
+    if (this.#traceIndex.updater.endPurge()) this.#backfill.requestScan();
   }
 
   #createNotReadyError(): QuorateError {
@@ -372,22 +372,22 @@ export class TraceIndexer {
 
   async #replay(): Promise<void> {
     const { entries: reader, platform } = this.#options;
-    await this.#index.waitForFlush();
+    await this.#traceIndex.waitForFlush();
     await this.#resetToBase();
-    while (this.#index.applied < this.#appliedIndex && !this.#isStopped) {
+    while (this.#traceIndex.applied < this.#appliedIndex && !this.#isStopped) {
       if (this.#endsBelowBase) {
         await this.#resetToBase();
         continue;
       }
       const entries = await reader.readRange(
-        asIndex(this.#index.applied + 1),
+        asIndex(this.#traceIndex.applied + 1),
         this.#appliedIndex,
         limits.appendBytesMax,
       );
       for (const entry of entries) this.#indexEntry(entry);
       // If a write fails, the windows or their Bloom filters stay in memory and the rebuild continues.
-      const hasFlushed = this.#canFlush && (await this.#index.maybeFlush().catch(() => false));
-      if (hasFlushed) await this.#index.updater.writeDueSignatures().catch(() => undefined);
+      const hasFlushed = this.#canFlush && (await this.#traceIndex.maybeFlush().catch(() => false));
+      if (hasFlushed) await this.#traceIndex.updater.writeDueSignatures().catch(() => undefined);
       await platform.executor.nextTurn();
     }
     // This must run in the same event loop turn as the last check of the loop condition. Otherwise an entry applied in
@@ -402,15 +402,15 @@ export class TraceIndexer {
   }
 
   get #endsBelowBase(): boolean {
-    return this.#index.applied < this.#base.index;
+    return this.#traceIndex.applied < this.#base.index;
   }
 
   async #resetToBase(): Promise<void> {
     const { index, hash } = this.#base;
     this.#resetCount += 1;
     this.#readGuard = this.#createReadGuard();
-    this.#index.trimTo(index);
-    await this.#index.reset({ applied: index, hash });
+    this.#traceIndex.trimTo(index);
+    await this.#traceIndex.reset({ applied: index, hash });
   }
 
   /**
@@ -427,7 +427,7 @@ export class TraceIndexer {
     if (this.#activeRebuild !== null || !this.#canFlush) return;
     this.#backfill.wake();
     try {
-      await this.#index.maybeFlush();
+      await this.#traceIndex.maybeFlush();
     } catch (error) {
       if (error instanceof CorruptionError) return this.#startRebuild(error.message);
       this.#options.logger.error(
@@ -449,7 +449,7 @@ export class TraceIndexer {
     await this.#activeRebuild;
     await this.#backfill.waitUntilIdle();
     try {
-      await this.#index.close({ shouldFlush: this.#canFlush });
+      await this.#traceIndex.close({ shouldFlush: this.#canFlush });
     } catch (error) {
       this.#options.logger.error(
         { error: toError(error).message },

@@ -20,8 +20,8 @@ import { postingBucketCount, getPostingBucket, type Posting } from './postings.t
 const windowsPerGroup = 64;
 
 /** A group's signatures are stored under its last window, and expire with it. */
-export const getLastWindowInGroup = (window: number): number =>
-  window - (window % windowsPerGroup) + windowsPerGroup - 1;
+export const getLastWindowInGroup = (windowNumber: number): number =>
+  windowNumber - (windowNumber % windowsPerGroup) + windowsPerGroup - 1;
 
 const getSignature = (fingerprint: Fingerprint): number => Math.floor(fingerprint / postingBucketCount) & 0xffff;
 

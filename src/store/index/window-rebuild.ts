@@ -35,10 +35,10 @@ export async function rebuildWindow(
   const expiredReferences = postings.flatMap(({ fingerprint, indices }) =>
     indices.filter((index) => index <= base).map((index) => ({ fingerprint, index })),
   );
-  const expiredTraces = Map.groupBy(expiredReferences, ({ index }) => index);
+  const expiredByEntry = Map.groupBy(expiredReferences, ({ index }) => index);
   for (let index = first; index <= last; index = asIndex(index + 1)) {
     if (index <= base) {
-      const fingerprints = expiredTraces.get(index)?.map(({ fingerprint }) => fingerprint) ?? [];
+      const fingerprints = expiredByEntry.get(index)?.map(({ fingerprint }) => fingerprint) ?? [];
       rebuiltWindow.add(index, zeroHash, { fingerprints, summary: null }, { bytes: 0, timeMs });
       continue;
     }

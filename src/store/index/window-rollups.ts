@@ -30,21 +30,21 @@ export class WindowRollups extends BlockRollups {
   /** Layout before compression: base time u64 | string table | the same columns as in a block. */
   encode(codec: Codec): Uint8Array {
     const rawContent = new ByteWriter();
-    const timeMs = minuteMs * (this.columns.minute.at(-1) ?? 0);
-    rawContent.writeUint64(timeMs);
+    const baseTimeMs = minuteMs * (this.columns.minute.at(-1) ?? 0);
+    rawContent.writeUint64(baseTimeMs);
     rawContent.writeStringColumn(this.strings);
     // Only searches need the `longest` and `frames` columns. Zeros compress to almost nothing.
     const zeros = new Uint8Array(this.columns.bits.length);
-    writeRollupColumns(rawContent, { ...this.columns, longest: zeros, frames: zeros }, timeMs);
+    writeRollupColumns(rawContent, { ...this.columns, longest: zeros, frames: zeros }, baseTimeMs);
     return encodeCompressed(rawContent.bytes, formatVersion, codec);
   }
 
   /** Throws `CorruptionError` or `UnsupportedFormatError`. */
   static decode(record: Uint8Array, codec: Codec): WindowRollups {
     const reader = new VarintReader(decodeCompressed(record, formatVersion, codec, location));
-    const timeMs = reader.readUint64();
+    const baseTimeMs = reader.readUint64();
     const strings = reader.readStringColumn();
-    const columns: RollupColumns = readRollupColumns(reader, timeMs);
+    const columns: RollupColumns = readRollupColumns(reader, baseTimeMs);
     if (!reader.isValid || !reader.isAtEnd)
       throw new CorruptionError(location, 'column sizes do not match the data size');
     validateRollupColumns(columns, strings.length, location);

@@ -33,7 +33,7 @@ import { decodeLabelBits, labelBits, parseStoredService, toStoredService } from 
  * containing anything. Without these limits, names that contain IDs would bloat the index.
  */
 const maxSeries = 8_192;
-const maxNames = 8_192;
+const maxAttributeNames = 8_192;
 /**
  * Tenants multiply the number of series, and the catch-all series cannot be pruned by tenant. A full window with
  * tenants therefore merges further series into this many overflow series, which keep every label except the operation.
@@ -158,8 +158,8 @@ export class WindowSummary {
   #mapSeries(columns: SummaryColumns, blockSeries: number, serviceIds: number[], tables: InternTables): number {
     if (blockSeries === 0) return catchAllSeries;
     const { strings, service, operation, bits } = columns;
-    const serviceString = service[blockSeries] as number;
-    const serviceId = (serviceIds[serviceString] ??= this.#mapService(strings, serviceString, tables));
+    const serviceStringId = service[blockSeries] as number;
+    const serviceId = (serviceIds[serviceStringId] ??= this.#mapService(strings, serviceStringId, tables));
     if (serviceId === noId) return catchAllSeries;
     const label = (serviceId << 8) | (bits[blockSeries] as number);
     const id = internString(tables.series, strings, operation[blockSeries] as number, label) + 1;
@@ -276,7 +276,7 @@ export class WindowSummary {
       return lengths.map((length) => backingArray.subarray(end, (end += length)));
     };
     const readRange = (): TimeRange => readTimeRange(reader);
-    const indexes = readColumn(blockCount, reader, () => reader.readUint64());
+    const logIndexes = readColumn(blockCount, reader, () => reader.readUint64());
     const ranges = readColumn(blockCount, reader, () => [readRange(), readRange()] as const);
     const seriesCounts = readColumn(blockCount, reader, readVarint);
     const series = readUint16Lists(seriesCounts);
@@ -291,11 +291,11 @@ export class WindowSummary {
     const salts = readColumn(blockCount, reader, readVarint);
     const shardBytes = readColumn(blockCount, reader, readVarint);
     // The time ranges of log records, if any, follow an empty list of span counts (see `encodeColumns`).
-    const hasRecords = !reader.isAtEnd && readVarint() === 0 && !reader.isAtEnd;
-    const records = hasRecords ? readColumn(blockCount, reader, readRange) : [];
+    const hasLogRecords = !reader.isAtEnd && readVarint() === 0 && !reader.isAtEnd;
+    const records = hasLogRecords ? readColumn(blockCount, reader, readRange) : [];
     for (const [i, [near, far]] of ranges.entries())
       this.#appendBlock({
-        index: asIndex(indexes[i] as number),
+        index: asIndex(logIndexes[i] as number),
         near,
         far,
         records: records[i] ?? emptyTimeRange,
@@ -325,7 +325,7 @@ const createTables = (): InternTables => ({
   services: new NameTable(maxSeries + maxOverflowSeries),
   series: new NameTable(maxSeries - 1),
   overflowSeries: new NameTable(maxOverflowSeries),
-  names: new NameTable(maxNames),
+  names: new NameTable(maxAttributeNames),
 });
 
 const noFilter: FilterBytes = { salt: 0, bytes: new Uint8Array(0) };

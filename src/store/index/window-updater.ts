@@ -259,8 +259,8 @@ export class WindowUpdater {
   async writeSignatures(windows: readonly StoredWindow[]): Promise<void> {
     const writer = new SignatureWriter(windows);
     for (const window of windows)
-      for (let first = 0; first < postingBucketCount; first += bucketsPerRead) {
-        const buckets = Array.from({ length: bucketsPerRead }, (_, i) => first + i).filter((bucket) =>
+      for (let firstBucket = 0; firstBucket < postingBucketCount; firstBucket += bucketsPerRead) {
+        const buckets = Array.from({ length: bucketsPerRead }, (_, i) => firstBucket + i).filter((bucket) =>
           window.hasBucket(bucket),
         );
         const keys = buckets.map((bucket) => bucketKey(window.number, bucket));

@@ -154,10 +154,10 @@ export class ArchiveJournal {
 }
 
 /**
- * Returns the settings for a file that starts at the entry `first`, taken from the newest `archive` entry before it.
- * Every node that has applied `first` therefore has the settings, and no later entry changes them (rule J1 in
+ * Returns the settings for a file that starts at the entry `firstIndex`, taken from the newest `archive` entry before
+ * it. Every node that has applied `firstIndex` therefore has the settings, and no later entry changes them (rule J1 in
  * docs/protocol.md).
  */
-export function findArchiveSettings(entries: readonly JournalEntry[], first: LogIndex): ArchiveSettings | null {
-  return (entries.findLast(({ index }) => index < first) ?? entries[0])?.settings ?? null;
+export function findArchiveSettings(entries: readonly JournalEntry[], firstIndex: LogIndex): ArchiveSettings | null {
+  return (entries.findLast(({ index }) => index < firstIndex) ?? entries[0])?.settings ?? null;
 }

@@ -33,7 +33,7 @@ export type RecoveryOrigin = Read<typeof recoveryOrigin>;
 const recoveryOrigin = shape({ clusterId: string, replica: storedReplica });
 
 /** The origin of a configuration entry. `previous` is the index of the preceding configuration. */
-const provenance = shape({ previous: logIndex, recovery: withDefault(recoveryOrigin, null) });
+const entryOrigin = shape({ previous: logIndex, recovery: withDefault(recoveryOrigin, null) });
 
 /** Encodes the payload of a configuration entry. */
 export function encodeConfiguration(
@@ -47,11 +47,11 @@ export function encodeConfiguration(
 /** Throws `CorruptionError` if the payload is malformed. */
 export function decodeConfiguration(
   payload: Uint8Array,
-): Read<typeof provenance> & { readonly configuration: Configuration } {
+): Read<typeof entryOrigin> & { readonly configuration: Configuration } {
   const location = 'configuration entry';
   const fields = parseJson(payload, location);
   return {
     configuration: validateFields(configuration, fields, location),
-    ...validateFields(provenance, fields, location),
+    ...validateFields(entryOrigin, fields, location),
   };
 }

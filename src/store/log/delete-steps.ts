@@ -33,7 +33,7 @@ export async function findNextKeysToDelete(
 ): Promise<readonly Uint8Array[]> {
   const limit = limits.trimStepEntriesMax;
   const candidates = await kvStore.keys({ gte: entryKey(0), lt: entryKey(lastIndex + 1), limit });
-  const keys = candidates.slice(0, await estimateStepEntries(kvStore, candidates));
+  const keys = candidates.slice(0, await estimateEntriesPerStep(kvStore, candidates));
   const lastKey = keys.at(-1);
   if (lastKey === undefined) return [];
   const followingKeys = await kvStore.keys({ gte: successorKey(lastKey), lt: entriesEndKey, limit: keys.length });
@@ -75,7 +75,7 @@ export async function verifyRangeReadable(
 }
 
 /** Estimates how many of the entries fit into one step, using the largest of three samples. */
-async function estimateStepEntries(kvStore: KeyValueStore, keys: readonly Uint8Array[]): Promise<number> {
+async function estimateEntriesPerStep(kvStore: KeyValueStore, keys: readonly Uint8Array[]): Promise<number> {
   const samples = [keys[0], keys[keys.length >> 1], keys.at(-1)].filter((key) => key !== undefined);
   const records = await kvStore.getMany(samples);
   const largestBytes = Math.max(1, ...records.map((record) => record?.length ?? 0));

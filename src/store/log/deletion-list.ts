@@ -111,13 +111,13 @@ export function mergeDeletionLists(lists: readonly DeletionList[]): DeletionList
 }
 
 /**
- * Adds the deletions in `entries` that the list lacks. A backup writes its log files before the list, so the list is
+ * Adds the deletions in `parts` that the list lacks. A backup writes its log files before the list, so the list is
  * stale after an interruption.
  */
-export function addMissingDeletions(existingList: DeletionList, entries: readonly ListedPart[]): DeletionList {
+export function addMissingDeletions(existingList: DeletionList, parts: readonly ListedPart[]): DeletionList {
   const existingKeys = new Set(existingList.parts.map(getPartKey));
   // Compare individual parts, because the first parts of a deletion may have expired.
-  const missingDeletions = groupCompleteDeletions(entries).filter(
+  const missingDeletions = groupCompleteDeletions(parts).filter(
     (deletion) => !deletion.every((part) => existingKeys.has(getPartKey(part))),
   );
   return mergeDeletionLists([existingList, { ...existingList, parts: missingDeletions.flat() }]) ?? existingList;

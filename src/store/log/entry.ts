@@ -148,7 +148,7 @@ function readPayloadLength(prefix: Uint8Array): { readonly payloadBytes: number;
 const receivedRecords = new WeakMap<Entry, Uint8Array>();
 /** A FIFO cache of recently encoded records. */
 const encodedRecords = new Map<Entry, Uint8Array>();
-let encodedBytes = 0;
+let encodedRecordBytes = 0;
 
 /**
  * Returns the record of `entry`, reusing a cached encoding if possible. A leader sends one record to every follower and
@@ -159,11 +159,11 @@ export function getEntryRecord(entry: Entry): Uint8Array {
   if (cached !== undefined) return cached;
   const record = encodeEntry(entry);
   encodedRecords.set(entry, record);
-  encodedBytes += record.length;
+  encodedRecordBytes += record.length;
   for (const [oldestEntry, { length }] of encodedRecords) {
-    if (encodedBytes <= limits.recordsBytesMax) break;
+    if (encodedRecordBytes <= limits.recordsBytesMax) break;
     encodedRecords.delete(oldestEntry);
-    encodedBytes -= length;
+    encodedRecordBytes -= length;
   }
   return record;
 }

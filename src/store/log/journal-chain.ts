@@ -59,11 +59,11 @@ export const encodeJournal = (chain: JournalChain | null): Uint8Array =>
 /** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote an entry. */
 export function decodeJournal(bytes: Uint8Array, location: string): readonly Entry[] {
   const entries: Entry[] = [];
-  for (let remainingBytes = bytes; remainingBytes.length > 0;) {
-    const length = remainingBytes.length < entryPrefixBytes ? Infinity : readEntryLength(remainingBytes);
-    if (length > remainingBytes.length) throw new CorruptionError(location, 'data is truncated');
-    entries.push(decodeVerifiedEntry(remainingBytes.subarray(0, length), location));
-    remainingBytes = remainingBytes.subarray(length);
+  for (let remainder = bytes; remainder.length > 0;) {
+    const length = remainder.length < entryPrefixBytes ? Infinity : readEntryLength(remainder);
+    if (length > remainder.length) throw new CorruptionError(location, 'data is truncated');
+    entries.push(decodeVerifiedEntry(remainder.subarray(0, length), location));
+    remainder = remainder.subarray(length);
   }
   return entries;
 }

@@ -57,20 +57,20 @@ const maxDeletesPerBatch = 10_000;
 export async function recoverLog(kvStore: KeyValueStore, options: LogRecoveryOptions): Promise<LogRecoveryResult> {
   const { base, durableTail, packs = null } = options;
   const packedEnd = packs?.end ?? null;
-  const packedIndex = packedEnd?.position.index ?? 0;
+  const lastPackedIndex = packedEnd?.position.index ?? 0;
   if (
     packs === null ||
     packedEnd === null ||
-    packedIndex <= base.position.index ||
-    packedIndex > (durableTail?.commit ?? 0)
+    lastPackedIndex <= base.position.index ||
+    lastPackedIndex > (durableTail?.commit ?? 0)
   )
-    return recoverAbove(kvStore, options);
+    return recoverAboveBase(kvStore, options);
   const { position, timeMs, trimIndex } = packedEnd;
-  const result = await recoverAbove(kvStore, { ...options, base: { ...base, position, timeMs } });
+  const result = await recoverAboveBase(kvStore, { ...options, base: { ...base, position, timeMs } });
   const trims = trimIndex > base.position.index ? await readIntactEntry(kvStore, trimIndex) : [];
   // The catalog records only the trim entries inside packs, so also search the gaps between them. Corruption that loses
   // a base record can also undo the packing of its trim entry, while a later pack survives.
-  const gapIndex = packs.findLastGapIndex(Math.max(base.position.index, trimIndex) + 1, packedIndex);
+  const gapIndex = packs.findLastGapIndex(Math.max(base.position.index, trimIndex) + 1, lastPackedIndex);
   if (gapIndex !== null) trims.push(...(await findOlderTrim(packs.unpackedStore, base, gapIndex)));
   return { ...result, trims: [...trims.toSorted((a, b) => a.index - b.index), ...result.trims] };
 }
@@ -78,11 +78,11 @@ export async function recoverLog(kvStore: KeyValueStore, options: LogRecoveryOpt
 /** Returns a list with the entry, or an empty list if the entry is missing or corrupt. */
 async function readIntactEntry(kvStore: KeyValueStore, index: LogIndex): Promise<Entry[]> {
   const [pair] = await kvStore.range({ gte: entryKey(index), lt: entryKey(index + 1) });
-  const entry = pair === undefined ? null : tryDecode(index, pair[1]);
+  const entry = pair === undefined ? null : tryDecodeEntry(index, pair[1]);
   return entry === null || 'fault' in entry ? [] : [entry];
 }
 
-async function recoverAbove(
+async function recoverAboveBase(
   kvStore: KeyValueStore,
   { base, durableTail, verifyBytes }: LogRecoveryOptions,
 ): Promise<LogRecoveryResult> {
@@ -99,13 +99,13 @@ async function recoverAbove(
     }
     const index = parseEntryKey(key);
     nextIndex = (index ?? nextIndex) - 1;
-    const decoded = tryDecode(index, value);
+    const decoded = tryDecodeEntry(index, value);
     if (!tail.add(index, decoded)) verifiedBytes = 0;
     if (!('fault' in decoded)) verifiedBytes += value.length;
   }
   if (hasReachedBase) tail.finishAtBase();
 
-  const { end, reason, holes, staleEntries, configurations, formatLevelEntries } = tail;
+  const { end, reason, holes, staleIndexes: staleEntries, configurations, formatLevelEntries } = tail;
   const mayHaveLostTrim = tail.hasLostSyncedEntries && !hasReachedBase;
   const trims = [...(mayHaveLostTrim ? await findOlderTrim(kvStore, base, asIndex(nextIndex)) : []), ...tail.trims];
   const verifiedEnd = end === null ? base.position : getPosition(end);
@@ -128,7 +128,7 @@ async function recoverAbove(
 async function findOlderTrim(kvStore: KeyValueStore, base: BaseRecord, lastIndex: LogIndex): Promise<Entry[]> {
   let scannedBytes = 0;
   for await (const [key, value] of scanBackward(kvStore, base, entryKey(lastIndex + 1))) {
-    const entry = tryDecode(parseEntryKey(key), value);
+    const entry = tryDecodeEntry(parseEntryKey(key), value);
     if (!('fault' in entry) && entry.kind === 'trim') return [entry];
     scannedBytes += value.length;
     if (scannedBytes > limits.uncommittedBytesMax) break;
@@ -137,7 +137,7 @@ async function findOlderTrim(kvStore: KeyValueStore, base: BaseRecord, lastIndex
 }
 
 /** Returns the verified entry, or a description of the corruption. */
-function tryDecode(index: LogIndex | null, value: Uint8Array): Entry | { readonly fault: string } {
+function tryDecodeEntry(index: LogIndex | null, value: Uint8Array): Entry | { readonly fault: string } {
   if (index === null) return { fault: 'invalid key' };
   try {
     return decodeVerifiedEntry(value, `entry ${index}`, index);

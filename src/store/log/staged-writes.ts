@@ -52,12 +52,12 @@ export class StagedWrites {
 
   /**
    * Dequeues writes up to `maxBytes`, but at least one entry. A write that does not fit is split at an entry boundary.
-   * `durable` is the end of the log on disk.
+   * `durableEnd` is the end of the log on disk.
    */
-  dequeueBatch(durable: LogPosition, maxBytes: number): WriteBatch {
+  dequeueBatch(durableEnd: LogPosition, maxBytes: number): WriteBatch {
     let puts: Entry[] = [];
     let base: LogBase | null = null;
-    let previous = durable;
+    let previous = durableEnd;
     let bytes = 0;
     let sequence = 0;
     for (let [write] = this.#writes; write !== undefined; [write] = this.#writes) {

@@ -46,7 +46,7 @@ export class VerifiedTail {
   #configurations: Entry[] = [];
   #formatLevelEntries: Entry[] = [];
   #trims: Entry[] = [];
-  #staleEntries: LogIndex[] = [];
+  #staleIndexes: LogIndex[] = [];
 
   constructor(base: LogPosition, durableTail: DurableTail | null) {
     this.#base = base;
@@ -66,8 +66,8 @@ export class VerifiedTail {
     return this.#holes;
   }
   /** The holes that are occupied by an intact but stale entry, which must not be read. */
-  get staleEntries(): readonly LogIndex[] {
-    return this.#staleEntries;
+  get staleIndexes(): readonly LogIndex[] {
+    return this.#staleIndexes;
   }
 
   /** The trusted configuration entries in ascending order. */
@@ -128,7 +128,7 @@ export class VerifiedTail {
       `hash chain is broken at entry ${entryAbove.index}`,
       describeBrokenChain(entryAbove, entry),
     );
-    if (this.#pendingHoles.length > 0) this.#staleEntries.push(entry.index);
+    if (this.#pendingHoles.length > 0) this.#staleIndexes.push(entry.index);
     else this.#trustEntry(entry);
     return false;
   }
@@ -177,7 +177,7 @@ export class VerifiedTail {
     this.#hasDurableTail = false;
     this.#holes = [];
     this.#pendingHoles = [];
-    this.#staleEntries = [];
+    this.#staleIndexes = [];
     this.#configurations = [];
     this.#formatLevelEntries = [];
     this.#trims = [];

@@ -22,7 +22,7 @@ import {
   toPackKeyRange,
 } from './pack-catalog.ts';
 import type { EntryRange } from './pack-format.ts';
-import { maxIndex, type PackStore } from './pack-store.ts';
+import { maxLogIndex, type PackStore } from './pack-store.ts';
 
 export interface LoadedCatalog {
   readonly catalog: PackCatalog;
@@ -53,10 +53,10 @@ export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore)
     for (const other of overlapping) drop(other);
     catalog.add(info);
   };
-  const records = await readRecords(logStore);
+  const records = await readCatalogRecords(logStore);
   garbage.push(...records.filter(({ state }) => state === 'dropped'));
   for (const info of records) if (info.state === 'packed') await register(info);
-  for (const gap of catalog.listGaps(0, maxIndex))
+  for (const gap of catalog.listGaps(0, maxLogIndex))
     for (const range of await packStore.list(gap.first, gap.last).catch(ignoreCorruption([]))) {
       if (garbage.some((info) => isSameRange(info, range))) continue;
       const info = await describeUnlistedPack(range, logStore, packStore);
@@ -64,7 +64,7 @@ export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore)
       else await register(info);
       if (catalog.find(info.first) === info) changedRecords.push(info);
     }
-  const gaps = catalog.listGaps(0, maxIndex);
+  const gaps = catalog.listGaps(0, maxLogIndex);
   // Skipped ranges come last, so that they never hide a pack.
   for (const info of records)
     if (info.state === 'skipped' && !changedRecords.some((changed) => isSameRange(changed, info))) await register(info);
@@ -72,8 +72,8 @@ export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore)
 }
 
 /** Omits corrupt records. */
-async function readRecords(logStore: KeyValueStore): Promise<PackInfo[]> {
-  const pairs = await logStore.range(toPackKeyRange(0, maxIndex)).catch(ignoreCorruption([]));
+async function readCatalogRecords(logStore: KeyValueStore): Promise<PackInfo[]> {
+  const pairs = await logStore.range(toPackKeyRange(0, maxLogIndex)).catch(ignoreCorruption([]));
   return pairs.flatMap(([key, record]) => {
     const info = tryDecode(record);
     return info !== null && Buffer.compare(packKey(info), key) === 0 ? [info] : [];

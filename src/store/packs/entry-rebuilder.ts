@@ -33,7 +33,7 @@ export type FrameListener = (frame: {
 export class EntryRebuilder {
   readonly #codec: Codec;
   readonly #summarizer = new Summarizer();
-  readonly #frame = new FieldBuffer(limits.frameRawBytesTarget);
+  readonly #frameBuffer = new FieldBuffer(limits.frameRawBytesTarget);
 
   constructor(codec: Codec) {
     this.#codec = codec;
@@ -67,7 +67,7 @@ export class EntryRebuilder {
     onFrame: FrameListener | undefined,
   ): Generator<void, { readonly payload: Uint8Array; readonly contentChecksum: () => number }, void> {
     const codec = this.#codec;
-    const frame = this.#frame;
+    const frame = this.#frameBuffer;
     const scopes = metadata.scopeNumbers.map((number) => getScope(block.scopes, number));
     const scopeIds = new Map(metadata.scopeNumbers.map((number, id) => [number, id]));
     const summarizer = metadata.summary === null ? null : this.#summarizer;

@@ -185,12 +185,12 @@ export class PackCatalog {
 
   #findGaps(): Gap[] {
     const gaps: Gap[] = [];
-    let next = 0;
+    let nextIndex = 0;
     for (const info of this.#ranges) {
-      if (info.first > next) gaps.push({ first: next, last: info.first - 1 });
-      next = info.last + 1;
+      if (info.first > nextIndex) gaps.push({ first: nextIndex, last: info.first - 1 });
+      nextIndex = info.last + 1;
     }
-    gaps.push({ first: next, last: Infinity });
+    gaps.push({ first: nextIndex, last: Infinity });
     return gaps;
   }
 

@@ -66,7 +66,7 @@ export class PackColumn {
   readonly #codeCount: number;
   readonly #starts: StreamParts;
   readonly #sizes: StreamParts;
-  #numbers: Uint16Array | Uint32Array | null = null;
+  #valueNumbers: Uint16Array | Uint32Array | null = null;
   #dictionary: Dictionary | null = null;
 
   /** Reads the column's description, and advances `starts` past the column. */
@@ -102,8 +102,8 @@ export class PackColumn {
   }
 
   /** Per code: the number of the value that it selects, which is the value's position in the dictionary. */
-  get numbers(): Uint16Array | Uint32Array {
-    return (this.#numbers ??= this.#decodeCodes());
+  get valueNumbers(): Uint16Array | Uint32Array {
+    return (this.#valueNumbers ??= this.#decodeCodes());
   }
 
   #decodeCodes(): Uint16Array | Uint32Array {
@@ -160,9 +160,9 @@ export class PackColumn {
   }
 
   /** Appends a value as it appears in a span or event: the whole field, with its tag. */
-  writeField(number: number, target: FieldBuffer): void {
+  writeField(valueNumber: number, target: FieldBuffer): void {
     const dictionary = (this.#dictionary ??= this.#decodeDictionary());
-    const word = dictionary.words[number] ?? this.#streams.throwCorrupt('code selects a missing value');
+    const word = dictionary.words[valueNumber] ?? this.#streams.throwCorrupt('code selects a missing value');
     const length = Math.floor(word / formCount);
     const { key } = this;
     target.reserve(length + (key?.length ?? 0) + maxAttributeOverheadBytes);
@@ -176,22 +176,22 @@ export class PackColumn {
       target.putByte(this.type);
       if (this.type === textTag) target.putVarint(length);
     }
-    const [form, offset] = [word % formCount, dictionary.offsets[number] as number];
+    const [form, offset] = [word % formCount, dictionary.offsets[valueNumber] as number];
     if (form === textForm) target.putBytes(dictionary.texts, offset, length);
     else putHex(dictionary.binary, offset, { length, isUuid: form === uuidForm }, target);
     if (key !== null && this.layout === valueFirstLayout) putKey(key, target);
   }
 
   /** Appends a span message that has only this value. */
-  writePartialSpan(number: number, target: FieldBuffer): void {
+  writePartialSpan(valueNumber: number, target: FieldBuffer): void {
     if (this.level !== eventLevel) {
-      this.writeField(number, target);
+      this.writeField(valueNumber, target);
       return;
     }
     target.reserve(1);
     target.putByte(eventsTag);
     const start = target.beginMessage(1);
-    this.writeField(number, target);
+    this.writeField(valueNumber, target);
     target.endMessage(start, 1);
   }
 }

@@ -56,7 +56,7 @@ export interface EntryRange {
 export const describePack = ({ first, last }: EntryRange): string => `pack of entries ${first} to ${last}`;
 
 /** Smaller chunks are not worth compressing. */
-const minCompressedBytes = 32;
+const minBytesToCompress = 32;
 
 /** Encodes a pack from the uncompressed chunks of each stream, yielding after each chunk. */
 export function* encodePack(
@@ -75,7 +75,7 @@ export function* encodePack(
   for (const chunks of streams) {
     header.writeVarint(chunks.length);
     for (const raw of chunks) {
-      const compressed = raw.length < minCompressedBytes ? raw : codec.compress(raw);
+      const compressed = raw.length < minBytesToCompress ? raw : codec.compress(raw);
       const stored = compressed.length < raw.length ? compressed : raw;
       header.writeVarint(raw.length);
       header.writeVarint(stored.length);

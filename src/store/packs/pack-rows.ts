@@ -91,7 +91,7 @@ type CopyOutput = () => (name: WasmArray, length: number) => Int32Array;
 
 function decode<Result>(
   streams: PackStreams,
-  inputs: readonly number[],
+  inputStreams: readonly number[],
   run: (instance: PackWasm, copyOutput: CopyOutput) => Result,
 ): Result {
   const instance = PackWasm.acquire();
@@ -102,7 +102,7 @@ function decode<Result>(
     output.set(instance.getBytes(start, output.length));
     return (name, length) => new Int32Array(output.buffer, output.byteOffset + wasm[name].value - start, length);
   };
-  for (const stream of inputs) {
+  for (const stream of inputStreams) {
     const length = streams.getLength(stream);
     streams.readInto(stream, instance.getBytes(wasm.allocateStream(stream, length), length + 1));
   }

@@ -17,7 +17,7 @@ import { Pack } from './pack.ts';
 export const packStoreName = 'log-packs';
 
 /** Higher than the index of any entry. */
-export const maxIndex = asIndex(Number.MAX_SAFE_INTEGER);
+export const maxLogIndex = asIndex(Number.MAX_SAFE_INTEGER);
 
 export interface OpenPackOptions {
   /** Limits the number of concurrent disk reads. */
@@ -131,7 +131,9 @@ export class PackStore {
     await this.#compact(gaps);
     // LevelDB may report a failed compaction only on the next write. This key sorts after every pack, so the write does
     // not make files overlap.
-    await this.#kvStore.batch([{ type: 'del', key: packKey({ first: maxIndex, last: maxIndex }) }], { sync: true });
+    await this.#kvStore.batch([{ type: 'del', key: packKey({ first: maxLogIndex, last: maxLogIndex }) }], {
+      sync: true,
+    });
   }
 
   /** Compacts each group of adjacent packs separately, so that the packs between the groups are not rewritten. */

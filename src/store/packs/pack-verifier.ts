@@ -68,7 +68,7 @@ export function* verifyPack(record: Uint8Array, entries: readonly Entry[], codec
       pack.throwCorrupt(`entry ${original.index} has the wrong kind`);
     if (block !== null && position % lookupInterval === 0) checkLookup(block, new BlockReader(original.payload, codec));
   }
-  checkTraceIndex(pack);
+  checkRowsByTrace(pack);
   yield* checkColumnLevels(pack);
   yield* checkColumnTags(pack);
 }
@@ -144,7 +144,7 @@ function createRowChecker(pack: Pack): FrameListener {
 }
 
 /** Each row must be listed exactly once, under its own trace. */
-function checkTraceIndex(pack: Pack): void {
+function checkRowsByTrace(pack: Pack): void {
   const { rowCount, rowTrace, traceFirstRow, rowsByTrace } = pack.rows;
   let isCorrect = traceFirstRow[0] === 0 && traceFirstRow.at(-1) === rowCount;
   isCorrect &&= pack.frameTable.frameFirstRow.at(-1) === rowCount;

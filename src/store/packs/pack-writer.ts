@@ -38,7 +38,7 @@ export function* writePack(entries: readonly Entry[], codec: Codec): Generator<v
 class PackWriter {
   readonly #codec: Codec;
   readonly #instance = PackWasm.acquire();
-  readonly #table = new EntryTableWriter();
+  readonly #entryTable = new EntryTableWriter();
   readonly #scopes = new ScopeTable();
   #entryBytes = 0;
 
@@ -50,7 +50,7 @@ class PackWriter {
   *add(entry: Entry): Generator<void, void, void> {
     this.#entryBytes += getEntryStats(entry).bytes;
     if (entry.kind !== 'block') {
-      this.#table.add(entry);
+      this.#entryTable.add(entry);
       return;
     }
     const { payload } = entry;
@@ -89,7 +89,7 @@ class PackWriter {
       otherSections: reader.otherSections,
       contentChecksum,
     };
-    this.#table.add(entry, metadata, frameSpanCounts);
+    this.#entryTable.add(entry, metadata, frameSpanCounts);
   }
 
   /** Returns each scope's number in the pack. Duplicates in a block get distinct numbers, to preserve their IDs. */
@@ -110,21 +110,21 @@ class PackWriter {
       encode();
       yield;
     }
-    const cuts = Array.from({ length: spanStreamCount }, () => [0]);
+    const chunkStarts = Array.from({ length: spanStreamCount }, () => [0]);
     for (let column = 0; column < wasm.getColumnCount(); column += 1) {
       wasm.encodeColumn(column);
       for (const [stream, minBytes] of minChunkBytes) {
         const length = wasm.getStreamLength(stream);
-        if (length - (cuts[stream]?.at(-1) ?? 0) >= minBytes) cuts[stream]?.push(length);
+        if (length - (chunkStarts[stream]?.at(-1) ?? 0) >= minBytes) chunkStarts[stream]?.push(length);
       }
       yield;
     }
     wasm.encodeShapes();
-    const spanStreams = cuts.map((starts, stream) => {
+    const spanStreams = chunkStarts.map((starts, stream) => {
       const bytes = instance.getBytes(wasm.getStreamStart(stream), wasm.getStreamLength(stream));
       return starts.map((start, chunk) => bytes.subarray(start, starts[chunk + 1])).filter(({ length }) => length > 0);
     });
-    const { frames, numbers, bytes } = this.#table;
+    const { frames, numbers, bytes } = this.#entryTable;
     const otherStreams = [encodeScopes(this.#scopes.scopes), frames.bytes, numbers.bytes, bytes.bytes];
     const record = yield* encodePack(
       { first: firstEntry.index, last: lastEntry.index, entryBytes: this.#entryBytes },

@@ -212,15 +212,15 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   async #writeOverPacks(operations: readonly KeyValueOperation[], written: EntryRange): Promise<void> {
     const indexes = new Set(operations.map(({ key }) => parseEntryKey(key) ?? 0));
     const packs = new Set([...indexes].flatMap((index) => this.catalog.find(index) ?? []));
-    const unpacking: KeyValueOperation[][] = [];
+    const unpackWrites: KeyValueOperation[][] = [];
     for (const info of packs) {
       const remainingIndexes = listIndexes(info).filter((index) => !indexes.has(index));
-      unpacking.push(await this.#prepareSalvage(info, remainingIndexes));
+      unpackWrites.push(await this.#prepareSalvage(info, remainingIndexes));
     }
     // A truncation also drops the skipped ranges that it overlaps.
     const isTruncation = operations.some(({ type, key }) => type === 'del' && parseEntryKey(key) === written.last);
     const skipped = this.catalog.list(written.first, written.last).filter(({ state }) => state === 'skipped');
-    await this.#drop([...packs, ...(isTruncation ? skipped : [])], [...unpacking.flat(), ...operations]);
+    await this.#drop([...packs, ...(isTruncation ? skipped : [])], [...unpackWrites.flat(), ...operations]);
   }
 
   /** Returns the writes that put entries of a pack into the log store. `indexes` must be in ascending order. */
@@ -228,9 +228,9 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     const [first, last] = [indexes[0], indexes.at(-1)];
     if (first === undefined || last === undefined) return [];
     const entries = await this.packStore.rebuild(await this.packStore.open(info), first, last);
-    const wanted = new Set(indexes);
+    const wantedIndexes = new Set(indexes);
     return entries
-      .filter(({ index }) => wanted.has(index))
+      .filter(({ index }) => wantedIndexes.has(index))
       .map((entry) => ({ type: 'put', key: entryKey(entry.index), value: encodeEntry(entry) }));
   }
 

@@ -79,14 +79,15 @@ export class SpanAssembler {
   }
 
   /** Returns the position in `#fieldRanges` of a column step's value. `rank` is the row's position in its shape. */
-  #locateField(step: number, rank: number): number {
-    const column = (this.#shapes.steps[step] as number) - firstColumnStep;
-    const value = this.#shapes.stepValues[step] as number;
-    const number = value < 0 ? -1 - value : ((this.#columns[column] as PackColumn).numbers[value + rank] as number);
-    const range = 2 * ((this.#firstValues[column] as number) + number);
+  #locateField(stepIndex: number, rank: number): number {
+    const column = (this.#shapes.steps[stepIndex] as number) - firstColumnStep;
+    const value = this.#shapes.stepValues[stepIndex] as number;
+    const valueNumber =
+      value < 0 ? -1 - value : ((this.#columns[column] as PackColumn).valueNumbers[value + rank] as number);
+    const range = 2 * ((this.#firstValues[column] as number) + valueNumber);
     if (this.#fieldRanges[range + 1] === 0) {
       const start = this.#fields.length;
-      (this.#columns[column] as PackColumn).writeField(number, this.#fields);
+      (this.#columns[column] as PackColumn).writeField(valueNumber, this.#fields);
       this.#fieldRanges[range] = start;
       this.#fieldRanges[range + 1] = this.#fields.length - start;
     }
@@ -101,7 +102,7 @@ export class SpanAssembler {
     const shape = rows.rowShape[row] as number;
     const rank = (rows.rowSlot[row] as number) - (shapeFirstSlot[shape] as number);
     const stepEnd = shapeFirstStep[shape + 1] as number;
-    let eventTime = rows.firstEventTime[row] as number;
+    let eventTimeIndex = rows.firstEventTime[row] as number;
     let eventStart = 0;
     // The first step is the scope, which is not part of the message.
     for (let index = (shapeFirstStep[shape] as number) + 1; index < stepEnd; index += 1) {
@@ -132,8 +133,8 @@ export class SpanAssembler {
           putTime(endTimeTag, rows.endTimes, row, target);
           break;
         case eventTimeStep:
-          putTime(eventTimeTag, rows.eventTimes, eventTime, target);
-          eventTime += 1;
+          putTime(eventTimeTag, rows.eventTimes, eventTimeIndex, target);
+          eventTimeIndex += 1;
           break;
         case eventStartStep:
           target.putByte(eventsTag);

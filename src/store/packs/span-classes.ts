@@ -48,7 +48,7 @@ export class SpanClasses {
   readonly #pairs = new PairTable();
   /** Per pair: the column of its value. */
   readonly #pairColumns: PackColumn[] = [];
-  readonly #pairNumbers: number[] = [];
+  readonly #pairValueNumbers: number[] = [];
   readonly #samples = new FieldBuffer(4 * KiB);
 
   constructor(pack: Pack, { fieldTags = [], attributeKeys = [] }: SpanProjection, distinguishesScopes: boolean) {
@@ -95,24 +95,24 @@ export class SpanClasses {
   }
 
   #extendSlots(classes: Int32Array, column: PackColumn, firstValue: number, stepValue: number): void {
-    const numbers = stepValue < 0 ? null : column.numbers;
+    const numbers = stepValue < 0 ? null : column.valueNumbers;
     // Adjacent slots usually have the same class and value, so reuse the previous result.
-    for (let rank = 0, lastClass = -1, lastNumber = -1, extended = 0; rank < classes.length; rank += 1) {
+    for (let rank = 0, lastClass = -1, lastNumber = -1, extendedClass = 0; rank < classes.length; rank += 1) {
       const number = numbers === null ? -1 - stepValue : (numbers[stepValue + rank] as number);
       if (number !== lastNumber || classes[rank] !== lastClass) {
         lastClass = classes[rank] as number;
         lastNumber = number;
-        extended = this.#extend(lastClass, column, firstValue, number);
+        extendedClass = this.#extend(lastClass, column, firstValue, number);
       }
-      classes[rank] = extended;
+      classes[rank] = extendedClass;
     }
   }
 
-  #extend(spanClass: number, column: PackColumn, firstValue: number, number: number): number {
-    const pair = this.#pairs.add(spanClass, firstValue + number);
+  #extend(spanClass: number, column: PackColumn, firstValue: number, valueNumber: number): number {
+    const pair = this.#pairs.add(spanClass, firstValue + valueNumber);
     if (pair === this.#pairColumns.length) {
       this.#pairColumns.push(column);
-      this.#pairNumbers.push(number);
+      this.#pairValueNumbers.push(valueNumber);
     }
     return pair + 1;
   }
@@ -127,7 +127,7 @@ export class SpanClasses {
     let scopeNumber = 0;
     for (const pair of pairs) {
       const column = this.#pairColumns[pair] as PackColumn;
-      column.writePartialSpan(this.#pairNumbers[pair] as number, samples);
+      column.writePartialSpan(this.#pairValueNumbers[pair] as number, samples);
       if (column.level !== scopeLevel) continue;
       scopeNumber = samples.view.getUint32(start, true);
       samples.length = start;

@@ -1,6 +1,6 @@
 /** Clusters that share a NATS subject by mistake take turns publishing, so that none of them is starved. */
 import { expect, test } from 'vitest';
-import { pauseMs, type ForeignEvent, TurnScheduler, turnDurationMs } from '../../../src/api/nats/turn-scheduler.ts';
+import { turnPauseMs, type ForeignEvent, TurnScheduler, turnDurationMs } from '../../../src/api/nats/turn-scheduler.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -70,7 +70,7 @@ test('pauses after each turn of continuous publishing, but not if events are alr
   };
   for (let turn = 0; turn < 2; turn += 1) {
     expect(millisecondsUntilPause(10)).toBe(turnDurationMs);
-    clock.advance(pauseMs);
+    clock.advance(turnPauseMs);
   }
-  expect(millisecondsUntilPause(pauseMs)).toBeNull();
+  expect(millisecondsUntilPause(turnPauseMs)).toBeNull();
 });

@@ -144,7 +144,8 @@ test(`groups and their queries match a full scan (SEED=${testSeed})`, async () =
     const result = await fetchGroups({ q, by, from: String(from), to: String(to), limit: '1000' });
     // Null means that the counts cover the whole time range.
     expect(result.summarisedFrom, context).toBeNull();
-    // Two exports whose first and last spans have the same IDs look like a retry. The count is then reported as a range.
+    // Two exports whose first and last spans have the same IDs look like a retry. The count is then reported as a
+    // range.
     const { counted: accuracy } = result;
     if (accuracy !== 'all') {
       expect(hasLookalikeExports, context).toBe(true);

@@ -1,6 +1,6 @@
 /**
- * Every response to a tenant equals the response of a node that has only that tenant's spans. The hidden tenants use the
- * same service names, trace IDs and span IDs as the visible one, and share blocks with it.
+ * Every response to a tenant equals the response of a node that has only that tenant's spans. The hidden tenants use
+ * the same service names, trace IDs and span IDs as the visible one, and share blocks with it.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -146,7 +146,9 @@ async function sendRecords(node: TestNode, headers: object, traces: readonly num
 
 type NodeOptions = NonNullable<Parameters<typeof TestNode.start>[0]>;
 
-/** Restarts the node, because only entries in the flushed index are packed, and a clean shutdown flushes all of them. */
+/**
+ * Restarts the node, because only entries in the flushed index are packed, and a clean shutdown flushes all of them.
+ */
 async function packLog(node: TestNode, options: NodeOptions): Promise<TestNode> {
   await node.stopAndKeepData();
   const restarted = await TestNode.start({ ...options, packAfterMs: 1 }, node.dataDir);

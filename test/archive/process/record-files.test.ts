@@ -1,6 +1,6 @@
 /**
- * Log records are archived in their own files, which are purged, held, swept, verified, adopted and proven like files of
- * spans.
+ * Log records are archived in their own files, which are purged, held, swept, verified, adopted and proven like files
+ * of spans.
  */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -18,7 +18,7 @@ import { purgeFile } from '../../../src/archive/process/purge-file.ts';
 import { writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
 import type { ArchiveEvent } from '../../../src/common/archive-faults.ts';
 import { maxTenants } from '../../../src/common/tenants.ts';
-import { parseKeepRules } from '../../../src/config/archive-flags.ts';
+import { parseRetentionRules } from '../../../src/config/archive-flags.ts';
 import { InvalidValue } from '../../../src/config/settings.ts';
 import { splitByScope } from '../../../src/otlp/logs/scoped-spans.ts';
 import { readWriter } from '../../../src/otlp/provenance.ts';
@@ -208,7 +208,7 @@ describe('verification', () => {
 describe('retention', () => {
   async function listRowsByPeriod(rules: string, spans: readonly Uint8Array[], adjacentSpans = spans) {
     const { write, getPath } = createArchive();
-    const files = await write(spans, parseKeepRules(rules) as KeepRule[], adjacentSpans);
+    const files = await write(spans, parseRetentionRules(rules) as KeepRule[], adjacentSpans);
     const entries = files.map(async (file) => [
       file.name.split('/')[0],
       (await readRows(getPath(file))).map(describeRow).toSorted(),
@@ -245,7 +245,7 @@ describe('retention', () => {
   test('a held trace is copied out of an expiring file with its tenant and writer', async () => {
     const { verifyingReader, write, getPath } = createArchive();
     const spans = ['prod', 'test', 'dev'].map((tenant) => encodeSpan('a', { tenant, writer: 'w' }));
-    const files = await write(spans, parseKeepRules('*=7d@test,*=7d@dev') as KeepRule[]);
+    const files = await write(spans, parseRetentionRules('*=7d@test,*=7d@dev') as KeepRule[]);
     const expiringFile = files.find(({ name }) => name.startsWith('keep=7d/')) as ArchivedFile;
     const holds = ['prod', 'test'].map((tenant) => ({ traceId: '61'.repeat(16), tenant }));
     const copies = await copyHeldTraces(verifyingReader, realCodec, expiringFile, holds);
@@ -263,10 +263,10 @@ describe('retention', () => {
       ],
     ],
     ['a@b=1d@default', [{ service: 'a@b', days: 1, tenant: 'default' }]],
-  ])('parses the --archive-keep value %s', (text, rules) => expect(parseKeepRules(text)).toStrictEqual(rules));
+  ])('parses the --archive-keep value %s', (text, rules) => expect(parseRetentionRules(text)).toStrictEqual(rules));
 
   test.each(['*=1d@', '*=1d@*', '*=1d@a|b', '*=1d@a@b', '*=@a', '=1d@a', '*=1d@a,*=2d@a', '*=1d,*=2d'])(
     'rejects the --archive-keep value %s',
-    (text) => expect(parseKeepRules(text)).toBeInstanceOf(InvalidValue),
+    (text) => expect(parseRetentionRules(text)).toBeInstanceOf(InvalidValue),
   );
 });

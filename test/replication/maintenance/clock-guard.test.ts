@@ -102,11 +102,11 @@ class Fixture {
   }
 
   /**
-   * Updates the guard as the leader of a log that has already been trimmed up to the time `expiredMs`. Returns the
-   * expiry time.
+   * Updates the guard as the leader of a log that has already been trimmed up to the time `expiredThroughMs`. Returns
+   * the expiry time.
    */
   pollAsLeader(expiredMs: number | null = this.trueMs - 7 * day): number | null {
-    this.guard.update(this.now, { expiredMs });
+    this.guard.update(this.now, { expiredThroughMs: expiredMs });
     return this.guard.expiryTimeMs;
   }
 

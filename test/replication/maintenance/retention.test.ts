@@ -70,7 +70,7 @@ class FakeLeader {
       clock: { monotonicMs: () => this.monotonicMs },
       index: this,
       getSavedBytes: () => 0,
-      initialLastIndex: asIndex(initialLastIndex),
+      lastIndexAtStartup: asIndex(initialLastIndex),
       hasPackingBacklog: () => this.hasPackingBacklog,
       log: this,
       replica: this,
@@ -164,7 +164,7 @@ function createLeaderWithTenEntries(retentionLimits: Partial<RetentionLimits>, i
 }
 const entryBytes = createLeaderWithTenEntries({}).sumStats(1, 1).bytes;
 
-// The initial log, up to `initialLastIndex`, is what the node had at startup. Packing may shrink it below the limit.
+// The initial log, up to `lastIndexAtStartup`, is what the node had at startup. Packing may shrink it below the limit.
 test.each([
   ['waits while an oversized initial log is being packed', 8, 4, true, null],
   ['resumes once packing has finished or stopped', 8, 4, false, 6],

@@ -1,7 +1,7 @@
 /**
  * Simulates one round: 45 minutes of traffic at a fictional bank. Four subtle faults can be injected: a call that is
- * slower for one tenant, a version that fails some calls, a retry storm, and a query that starts to be repeated. A round
- * is deterministic for a given seed.
+ * slower for one tenant, a version that fails some calls, a retry storm, and a query that starts to be repeated. A
+ * round is deterministic for a given seed.
  */
 import { minuteMs } from '../../../src/common/units.ts';
 import { noParent, type WatchedResource, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';

@@ -1,4 +1,7 @@
-/** Deterministic traffic of a cart service with one injected fault. Each request passes a gateway and queries a database. */
+/**
+ * Deterministic traffic of a cart service with one injected fault. Each request passes a gateway and queries a
+ * database.
+ */
 import { minuteMs } from '../../../src/common/units.ts';
 import { noParent, type WatchedResource, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 

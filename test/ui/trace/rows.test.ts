@@ -7,7 +7,7 @@ import {
   findRowForSpan,
   type TraceRows,
   buildRows,
-  withAncestors,
+  maskWithAncestors,
 } from '../../../ui/trace/rows.ts';
 import { getSpanName, type Trace } from '../../../ui/trace/trace.ts';
 import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
@@ -63,7 +63,7 @@ test('gives a grouped span its own row when it is revealed', () => {
 });
 
 test('filters to errors and their ancestors', () => {
-  const visible = withAncestors(shop, (span) => shop.isError[span] === 1);
+  const visible = maskWithAncestors(shop, (span) => shop.isError[span] === 1);
   expect(formatRows(shop, buildRows(shop, { ...expandAll(shop), visible }))).toEqual(['order', '  read', '    lock']);
 });
 

@@ -24,7 +24,7 @@ interface CallMarker {
 type CallMarkers = ReadonlyMap<number, readonly CallMarker[]>;
 
 /** Returns markers for the attributes that identify a model or tool call, plus one for each of `otherKeys`. */
-const indexMarkers = (otherKeys: readonly string[]): CallMarkers =>
+const buildMarkers = (otherKeys: readonly string[]): CallMarkers =>
   Map.groupBy(
     [
       ...callKindKeys.map(([key, kinds]): CallMarker => {
@@ -36,9 +36,9 @@ const indexMarkers = (otherKeys: readonly string[]): CallMarkers =>
     ({ key }) => key.length,
   );
 
-const spanMarkers = indexMarkers([]);
+const spanMarkers = buildMarkers([]);
 /** Log records can hold a conversation that no span attribute reveals. */
-const eventMarkers = indexMarkers([...genAiKeys.provider, 'prompt', 'response']);
+const eventMarkers = buildMarkers([...genAiKeys.provider, 'prompt', 'response']);
 
 /**
  * Whether the trace contains a model or tool call. This runs for every trace, so it decodes an attribute's value only

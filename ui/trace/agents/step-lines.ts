@@ -27,13 +27,11 @@ function buildModelLines(step: TurnStep, { history, handoffTo, executedCallIds }
   const model = step.model ?? '';
   const responseStartIndex = messages.findLastIndex(({ role }) => role !== 'assistant') + 1;
   const responseParts = messages.slice(responseStartIndex).flatMap(({ parts }) => parts);
-  const wasExecuted = (part: MessagePart): boolean =>
+  const hasOwnStep = (part: MessagePart): boolean =>
     part.kind === 'call' && part.id !== null && executedCallIds.has(part.id);
   // These tool calls appear as separate steps directly below this one.
-  const requestedTools = responseParts.flatMap((part) =>
-    part.kind === 'call' && wasExecuted(part) ? [part.name] : [],
-  );
-  const remainingParts = responseParts.filter((part) => !wasExecuted(part));
+  const requestedTools = responseParts.flatMap((part) => (part.kind === 'call' && hasOwnStep(part) ? [part.name] : []));
+  const remainingParts = responseParts.filter((part) => !hasOwnStep(part));
   // Ignore reasoning parts, which only some SDKs send.
   const isOnlyToolCalls = requestedTools.length > 0 && remainingParts.every(({ kind }) => kind === 'thinking');
   const inputLines = messages
@@ -192,7 +190,9 @@ const imageSignatures: Readonly<Record<string, string>> = {
 
 /** Converts base64 or a `data:` URL into a `data:` URL. Returns null unless the content is a supported image. */
 function toImageDataUrl(source: string): string | null {
-  const data = source.slice(0, 100).replace(/^data:[^,]*;base64,/, '');
-  const type = Object.keys(imageSignatures).find((mediaType) => data.startsWith(imageSignatures[mediaType] as string));
-  return type === undefined ? null : `data:${type};base64,${source.slice(source.indexOf(',') + 1)}`;
+  const base64Prefix = source.slice(0, 100).replace(/^data:[^,]*;base64,/, '');
+  const imageType = Object.keys(imageSignatures).find((mediaType) =>
+    base64Prefix.startsWith(imageSignatures[mediaType] as string),
+  );
+  return imageType === undefined ? null : `data:${imageType};base64,${source.slice(source.indexOf(',') + 1)}`;
 }

@@ -4,9 +4,9 @@ import type { AgentRun } from './agent-run.ts';
 
 /** Returns the step of the span or of its nearest ancestor that has one, or `noIndex`. */
 export function findStepForSpan({ steps }: AgentRun, trace: Trace, span: number): number {
-  const indexBySpanId = new Map(steps.map(({ spanId }, stepIndex) => [spanId, stepIndex]));
+  const stepBySpanId = new Map(steps.map(({ spanId }, stepIndex) => [spanId, stepIndex]));
   for (let ancestor = span; ancestor !== noIndex; ancestor = trace.parent[ancestor] as number) {
-    const stepIndex = indexBySpanId.get(getSpanId(trace, ancestor));
+    const stepIndex = stepBySpanId.get(getSpanId(trace, ancestor));
     if (stepIndex !== undefined) return stepIndex;
   }
   return noIndex;
@@ -14,12 +14,12 @@ export function findStepForSpan({ steps }: AgentRun, trace: Trace, span: number)
 
 /** Returns the tool steps that enclose a step, innermost first. */
 export function getEnclosingTools({ steps }: AgentRun, stepIndex: number): number[] {
-  const tools: number[] = [];
+  const toolSteps: number[] = [];
   for (
     let ancestor = steps[stepIndex]?.inside ?? noIndex;
     ancestor !== noIndex;
     ancestor = steps[ancestor]?.inside ?? noIndex
   )
-    tools.push(ancestor);
-  return tools;
+    toolSteps.push(ancestor);
+  return toolSteps;
 }

@@ -40,13 +40,14 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
   useEffect(() => scroller.current?.focus({ preventScroll: true }), []);
 
   const cursor = baseScene?.cursor ?? noIndex;
-  const selectedTop = layout?.top[cursor] ?? noIndex;
+  const selectedTopPx = layout?.top[cursor] ?? noIndex;
   useEffect(() => {
     const element = scroller.current;
-    if (element === null || selectedTop === noIndex) return;
+    if (element === null || selectedTopPx === noIndex) return;
     const [top, height] = [element.scrollTop, element.clientHeight];
-    if (selectedTop < top || selectedTop + boxHeightPx > top + height) element.scrollTop = selectedTop - height / 3;
-  }, [selectedTop]);
+    if (selectedTopPx < top || selectedTopPx + boxHeightPx > top + height)
+      element.scrollTop = selectedTopPx - height / 3;
+  }, [selectedTopPx]);
 
   const findBoxUnderPointer = ({ clientX, clientY }: Pick<MouseEvent, 'clientX' | 'clientY'>) => {
     const area = bars.current?.getBoundingClientRect();

@@ -34,12 +34,12 @@ export function computeFlameLayout(trace: Trace, rows: TraceRows): FlameLayout {
   /** Each row's distance from the top of its parent row, in steps. */
   const offsetSteps = new Int32Array(rows.count);
   /** An expanded group has no box of its own, because its members are drawn instead. */
-  const isDrawn = (row: number): boolean => rows.size[row] === 1 || rows.isOpen[row] === false;
+  const hasBox = (row: number): boolean => rows.size[row] === 1 || rows.isOpen[row] === false;
   // Children follow their parent, so a reverse scan lays out each subtree before its parent.
   for (let row = rows.count - 1; row >= 0; row -= 1) {
     // Skip untraced gaps.
     if (rows.size[row] === 0) continue;
-    const ownSteps = isDrawn(row) ? boxSteps : 0;
+    const ownSteps = hasBox(row) ? boxSteps : 0;
     const boxes = childBoxes[row] ?? [];
     const height = ownSteps + stackBoxes(boxes, ownSteps, offsetSteps);
     const extents = [...getRowIntervals(trace, rows, row), ...boxes];
@@ -49,10 +49,10 @@ export function computeFlameLayout(trace: Trace, rows: TraceRows): FlameLayout {
     childBoxes[parent === noIndex ? rows.count : parent]?.push({ row, from: startNs, to: endNs, height });
   }
   const height = stackBoxes(childBoxes[rows.count] ?? [], 0, offsetSteps) * stepPx;
-  const absoluteTop = new Int32Array(rows.count);
+  const topPx = new Int32Array(rows.count);
   for (let row = 0; row < rows.count; row += 1)
-    absoluteTop[row] = (offsetSteps[row] as number) * stepPx + (absoluteTop[rows.parent[row] ?? noIndex] ?? 0);
-  return { top: absoluteTop.map((px, row) => (isDrawn(row) ? px : noIndex)), height };
+    topPx[row] = (offsetSteps[row] as number) * stepPx + (topPx[rows.parent[row] ?? noIndex] ?? 0);
+  return { top: topPx.map((px, row) => (hasBox(row) ? px : noIndex)), height };
 }
 
 const getRowIntervals = (trace: Trace, rows: TraceRows, row: number): AxisRange[] =>
@@ -67,11 +67,11 @@ function stackBoxes(boxes: SubtreeBox[], firstStep: number, offsetSteps: Int32Ar
   const busyUntilNs: number[] = [];
   for (const { row, from, to, height } of boxes.toSorted((a, b) => a.from - b.from || a.row - b.row)) {
     const requiredSteps = height + gapSteps;
-    let position = 0;
-    for (let step = 0; step < position + requiredSteps && step < busyUntilNs.length; step += 1)
-      if ((busyUntilNs[step] as number) > from) position = step + 1;
-    offsetSteps[row] = firstStep + position;
-    for (let step = position; step < position + requiredSteps; step += 1) busyUntilNs[step] = to;
+    let topStep = 0;
+    for (let step = 0; step < topStep + requiredSteps && step < busyUntilNs.length; step += 1)
+      if ((busyUntilNs[step] as number) > from) topStep = step + 1;
+    offsetSteps[row] = firstStep + topStep;
+    for (let step = topStep; step < topStep + requiredSteps; step += 1) busyUntilNs[step] = to;
   }
   return Math.max(0, busyUntilNs.length - gapSteps);
 }

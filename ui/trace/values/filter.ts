@@ -11,16 +11,16 @@ export function compileFilter(input: string): RegExp | null {
  * JSON nested in JSON can have long runs of backslashes. The lookbehind matches each run only from its start, which
  * avoids quadratic time.
  */
-const backslashes = String.raw`(?<!\\)\\`;
+const leadingBackslash = String.raw`(?<!\\)\\`;
 
 function toCharacterPattern(codeUnit: string): string {
-  if (codeUnit === '\\') return `${backslashes}+`;
-  if (/["/]/.test(codeUnit)) return `${backslashes}*${codeUnit}`;
+  if (codeUnit === '\\') return `${leadingBackslash}+`;
+  if (/["/]/.test(codeUnit)) return `${leadingBackslash}*${codeUnit}`;
   if (codeUnit < '\u0080') return codeUnit.replace(/[$()*+.?[\]^{|}]/, String.raw`\$&`);
-  const codes = [codeUnit.toLowerCase(), codeUnit.toUpperCase()].map((variant) =>
+  const hexCodes = [codeUnit.toLowerCase(), codeUnit.toUpperCase()].map((variant) =>
     variant.charCodeAt(0).toString(16).padStart(4, '0'),
   );
-  return `(?:${codeUnit}|${backslashes}+u(?:${codes.join('|')}))`;
+  return `(?:${codeUnit}|${leadingBackslash}+u(?:${hexCodes.join('|')}))`;
 }
 
 export interface JsonMatches {

@@ -74,8 +74,8 @@ export class JsonIndex {
 
   /** Returns null unless the node is a member of an object. */
   getKey(node: number): string | null {
-    const key = this.#key[node] as number;
-    return key === -1 ? null : this.#decodeString(key, findStringEnd(this.text, key));
+    const keyOffset = this.#key[node] as number;
+    return keyOffset === -1 ? null : this.#decodeString(keyOffset, findStringEnd(this.text, keyOffset));
   }
 
   /** Returns -1 for the root. */

@@ -49,7 +49,7 @@ export function formatSql(text: string): string {
       } else if (token === ')') openParentheses.pop();
       const keyword = condition ?? clause;
       if (keyword === undefined || openParentheses.at(-1) === false) return token;
-      const depth = openParentheses.filter((isQuery) => isQuery).length;
+      const depth = openParentheses.filter((isSubquery) => isSubquery).length;
       return `\n${'  '.repeat(depth + (condition === undefined ? 0 : 1))}${keyword}`;
     })
     .trim();

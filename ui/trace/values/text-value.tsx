@@ -37,12 +37,12 @@ export function TextValue({ name, text, pattern }: TextValueProps) {
 function LongText({ name, text, pattern }: TextValueProps) {
   const [isExpanded, setIsExpanded] = useState(false);
   const [isOverflowing, setIsOverflowing] = useState(false);
-  const element = useRef<HTMLDivElement>(null);
+  const textRef = useRef<HTMLDivElement>(null);
   const layout = detectLayout(name, text);
   const fullText = layout === 'sql' ? formatSql(text) : text;
   const excerpt = isExpanded ? fullText : getExcerpt(fullText, pattern);
   useEffect(() => {
-    const { current } = element;
+    const { current } = textRef;
     if (current === null) return undefined;
     const observer = new ResizeObserver(() => setIsOverflowing(current.scrollHeight > current.clientHeight + 1));
     observer.observe(current);
@@ -51,7 +51,7 @@ function LongText({ name, text, pattern }: TextValueProps) {
   return (
     <>
       <div
-        ref={element}
+        ref={textRef}
         dir="auto"
         class={`text ${layout}${isExpanded ? '' : ' folded'}`}
         {...(layout === 'frames' ? { tabIndex: 0, role: 'group', 'aria-label': 'Stack trace' } : {})}

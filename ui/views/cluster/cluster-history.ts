@@ -53,8 +53,8 @@ export function getLeaderIntervals(
   stalledMs: number | null,
 ): TimeInterval[] {
   return leaders.flatMap(({ leader, atMs }, index) => {
-    const nextRecord = leaders[index + 1];
-    const endMs = nextRecord === undefined ? toMs - (stalledMs ?? 0) : nextRecord.atMs - (nextRecord.gapMs ?? 0);
+    const nextChange = leaders[index + 1];
+    const endMs = nextChange === undefined ? toMs - (stalledMs ?? 0) : nextChange.atMs - (nextChange.gapMs ?? 0);
     return leader === nodeId ? [{ fromMs: atMs, toMs: Math.max(atMs, endMs) }] : [];
   });
 }

@@ -62,10 +62,10 @@ export function describeCluster(cluster: ClusterInfo, leaderSinceLabel: string |
       ...describeReplication(cluster, leader !== null && hasQuorum, quorum),
       detail: 'Writes are acknowledged once the receiving node has them on disk, and are replicated afterward.',
     };
-  const staleReads = `Stale reads from ${id} still work, but may miss the newest spans.`;
-  if (!hasQuorum) return { text, outlook: `Writes to ${id} are blocked.`, detail: staleReads, isHealthy: false };
+  const staleReadNote = `Stale reads from ${id} still work, but may miss the newest spans.`;
+  if (!hasQuorum) return { text, outlook: `Writes to ${id} are blocked.`, detail: staleReadNote, isHealthy: false };
   if (leader === null)
-    return { text, outlook: 'Writes are blocked until a leader is elected.', detail: staleReads, isHealthy: false };
+    return { text, outlook: 'Writes are blocked until a leader is elected.', detail: staleReadNote, isHealthy: false };
   const quorumLabel =
     voterCount === 1
       ? `${leader} has`

@@ -44,14 +44,14 @@ export function ClusterView() {
   const latestStatus = clusterStatus.value === null ? null : excludeRemovedMembers(clusterStatus.value);
   const leaderKey =
     latestStatus === null ? '' : `${latestStatus.leader} ${latestStatus.term} ${latestStatus.stalledMs === null}`;
-  const history = useRequest(
+  const historyRequest = useRequest(
     leaderKey,
     (signal) => getJson<ClusterHistoryResponse>('/api/v1/cluster/history', {}, signal),
     { pollIntervalMs: 1_000, keepsPrevious: true },
   );
   const [pausedSnapshot, setPausedSnapshot] = useState<ClusterSnapshot | null>(null);
   const liveSnapshot: ClusterSnapshot | null =
-    latestStatus === null ? null : { status: latestStatus, history: history.value, atMs: Date.now() };
+    latestStatus === null ? null : { status: latestStatus, history: historyRequest.value, atMs: Date.now() };
   const snapshot = pausedSnapshot ?? liveSnapshot;
   const [selectedRow, setSelectedRow] = useState(0);
   const [isConfirming, setIsConfirming] = useState(false);
@@ -77,7 +77,7 @@ export function ClusterView() {
       const member = members[selectedRow];
       if (member !== undefined) toggleSimulatedFailure(member.id);
     },
-    pause: () => setPausedSnapshot(pausedSnapshot === null && history.value !== null ? liveSnapshot : null),
+    pause: () => setPausedSnapshot(pausedSnapshot === null && historyRequest.value !== null ? liveSnapshot : null),
     resume: () => setPausedSnapshot(null),
     transferLeadership: () => {
       const member = members[selectedRow];
@@ -148,8 +148,8 @@ export function ClusterView() {
         onConfirmingChange={setIsConfirming}
       />
       {snapshot.history === null ? null : <HistoryChart history={snapshot.history} status={status} />}
-      {history.error === null || isStale || status.voterSets.length === 0 ? null : (
-        <ErrorMessage error={history.error} />
+      {historyRequest.error === null || isStale || status.voterSets.length === 0 ? null : (
+        <ErrorMessage error={historyRequest.error} />
       )}
       <div class="card-grid">
         {snapshot.history === null ? null : (

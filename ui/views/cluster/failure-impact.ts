@@ -93,10 +93,10 @@ export function describeFailureImpact(
       remedy,
     };
   const needsElection = leader !== null && downNodes.has(leader);
-  const pause = `Paused briefly, until ${joinNames(liveVoters, 'or')} is elected leader.`;
+  const pauseNote = `Paused briefly, until ${joinNames(liveVoters, 'or')} is elected leader.`;
   return {
     hasQuorum: true,
-    writes: `${needsElection ? pause : 'Available.'} ${describeFaultTolerance(quorum)}`,
+    writes: `${needsElection ? pauseNote : 'Available.'} ${describeFaultTolerance(quorum)}`,
     reads: `${needsElection ? 'Paused during the election.' : 'Available.'} No acknowledged spans are lost.`,
     remedy,
   };

@@ -49,7 +49,7 @@ export function HistoryChart({ history, status }: HistoryProps) {
   const peakCount = Math.max(0, ...spanCounts);
   const maxCount = buildValueAxis(peakCount, formatCount, 1).max;
   // Omit the last second, which is still incomplete.
-  const outline = spanCounts
+  const outlinePath = spanCounts
     .slice(0, -1)
     .map((count, index) => {
       const top = count === 0 ? chartHeightPx : Math.min(chartHeightPx - 1, chartHeightPx * (1 - count / maxCount));
@@ -96,7 +96,7 @@ export function HistoryChart({ history, status }: HistoryProps) {
             role="img"
             aria-label={`Committed spans per second, with a peak of ${formatCount(peakCount)}`}
           >
-            <path d={`M0 ${chartHeightPx}${outline}V${chartHeightPx}Z`} />
+            <path d={`M0 ${chartHeightPx}${outlinePath}V${chartHeightPx}Z`} />
           </svg>
         </div>
         <div class="lane axis" aria-hidden="true">

@@ -84,7 +84,7 @@ export function MemberList({
                   {mode === 'ap' ? (
                     <LocalLogBacklog status={status} member={member} />
                   ) : (
-                    <LastWrite status={status} member={member} />
+                    <LastWriteLatency status={status} member={member} />
                   )}
                 </td>
                 <td class="number sync">{syncP50Ms === null || !connected ? '–' : formatMs(syncP50Ms)}</td>
@@ -132,7 +132,7 @@ interface MemberCellProps {
 }
 
 /** Shows how long the last write took to reach this member's disk. The marker is the commit time. */
-function LastWrite({ status: { lastWrite }, member }: MemberCellProps) {
+function LastWriteLatency({ status: { lastWrite }, member }: MemberCellProps) {
   if (lastWrite === null) return <span class="quiet">–</span>;
   const { committedMicros, onDiskMicros } = lastWrite;
   const writeLatencyMicros = onDiskMicros[member.id];

@@ -252,10 +252,10 @@ function DeltaBar({
   readonly maxDeltaNs: number;
   readonly color: string;
 }) {
-  const width = (46 * Math.abs(deltaNs)) / maxDeltaNs;
+  const widthPercent = (46 * Math.abs(deltaNs)) / maxDeltaNs;
   return (
     <td class="difference" aria-hidden="true">
-      <i style={{ left: `${deltaNs > 0 ? 50 : 50 - width}%`, width: `${width}%`, background: color }} />
+      <i style={{ left: `${deltaNs > 0 ? 50 : 50 - widthPercent}%`, width: `${widthPercent}%`, background: color }} />
     </td>
   );
 }

@@ -39,10 +39,10 @@ export function describeFailures(a: TraceOutcome, b: TraceOutcome): string {
       : `${a.failure?.isRootFailure === true ? 'Both failed' : 'Both have an error'} ${descriptions[0]}. `;
   return [a, b]
     .map(({ failure }, index) => {
-      const name = index === 0 ? 'A' : 'B';
+      const letter = index === 0 ? 'A' : 'B';
       return failure === null
         ? ''
-        : `${name} ${failure.isRootFailure ? 'failed' : 'has an error'} ${descriptions[index]}. `;
+        : `${letter} ${failure.isRootFailure ? 'failed' : 'has an error'} ${descriptions[index]}. `;
     })
     .join('');
 }

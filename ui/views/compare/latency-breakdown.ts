@@ -69,7 +69,7 @@ const twoPow32 = 2 ** 32;
 class CallPathTable {
   /** The paths by ID. A parent path always precedes its children. */
   readonly paths: CallPath[] = [];
-  readonly #operations = new Map<string, number>();
+  readonly #operationIds = new Map<string, number>();
   /** Path IDs, keyed by parent path and operation ID. */
   readonly #pathIds = new Map<number, number>();
 
@@ -107,8 +107,8 @@ class CallPathTable {
 
   #internOperation(trace: Trace, span: number): number {
     const key = `${getServiceName(trace, span)}\n${formatCall(trace, span)}`;
-    const id = this.#operations.get(key) ?? this.#operations.size;
-    this.#operations.set(key, id);
+    const id = this.#operationIds.get(key) ?? this.#operationIds.size;
+    this.#operationIds.set(key, id);
     return id;
   }
 

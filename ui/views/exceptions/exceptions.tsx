@@ -72,7 +72,7 @@ export function ExceptionsView() {
         title={value === null ? 'Exceptions' : <Headline report={value} service={value.service} />}
         actions={<PeriodButtons />}
       >
-        {value === null ? null : <MostFrequent report={value} />}
+        {value === null ? null : <MostFrequentException report={value} />}
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value === null && error !== null ? null : (
@@ -197,7 +197,7 @@ function Headline({ report, service }: { readonly report: ExceptionReport; reado
   );
 }
 
-function MostFrequent({ report }: { readonly report: ExceptionReport }) {
+function MostFrequentException({ report }: { readonly report: ExceptionReport }) {
   const group = findMostFrequent(report);
   if (group === null || report.groups.length === 1) return null;
   return (

@@ -87,11 +87,11 @@ export async function fetchExceptions(
 }
 
 /** The label value that TraceQL reports for a missing attribute. */
-const missingLabel = 'nil';
+const missingLabelValue = 'nil';
 
 function getLabels({ labels }: MetricSeries): readonly (string | null)[] {
-  const values = labels.map(({ value }) => String(Object.values(value)[0] ?? missingLabel));
-  return values.map((text) => (text === missingLabel ? null : text));
+  const values = labels.map(({ value }) => String(Object.values(value)[0] ?? missingLabelValue));
+  return values.map((text) => (text === missingLabelValue ? null : text));
 }
 
 /** Returns the groups, most frequent first. Without `totalsResponse`, a total is the sum of the steps. */

@@ -58,7 +58,7 @@ export function GroupsView() {
     },
   );
   const rows = useMemo(() => (value === null ? [] : buildRows(value.response, order)), [value, order]);
-  const keys = [...builtInFields, ...(useRequest('keys', fetchAttributeKeys).value ?? [])];
+  const groupKeys = [...builtInFields, ...(useRequest('keys', fetchAttributeKeys).value ?? [])];
   useSearchBox({
     label: 'Filter spans, for example service:checkout kind:server',
     text: q,
@@ -100,7 +100,7 @@ export function GroupsView() {
               onChange={({ currentTarget }) => pushParameters({ by: currentTarget.value.trim() || null })}
             />
             <datalist id="keys">
-              {keys.map((key) => (
+              {groupKeys.map((key) => (
                 <option key={key}>{key}</option>
               ))}
             </datalist>
@@ -153,14 +153,14 @@ const getEndMs = ({ fromMs, stepMs, groups, others, without }: GroupsResponse): 
 
 /** Builds the sorted rows. The two catch-all rows always come last. */
 function buildRows({ groups, others, without }: GroupsResponse, order: GroupOrder): Row[] {
-  const createExtraRow = (id: string, fallbackLabel: string, group: GroupStatistics | null): Row[] =>
+  const createCatchAllRow = (id: string, fallbackLabel: string, group: GroupStatistics | null): Row[] =>
     group === null ? [] : [{ id, value: null, fallbackLabel, group }];
   return [
     ...groups
       .toSorted(groupOrders[order])
       .map((group) => ({ id: `=${group.value}`, value: group.value, fallbackLabel: '(empty)', group })),
-    ...createExtraRow('others', '(other values)', others),
-    ...createExtraRow('without', '(not set)', without),
+    ...createCatchAllRow('others', '(other values)', others),
+    ...createCatchAllRow('without', '(not set)', without),
   ];
 }
 

@@ -20,7 +20,7 @@ export interface LayoutVertex {
 type Layers = readonly (readonly LayoutVertex[])[];
 
 const sweepCount = 16;
-const swapsPerSweep = 4;
+const swapPassCount = 4;
 /**
  * The cost of misalignment, by the number of dummy vertices at the two ends of an edge segment. A bend in a long edge
  * costs more than an edge that leaves its service at an angle.
@@ -56,7 +56,7 @@ function minimizeCrossings(layers: Layers): Layers {
       sweptLayers[index] = assignRanks(layer.toSorted((a, b) => (barycenters.get(a) ?? 0) - (barycenters.get(b) ?? 0)));
     }
     currentLayers = isForwardSweep ? sweptLayers : sweptLayers.toReversed();
-    for (let swaps = 0; swaps < swapsPerSweep; swaps += 1) currentLayers = currentLayers.map(swapAdjacentVertices);
+    for (let pass = 0; pass < swapPassCount; pass += 1) currentLayers = currentLayers.map(swapAdjacentVertices);
     const crossingCount = countCrossings(currentLayers);
     if (crossingCount < fewestCrossings) [bestLayers, fewestCrossings] = [currentLayers, crossingCount];
   }

@@ -128,13 +128,13 @@ export function layOutMap(nodes: readonly MapNode[], edges: readonly MapEdge[], 
 
   const mainAxis = isTall ? 'height' : 'width';
   let end = marginPx - layerGap;
-  const extents = graph.layers.map((_, layer) => {
+  const layerExtents = graph.layers.map((_, layer) => {
     const start = end + layerGap;
     end = start + (layer % 2 === 1 && label !== null ? label : nodeSize)[mainAxis];
     return { start, middle: (start + end) / 2, end };
   });
   const toPoint = ({ layer, position }: LayoutVertex, side: keyof LayerExtent): Point => {
-    const [x, y] = [extents[layer]?.[side] ?? 0, marginPx + position];
+    const [x, y] = [layerExtents[layer]?.[side] ?? 0, marginPx + position];
     return isTall ? { x: y, y: x } : { x, y };
   };
   const crossAxisSize =
@@ -186,7 +186,7 @@ export function buildEdgePath(points: readonly Point[], isTall: boolean): string
 export function buildArrowPath(points: readonly Point[], isTall: boolean, sizePx: number): string {
   const [previous, tip] = points.slice(-2);
   if (previous === undefined || tip === undefined) return '';
-  const back = sizePx * Math.sign(isTall ? previous.y - tip.y : previous.x - tip.x);
-  const half = sizePx / 2;
-  return `M${tip.x} ${tip.y}l${isTall ? `${-half} ${back}h` : `${back} ${-half}v`}${sizePx}z`;
+  const baseOffsetPx = sizePx * Math.sign(isTall ? previous.y - tip.y : previous.x - tip.x);
+  const halfPx = sizePx / 2;
+  return `M${tip.x} ${tip.y}l${isTall ? `${-halfPx} ${baseOffsetPx}h` : `${baseOffsetPx} ${-halfPx}v`}${sizePx}z`;
 }

@@ -317,14 +317,14 @@ interface SelectionSummaryProps {
 /** Describes the selected node or edge, and what Enter does. */
 function SelectionSummary({ map, node, edge, center, buildEdgeLink }: SelectionSummaryProps) {
   if (edge !== undefined) {
-    const isFailed = getEdgeSeverity(edge) > 0;
+    const isFailing = getEdgeSeverity(edge) > 0;
     const renderLink = (isFailedOnly: boolean) => (
       <a href={buildEdgeLink(edge, isFailedOnly)}>View {isFailedOnly ? 'failed' : 'all'} traces</a>
     );
     return (
       <>
-        <EdgeDescription edge={edge} periodSeconds={map.periodSeconds} /> {renderLink(isFailed)} <kbd>Enter</kbd>{' '}
-        {edge.errors === 0 ? null : renderLink(!isFailed)}
+        <EdgeDescription edge={edge} periodSeconds={map.periodSeconds} /> {renderLink(isFailing)} <kbd>Enter</kbd>{' '}
+        {edge.errors === 0 ? null : renderLink(!isFailing)}
       </>
     );
   }

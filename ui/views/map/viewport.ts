@@ -115,7 +115,7 @@ export class MapViewport {
       },
       { signal, passive: false },
     );
-    let lastDistance = 0;
+    let lastPinchDistance = 0;
     const handlePinch = (event: TouchEvent): void => {
       const [firstTouch, secondTouch] = event.touches;
       if (firstTouch === undefined || secondTouch === undefined) return;
@@ -125,8 +125,8 @@ export class MapViewport {
         (firstTouch.clientX + secondTouch.clientX) / 2,
         (firstTouch.clientY + secondTouch.clientY) / 2,
       );
-      if (event.type === 'touchmove') this.zoom(distance / Math.max(1, lastDistance), middle);
-      lastDistance = distance;
+      if (event.type === 'touchmove') this.zoom(distance / Math.max(1, lastPinchDistance), middle);
+      lastPinchDistance = distance;
     };
     scroller.addEventListener('touchstart', handlePinch, { signal, passive: false });
     scroller.addEventListener('touchmove', handlePinch, { signal, passive: false });
@@ -137,11 +137,11 @@ export class MapViewport {
 /** Pans the map by dragging. Handles only the mouse, because touch already scrolls natively. */
 function installDragPanning(scroller: HTMLElement, signal: AbortSignal): void {
   let dragStart: { readonly x: number; readonly y: number; readonly left: number; readonly top: number } | null = null;
-  let isDragged = false;
+  let hasDragged = false;
   scroller.addEventListener(
     'pointerdown',
     ({ pointerType, button, clientX: x, clientY: y }) => {
-      isDragged = false;
+      hasDragged = false;
       if (pointerType === 'mouse' && button === 0)
         dragStart = { x, y, left: scroller.scrollLeft, top: scroller.scrollTop };
     },
@@ -152,13 +152,13 @@ function installDragPanning(scroller: HTMLElement, signal: AbortSignal): void {
     ({ clientX, clientY }) => {
       if (dragStart === null) return;
       const [x, y] = [clientX - dragStart.x, clientY - dragStart.y];
-      isDragged ||= Math.hypot(x, y) > dragThresholdPx;
-      if (isDragged) scroller.scrollTo(dragStart.left - x, dragStart.top - y);
+      hasDragged ||= Math.hypot(x, y) > dragThresholdPx;
+      if (hasDragged) scroller.scrollTo(dragStart.left - x, dragStart.top - y);
     },
     { signal },
   );
   addEventListener('pointerup', () => (dragStart = null), { signal });
   // Suppress native link dragging, and the click at the end of a drag.
   scroller.addEventListener('dragstart', (event) => event.preventDefault(), { signal });
-  scroller.addEventListener('click', (event) => isDragged && event.preventDefault(), { signal, capture: true });
+  scroller.addEventListener('click', (event) => hasDragged && event.preventDefault(), { signal, capture: true });
 }

@@ -32,9 +32,12 @@ export function findFailingVersion(series: readonly RateSeries[]): FailingVersio
       isSignificantlyHigher([failed, total], [othersFailed, othersTotal]) &&
       getErrorRateLowerBound(failed, total) > (minErrorRatio * othersFailed) / othersTotal;
     // During a rollout, an outage that hits all versions barely raises the old version's rate over the whole period.
-    const outage = [errors.findIndex((count) => count > 0), errors.findLastIndex((count) => count > 0) + 1] as const;
-    const [, totalInOutage] = countFailures([candidate], ...outage);
-    const [othersFailedInOutage, othersTotalInOutage] = countFailures(others, ...outage);
+    const outageSteps = [
+      errors.findIndex((count) => count > 0),
+      errors.findLastIndex((count) => count > 0) + 1,
+    ] as const;
+    const [, totalInOutage] = countFailures([candidate], ...outageSteps);
+    const [othersFailedInOutage, othersTotalInOutage] = countFailures(others, ...outageSteps);
     const isSharedOutage = minErrorRatio * othersFailedInOutage * totalInOutage > failed * othersTotalInOutage;
     return isWorse && !isSharedOutage ? [{ version, failed, total, othersFailed, othersTotal }] : [];
   });

@@ -44,8 +44,8 @@ export function RateCharts({ series, rates, marks, cursor, callFilter }: RateCha
   const { fromMs, stepMs } = rates;
   const { zone } = settings.value;
   const stepCount = series.calls.length;
-  const calls = toRatesPerSecond(series.calls, rates);
-  const peakCallRate = Math.max(0, ...calls);
+  const callRates = toRatesPerSecond(series.calls, rates);
+  const peakCallRate = Math.max(0, ...callRates);
   const callAxis = buildValueAxis(peakCallRate, String, 0.001);
   const errorPercents = series.errors.map((count, step) => (100 * count) / Math.max(1, series.calls[step] ?? 0));
   const errorAxis = buildValueAxis(Math.max(minErrorAxisPercent, ...errorPercents), (percent) => `${percent}%`);
@@ -87,7 +87,7 @@ export function RateCharts({ series, rates, marks, cursor, callFilter }: RateCha
             ? `${pluralize(sumValues(series.calls), 'call')}, peak ${formatRate(peakCallRate)}/s`
             : `${describeRange(range)}: ${describeCalls(range)}`
         }
-        draw={(area) => drawBars(area, calls, callAxis.max, area.colors.bar)}
+        draw={(area) => drawBars(area, callRates, callAxis.max, area.colors.bar)}
         onSelect={(selectedSteps) => openTraces({}, selectedSteps)}
       />
       <TimeChart

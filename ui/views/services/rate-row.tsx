@@ -66,14 +66,14 @@ export function RateRow({ summary, rates, href, failedHref, isService = false, i
 
 function renderCells(summary: SeriesSummary, rates: TrimmedRates, failedHref: string) {
   const { total, failed, p50Ns, p95Ns } = summary;
-  const calls = toRatesPerSecond(summary.calls, rates);
+  const callRates = toRatesPerSecond(summary.calls, rates);
   return (
     <>
       <td class="number" title={pluralize(total, 'call')}>
         {total === 0 ? <span class="quiet">0</span> : formatRate(summary.perSecond)}
       </td>
       <td class="trend">
-        <Sparkline values={calls} errors={toRatesPerSecond(summary.errors, rates)} />
+        <Sparkline values={callRates} errors={toRatesPerSecond(summary.errors, rates)} />
       </td>
       <ErrorRateCell
         failed={failed}
@@ -85,7 +85,7 @@ function renderCells(summary: SeriesSummary, rates: TrimmedRates, failedHref: st
       <td class="number p95">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
       <td class="trend">
         <Sparkline
-          values={summary.fineDurations.slice(0, calls.length).map((step) => step && computeQuantileNs(step, 0.95))}
+          values={summary.fineDurations.slice(0, callRates.length).map((step) => step && computeQuantileNs(step, 0.95))}
         />
       </td>
     </>

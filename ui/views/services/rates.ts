@@ -53,8 +53,8 @@ export const sumValues = (counts: readonly number[]): number => counts.reduce((s
 
 function mergeHistograms(durations: readonly (readonly number[])[]): number[] {
   const sums: number[] = [];
-  for (const step of durations)
-    for (const [bucket, count] of step.entries()) {
+  for (const histogram of durations)
+    for (const [bucket, count] of histogram.entries()) {
       while (sums.length <= bucket) sums.push(0);
       sums[bucket] = (sums[bucket] ?? 0) + count;
     }

@@ -70,7 +70,7 @@ export function ServiceView({ path }: ViewProps) {
     hasMap ? pollOptions : { pollIntervalMs: mapRetryMs },
   );
   useEffect(() => setHasMap(mapRequest.value !== null), [mapRequest.value]);
-  const { value: versions } = useRequest(
+  const { value: versionRates } = useRequest(
     period.key,
     (signal) => fetchVersionRates(name, period.getParameters(), signal),
     pollOptions,
@@ -162,9 +162,10 @@ export function ServiceView({ path }: ViewProps) {
         </Card>
       </div>
     );
-  const marks = versions === null ? [] : findDeployments(getVersionLifetimes(versions), versions.stepMs);
+  const marks = versionRates === null ? [] : findDeployments(getVersionLifetimes(versionRates), versionRates.stepMs);
   const latestDeployment = marks.at(-1);
-  const failingVersion = versions === null || !isComplete(versions) ? null : findFailingVersion(versions.series);
+  const failingVersion =
+    versionRates === null || !isComplete(versionRates) ? null : findFailingVersion(versionRates.series);
   const isAlreadyReported = reportedChanges.value.some(
     ({ service, attribute }) => service === name && attribute?.value === failingVersion?.version,
   );
@@ -187,7 +188,7 @@ export function ServiceView({ path }: ViewProps) {
             <>
               {' '}
               Version <bdi>{latestDeployment.version}</bdi> was {latestDeployment.event}{' '}
-              {versions?.stepMs === minuteMs ? 'at' : 'around'} {formatMinute(latestDeployment.atMs)}.
+              {versionRates?.stepMs === minuteMs ? 'at' : 'around'} {formatMinute(latestDeployment.atMs)}.
             </>
           )}
         </p>

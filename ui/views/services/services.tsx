@@ -145,8 +145,8 @@ function describeServices(summaries: readonly SeriesSummary[], rates: TrimmedRat
     sumValues(summaries.map(({ total }) => total)),
     sumValues(summaries.map(({ perSecond }) => perSecond)),
   );
-  const services = pluralize(summaries.length, 'service');
-  return `${services} handled ${isComplete(rates) ? '' : 'at least '}${traffic} ${periodLabel}.`;
+  const servicesLabel = pluralize(summaries.length, 'service');
+  return `${servicesLabel} handled ${isComplete(rates) ? '' : 'at least '}${traffic} ${periodLabel}.`;
 }
 
 /** Points out the service that fails most, and the one that slowed down most. */

@@ -7,7 +7,7 @@ const rankingZScore = 1.96;
 const findingZScore = 3;
 
 /** Returns the lower bound of the Wilson score interval. */
-function getLowerBound(count: number, total: number, zScore: number): number {
+function getWilsonLowerBound(count: number, total: number, zScore: number): number {
   if (total === 0) return 0;
   const proportion = count / total;
   const margin = zScore * Math.sqrt((proportion * (1 - proportion)) / total + zScore ** 2 / (4 * total ** 2));
@@ -16,13 +16,14 @@ function getLowerBound(count: number, total: number, zScore: number): number {
 
 /** Discounts small samples, so that 1 failure in 2 calls ranks below 400 in 1,000. */
 export const getErrorRateLowerBound = (errorCount: number, callCount: number): number =>
-  getLowerBound(errorCount, callCount, rankingZScore);
+  getWilsonLowerBound(errorCount, callCount, rankingZScore);
 
 export type Proportion = readonly [count: number, total: number];
 
 /** Whether the confidence interval of the first proportion lies entirely above that of the baseline. */
 export const isSignificantlyHigher = ([count, total]: Proportion, [baseCount, baseTotal]: Proportion): boolean =>
-  getLowerBound(count, total, findingZScore) > 1 - getLowerBound(baseTotal - baseCount, baseTotal, findingZScore);
+  getWilsonLowerBound(count, total, findingZScore) >
+  1 - getWilsonLowerBound(baseTotal - baseCount, baseTotal, findingZScore);
 
 /**
  * Whether significantly more of the durations reach `thresholdNs` than in the baseline. Comparing percentiles is not

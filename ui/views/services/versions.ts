@@ -30,16 +30,16 @@ export function getVersionLifetimes({ series, fromMs, stepMs, summarisedFrom, mo
   const values = series
     .filter(({ name, calls }) => name !== '' && calls.some(isActive))
     .map(({ name, calls }) => {
-      const [first, last] = [calls.findIndex(isActive), calls.findLastIndex(isActive)];
+      const [firstStep, lastStep] = [calls.findIndex(isActive), calls.findLastIndex(isActive)];
       /** Whether, given the version's usual share of the spans, it is unlikely to have sent none of so many. */
-      const isAbsent = (spansWhileSilent: number, spansWhileActive: number): boolean =>
+      const isSignificantAbsence = (spansWhileSilent: number, spansWhileActive: number): boolean =>
         (1 - sumValues(calls) / spansWhileActive) ** spansWhileSilent < maxAbsenceProbability;
-      const hasStarted = isAbsent(sumSteps(totals, 0, first), sumSteps(totals, first));
-      const hasStopped = isAbsent(sumSteps(totals, last + 1), sumSteps(totals, 0, last + 1));
+      const hasStarted = isSignificantAbsence(sumSteps(totals, 0, firstStep), sumSteps(totals, firstStep));
+      const hasStopped = isSignificantAbsence(sumSteps(totals, lastStep + 1), sumSteps(totals, 0, lastStep + 1));
       return {
         value: name,
-        firstMs: fromMs + stepMs * (hasStarted ? first : totals.findIndex(isActive)),
-        lastMs: fromMs + stepMs * (hasStopped ? last : totals.findLastIndex(isActive)),
+        firstMs: fromMs + stepMs * (hasStarted ? firstStep : totals.findIndex(isActive)),
+        lastMs: fromMs + stepMs * (hasStopped ? lastStep : totals.findLastIndex(isActive)),
       };
     });
   return { values };

@@ -45,13 +45,13 @@ function Story({ parameters }: Pick<UiLocation, 'parameters'>) {
   // Only the trace list can search the archive, because archive searches return the newest traces first.
   const { archive, ...search } = parameters;
   /** The earlier pages, merged into one response. Null while the first page is requested. */
-  const [earlier, setEarlier] = useState<TurnsResponse | null>(null);
+  const [earlierPages, setEarlierPages] = useState<TurnsResponse | null>(null);
   const { value, error, isLoading, retry } = useRequest(
-    earlier?.next ?? '',
+    earlierPages?.next ?? '',
     async (signal): Promise<TurnsResponse> => {
-      const response = await getJson<TurnsResponse>('/api/v1/turns', { ...search, after: earlier?.next }, signal);
-      const truncated = response.truncated || earlier?.truncated === true;
-      return { ...response, truncated, turns: [...(earlier?.turns ?? []), ...response.turns] };
+      const response = await getJson<TurnsResponse>('/api/v1/turns', { ...search, after: earlierPages?.next }, signal);
+      const truncated = response.truncated || earlierPages?.truncated === true;
+      return { ...response, truncated, turns: [...(earlierPages?.turns ?? []), ...response.turns] };
     },
     { keepsPrevious: true },
   );
@@ -121,7 +121,7 @@ function Story({ parameters }: Pick<UiLocation, 'parameters'>) {
       </ol>
       {nextCursor === null ? null : (
         <p>
-          <button disabled={isLoading} onClick={() => setEarlier(value)}>
+          <button disabled={isLoading} onClick={() => setEarlierPages(value)}>
             {isLoading ? 'Loading…' : 'Load later traces'}
           </button>
         </p>

@@ -80,9 +80,9 @@ export function summarizeStory(traces: readonly StoryTrace[], hasMore = false): 
   const toolErrorCount = turns
     .flatMap(({ steps }) => steps)
     .filter(({ tool, error }) => tool !== null && error !== null).length;
-  const unansweredCount = turns.filter((turn) => summarizeTurn(turn).modelError !== null).length;
+  const modelErrorCount = turns.filter((turn) => summarizeTurn(turn).modelError !== null).length;
   const failures = [
-    ...(unansweredCount === 0 ? [] : [`${pluralize(unansweredCount, 'turn')} ended in a model error`]),
+    ...(modelErrorCount === 0 ? [] : [`${pluralize(modelErrorCount, 'turn')} ended in a model error`]),
     ...(toolErrorCount === 0 ? [] : [`${pluralize(toolErrorCount, 'tool call')} failed`]),
   ];
   const agents = [...new Set(turns.flatMap(({ steps }) => steps[0]?.agents[0] ?? []))];

@@ -5,7 +5,7 @@
 export function createBarScale(durationsNs: readonly number[]): (ns: number) => number {
   const sortedNs = durationsNs.toSorted((a, b) => a - b);
   const medianNs = Math.max(1, sortedNs[Math.floor(sortedNs.length / 2)] ?? 1);
-  const scale = (ns: number): number => Math.log1p(Math.max(0, ns) / medianNs);
-  const maxScaledValue = Math.max(scale(1), scale(sortedNs.at(-1) ?? 1));
-  return (ns) => scale(ns) / maxScaledValue;
+  const toLogScale = (ns: number): number => Math.log1p(Math.max(0, ns) / medianNs);
+  const maxScaledValue = Math.max(toLogScale(1), toLogScale(sortedNs.at(-1) ?? 1));
+  return (ns) => toLogScale(ns) / maxScaledValue;
 }

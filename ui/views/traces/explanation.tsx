@@ -117,7 +117,7 @@ export function ExplanationSummary({ comparison, group }: Explanation) {
     ) : (
       text
     );
-  const name = renderName(capitalize(group.name));
+  const groupLabel = renderName(capitalize(group.name));
   const renderToggle = (label: string) => (
     <button
       class="bare"
@@ -131,7 +131,7 @@ export function ExplanationSummary({ comparison, group }: Explanation) {
   if (isSampleTooSmall(comparison))
     return (
       <p class="sentence quiet">
-        {name} could not be compared yet. {renderToggle('Compare by operation')}
+        {groupLabel} could not be compared yet. {renderToggle('Compare by operation')}
       </p>
     );
   // The group or the baseline has too few traces for a comparison.
@@ -146,7 +146,7 @@ export function ExplanationSummary({ comparison, group }: Explanation) {
     );
   return (
     <p class="sentence">
-      {name} {isMoreCommonInGroup(bestDifference, comparison) ? 'more' : 'less'} often have{' '}
+      {groupLabel} {isMoreCommonInGroup(bestDifference, comparison) ? 'more' : 'less'} often have{' '}
       <DifferenceText {...bestDifference} />: {bestDifference.inside} of {comparison.inside}, compared with{' '}
       {bestDifference.outside} of {comparison.outside} others. {renderToggle('Show comparison')}
     </p>

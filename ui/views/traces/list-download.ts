@@ -28,8 +28,8 @@ export async function downloadList(criteria: SearchCriteria, format: FileFormat)
     ? serializeSpans(rankSpans(traces, order, hasMore).slice(0, maxDownloadRows), format, criteria)
     : serializeTraces(sortTraces(traces, order), format, criteria);
   const mimeType = format === 'csv' ? 'text/csv' : 'application/json';
-  const name = `${isSpanList ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}`;
-  saveFile(`${name}${isIncomplete ? ' incomplete' : ''}.${format}`, mimeType, [text]);
+  const baseName = `${isSpanList ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}`;
+  saveFile(`${baseName}${isIncomplete ? ' incomplete' : ''}.${format}`, mimeType, [text]);
   if (isIncomplete) showToast('The download is incomplete: the search ended early or skipped archive files.');
 }
 

@@ -38,7 +38,7 @@ export interface ListHeaderProps {
 }
 
 export function ListHeader({ criteria, search, refresh }: ListHeaderProps) {
-  const updatedAt =
+  const updatedNote =
     search === null || search.traces.length === 0
       ? ''
       : `. Last updated at ${formatTime(search.requestedAtMs, settings.value.zone, { fraction: false })}`;
@@ -61,7 +61,7 @@ export function ListHeader({ criteria, search, refresh }: ListHeaderProps) {
           Group by
         </button>
         <ListTools criteria={criteria} />
-        <button class="icon" aria-label="Refresh" title={`Refresh (r)${updatedAt}`} onClick={refresh}>
+        <button class="icon" aria-label="Refresh" title={`Refresh (r)${updatedNote}`} onClick={refresh}>
           <svg width="14" height="14" fill="none" stroke="currentColor" stroke-width="1.4" aria-hidden="true">
             <path d="M12 8a5 5 0 1 1-1.2-4.3L12.3 5m.2-4v4.2H8.3" />
           </svg>

@@ -14,10 +14,10 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
   const { value: storedSuggestions, isLoading } = useRequest(query, () => suggestQueries(query));
   // The node's suggestion is purely syntactic: it has not checked whether such a service or attribute exists.
   const isBareWord = !/[:=]$/.test(query.slice(0, offset));
-  const isUnverified =
+  const isTextFallback =
     isBareWord && [`text:${invalidText}`, `*=${invalidText}`].some((guess) => suggestion?.includes(guess));
-  const isGuess = suggestion === null || isUnverified || suggestion.includes(`${invalidText}=`);
-  const correctedQuery = isUnverified
+  const isGuess = suggestion === null || isTextFallback || suggestion.includes(`${invalidText}=`);
+  const correctedQuery = isTextFallback
     ? (suggestion?.replace(`text:${invalidText}`, `*=${invalidText}`) ?? null)
     : suggestion;
   const verifiedQueries = isGuess ? (storedSuggestions ?? []).filter((candidate) => candidate !== query) : [];
@@ -25,7 +25,10 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
   const unverifiedQueries =
     correctedQuery === null
       ? []
-      : [correctedQuery, ...(isUnverified ? [correctedQuery.replace(`*=${invalidText}`, `text:${invalidText}`)] : [])];
+      : [
+          correctedQuery,
+          ...(isTextFallback ? [correctedQuery.replace(`*=${invalidText}`, `text:${invalidText}`)] : []),
+        ];
   const corrections = verifiedQueries.length > 0 ? verifiedQueries : isGuess && isLoading ? [] : unverifiedQueries;
   /** Whether the user pressed Enter before the corrections had loaded. */
   const isEnterPending = useRef(false);
@@ -49,7 +52,7 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
       <p class="sentence">
         <InlineCodeText text={message} />
       </p>
-      {isUnverified && !isLoading && verifiedQueries.length === 0 ? (
+      {isTextFallback && !isLoading && verifiedQueries.length === 0 ? (
         <p>
           No service or operation had this name in the last hour. You can search attribute values instead, which is
           slower:

@@ -24,7 +24,7 @@ export const reportedChanges = signal<readonly DetectedChange[]>([]);
 
 export function RecentChanges({ service = null }: { readonly service?: string | null }) {
   const [pollIntervalMs, setPollIntervalMs] = useState(catchUpPollMs);
-  const [isExpanded, setExpanded] = useState(false);
+  const [isExpanded, setIsExpanded] = useState(false);
   const fetchChanges = (abortSignal: AbortSignal): Promise<ChangesResponse> =>
     getJson<ChangesResponse>('/api/v1/changes', {}, abortSignal);
   const { value } = useRequest('changes', fetchChanges, { pollIntervalMs });
@@ -37,11 +37,11 @@ export function RecentChanges({ service = null }: { readonly service?: string | 
   const changes = value.changes.filter((change) => service === null || change.service === service);
   const notes = [describeScanProgress(value, zone), describeOmissions(value)].filter(Boolean).join(' ');
   if (changes.length === 0) return notes === '' || service !== null ? null : <p class="quiet appears">{notes}</p>;
-  const toggle = (
+  const toggleButton = (
     <button
       class={changes.length > collapsedCount ? 'bare' : 'bare phone-only'}
       aria-expanded={isExpanded}
-      onClick={() => setExpanded(!isExpanded)}
+      onClick={() => setIsExpanded(!isExpanded)}
     >
       {isExpanded ? 'Show fewer' : `Show all ${changes.length}`}
     </button>
@@ -50,7 +50,7 @@ export function RecentChanges({ service = null }: { readonly service?: string | 
     <Card
       title="Recent changes"
       description="Last 3 hours"
-      actions={changes.length > 1 ? toggle : undefined}
+      actions={changes.length > 1 ? toggleButton : undefined}
       class={isExpanded ? 'recent-changes' : 'recent-changes collapsed'}
       isFlush
     >
@@ -117,9 +117,9 @@ export function describeScanProgress(
 
 /** Explains why changes may be missing. Returns an empty string if there is no reason. */
 export function describeOmissions({ changes, share, unconfirmed = 0 }: ChangesResponse): string {
-  const suspects = unconfirmed === 1 ? '1 possible change is' : `${unconfirmed} possible changes are`;
+  const subject = unconfirmed === 1 ? '1 possible change is' : `${unconfirmed} possible changes are`;
   return [
-    unconfirmed === 0 ? '' : `${suspects} not shown, because the calls could not be counted exactly.`,
+    unconfirmed === 0 ? '' : `${subject} not shown, because the calls could not be counted exactly.`,
     share === 1 || changes.length === 0
       ? ''
       : `Detection sampled as few as ${Number((100 * share).toPrecision(2))}% of spans, so it may miss small changes.`,

@@ -29,8 +29,8 @@ export function ReleaseMarkers({ service, fromMs, toMs }: ReleaseMarkersProps) {
       {marks.map(({ atMs, label, text }, index) => {
         const isNearRightEdge = toFraction(atMs) > rightEdgeFraction;
         const neighbor = marks[isNearRightEdge ? index - labelLineCount : index + labelLineCount];
-        const limit = neighbor === undefined ? (isNearRightEdge ? 0 : 1) : toFraction(neighbor.atMs);
-        const [left, right] = isNearRightEdge ? [limit, toFraction(atMs)] : [toFraction(atMs), limit];
+        const labelEdge = neighbor === undefined ? (isNearRightEdge ? 0 : 1) : toFraction(neighbor.atMs);
+        const [left, right] = isNearRightEdge ? [labelEdge, toFraction(atMs)] : [toFraction(atMs), labelEdge];
         return (
           <li
             key={text}

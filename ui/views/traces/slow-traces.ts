@@ -34,9 +34,9 @@ export async function findSlowTraces(
 ): Promise<ReadonlyMap<string, string>> {
   const descriptions = new Map<string, string>();
   const tracesByHalfHour = Map.groupBy(traces, ({ startNs }) => Math.round(toMs(startNs) / halfHourMs));
-  for (const [halfHour, bucket] of [...tracesByHalfHour].slice(0, maxBaselineRequests)) {
+  for (const [halfHour, bucketTraces] of [...tracesByHalfHour].slice(0, maxBaselineRequests)) {
     const roots = new Map(
-      bucket.flatMap(({ root }) => (root === null ? [] : [[getOperationKey(root), root] as const])),
+      bucketTraces.flatMap(({ root }) => (root === null ? [] : [[getOperationKey(root), root] as const])),
     );
     if (roots.size === 0) continue;
     const baselines = await loadBaselines(
@@ -45,7 +45,7 @@ export async function findSlowTraces(
       signal,
     );
     const baselinesByOperation = Map.groupBy(baselines, getOperationKey);
-    for (const { traceId, root } of bucket) {
+    for (const { traceId, root } of bucketTraces) {
       const [baseline, ...otherBaselines] =
         root === null ? [] : (baselinesByOperation.get(getOperationKey(root)) ?? []);
       // The list lacks the root's kind and address, so skip operations with several baselines.

@@ -24,13 +24,13 @@ export function rankSpans(traces: readonly RankedTrace[], order: TraceOrder, has
     (trace.matching ?? []).map((span) => ({ trace, span, rank: rankByOrder[order](span) })),
   );
   const topRanks = spansByTrace.flatMap(([topSpan]) => (topSpan === undefined ? [] : [topSpan.rank]));
-  const cutoff = topRanks.reduce<bigint | null>(
+  const cutoffRank = topRanks.reduce<bigint | null>(
     (minRank, rank) => (minRank === null || rank < minRank ? rank : minRank),
     null,
   );
   return spansByTrace
     .flat()
-    .filter(({ rank }) => !hasMore || cutoff === null || rank >= cutoff)
+    .filter(({ rank }) => !hasMore || cutoffRank === null || rank >= cutoffRank)
     .sort((a, b) => (a.rank > b.rank ? -1 : a.rank < b.rank ? 1 : 0));
 }
 

@@ -36,10 +36,10 @@ interface StartTimeProps {
 
 export function StartTime({ startNs, zone }: StartTimeProps) {
   const startMs = toMs(startNs);
-  const isOld = Date.now() - startMs > 86_400_000;
+  const isOverDayOld = Date.now() - startMs > 86_400_000;
   return (
-    <time class={isOld ? 'dated' : ''} dateTime={new Date(startMs).toISOString()}>
-      {formatTime(startMs, zone, { date: isOld, fraction: !isOld })}
+    <time class={isOverDayOld ? 'dated' : ''} dateTime={new Date(startMs).toISOString()}>
+      {formatTime(startMs, zone, { date: isOverDayOld, fraction: !isOverDayOld })}
     </time>
   );
 }

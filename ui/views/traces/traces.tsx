@@ -107,7 +107,7 @@ export function TracesView() {
       else pushParameters({ q: text || null, ...(parseLastCondition(text) === null ? {} : { from: null, to: null }) });
     },
   });
-  const chart = useChart(criteria, search?.requestedAtMs);
+  const chart = useHistogram(criteria, search?.requestedAtMs);
   const { histogram } = chart;
   const rows = useMemo((): readonly Row[] => {
     if (search === null) return [];
@@ -359,7 +359,7 @@ interface ChartState extends Omit<RequestState<HistogramResult>, 'value'> {
 }
 
 /** Fetches the histogram each time the list is requested. `requestedAtMs` is undefined until the search starts. */
-function useChart(criteria: SearchCriteria, requestedAtMs: number | undefined): ChartState {
+function useHistogram(criteria: SearchCriteria, requestedAtMs: number | undefined): ChartState {
   const { from, to } = criteria;
   const q = getCountQuery(criteria);
   const queryKey = JSON.stringify([q, from, to]);

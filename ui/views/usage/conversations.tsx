@@ -174,13 +174,13 @@ function useExcerpts(
   const findFirstMatch = (row: ConversationRow): string | undefined =>
     row.traceIds.findLast((id) => matchingIds.has(id));
   const traceIds = terms.length === 0 ? [] : rows.flatMap((row) => findFirstMatch(row) ?? []);
-  const known = useRef<ExcerptsByTrace>(new Map());
+  const excerptCache = useRef<ExcerptsByTrace>(new Map());
   const { value } = useRequest<ExcerptsByTrace>(traceIds.join(' '), (signal, onPartial) => {
     const period = getPeriod(currentLocation.peek()).getParameters();
-    return fetchExcerpts({ traceIds, terms, period, known: known.current }, signal, onPartial);
+    return fetchExcerpts({ traceIds, terms, period, known: excerptCache.current }, signal, onPartial);
   });
-  known.current = value ?? known.current;
-  return (row) => known.current.get(findFirstMatch(row) ?? '');
+  excerptCache.current = value ?? excerptCache.current;
+  return (row) => excerptCache.current.get(findFirstMatch(row) ?? '');
 }
 
 interface ConversationItemProps {

@@ -88,17 +88,17 @@ const getConversationIds = (traces: readonly RankedTrace[]): Set<string> =>
   new Set(traces.flatMap(({ turn }) => turn?.conversation ?? []));
 
 async function fetchAllTurns(
-  conversations: readonly string[],
+  conversationIds: readonly string[],
   search: TraceSearch,
 ): Promise<Pick<TracePage, 'traces' | 'next'>> {
-  const q = buildAgentsQuery(conversations.map(formatConversationCondition).join(' or '), false);
+  const q = buildAgentsQuery(conversationIds.map(formatConversationCondition).join(' or '), false);
   const traces: RankedTrace[] = [];
   let next: string | null = null;
   for (let pageCount = 0; pageCount < maxPagesPerQuery; pageCount += 1) {
     const page: TracePage = await search(q, next);
     // A trace can also mention a conversation other than the one under which it is listed.
     traces.push(
-      ...page.traces.filter(({ turn }) => turn?.conversation != null && conversations.includes(turn.conversation)),
+      ...page.traces.filter(({ turn }) => turn?.conversation != null && conversationIds.includes(turn.conversation)),
     );
     ({ next } = page);
     if (next === null) break;

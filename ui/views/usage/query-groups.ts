@@ -29,14 +29,14 @@ export function addBraces(q: string): string {
 function splitOperands(q: string): string[] {
   // Mask literals and the contents of parentheses, so that only the top-level structure remains.
   let depth = 0;
-  const outline = q
+  const maskedQuery = q
     .replaceAll(literalPattern, (literal) => '_'.repeat(literal.length))
     .replaceAll(/./gs, (character) => {
       if (character === '(') return depth++ > 0 ? '_' : character;
       if (character === ')') depth--;
       return depth > 0 ? '_' : character;
     });
-  return [...outline.matchAll(/-?\(_*\)|or(?=\()|\S+/gi)].flatMap(({ 0: masked, index }) => {
+  return [...maskedQuery.matchAll(/-?\(_*\)|or(?=\()|\S+/gi)].flatMap(({ 0: masked, index }) => {
     const operand = q.slice(index, index + masked.length);
     if (!/^\(_+\)$/.test(masked)) return operand;
     const nested = splitOperands(operand.slice(1, -1));

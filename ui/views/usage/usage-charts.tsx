@@ -15,7 +15,7 @@ interface ChartSpec {
 }
 
 /** Phones show only the first chart that has data. */
-const charts: readonly ChartSpec[] = [
+const chartSpecs: readonly ChartSpec[] = [
   { metric: 'tokens', title: 'Tokens', format: formatCompact },
   { metric: 'cost', title: 'Cost', format: formatDollars },
   { metric: 'calls', title: 'Calls', format: formatCount },
@@ -34,7 +34,7 @@ export interface UsageChartsProps {
 export function UsageCharts({ response: { fromMs, stepMs, overTime }, cursor, metrics }: UsageChartsProps) {
   const { zone } = settings.value;
   const getStepStartMs = (step: number): number => fromMs + step * stepMs;
-  const visibleCharts = metrics?.flatMap((name) => charts.filter(({ metric }) => metric === name)) ?? charts;
+  const visibleCharts = metrics?.flatMap((name) => chartSpecs.filter(({ metric }) => metric === name)) ?? chartSpecs;
   return (
     <div class="card-grid usage-charts">
       {visibleCharts.map(({ metric, title, format }) => {

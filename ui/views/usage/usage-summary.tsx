@@ -17,11 +17,11 @@ export function summarizeUsage(
 ): string {
   const noun = `${isFiltered ? 'matching ' : ''}${kind === 'tool' ? 'tool' : 'model'} call`;
   if (callCount === 0) return `No ${noun}s ${periodLabel}.`;
-  const calls = `${isPartial ? 'At least ' : ''}${pluralize(callCount, noun)} ${periodLabel}`;
+  const callsClause = `${isPartial ? 'At least ' : ''}${pluralize(callCount, noun)} ${periodLabel}`;
   const failureSentence = errorCount === 0 ? '' : ` ${formatCount(errorCount)} failed.`;
-  if (kind === 'tool' || inputTokens + outputTokens === 0) return `${calls}.${failureSentence}`;
+  if (kind === 'tool' || inputTokens + outputTokens === 0) return `${callsClause}.${failureSentence}`;
   const costClause = cost === null ? '' : ` (${unpricedCalls === 0 ? '' : 'at least '}${formatDollars(cost)})`;
-  return `${calls} used ${formatCompact(inputTokens)} input and ${formatCompact(outputTokens)} output tokens${costClause}.${failureSentence}`;
+  return `${callsClause} used ${formatCompact(inputTokens)} input and ${formatCompact(outputTokens)} output tokens${costClause}.${failureSentence}`;
 }
 
 /** Maximum number of unpriced models to list by name. */

@@ -250,8 +250,8 @@ function getAccountSwitchPrompt(configuration: client.Configuration): string {
 const formatExpiry = ({ expiresAtMs }: User): string => toDate(expiresAtMs).toISOString();
 
 /** Restricts the return URL to the web UI, to prevent an open redirect. */
-function sanitizeReturnUrl(requestedUrl: unknown, url: string): string {
-  const homeUrl = `${url}/ui/`;
+function sanitizeReturnUrl(requestedUrl: unknown, baseUrl: string): string {
+  const homeUrl = `${baseUrl}/ui/`;
   const resolvedUrl =
     typeof requestedUrl === 'string' && URL.canParse(requestedUrl, homeUrl)
       ? new URL(requestedUrl, homeUrl).href

@@ -11,8 +11,8 @@ export const maxCookieLength = 4_096;
  * With a `__Host-` or `__Secure-` prefix, browsers accept a cookie only over TLS. `__Host-` also prevents other hosts
  * from setting it.
  */
-export function getCookieNames(url: string): { readonly session: string; readonly signIn: string } {
-  const { protocol, pathname } = new URL(url);
+export function getCookieNames(baseUrl: string): { readonly session: string; readonly signIn: string } {
+  const { protocol, pathname } = new URL(baseUrl);
   const prefix = protocol === 'http:' ? '' : pathname === '/' ? '__Host-' : '__Secure-';
   return { session: `${prefix}quorate-session`, signIn: `${prefix}quorate-sign-in` };
 }
@@ -26,8 +26,8 @@ export interface Cookie {
   readonly sameSite: 'Strict' | 'Lax';
 }
 
-export function formatSetCookie({ name, value = '', maxAgeSeconds = 0, sameSite }: Cookie, url: string): string {
-  const { protocol, pathname } = new URL(url);
+export function formatSetCookie({ name, value = '', maxAgeSeconds = 0, sameSite }: Cookie, baseUrl: string): string {
+  const { protocol, pathname } = new URL(baseUrl);
   const secure = protocol === 'https:' ? '; Secure' : '';
   return `${name}=${value}; Path=${pathname}; Max-Age=${Math.floor(maxAgeSeconds)}; HttpOnly; SameSite=${sameSite}${secure}`;
 }

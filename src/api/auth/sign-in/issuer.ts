@@ -65,7 +65,7 @@ export class Issuer {
   /** The last key refresh, whether or not it succeeded. */
   #lastRefresh = { startMs: Number.NEGATIVE_INFINITY, endMs: Number.NEGATIVE_INFINITY };
   #refreshInFlight: Promise<void> | null = null;
-  #lastError = '';
+  #lastDiscoveryError = '';
   /** The issuer's logout URL. Null if it has none, or if discovery has not succeeded yet. */
   signOutUrl: string | null = null;
 
@@ -115,11 +115,11 @@ export class Issuer {
     };
     try {
       const { payload, protectedHeader } = await verifyJwt();
-      const tokenDescription = describeNonAccessToken(payload, protectedHeader, this.config);
-      if (tokenDescription !== null)
+      const nonAccessTokenKind = describeNonAccessToken(payload, protectedHeader, this.config);
+      if (nonAccessTokenKind !== null)
         throw new QuorateError(
           'unauthenticated',
-          `expected an access token, got ${tokenDescription} from ${this.config.issuer}`,
+          `expected an access token, got ${nonAccessTokenKind} from ${this.config.issuer}`,
         );
       return this.createUser(payload);
     } catch (error) {
@@ -152,12 +152,12 @@ export class Issuer {
     const { clock, logger } = this.#options;
     if (this.#discovery !== null) return this.#discovery;
     if (clock.monotonicMs() - this.#discoveryFailedAtMs < discoveryRetryDelayMs)
-      return Promise.reject(this.#createUnavailableError(this.#lastError));
+      return Promise.reject(this.#createUnavailableError(this.#lastDiscoveryError));
     // Concurrent callers share one discovery request.
     this.#discovery = this.#discover().then(
       (discovery) => {
         logger.info({ issuer: this.config.issuer }, 'identity provider discovery succeeded');
-        this.#lastError = '';
+        this.#lastDiscoveryError = '';
         const { configuration } = discovery;
         const hasSignOutPage = configuration.serverMetadata().end_session_endpoint !== undefined;
         // Use the issuer's own logout page, which always works. A post-logout redirect would have to be registered with
@@ -169,12 +169,12 @@ export class Issuer {
         this.#discovery = null;
         this.#discoveryFailedAtMs = clock.monotonicMs();
         const reason = describeProviderError(error);
-        if (reason !== this.#lastError)
+        if (reason !== this.#lastDiscoveryError)
           logger.warn(
             { issuer: this.config.issuer },
             `identity provider discovery failed (${reason}): check "issuer" in the --oidc file, and HTTPS_PROXY if the provider is only reachable through a proxy`,
           );
-        this.#lastError = reason;
+        this.#lastDiscoveryError = reason;
         throw this.#createUnavailableError(reason);
       },
     );

@@ -76,11 +76,11 @@ export class SignInService implements UserResolver {
 
   /** Returns true if a secret file has changed or is unreadable. In the latter case, `load` reports the error. */
   async hasChanged(): Promise<boolean> {
-    const changes = [...this.#secrets].map(async ([path, previousContent]) => {
+    const changeChecks = [...this.#secrets].map(async ([path, previousContent]) => {
       const currentContent = await readFile(path).catch(() => null);
       return currentContent === null || decodeTextFile(currentContent).trim() !== previousContent;
     });
-    return (await Promise.all(changes)).includes(true);
+    return (await Promise.all(changeChecks)).includes(true);
   }
 
   /** The issuers whose access tokens are accepted. */
@@ -160,13 +160,13 @@ export class SignInService implements UserResolver {
 }
 
 /** Reads a secret file, and records its content in `secrets`. Throws `ConfigError`. */
-function readSecret(path: string, key: string, secrets?: Secrets): string {
+function readSecret(path: string, settingName: string, secrets?: Secrets): string {
   try {
     const secret = decodeTextFile(readFileSync(path)).trim();
     secrets?.set(path, secret);
     return secret;
   } catch (error) {
-    throw new ConfigError(`${key} cannot be read (${String((error as NodeJS.ErrnoException).code)})`);
+    throw new ConfigError(`${settingName} cannot be read (${String((error as NodeJS.ErrnoException).code)})`);
   }
 }
 
@@ -175,6 +175,6 @@ function readSecret(path: string, key: string, secrets?: Secrets): string {
  * automatically, and some also do so for pages on sibling subdomains.
  */
 function isSameOriginRequest({ origin, 'sec-fetch-site': site }: IncomingHttpHeaders, url: string): boolean {
-  const isSameSite = site === undefined || site === 'same-origin' || site === 'none';
-  return isSameSite && (origin === undefined || origin === new URL(url).origin);
+  const isFetchSiteAllowed = site === undefined || site === 'same-origin' || site === 'none';
+  return isFetchSiteAllowed && (origin === undefined || origin === new URL(url).origin);
 }

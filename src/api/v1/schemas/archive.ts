@@ -14,7 +14,7 @@ export const fileFault = schemaFor<FileFault>()(
   }),
 );
 
-const settings = object({
+const archiveSettings = object({
   everyMs: [number, 'The value of `--archive-every`, in milliseconds.'],
   keep: [
     z.array(
@@ -32,7 +32,10 @@ const settings = object({
 export const archiveStatus = schemaFor<NonNullable<Archive['status']>>()(
   object({
     place: [string.nullable(), 'The `--archive` location of this node, or null if it has none.'],
-    settings: [settings.nullable(), 'The archive settings of this node, or null if it runs without `--archive`.'],
+    settings: [
+      archiveSettings.nullable(),
+      'The archive settings of this node, or null if it runs without `--archive`.',
+    ],
     hasHiddenServiceRules: [
       boolean.optional(),
       "True if `settings` omits another tenant's rule for a specific service.",

@@ -10,7 +10,7 @@ import { boolean, integer, number, numbers, object, schemaFor, string, strings }
 type Cluster = StatusOptions['cluster'];
 
 const mode = z.enum(modes);
-const handOverReason = z.enum(transferReasons);
+const transferReason = z.enum(transferReasons);
 
 export const acknowledgments = object({
   perSecond: [number, 'The number of exports acknowledged per second.'],
@@ -141,7 +141,7 @@ export const clusterStatus = modeStatus.extend(
       object({
         from: [string, 'The previous leader.'],
         to: [string, 'The new leader.'],
-        why: [handOverReason, 'The reason for the transfer.'],
+        why: [transferReason, 'The reason for the transfer.'],
         term: [integer, 'The term of the transfer.'],
         atMs: [number, 'When it happened, in milliseconds since the Unix epoch.'],
       }).nullable(),
@@ -189,7 +189,7 @@ const leaderChange = object({
   leader: [string, 'The new leader.'],
   before: [string.nullable(), 'The previous leader, or null if this node had just started.'],
   gapMs: [number.nullable(), 'How long nothing could be committed, in milliseconds.'],
-  why: [handOverReason.nullable(), 'The reason for a leadership transfer, or null after an election.'],
+  why: [transferReason.nullable(), 'The reason for a leadership transfer, or null after an election.'],
 });
 
 const stateChange = object({

@@ -41,7 +41,7 @@ export const deletionPreview = schemaFor<DeletionPreview>()(
   }).extend(deletionCoverage.shape),
 );
 
-const previewPart = schemaFor<DeletionPreviewChunk>()(
+const previewChunk = schemaFor<DeletionPreviewChunk>()(
   deletionPreview.extend(
     object({
       traceIds: [z.array(hexId), 'The traces found since the previous line.'],
@@ -53,7 +53,7 @@ const previewPart = schemaFor<DeletionPreviewChunk>()(
   ),
 );
 
-export const deletionPreviewLine = z.union([previewPart, deletionPreview]);
+export const deletionPreviewLine = z.union([previewChunk, deletionPreview]);
 
 const nodeProgress = object({
   id: [string, 'The node ID.'],

@@ -5,13 +5,13 @@ import { fileFault, holdList } from './archive.ts';
 import { deletionCoverage, deletionList } from './deletions.ts';
 import { boolean, hexId, integer, object, string, strings } from './object.ts';
 
-const cause = {
+const codeAndMessage = {
   code: [z.enum(Object.keys(errorCodes) as ErrorCode[]), 'A stable code for programs.'],
   message: [string, 'What failed and how to fix it. The wording may change between releases.'],
 } as const;
 
 const error = object({
-  ...cause,
+  ...codeAndMessage,
   traceId: [hexId.optional(), 'With `--self-traces`, the trace of the failed request.'],
   position: [integer.optional(), 'For an invalid query, the offset of the error.'],
   length: [integer.optional(), 'For an invalid query, the length of the invalid part.'],
@@ -25,7 +25,7 @@ const error = object({
     'For a digest, true if the node is still computing it. Repeat the request immediately.',
   ],
   cells: [
-    z.array(object({ cell: [string, 'The name of the cell.'], ...cause })).optional(),
+    z.array(object({ cell: [string, 'The name of the cell.'], ...codeAndMessage })).optional(),
     'On a gateway with several cells, those that failed.',
   ],
   holds: [holdList.shape.holds.optional(), 'The holds that were placed or found despite the error.'],

@@ -1,10 +1,10 @@
 /** Building blocks for response schemas, and the compile-time check of a schema against another module's type. */
 import { z } from 'zod';
 
-type Described = Readonly<Record<string, readonly [schema: z.ZodType, description: string]>>;
+type DescribedFields = Readonly<Record<string, readonly [schema: z.ZodType, description: string]>>;
 
 /** Builds an object schema that rejects undeclared fields. Every field must have a description. */
-export function object<const Fields extends Described>(fields: Fields) {
+export function object<const Fields extends DescribedFields>(fields: Fields) {
   const shape = Object.entries(fields).map(([name, [schema, description]]) => [name, schema.describe(description)]);
   return z.strictObject(Object.fromEntries(shape) as { -readonly [Name in keyof Fields]: Fields[Name][0] });
 }
@@ -31,23 +31,23 @@ export type Json<Type> = Type extends readonly (infer Element)[]
     : Type;
 
 /** The dotted paths of all nested fields. */
-type Paths<Type> = Type extends string | number | boolean | null | undefined
+type FieldPaths<Type> = Type extends string | number | boolean | null | undefined
   ? never
   : Type extends ArrayLike<infer Element>
-    ? Paths<Element>
-    : { [Name in keyof Type & string]-?: Name | `${Name}.${Paths<Type[Name]>}` }[keyof Type & string];
+    ? FieldPaths<Element>
+    : { [Name in keyof Type & string]-?: Name | `${Name}.${FieldPaths<Type[Name]>}` }[keyof Type & string];
 
-type Difference<A, B> = Exclude<A, B> | Exclude<B, A>;
+type SymmetricDifference<A, B> = Exclude<A, B> | Exclude<B, A>;
 
 /** `unknown` if the schema's output fits `Type`. Otherwise, a type that shows the mismatch in the compiler error. */
-type Agreement<Type, Output> = [Difference<Paths<Type>, Paths<Output>>] extends [never]
+type SchemaCheck<Type, Output> = [SymmetricDifference<FieldPaths<Type>, FieldPaths<Output>>] extends [never]
   ? [Type] extends [Json<Output>]
     ? unknown
     : { readonly rejectsValuesOf: Type }
-  : { readonly differsInFields: Difference<Paths<Type>, Paths<Output>> };
+  : { readonly differsInFields: SymmetricDifference<FieldPaths<Type>, FieldPaths<Output>> };
 
 /** `schemaFor<Type>()(schema)` compiles only if both have the same nested fields, and the schema accepts any `Type`. */
 export const schemaFor =
   <Type>() =>
-  <Schema extends z.ZodType>(schema: Schema & Agreement<Type, z.output<Schema>>): Schema =>
+  <Schema extends z.ZodType>(schema: Schema & SchemaCheck<Type, z.output<Schema>>): Schema =>
     schema;

@@ -40,7 +40,7 @@ const summarisedFrom = [
   number.nullable(),
   'The result is complete from this time on, in milliseconds since the Unix epoch. Null if all of it is complete.',
 ] as const;
-const steps = {
+const stepFields = {
   fromMs: [number, 'The start of the first step, in milliseconds since the Unix epoch.'],
   stepMs: [number, 'The length of a step, in milliseconds.'],
 } as const;
@@ -54,7 +54,8 @@ const quantiles = {
   p95Ns: [number.nullable(), 'The 95th percentile of the duration in nanoseconds, or null if there are no calls.'],
 } as const;
 const fineDurations = [durationDistribution, 'The distribution of the durations.'] as const;
-const bucketRule = 'Element k counts the durations over 2^(k-1) and up to 2^k nanoseconds. Trailing zeros are omitted.';
+const bucketDescription =
+  'Element k counts the durations over 2^(k-1) and up to 2^k nanoseconds. Trailing zeros are omitted.';
 const blockSample = object({
   blocks: [number, 'The number of blocks that were read.'],
   of: [number, 'The number of blocks in the time range.'],
@@ -63,7 +64,7 @@ const sample = [blockSample, 'The sample that the result is based on.'] as const
 const optionalSample = [blockSample.optional(), 'Present if blocks had to be sampled for the result.'] as const;
 
 export const callRates = object({
-  ...steps,
+  ...stepFields,
   series: [
     z.array(
       object({
@@ -71,7 +72,7 @@ export const callRates = object({
         kind: [string.optional(), 'The span kind, for a series of an operation or an address.'],
         to: [string.optional(), 'The called address, with `by=call` or `by=address`.'],
         ...callsPerStep,
-        durations: [z.array(numbers), `A histogram for each step. ${bucketRule}`],
+        durations: [z.array(numbers), `A histogram for each step. ${bucketDescription}`],
         fineDurations: [z.array(durationDistribution.nullable()), 'A finer histogram for each step that has calls.'],
         ...quantiles,
       }),
@@ -84,10 +85,10 @@ export const callRates = object({
 });
 
 export const spanHistogram = object({
-  ...steps,
+  ...stepFields,
   counts: [numbers, 'The number of matching spans in each step.'],
   errors: [numbers, 'The number of failed matching spans in each step.'],
-  durations: [z.array(numbers), `A histogram for each step. ${bucketRule}`],
+  durations: [z.array(numbers), `A histogram for each step. ${bucketDescription}`],
   errorDurations: [z.array(numbers), 'Like `durations`, for the failed spans.'],
   counted,
   searchedTo: [
@@ -101,7 +102,7 @@ export const spanHistogram = object({
   isPart: [marker, 'Marks an intermediate result in NDJSON.'],
 });
 
-const group = {
+const groupFields = {
   query: [string.nullable(), 'A query for exactly these spans, or null if it would be too long.'],
   ...callsPerStep,
   ...quantiles,
@@ -110,10 +111,10 @@ const group = {
 
 export const spanGroups = schemaFor<GroupsResponse>()(
   object({
-    ...steps,
-    groups: [z.array(object({ value: [string, 'The value of `by`.'], ...group })), 'The groups, largest first.'],
-    others: [object(group).nullable(), 'The spans with all remaining values, or null if there are none.'],
-    without: [object(group).nullable(), 'The spans without the attribute, or null if there are none.'],
+    ...stepFields,
+    groups: [z.array(object({ value: [string, 'The value of `by`.'], ...groupFields })), 'The groups, largest first.'],
+    others: [object(groupFields).nullable(), 'The spans with all remaining values, or null if there are none.'],
+    without: [object(groupFields).nullable(), 'The spans without the attribute, or null if there are none.'],
     counted,
     summarisedFrom,
     more: [marker, 'Present if a group may have more spans than reported.'],
@@ -213,7 +214,7 @@ const callMetrics = {
   about: [marker, 'Present if the counts are estimates.'],
   calls: [number, 'The number of calls.'],
   errors: [number, 'The number of failed calls.'],
-  durations: [numbers, `A histogram. ${bucketRule}`],
+  durations: [numbers, `A histogram. ${bucketDescription}`],
   fineDurations,
 } as const;
 
@@ -259,7 +260,7 @@ export const serviceMap = object({
 
 const attribute = object({ key: [string, 'The name of the attribute.'], value: [string, 'Its value.'] }).nullable();
 
-const changeTime = object({
+const changeTimeRange = object({
   from: [nanoseconds, 'The start, in nanoseconds since the Unix epoch.'],
   to: [nanoseconds, 'The end, in nanoseconds since the Unix epoch.'],
 });
@@ -281,7 +282,7 @@ const change = object({
     'The change ended between these times. Absent if `untilMs` is null.',
   ],
   q: [string, 'A query for the failed, slow or repeated calls.'],
-  time: [changeTime, 'The time range of `spans` and `of`.'],
+  time: [changeTimeRange, 'The time range of `spans` and `of`.'],
   spans: [number, 'The number of spans that match `q`.'],
   qOf: [string, 'A query for all such calls or, for the kind `calls`, for the requests that made them.'],
   of: [number, 'The number of spans that match `qOf`.'],
@@ -291,7 +292,7 @@ const change = object({
     object({
       q: [string, 'A query for the failed, slow or repeated calls.'],
       qOf: [string, 'A query for all such calls or, for the kind `calls`, for the requests that made them.'],
-      time: [changeTime, 'The time range of the baseline, which precedes the change.'],
+      time: [changeTimeRange, 'The time range of the baseline, which precedes the change.'],
       spans: [number, 'The number of spans that match `q`.'],
       of: [number, 'The number of spans that match `qOf`.'],
     }).optional(),

@@ -13,7 +13,7 @@ interface ErrorResponse {
   readonly secrets: readonly string[];
 }
 
-const readElement = (xml: string, name: string): string | undefined =>
+const readElementText = (xml: string, name: string): string | undefined =>
   new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1];
 
 export const maskSecrets = (message: string, secrets: readonly string[]): string =>
@@ -25,7 +25,7 @@ export const maskSecrets = (message: string, secrets: readonly string[]): string
 /** Whether the error body reports rejected credentials, so that renewing them could make the request succeed. */
 export const isCredentialRejection = (body: string): boolean =>
   ['ExpiredToken', 'InvalidToken', 'TokenRefreshRequired', 'InvalidAccessKeyId'].includes(
-    readElement(body, 'Code') ?? '',
+    readElementText(body, 'Code') ?? '',
   );
 
 const encryptionHint = 'set AWS_SERVER_SIDE_ENCRYPTION or AWS_SSE_KMS_KEY_ID';
@@ -45,14 +45,14 @@ function findHintByMessage(message: string): string | undefined {
 
 export function toBucketError(response: ErrorResponse): ObjectStoreError {
   const { location, bucket, region, status, body, isUpload, secrets } = response;
-  const code = readElement(body, 'Code') ?? '';
+  const code = readElementText(body, 'Code') ?? '';
   // Glacier, or an archive tier of Intelligent-Tiering.
   if (code === 'InvalidObjectState')
     return new ColdStorageError(
       `${location} has moved this object to cold storage (${status}, ${code}): restore it, and exclude the archive from that lifecycle rule`,
     );
-  const correctRegion = readElement(body, 'Region') ?? readElement(body, 'BucketRegion');
-  const storeMessage = maskSecrets(readElement(body, 'Message') ?? '', secrets).replace(/\.$/, '');
+  const correctRegion = readElementText(body, 'Region') ?? readElementText(body, 'BucketRegion');
+  const storeMessage = maskSecrets(readElementText(body, 'Message') ?? '', secrets).replace(/\.$/, '');
   const hintFromCode = {
     InvalidAccessKeyId: 'the store does not recognize the access key: check AWS_ACCESS_KEY_ID',
     SignatureDoesNotMatch: 'AWS_SECRET_ACCESS_KEY does not match AWS_ACCESS_KEY_ID: check both',

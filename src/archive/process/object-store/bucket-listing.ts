@@ -27,9 +27,13 @@ export function parseObjectPage(xml: string, storeName: string): ListingPage<Sto
     key: readText(entry, 'Key'),
     bytes: Number(readText(entry, 'Size')),
   }));
-  const next = readQueryParameters(xml, { 'continuation-token': 'NextContinuationToken' }, { marker: 'NextMarker' });
-  if (next === null && isTruncated(xml)) throw createMissingMarkerError(storeName);
-  return { items, nextPageQuery: readText(xml, 'IsTruncated') === 'false' ? null : next };
+  const continuationQuery = readQueryParameters(
+    xml,
+    { 'continuation-token': 'NextContinuationToken' },
+    { marker: 'NextMarker' },
+  );
+  if (continuationQuery === null && isTruncated(xml)) throw createMissingMarkerError(storeName);
+  return { items, nextPageQuery: readText(xml, 'IsTruncated') === 'false' ? null : continuationQuery };
 }
 
 export function parseVersionPage(xml: string, storeName: string): ListingPage<ObjectVersion> {
@@ -63,12 +67,12 @@ export async function* listAllPages<Item>(
   storeName: string,
   fetchPage: (cursor: ListingQuery) => Promise<ListingPage<Item> | null>,
 ): AsyncGenerator<Item, void, undefined> {
-  const seenMarkers = new Set<string>();
+  const seenCursors = new Set<string>();
   for (let cursor: ListingQuery | null = {}; cursor !== null;) {
-    const marker = JSON.stringify(cursor);
-    if (seenMarkers.has(marker))
+    const cursorKey = JSON.stringify(cursor);
+    if (seenCursors.has(cursorKey))
       throw new ObjectStoreError(`${storeName} returned the same listing page twice: check the object store`);
-    seenMarkers.add(marker);
+    seenCursors.add(cursorKey);
     const page: ListingPage<Item> | null = await fetchPage(cursor);
     yield* page?.items ?? [];
     cursor = page?.nextPageQuery ?? null;

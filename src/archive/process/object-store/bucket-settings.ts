@@ -70,10 +70,10 @@ function resolveBaseUrl(bucket: string, region: string, config: AwsConfig): stri
   const url = customEndpoint === undefined ? buildAwsEndpoint(region, config) : parseEndpoint(customEndpoint);
   const path = url.pathname.replace(/\/+$/, '');
   // The wildcard certificate of AWS does not cover a bucket name with a dot.
-  const isVirtual =
+  const isVirtualHosted =
     addressingStyle === 'virtual' ||
     (addressingStyle !== 'path' && customEndpoint === undefined && !bucket.includes('.'));
-  if (!isVirtual) return `${url.origin}${path}/${bucket}/`;
+  if (!isVirtualHosted) return `${url.origin}${path}/${bucket}/`;
   if (isIP(url.hostname) !== 0 || url.hostname.startsWith('['))
     throw new ObjectStoreError(
       `virtual-hosted addressing requires a host name in AWS_ENDPOINT_URL, but ${url.hostname} is an IP address`,

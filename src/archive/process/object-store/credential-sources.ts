@@ -64,7 +64,7 @@ export function findCredentialSource(context: CredentialSourceContext): Credenti
     throw new StoreUnreachableError(noCredentialsMessage);
   return createSource(
     'the instance metadata service',
-    loadFromInstance,
+    loadFromInstanceMetadata,
     `${noCredentialsMessage}. The instance metadata service returned none`,
   );
 }
@@ -128,7 +128,7 @@ const loadFromContainer: CredentialLoader = async ({ config: { getEnv } }, secre
   })();
 };
 
-const loadFromInstance: CredentialLoader = async () => {
+const loadFromInstanceMetadata: CredentialLoader = async () => {
   const { fromInstanceMetadata } = await import('@smithy/credential-provider-imds');
   return fromInstanceMetadata({ timeout: 2_000, maxRetries: 1 })();
 };

@@ -90,7 +90,7 @@ export interface FileColumns {
   readonly exact: ArrowStringColumn;
 }
 
-const toArrowColumns = ({ spans, scopes, form, exact }: FileColumns): Column[] => [
+const toSpanArrowColumns = ({ spans, scopes, form, exact }: FileColumns): Column[] => [
   ['Timestamp', toTimestampData(spans.start.micros)],
   ['TraceId', toUtf8Data(spans.traceId)],
   ['SpanId', toUtf8Data(spans.spanId)],
@@ -155,7 +155,7 @@ const toRecordArrowColumns = ({ spans, records, scopes, exact }: RecordFileColum
 
 /** Encodes the columns as an Arrow IPC stream, which is the input format of `parquet-wasm`. */
 export function encodeArrowStream(fileColumns: FileColumns | RecordFileColumns, hasProvenance: boolean): Uint8Array {
-  const columns = 'records' in fileColumns ? toRecordArrowColumns(fileColumns) : toArrowColumns(fileColumns);
+  const columns = 'records' in fileColumns ? toRecordArrowColumns(fileColumns) : toSpanArrowColumns(fileColumns);
   const { tenant, writer } = fileColumns.scopes;
   if (hasProvenance) columns.push(['Tenant', toUtf8Data(tenant)], ['Writer', toUtf8Data(writer)]);
   const type = createStructType(columns);

@@ -69,9 +69,10 @@ export async function writeParquetFile(
   const groupLimits = { ...defaultGroupLimits, ...options };
   const groups = buildRowGroups(spans, groupLimits);
   const partialPath = `${path}.partial`;
-  let next = await groups.next();
+  let nextGroup = await groups.next();
   async function* takeGroupsWhile(predicate: (group: RowGroup) => boolean): AsyncGenerator<RowGroup, void, undefined> {
-    for (; next.done !== true && predicate(next.value); next = await groups.next()) yield next.value;
+    for (; nextGroup.done !== true && predicate(nextGroup.value); nextGroup = await groups.next())
+      yield nextGroup.value;
   }
   const write = (source: AsyncIterable<RowGroup>, hasProvenance: boolean): Promise<WrittenFile | null> =>
     writeRowGroups(path, source, new TableBuilder(kind, hasProvenance, proofs ? new LeafBuilder() : null));
@@ -80,7 +81,7 @@ export async function writeParquetFile(
       takeGroupsWhile((group) => !needsProvenanceColumns(group)),
       false,
     );
-    if (next.done === true) return written;
+    if (nextGroup.done === true) return written;
     if (written !== null) await withDiskErrors(path, () => rename(path, partialPath));
     async function* readAllGroups(): AsyncGenerator<RowGroup, void, undefined> {
       if (written !== null)
@@ -187,7 +188,7 @@ class TableBuilder {
     for (const [i, row] of rows.entries()) {
       this.#scopes.add(scopes[row.scope] as ScopeValues);
       this.#addFormOrRawBytes(row, i, records === null ? (forms[i] ?? null) : null);
-      this.#recordStartTime(spans.start.valuesNs[i] as bigint);
+      this.#extendTimeRange(spans.start.valuesNs[i] as bigint);
     }
     this.#scopes.resource.makeKeysUnique();
     const columns = { spans, scopes: this.#scopes, exact: this.#rawBytesColumn };
@@ -211,7 +212,7 @@ class TableBuilder {
     }
   }
 
-  #recordStartTime(ns: bigint): void {
+  #extendTimeRange(ns: bigint): void {
     if (ns < this.earliestNanos) this.earliestNanos = ns;
     if (ns > this.latestNanos) this.latestNanos = ns;
   }

@@ -58,10 +58,12 @@ export async function encodeParquet(tables: Iterable<Uint8Array>): Promise<Buffe
       throw error;
     }
   }
-  const rows = globalThis.ReadableStream.from(readBatches());
-  const file = await library.transformParquetStream(rows, buildWriterProperties(library)).catch((error: unknown) => {
-    throw failures[0] ?? error;
-  });
+  const batchStream = globalThis.ReadableStream.from(readBatches());
+  const file = await library
+    .transformParquetStream(batchStream, buildWriterProperties(library))
+    .catch((error: unknown) => {
+      throw failures[0] ?? error;
+    });
   const chunks: Uint8Array[] = [];
   for await (const chunk of file as ReadableStream<Uint8Array>) chunks.push(chunk);
   const [failure] = failures;

@@ -60,7 +60,7 @@ async function checkRows(file: FileBytes): Promise<string | null> {
   for (const range of splitRows(metadata)) {
     const rows = (await parquetReadObjects({ ...options, ...range })) as unknown as ProvenanceRow[];
     for (const [index, row] of rows.entries()) {
-      const column = findWrongColumn(row);
+      const column = findMismatchedColumn(row);
       if (column !== null)
         return `its ${column} column disagrees with ResourcePart in row ${range.rowStart + index + 1}`;
     }
@@ -72,14 +72,14 @@ function* splitRows({ row_groups: groups }: FileMetaData): Generator<{ rowStart:
   let groupStart = 0;
   for (const { num_rows: rowCount, total_byte_size: bytes } of groups) {
     const groupEnd = groupStart + Number(rowCount);
-    const batchRows = Math.ceil(Number(rowCount) / Math.max(1, Math.round(Number(bytes) / maxBatchBytes)));
-    for (let rowStart = groupStart; rowStart < groupEnd; rowStart += batchRows)
-      yield { rowStart, rowEnd: Math.min(groupEnd, rowStart + batchRows) };
+    const rowsPerBatch = Math.ceil(Number(rowCount) / Math.max(1, Math.round(Number(bytes) / maxBatchBytes)));
+    for (let rowStart = groupStart; rowStart < groupEnd; rowStart += rowsPerBatch)
+      yield { rowStart, rowEnd: Math.min(groupEnd, rowStart + rowsPerBatch) };
     groupStart = groupEnd;
   }
 }
 
-function findWrongColumn({ ResourcePart, Tenant = defaultTenant, Writer = '' }: ProvenanceRow): string | null {
+function findMismatchedColumn({ ResourcePart, Tenant = defaultTenant, Writer = '' }: ProvenanceRow): string | null {
   const { tenant, writer } = readProvenance({ resourceBytes: ResourcePart });
   if (Tenant !== tenant) return 'Tenant';
   return Writer === (writer ?? '') ? null : 'Writer';

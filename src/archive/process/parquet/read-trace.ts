@@ -92,28 +92,29 @@ const isPossibleCopyFromOtherWriter = (row: ParquetRow, previous: ParquetRow): b
 
 /** Groups rows by scope, but keeps the copies of a span in log order, because the first one determines the writer. */
 class TracesDataBuilder {
-  readonly #groups: ScopeRows[] = [];
+  readonly #scopeGroups: ScopeRows[] = [];
   /** The groups that can still receive rows. */
-  readonly #openGroups = new Map<string, ScopeRows>();
+  readonly #openScopeGroups = new Map<string, ScopeRows>();
   readonly #columns = new SpanColumns();
   readonly #rebuilder = new SpanRebuilder();
   #previousRow: ParquetRow | null = null;
 
   add(row: ParquetRow): void {
-    if (this.#previousRow !== null && isPossibleCopyFromOtherWriter(row, this.#previousRow)) this.#openGroups.clear();
+    if (this.#previousRow !== null && isPossibleCopyFromOtherWriter(row, this.#previousRow))
+      this.#openScopeGroups.clear();
     this.#previousRow = row;
     const key = [row.ResourcePart, row.ScopePart].map((part) => Buffer.from(part).toString('latin1')).join('\n\n');
-    let group = this.#openGroups.get(key);
+    let group = this.#openScopeGroups.get(key);
     if (group === undefined) {
       group = { row, spans: [] };
-      this.#openGroups.set(key, group);
-      this.#groups.push(group);
+      this.#openScopeGroups.set(key, group);
+      this.#scopeGroups.push(group);
     }
     group.spans.push(row.Form === undefined || row.Form.length === 0 ? row.Exact : this.#rebuild(row, row.Form));
   }
 
   finish(): Uint8Array | null {
-    const scopes = this.#groups.map(({ row, spans }) =>
+    const scopes = this.#scopeGroups.map(({ row, spans }) =>
       encodeResourceSpans({ resourceBytes: row.ResourcePart, scopeBytes: row.ScopePart }, spans),
     );
     return scopes.length === 0 ? null : Buffer.concat(scopes);

@@ -49,16 +49,16 @@ export class RecordColumns {
   /** Moves the body and the severity text, which are stored as trailing attributes, into their own columns. */
   #splitAttributes({ lists, keys, values }: AttributeColumn, row: number): void {
     const [first = 0, end = 0] = lists.offsets.subarray(row, row + 2);
-    let next = end;
+    let attributesEnd = end;
     for (const [key, column] of [
       [bodyKeyBytes, this.body],
       [severityKeyBytes, this.severityText],
     ] as const)
-      if (next > first && keys.at(next - 1).equals(key)) {
-        next -= 1;
-        column.add(values.at(next));
+      if (attributesEnd > first && keys.at(attributesEnd - 1).equals(key)) {
+        attributesEnd -= 1;
+        column.add(values.at(attributesEnd));
       } else column.addEmpty();
-    for (let index = first; index < next; index += 1) this.attributes.add(keys.at(index), values.at(index));
+    for (let index = first; index < attributesEnd; index += 1) this.attributes.add(keys.at(index), values.at(index));
     this.attributes.endRow();
   }
 }

@@ -91,34 +91,42 @@ export class RowGroupJoiner {
     const rowGroupsField = footer.get(footerFields.rowGroups);
     if (rowGroupsField !== undefined)
       rowGroupsField.value = { ...(rowGroupsField.value as ThriftList), values: groups };
-    const bytes = encodeThrift(footer);
-    const length = Buffer.alloc(4);
-    length.writeUInt32LE(bytes.length);
-    return Buffer.concat([...pageIndexes, bytes, length, magic]);
+    const footerBytes = encodeThrift(footer);
+    const footerLength = Buffer.alloc(4);
+    footerLength.writeUInt32LE(footerBytes.length);
+    return Buffer.concat([...pageIndexes, footerBytes, footerLength, magic]);
   }
 }
 
 /** Appends a page index to the joined file, and returns its offset. */
-type Append = (pageIndex: Uint8Array) => number;
+type AppendPageIndex = (pageIndex: Uint8Array) => number;
 
 /** Shifts the offsets of a column chunk, and appends its column index. */
-function relocateColumn(column: ThriftStruct, { tail, tailOffset, offsetShift }: InputFile, append: Append): void {
+function relocateColumn(
+  column: ThriftStruct,
+  { tail, tailOffset, offsetShift }: InputFile,
+  append: AppendPageIndex,
+): void {
   shiftOffset(column, columnFields.fileOffset, offsetShift);
   const chunk = column.get(columnFields.chunk)?.value as ThriftStruct;
   for (const field of chunkOffsetFields) shiftOffset(chunk, field, offsetShift);
   const start = getNumber(column, columnFields.columnIndex) - tailOffset;
   if (start < 0) return;
-  const index = tail.subarray(start, start + getNumber(column, columnFields.columnIndexBytes));
-  setNumber(column, columnFields.columnIndex, append(index));
+  const columnIndex = tail.subarray(start, start + getNumber(column, columnFields.columnIndexBytes));
+  setNumber(column, columnFields.columnIndex, append(columnIndex));
 }
 
 /** Shifts the page offsets in a column chunk's offset index, and appends that index. */
-function relocateOffsetIndex(column: ThriftStruct, { tail, tailOffset, offsetShift }: InputFile, append: Append): void {
+function relocateOffsetIndex(
+  column: ThriftStruct,
+  { tail, tailOffset, offsetShift }: InputFile,
+  append: AppendPageIndex,
+): void {
   const start = getNumber(column, columnFields.offsetIndex) - tailOffset;
   if (start < 0) return;
-  const index = new ThriftReader(tail, start).readStruct();
-  for (const page of getStructs(index, pageLocationsField)) shiftOffset(page, pageOffsetField, offsetShift);
-  const bytes = encodeThrift(index);
+  const offsetIndex = new ThriftReader(tail, start).readStruct();
+  for (const page of getStructs(offsetIndex, pageLocationsField)) shiftOffset(page, pageOffsetField, offsetShift);
+  const bytes = encodeThrift(offsetIndex);
   setNumber(column, columnFields.offsetIndex, append(bytes));
   setNumber(column, columnFields.offsetIndexBytes, bytes.length);
 }

@@ -30,7 +30,7 @@ import { formatAttributeValue } from '../../../otlp/format-value.ts';
 import { makeTag, WireReader, wireTypes } from '../../../otlp/wire.ts';
 import { kindNames, statusNames } from '../../span-sql.ts';
 import type { SpanColumns } from './span-columns.ts';
-import { statusLetters, typeLetters, valueFirstOffset } from './span-form.ts';
+import { statusLetters, typeLetters, valueFirstLetterShift } from './span-form.ts';
 import type { AttributeColumn, ArrowStringColumn } from './string-column.ts';
 
 const flagsTag = makeTag(16, wireTypes.fixed32);
@@ -39,7 +39,9 @@ const droppedCountTags = new Set([10, 12, 14].map((field) => makeTag(field, wire
  * The tags of Span.Event's `time_unix_nano` and `name`, Span.Link's `trace_id`, `span_id` and `trace_state`, and
  * Status's `message`.
  */
-const [eventTimeTag, eventNameTag, linkTraceTag, linkSpanTag, linkStateTag, statusMessageTag] = [9, 18, 10, 18, 26, 18];
+const [eventTimeTag, eventNameTag, linkTraceIdTag, linkSpanIdTag, linkStateTag, statusMessageTag] = [
+  9, 18, 10, 18, 26, 18,
+];
 
 /** The position of a field's value. `copyTo` and `copyHexTo` reset the range to empty. */
 class ByteRange {
@@ -98,16 +100,16 @@ export class SpanColumnDecoder {
     reader.end = end;
     this.#formLength = 0;
     this.#canRebuild = true;
-    let [kind, statusCode, startNs, endNs, wasAttribute] = [0, 0, 0n, 0n, false];
+    let [kind, statusCode, startNs, endNs, isAfterAttribute] = [0, 0, 0n, 0n, false];
     while (reader.offset < end) {
       const tag = reader.readTag();
       if (tag === attributesTag) {
-        if (!wasAttribute) this.#appendFormField(9);
-        wasAttribute = true;
+        if (!isAfterAttribute) this.#appendFormField(9);
+        isAfterAttribute = true;
         this.#appendFormLetter(this.#readAttribute(columns.attributes));
         continue;
       }
-      wasAttribute = false;
+      isAfterAttribute = false;
       this.#appendFormField(tag >>> 3);
       if (tag === traceIdTag) this.#traceId.capture(reader);
       else if (tag === spanIdTag) this.#spanId.capture(reader);
@@ -193,8 +195,8 @@ export class SpanColumnDecoder {
     const [reader, columns] = [this.#reader, this.#columns];
     const [traceId, spanId, state] = [new ByteRange(), new ByteRange(), new ByteRange()];
     this.#readMessage((tag) => {
-      if (tag === linkTraceTag) traceId.capture(reader);
-      else if (tag === linkSpanTag) spanId.capture(reader);
+      if (tag === linkTraceIdTag) traceId.capture(reader);
+      else if (tag === linkSpanIdTag) spanId.capture(reader);
       else if (tag === linkStateTag) state.capture(reader);
       else if (tag === linkAttributesTag) this.#readAttribute(columns.linkAttributes);
       else reader.skip(tag);
@@ -232,7 +234,7 @@ export class SpanColumnDecoder {
     if (fieldCount !== 2) letter = 0;
     reader.offset = messageEnd;
     reader.end = end;
-    return letter === 0 || isKeyFirst ? letter : letter + valueFirstOffset;
+    return letter === 0 || isKeyFirst ? letter : letter + valueFirstLetterShift;
   }
 
   /**

@@ -90,8 +90,8 @@ export class SpanColumns {
 
   addTimes(startNs: bigint, endNs: bigint): void {
     this.start.add(startNs);
-    const duration = endNs > startNs ? endNs - startNs : 0n;
-    this.duration.add(duration > maxDurationNs ? maxDurationNs : duration);
+    const durationNs = endNs > startNs ? endNs - startNs : 0n;
+    this.duration.add(durationNs > maxDurationNs ? maxDurationNs : durationNs);
   }
 
   clear(): void {

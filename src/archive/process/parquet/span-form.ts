@@ -20,7 +20,7 @@ export const typeLetters = { string: 0x73, integer: 0x69, double: 0x64, bool: 0x
 /** The character codes of the letters for the fields of a status. */
 export const statusLetters = { message: 0x6d, code: 0x63 } as const;
 /** Added to a letter, making it uppercase, if the value precedes the key. */
-export const valueFirstOffset = -0x20;
+export const valueFirstLetterShift = -0x20;
 
 interface FormField {
   readonly field: number;
@@ -133,7 +133,7 @@ export class SpanRebuilder {
   #writeAttribute({ attributes: { keys, values } }: SpanColumns, attributeIndex: number, letter: number): void {
     // Uppercase letters precede `b`, the lowest of the type letters.
     const isValueFirst = letter < typeLetters.bool;
-    const type = isValueFirst ? letter - valueFirstOffset : letter;
+    const type = isValueFirst ? letter - valueFirstLetterShift : letter;
     const integer = type === typeLetters.integer ? parseInteger(values, attributeIndex) : 0;
     const valueSizeBytes =
       type === typeLetters.string

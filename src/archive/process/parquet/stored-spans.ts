@@ -54,9 +54,9 @@ class StoredBatch {
     wrapStrings(columns.attributes.keys, keys);
     wrapStrings(columns.attributes.values, values);
     const micros = this.#getColumn('Timestamp').values as BigInt64Array;
-    const nanos = this.#getColumn('StartNanos').values as Int32Array;
+    const remainderNanos = this.#getColumn('StartNanos').values as Int32Array;
     columns.start.valuesNs = BigUint64Array.from(micros, (us, row) =>
-      BigInt.asUintN(64, us * nsPerUs + BigInt(nanos[row] ?? 0)),
+      BigInt.asUintN(64, us * nsPerUs + BigInt(remainderNanos[row] ?? 0)),
     );
     columns.duration.valuesNs = BigUint64Array.from(this.#getColumn('Duration').values as BigInt64Array);
     const [formColumn, rawBytesColumn] = [this.#getStringColumn('Form'), this.#getStringColumn('Exact')];
@@ -82,13 +82,13 @@ class StoredBatch {
 
   *readRows(excludedTraces: ExcludedTraces, kind: FileContentKind): Generator<RawSpan, void, undefined> {
     const [traceIds, rawBytesColumn] = [this.#getStringColumn('TraceId'), this.#getStringColumn('Exact')];
-    const [resource, scope] = [this.#getStringColumn('ResourcePart'), this.#getStringColumn('ScopePart')];
+    const [resourceColumn, scopeColumn] = [this.#getStringColumn('ResourcePart'), this.#getStringColumn('ScopePart')];
     const readRow = kind === 'records' ? (row: number) => rawBytesColumn.at(row) : this.#createSpanReader();
     const scopeTable = new ScopeTable();
     const traceId = Buffer.alloc(16);
     for (let row = 0; row < this.#rows.numRows; row += 1) {
       traceId.write(traceIds.at(row).toString('latin1'), 'hex');
-      const rowScope: BlockScope = { resourceBytes: resource.at(row), scopeBytes: scope.at(row) };
+      const rowScope: BlockScope = { resourceBytes: resourceColumn.at(row), scopeBytes: scopeColumn.at(row) };
       if (excludedTraces.has(traceId, 0, readTenant(rowScope))) continue;
       const existingIndex = scopeTable.find(rowScope);
       // An operator may have accepted the wrong file.

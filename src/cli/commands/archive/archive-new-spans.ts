@@ -54,13 +54,13 @@ export async function archiveNewSpans(url: string, location: string): Promise<vo
   let [targetIndex, mode] = [Number.POSITIVE_INFINITY, ''];
   for (;;) {
     bar.showStatus(`${describeRows()} written`);
-    const addedFile = await addArchiveFile(url, store, afterIndex);
-    files.push(...addedFile.files);
+    const archivedRange = await archiveNextRange(url, store, afterIndex);
+    files.push(...archivedRange.files);
     // Entries that are committed during this run are left for the next one.
-    targetIndex = Math.min(targetIndex, addedFile.commitIndex);
-    ({ mode } = addedFile);
-    if (addedFile.lastIndex >= targetIndex) break;
-    afterIndex = addedFile.lastIndex;
+    targetIndex = Math.min(targetIndex, archivedRange.commitIndex);
+    ({ mode } = archivedRange);
+    if (archivedRange.lastIndex >= targetIndex) break;
+    afterIndex = archivedRange.lastIndex;
   }
   bar.clear();
   const totalBytes = files.reduce((total, { bytes }) => total + bytes, 0);
@@ -124,7 +124,7 @@ async function surveyArchive(store: ObjectStore): Promise<ArchiveSurvey> {
   return { lastArchivedIndex: newest?.last ?? null, incompleteKeys: [] };
 }
 
-interface AddedFile {
+interface ArchivedRange {
   /** Empty if the entries contained neither spans nor log records. */
   readonly files: readonly ArchivedFile[];
   readonly lastIndex: LogIndex;
@@ -134,13 +134,13 @@ interface AddedFile {
 }
 
 /** Writes the files for one range of the entries that follow `afterIndex`. */
-async function addArchiveFile(url: string, store: ObjectStore, afterIndex: LogIndex | null): Promise<AddedFile> {
+async function archiveNextRange(url: string, store: ObjectStore, afterIndex: LogIndex | null): Promise<ArchivedRange> {
   const download = new LogDownload(url, afterIndex);
   const { base, entries } = await readSegment(download.chunks);
   let lastIndex = base.position.index;
   /** The blocks with log records, buffered because the response can be read only once. */
   const recordEntries: Entry[] = [];
-  async function* readFileEntries(): AsyncGenerator<Entry, void, undefined> {
+  async function* readRangeEntries(): AsyncGenerator<Entry, void, undefined> {
     let [hour, bytes] = [0, 0];
     for await (const entry of entries) {
       const entryHour = Math.floor(entry.timeMs / hourMs);
@@ -155,7 +155,7 @@ async function addArchiveFile(url: string, store: ObjectStore, afterIndex: LogIn
   const range = { epoch: getClusterEpoch(base.clusterId), keep: [], first: null, last: null, cleanTo: asIndex(0) };
   const files = await writeRangeFiles(store, realCodec, {
     ...range,
-    entries: readFileEntries,
+    entries: readRangeEntries,
     recordEntries: () => recordEntries,
   });
   return { files, lastIndex, commitIndex: download.commitIndex, mode: download.mode };

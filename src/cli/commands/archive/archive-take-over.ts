@@ -83,7 +83,14 @@ const formatProblems = (skippedFiles: readonly SkippedFile[], warnings: readonly
 ];
 
 function formatPreview(preview: TakeOverPreview): string {
-  const { owner, isOwner, hasState, deletedTraces, renamedFiles, unverifiedFiles } = preview;
+  const {
+    owner,
+    isOwner,
+    hasState,
+    deletedTraces: deletedTraceCount,
+    renamedFiles: renamedFileCount,
+    unverifiedFiles: unverifiedFileCount,
+  } = preview;
   const lineIf = (condition: boolean, line: string): readonly string[] => (condition ? [line] : []);
   return [
     owner === null
@@ -107,16 +114,16 @@ function formatPreview(preview: TakeOverPreview): string {
       preview.endedHolds.map(formatHold),
     ),
     ...lineIf(
-      deletedTraces > 0,
-      `${pluralize(deletedTraces, 'trace')} that the previous cluster deleted will be deleted here, too.`,
+      deletedTraceCount > 0,
+      `${pluralize(deletedTraceCount, 'trace')} that the previous cluster deleted will be deleted here, too.`,
     ),
     ...lineIf(
-      renamedFiles > 0,
-      `${pluralize(renamedFiles, 'file')} will be copied to a new name, because a cluster that runs 0.6.0 or older could otherwise still delete them. If it can never run again, --in-place skips this.`,
+      renamedFileCount > 0,
+      `${pluralize(renamedFileCount, 'file')} will be copied to a new name, because a cluster that runs 0.6.0 or older could otherwise still delete them. If it can never run again, --in-place skips this.`,
     ),
     ...lineIf(
-      unverifiedFiles > 0,
-      `No checksum is recorded for ${pluralize(unverifiedFiles, 'file')}, so the current content will be trusted.`,
+      unverifiedFileCount > 0,
+      `No checksum is recorded for ${pluralize(unverifiedFileCount, 'file')}, so the current content will be trusted.`,
     ),
     ...lineIf(
       !hasState && !isOwner,

@@ -57,7 +57,7 @@ export const proofVerify = defineCommand({
     // A cluster epoch identifies a cluster. It is not a counter.
     const hasSeveralClusters = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
     const lines = provenParts.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {
-      return `${formatRowCounts(selectSpanScopes(scopes).flatMap(({ spans }) => spans).length, countRecords(scopes))}${hasSeveralClusters ? ` in cluster ${epoch}` : ''}, stored from ${formatZonedTime(firstMs)} to ${formatZonedTime(lastMs)}: unchanged since the checkpoint of ${formatZonedTime(timeMs)} (line ${line})`;
+      return `${formatRowCounts(selectSpanScopes(scopes).flatMap(({ spans }) => spans).length, countLogRecords(scopes))}${hasSeveralClusters ? ` in cluster ${epoch}` : ''}, stored from ${formatZonedTime(firstMs)} to ${formatZonedTime(lastMs)}: unchanged since the checkpoint of ${formatZonedTime(timeMs)} (line ${line})`;
     });
     const provenScopes = provenParts.flatMap(({ scopes }) => scopes);
     const merge = (scopes: Scopes): Uint8Array =>
@@ -67,7 +67,7 @@ export const proofVerify = defineCommand({
     const sections = [
       [...lines, ...describeProvenance(provenParts)].join('\n'),
       ...(spans.length === 0 ? [] : [renderTrace(spans, { width, color: shouldUseColor(process.stdout) })]),
-      ...(records.length === 0 ? [] : [renderRecords(records, width)]),
+      ...(records.length === 0 ? [] : [renderLogRecords(records, width)]),
       describeGuarantee(provenParts, checkpoints),
     ];
     await printAll([`${sections.join('\n\n')}\n`]);
@@ -89,7 +89,7 @@ const encodeScopes = (scopes: Scopes): Uint8Array[] =>
   scopes.map(({ resource, scope, spans }) =>
     encodeResourceSpans({ resourceBytes: resource, scopeBytes: scope }, spans),
   );
-const countRecords = (scopes: Scopes): number => collectIdentities(encodeScopes(scopes)).recordHashes.size;
+const countLogRecords = (scopes: Scopes): number => collectIdentities(encodeScopes(scopes)).recordHashes.size;
 
 /** Returns no lines if the node recorded neither a tenant nor a writer. */
 function describeProvenance(parts: readonly ProvenPart[]): string[] {
@@ -104,7 +104,7 @@ function describeProvenance(parts: readonly ProvenPart[]): string[] {
 }
 
 /** Lists stored log records in order of time, one per line. */
-function renderRecords(records: Uint8Array, width: number): string {
+function renderLogRecords(records: Uint8Array, width: number): string {
   const lines = decodeTrace(records)
     .toSorted((a, b) => Number(a.startTimeUnixNano - b.startTimeUnixNano))
     .map(({ startTimeUnixNano, resource, events: [event] }) => {
@@ -119,7 +119,7 @@ function describeGuarantee(provenParts: readonly ProvenPart[], checkpoints: read
   const distinctSpanCount = countDistinctSpans(provenParts);
   const provenScopes = provenParts.flatMap(({ scopes }) => scopes);
   const listedSpanCount = selectSpanScopes(provenScopes).flatMap(({ spans }) => spans).length;
-  const recordCount = countRecords(provenScopes);
+  const recordCount = countLogRecords(provenScopes);
   const unprovenClusters = new Set(checkpoints.map(({ epoch }) => epoch)).difference(
     new Set(provenParts.flatMap(({ epoch, checkpointEpochs }) => [epoch, ...checkpointEpochs])),
   );

@@ -20,7 +20,7 @@ interface DeviceAuthorization {
 }
 
 /** The request is a long poll: a node waits up to 20 s for the user before it responds. */
-const timeoutMs = 60_000;
+const pollTimeoutMs = 60_000;
 
 export const loginCommand = defineCommand({
   command: 'login',
@@ -39,7 +39,7 @@ export const loginCommand = defineCommand({
     ]);
     let response: Session | { readonly session: null };
     do {
-      const signal = AbortSignal.timeout(timeoutMs);
+      const signal = AbortSignal.timeout(pollTimeoutMs);
       response = (await fetchJson(url, '/sign-in/device/session', { body: { device }, signal })) as typeof response;
     } while (response.session === null);
     saveSession(url, response);

@@ -133,7 +133,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const leader = status.leader === null ? 'no leader' : `leader ${status.leader}`;
   const level = status.formatLevel === null ? '' : `, format level ${status.formatLevel}`;
   const headline = `mode ${status.mode}, ${leader}, term ${status.term}, commit ${status.commitIndex}${level}`;
-  const perspective = `reported by ${status.id}${status.waiting === null ? '' : `; ${status.id} is not ready: ${status.waiting}`}`;
+  const reportedBy = `reported by ${status.id}${status.waiting === null ? '' : `; ${status.id} is not ready: ${status.waiting}`}`;
   const rows = status.members.map((member) => [
     member.id,
     member.role ?? '-',
@@ -145,12 +145,12 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
     member.lagMs === null ? '-' : `${member.lagMs} ms`,
   ]);
   const jointSuffix = status.joint ? '; membership change in progress' : '';
-  const applicants = status.applicants.map(
+  const joinRequestLines = status.applicants.map(
     ({ id, peer }) => `\n${id} at ${peer} is waiting to be added: quorate cluster add ${id}`,
   );
   const table = formatTable(['ID', 'ROLE', 'STATE', 'VOTER', 'PEER', 'APPLIED', 'MATCH', 'LAG'], rows);
   const lastTransfer = status.lastHandOver ?? null;
-  const transfer =
+  const transferSection =
     lastTransfer === null
       ? ''
       : `\n\nlast leadership transfer: ${lastTransfer.from} to ${lastTransfer.to}, ${new Date(lastTransfer.atMs).toISOString()} (${lastTransfer.why})`;
@@ -162,8 +162,8 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const archive = mergeArchiveStatus(status, [...reports.values()]);
   const archiveSection =
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
-  const details = `${unreplicated}${formatVersions(status.members)}${retention}${archiveSection}${transfer}${applicants.join('')}`;
-  return `${headline}, ${perspective}${jointSuffix}\n\n${table}\n\n${health}${packingSection}${details}`;
+  const details = `${unreplicated}${formatVersions(status.members)}${retention}${archiveSection}${transferSection}${joinRequestLines.join('')}`;
+  return `${headline}, ${reportedBy}${jointSuffix}\n\n${table}\n\n${health}${packingSection}${details}`;
 }
 
 const healthHeader = ['ID', 'HTTP', 'TERM', 'WRITE', 'WAIT', 'FREE', 'LOOP', 'EXPORTS', 'BLOCKS'];

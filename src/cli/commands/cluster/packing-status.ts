@@ -18,7 +18,7 @@ export function formatPacking(nodes: readonly NodePacking[]): string | null {
   if (!nodes.some(({ packing }) => packing !== null && isNoteworthy(packing))) return null;
   const rows = nodes.map(({ id, packing }) => [
     id,
-    ...(packing === null ? header.slice(1).map(() => '-') : formatCells(packing)),
+    ...(packing === null ? header.slice(1).map(() => '-') : formatColumns(packing)),
   ]);
   const errors = nodes.flatMap(({ id, packing }) => {
     if (packing?.error == null) return [];
@@ -31,7 +31,7 @@ export function formatPacking(nodes: readonly NodePacking[]): string | null {
 const isNoteworthy = ({ state, packCount, pendingBytes, error }: PackingStatus): boolean =>
   state !== 'on' || packCount > 0 || pendingBytes > 0 || error !== null;
 
-function formatCells(packing: PackingStatus): string[] {
+function formatColumns(packing: PackingStatus): string[] {
   const { state, packCount, bytes, entryBytes, pendingBytes } = packing;
   const sizes = [String(packCount), formatBytes(bytes), formatBytes(entryBytes)];
   if (state === 'off') return [formatState(packing), ...sizes, '-', '-'];

@@ -174,16 +174,16 @@ async function downloadNextFile(
         throw new BackupGapError(
           `entry ${previousRange.last} on ${url} differs from the backup in ${directory}: the node belongs to another cluster or was restored to an earlier point; start a new backup in an empty directory`,
         );
-      let end = base.position;
+      let endPosition = base.position;
       for await (const entry of entries) {
-        end = getPosition(entry);
+        endPosition = getPosition(entry);
         endTimeMs = entry.timeMs;
       }
-      if (end.index > base.position.index)
-        return { first: asIndex(base.position.index + 1), last: end.index, hash: end.hash };
-      if (end.index >= commitIndex) return null;
+      if (endPosition.index > base.position.index)
+        return { first: asIndex(base.position.index + 1), last: endPosition.index, hash: endPosition.hash };
+      if (endPosition.index >= commitIndex) return null;
       throw new CommandError(
-        `the log entries after ${end.index} expired on ${url} while they were being copied: run the command again`,
+        `the log entries after ${endPosition.index} expired on ${url} while they were being copied: run the command again`,
       );
     },
   });

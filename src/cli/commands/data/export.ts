@@ -24,7 +24,7 @@ const retryDelayMs = 1_000;
 const logsUnsupportedMessage =
   'the cluster does not accept log records: upgrade it, or start its nodes without --logs off';
 const logsForwardedMessage = 'the gateway sends log records only to its --logs-to backend: set --url to a node';
-const logsUnstoredMessage = 'the gateway or the nodes did not store them: set --url to a node to see the reason';
+const logsNotStoredMessage = 'the gateway or the nodes did not store them: set --url to a node to see the reason';
 const tenantsUnsupportedMessage = 'the cluster does not support tenants: upgrade it';
 const itemNames: Readonly<Record<Signal, string>> = { traces: 'span', logs: 'log record' };
 
@@ -36,38 +36,42 @@ export const exportCommand = defineCommand({
   run: async ({ data: dataDir, url, tenant: selectedTenants }) => {
     const bar = new ProgressBar();
     const sender = new TenantSender(url, selectedTenants);
-    const { blocks, corruptBlocks, missingBlocks } = await withDirectoryCopy(dataDir, async (path) =>
+    const {
+      blocks: blockCount,
+      corruptBlocks,
+      missingBlocks: missingBlockCount,
+    } = await withDirectoryCopy(dataDir, async (path) =>
       exportLocalLog({
         platform: await openRealPlatform({ dataDir: path }),
         send: (localExport) => sender.send(localExport),
         onProgress: (index, last) => bar.show('blocks', index, last),
       }),
     ).finally(() => bar.clear());
-    const { sentCounts, losses } = sender;
+    const { sentCounts, rejections } = sender;
     for (const problem of corruptBlocks) process.stderr.write(`Not sent: ${problem}.\n`);
-    if (missingBlocks === null)
+    if (missingBlockCount === null)
       process.stderr.write(
         `Cannot verify that the local log is complete: the hard-state file in ${dataDir} is missing or corrupt.\n`,
       );
-    else if (missingBlocks > 0)
+    else if (missingBlockCount > 0)
       process.stderr.write(
-        `Not sent: ${pluralize(missingBlocks, 'block')} missing from the end of the local log. Their spans are lost unless the node had replicated them.\n`,
+        `Not sent: ${pluralize(missingBlockCount, 'block')} missing from the end of the local log. Their spans are lost unless the node had replicated them.\n`,
       );
-    const isLogComplete = corruptBlocks.length === 0 && missingBlocks === 0;
-    for (const { tenant, signal, count, reason } of losses.values()) {
+    const isLogComplete = corruptBlocks.length === 0 && missingBlockCount === 0;
+    for (const { tenant, signal, count, reason } of rejections.values()) {
       const items = pluralize(count, itemNames[signal]) + (tenant === defaultTenant ? '' : ` of tenant "${tenant}"`);
       const label = isSelected(tenant, selectedTenants) ? 'Rejected' : 'Not sent';
       process.stderr.write(`${label}: ${items} (${sanitizeForTerminal(reason)}).\n`);
     }
-    if (losses.size > 0)
+    if (rejections.size > 0)
       process.stderr.write(`Keep ${dataDir} if you need them, and repeat the command after resolving the cause.\n`);
     const recordText = sentCounts.has('logs') ? ` and ${pluralize(sentCounts.get('logs') ?? 0, 'log record')}` : '';
     process.stdout.write(
-      blocks === 0 && isLogComplete
+      blockCount === 0 && isLogComplete
         ? `Nothing to send: all spans acknowledged by ${dataDir} have been replicated.\n`
-        : `Sent ${pluralize(sentCounts.get('traces') ?? 0, 'span')}${recordText} in ${pluralize(blocks, 'block')} to ${url}. ${dataDir} was not modified.\n`,
+        : `Sent ${pluralize(sentCounts.get('traces') ?? 0, 'span')}${recordText} in ${pluralize(blockCount, 'block')} to ${url}. ${dataDir} was not modified.\n`,
     );
-    if (!isLogComplete || losses.size > 0) process.exitCode = 1;
+    if (!isLogComplete || rejections.size > 0) process.exitCode = 1;
   },
 });
 
@@ -84,7 +88,7 @@ interface Rejection {
 class TenantSender {
   readonly sentCounts = new Map<Signal, number>();
   /** One entry for each tenant and signal, with the first reason. */
-  readonly losses = new Map<string, Rejection & Pick<LocalExport, 'tenant' | 'signal'>>();
+  readonly rejections = new Map<string, Rejection & Pick<LocalExport, 'tenant' | 'signal'>>();
   readonly #url: string;
   readonly #selectedTenants: readonly string[] | null;
   /** Why a tenant cannot be written, or null if it can. Every server can store the default tenant. */
@@ -97,16 +101,16 @@ class TenantSender {
 
   async send(localExport: LocalExport): Promise<void> {
     const { tenant, signal, count } = localExport;
-    const reason = await this.#checkTenant(tenant);
+    const reason = await this.#findTenantError(tenant);
     const rejection = reason === null ? await sendExport(this.#url, localExport) : { count, reason };
     this.sentCounts.set(signal, (this.sentCounts.get(signal) ?? 0) + count - rejection.count);
     if (rejection.count === 0) return;
     const key = `${tenant} ${signal}`;
-    const loss = this.losses.get(key) ?? { tenant, signal, count: 0, reason: rejection.reason };
-    this.losses.set(key, { ...loss, count: loss.count + rejection.count });
+    const loss = this.rejections.get(key) ?? { tenant, signal, count: 0, reason: rejection.reason };
+    this.rejections.set(key, { ...loss, count: loss.count + rejection.count });
   }
 
-  async #checkTenant(tenant: string): Promise<string | null> {
+  async #findTenantError(tenant: string): Promise<string | null> {
     if (!isSelected(tenant, this.#selectedTenants)) return `--tenant does not include "${tenant}"`;
     if (!this.#tenantErrors.has(tenant)) {
       // Probe with an empty export, because an earlier release would store real spans in the default tenant.
@@ -119,7 +123,7 @@ class TenantSender {
 
 /** Sends a request, and retries transient failures up to `maxAttempts` times. Throws CommandError. */
 async function sendExport(url: string, { tenant, signal, request, count }: LocalExport): Promise<Rejection> {
-  const items = `${itemNames[signal]}s`;
+  const pluralItemName = `${itemNames[signal]}s`;
   for (let attempt = 1; ; attempt += 1) {
     const response = await postExport(url, signal, request, { [tenantHeader]: tenant });
     let reason = 'no response';
@@ -131,7 +135,7 @@ async function sendExport(url: string, { tenant, signal, request, count }: Local
         if (signal === 'logs' && !headers.has('quorate-mode')) return { count, reason: logsForwardedMessage };
         // With this header, the body describes only the gateway's --logs-to backend.
         const unstoredCount = headers.get('quorate-unstored-records');
-        if (unstoredCount !== null) return { count: Number(unstoredCount), reason: logsUnstoredMessage };
+        if (unstoredCount !== null) return { count: Number(unstoredCount), reason: logsNotStoredMessage };
         const { rejectedSpans, message } = decodeExportResponse(body);
         return { count: rejectedSpans, reason: message };
       }
@@ -143,7 +147,7 @@ async function sendExport(url: string, { tenant, signal, request, count }: Local
     const isTransient = response instanceof Error || [429, 502, 503, 504].includes(response.status);
     if (!isTransient || attempt === maxAttempts)
       throw new CommandError(
-        `failed to send ${items} to ${url} (${reason}): retry the command; ${items} that are sent twice are deduplicated`,
+        `failed to send ${pluralItemName} to ${url} (${reason}): retry the command; ${pluralItemName} that are sent twice are deduplicated`,
       );
     await delay(retryDelayMs);
   }

@@ -23,7 +23,7 @@ export const importCommand = defineCommand({
     '$0 import --from http://jaeger:16686 --url http://10.0.0.2:4318': '',
   },
   run: async (settings, argv) => {
-    const { url, from: sourceUrl, 'from-headers': fromHeaders, last: lookbackMs, tenant: selectedTenants } = settings;
+    const { url, from: sourceUrl, 'from-headers': headersPath, last: lookbackMs, tenant: selectedTenants } = settings;
     const paths = getArgumentValues(argv, 'file', 1);
     if (paths.length === 0 && sourceUrl === null)
       throw new CommandError(
@@ -32,7 +32,7 @@ export const importCommand = defineCommand({
     if (paths.length > 0 && sourceUrl !== null)
       throw new CommandError('file arguments cannot be combined with --from: run a separate import for --from');
     const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
-    const headers = readHeadersFile(fromHeaders);
+    const headers = readHeadersFile(headersPath);
     await assertServerHonorsTenant(url);
     const clusterId = await fetchClusterId(url);
     const [tenant = null, secondTenant] = selectedTenants ?? (await fetchSelectedTenants(url)) ?? [];

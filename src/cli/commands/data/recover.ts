@@ -99,7 +99,7 @@ function formatReport(
     `voters: ${members.join(', ')}`,
     `longest log: ${getNodeName(longest)}, ${formatPosition(longest.end)}${chosen === longest ? '' : `; kept: ${getNodeName(chosen)}`}`,
     ...describePreservedState(carryOver.archive, carryOver.deletionCount),
-    ...[...losses, ...(losses.length === 0 ? [] : [describeLaterChanges(carryOver)]), ...carryOver.losses].map(
+    ...[...losses, ...(losses.length === 0 ? [] : [describeUnrecoveredChanges(carryOver)]), ...carryOver.losses].map(
       (loss) => `may be lost: ${loss}`,
     ),
     ...(chosen.interruptedRecovery === null
@@ -109,7 +109,7 @@ function formatReport(
   return lines.join('\n');
 }
 
-const describeLaterChanges = ({ archive }: CarryOverPlan): string =>
+const describeUnrecoveredChanges = ({ archive }: CarryOverPlan): string =>
   archive === null
     ? 'deletions that are not in any provided directory: repeat them after the recovery'
     : 'deletions and legal holds that are not in any provided directory: `quorate archive take-over` restores those recorded in the archive';

@@ -19,17 +19,19 @@ export const reindexCommand = defineCommand({
     let isInterrupted = false;
     for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => (isInterrupted = true));
     const bar = new ProgressBar();
-    const { indexedTo, last } = await reindexDirectory({
+    const { indexedTo, last: lastIndex } = await reindexDirectory({
       platform: await openRealPlatform({ dataDir }),
       onProgress: (index, end) => bar.show('entries', index, end),
       shouldStop: () => isInterrupted,
     }).finally(() => bar.clear());
-    if (indexedTo < last) {
+    if (indexedTo < lastIndex) {
       process.stdout.write(
-        `Stopped at log entry ${indexedTo} of ${last}. Start the node to index the rest, or run the command again to start over.\n`,
+        `Stopped at log entry ${indexedTo} of ${lastIndex}. Start the node to index the rest, or run the command again to start over.\n`,
       );
       process.exitCode = 130;
     } else
-      process.stdout.write(`Rebuilt the index of ${dataDir} up to log entry ${last}. You can now start the node.\n`);
+      process.stdout.write(
+        `Rebuilt the index of ${dataDir} up to log entry ${lastIndex}. You can now start the node.\n`,
+      );
   },
 });

@@ -29,7 +29,7 @@ export const restoreCommand = defineCommand({
       );
     const deletionLists = [await readBackupDeletions(backupDir), providedDeletions].filter((list) => list !== null);
     const deletions = mergeDeletionLists(deletionLists);
-    const journal = await readBackupJournal(backupDir);
+    const archiveJournal = await readBackupJournal(backupDir);
     const bar = new ProgressBar();
     const restoreResult = await withNewDirectory(dataDir, async (path) =>
       restoreBackup({
@@ -38,19 +38,19 @@ export const restoreCommand = defineCommand({
         node: asNodeId(id),
         until,
         deletions,
-        journal,
+        journal: archiveJournal,
         acceptLoss,
         onProgress: (index, last) => bar.show('entries', index, last),
       }),
     ).finally(() => bar.clear());
-    const { clusterId, first, lastRetained, endTimeMs, archive, losses } = restoreResult;
+    const { clusterId, first: firstIndex, lastRetained, endTimeMs, archive, losses } = restoreResult;
     const summary = [
       ...describePreservedState(archive, groupCompleteDeletions(restoreResult.deletions ?? []).length),
       ...losses.map((loss) => `may be lost: ${loss}`),
     ];
     if (summary.length > 0) process.stdout.write(`${summary.join('\n')}\n\n`);
     process.stdout.write(
-      `Restored entries ${first} to ${lastRetained.index} (last written at ${new Date(endTimeMs).toISOString()}) to ${dataDir}. ${id} is the only node of the new cluster ${clusterId}. ${formatNextSteps(id, dataDir)}`,
+      `Restored entries ${firstIndex} to ${lastRetained.index} (last written at ${new Date(endTimeMs).toISOString()}) to ${dataDir}. ${id} is the only node of the new cluster ${clusterId}. ${formatNextSteps(id, dataDir)}`,
     );
     if (archive !== null)
       process.stdout.write(

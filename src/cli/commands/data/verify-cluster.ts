@@ -33,7 +33,9 @@ export interface ClusterVerdict {
   readonly sound: boolean;
 }
 
-/** How long failures are retried, to allow for a node that is lagging or busy. It does not limit a node's index scan. */
+/**
+ * How long failures are retried, to allow for a node that is lagging or busy. It does not limit a node's index scan.
+ */
 const defaultTimeoutMs = 20_000;
 const retryDelayMs = 500;
 /** The prefix of `fault` if the digests differ for a reason that does not indicate damage. */
@@ -42,12 +44,15 @@ const inconclusivePrefix = 'could not be compared';
 /** Throws CommandError if the cluster is unreachable. */
 export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs): Promise<ClusterVerdict> {
   const status = await fetchClusterStatus(url);
-  const { appliedIndex: index, clusterId } = status;
+  const { appliedIndex: logIndex, clusterId } = status;
   // A node that is listed in `--cluster` but is not a member has no data.
   const members = status.members.filter(({ voter, learner }) => voter || learner);
   const fetchAllDigests = (): Promise<NodeComparison[]> =>
     Promise.all(
-      members.map(async (member) => ({ id: member.id, ...(await fetchDigest(member, index, clusterId, timeoutMs)) })),
+      members.map(async (member) => ({
+        id: member.id,
+        ...(await fetchDigest(member, logIndex, clusterId, timeoutMs)),
+      })),
     ).then(dropIncomparableRollups);
   let responses = await fetchAllDigests();
   let nodes = compareResponses(responses, false);
@@ -62,7 +67,7 @@ export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs):
     nodes = compareResponses(responses, isStable);
     if (performance.now() >= deadlineMs) break;
   }
-  return { index, nodes, sound: nodes.length > 0 && nodes.every(({ fault }) => fault === null) };
+  return { index: logIndex, nodes, sound: nodes.length > 0 && nodes.every(({ fault }) => fault === null) };
 }
 
 const isInconclusive = ({ fault }: NodeComparison): boolean => fault?.startsWith(inconclusivePrefix) === true;
@@ -97,7 +102,7 @@ function dropIncomparableRollups(responses: readonly NodeComparison[]): NodeComp
 
 async function fetchDigest(
   { id, http }: MemberStatus,
-  index: number,
+  logIndex: number,
   clusterId: string | null,
   timeoutMs: number,
 ): Promise<{ digest: NodeDigest | null; fault: string | null }> {
@@ -111,7 +116,7 @@ async function fetchDigest(
   for (;;) {
     try {
       await fetchMemberStatus({ id, http }, clusterId);
-      return { digest: await waitForDigest(http, index), fault: null };
+      return { digest: await waitForDigest(http, logIndex), fault: null };
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       if (error instanceof WrongNodeError) return { digest: null, fault: error.message };
@@ -128,11 +133,11 @@ async function fetchDigest(
  * Repeats the request for as long as the node reports that it is still scanning its trace index. Older nodes never
  * report this, so their scan must finish within one request. Throws CommandError.
  */
-async function waitForDigest(url: string, index: number): Promise<NodeDigest> {
+async function waitForDigest(url: string, logIndex: number): Promise<NodeDigest> {
   const idleTimeoutMs = limits.digestWaitMs + 2 * limits.readDeadlineMs;
   for (;;) {
     try {
-      return (await fetchJson(url, `/api/v1/cluster/digest?index=${index}`, { idleTimeoutMs })) as NodeDigest;
+      return (await fetchJson(url, `/api/v1/cluster/digest?index=${logIndex}`, { idleTimeoutMs })) as NodeDigest;
     } catch (error) {
       // Retry without a delay, because the node discards a result for which no request is waiting.
       if (!(error instanceof ApiRequestError && error.details.isComputing === true)) throw error;
@@ -155,7 +160,7 @@ function describeDifference(digest: NodeDigest | null, reference: NodeComparison
   return null;
 }
 
-export function renderClusterVerdict({ index, nodes, sound }: ClusterVerdict): string {
+export function renderClusterVerdict({ index: logIndex, nodes, sound }: ClusterVerdict): string {
   const rows = nodes.map(({ id, digest, fault }) => [
     id,
     digest?.logHash ?? '-',
@@ -166,6 +171,6 @@ export function renderClusterVerdict({ index, nodes, sound }: ClusterVerdict): s
   const uncomparedIds = nodes.filter((node) => node.digest === null || isInconclusive(node)).map(({ id }) => id);
   const isDifferent = nodes.some(({ id, fault }) => fault !== null && !uncomparedIds.includes(id));
   const problemSummary = isDifferent ? 'they differ' : `${uncomparedIds.join(' and ')} could not be compared`;
-  const headline = `Checked ${pluralize(nodes.length, 'node')} at entry ${index}: ${sound ? 'no differences' : problemSummary}.`;
+  const headline = `Checked ${pluralize(nodes.length, 'node')} at entry ${logIndex}: ${sound ? 'no differences' : problemSummary}.`;
   return `${headline}\n\n${formatTable(['ID', 'LOG', 'INDEX', 'REFERENCES', 'RESULT'], rows)}`;
 }

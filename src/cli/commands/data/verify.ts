@@ -60,12 +60,12 @@ async function verifyCluster(url: string, json: boolean, shouldSkipArchive: bool
 
 async function verifyData(dataDir: string, json: boolean): Promise<void> {
   const bar = new ProgressBar();
-  const { findings, verified: summary } = await withDirectoryCopy(dataDir, async (path) => {
-    const fileFindings = await checkFiles(path, bar);
-    const contents = await checkContents(path, bar);
+  const { findings, verified: summary } = await withDirectoryCopy(dataDir, async (copyDir) => {
+    const fileFindings = await checkFiles(copyDir, bar);
+    const contents = await checkContents(copyDir, bar);
     const contentFindings = contents.findings.map(({ what, ...otherFields }) => ({
       ...otherFields,
-      what: what.replaceAll(path, dataDir),
+      what: what.replaceAll(copyDir, dataDir),
     }));
     return { findings: [...fileFindings, ...contentFindings], verified: contents.verified };
   })
@@ -83,13 +83,13 @@ async function verifyData(dataDir: string, json: boolean): Promise<void> {
 }
 
 /** Verifies all checksums in the LevelDB files before LevelDB opens them. */
-async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
+async function checkFiles(copyDir: string, bar: ProgressBar): Promise<Finding[]> {
   const findings: Finding[] = [];
   for (const storeName of ['log', packStoreName, 'index', localStoreNames.log]) {
-    const totalBytes = await measureLevelStore(`${path}/${storeName}`);
+    const totalBytes = await measureLevelStore(`${copyDir}/${storeName}`);
     let checkedBytes = 0;
     const onRead = (bytes: number): void => bar.show(`${storeName} files`, (checkedBytes += bytes), totalBytes);
-    const faults = await checkLevelFiles(`${path}/${storeName}`, { read: onRead });
+    const faults = await checkLevelFiles(`${copyDir}/${storeName}`, { read: onRead });
     findings.push(...faults.map(({ file, what }): Finding => ({ part: 'files', where: `${storeName}/${file}`, what })));
   }
   return findings;
@@ -97,13 +97,13 @@ async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
 
 /** Reads the data in a child process, because some corruption crashes LevelDB. */
 async function checkContents(
-  path: string,
+  copyDir: string,
   bar: ProgressBar,
 ): Promise<{ findings: Finding[]; verified: VerifiedDirectory | null }> {
   const findings: Finding[] = [];
   let summary: VerifiedDirectory | null = null;
   let failure: string | null = null;
-  const child = fork(verifyWorkerUrl, [path], { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
+  const child = fork(verifyWorkerUrl, [copyDir], { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
   let stderr = '';
   child.stderr?.setEncoding('utf8').on('data', (text: string) => (stderr += text));
   child.on('message', (message: WorkerMessage) => {

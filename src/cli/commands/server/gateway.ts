@@ -3,7 +3,7 @@ import type { CommandModule } from 'yargs';
 import { gatewaySettings, readGatewayConfig } from '../../../config/gateway-flags.ts';
 import type { RunningGateway } from '../../../gateway.ts';
 import { controlHeapHeadroom } from '../../../platform/real/heap-headroom.ts';
-import { extractFlags, toYargsOptions, warnAboutRepeatedLists } from '../../command.ts';
+import { extractFlags, toYargsOptions, warnAboutRepeatedListFlags } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
 
@@ -22,7 +22,7 @@ export const gatewayCommand: CommandModule = {
       ),
   handler: async (argv) => {
     controlHeapHeadroom();
-    warnAboutRepeatedLists(gatewaySettings, argv);
+    warnAboutRepeatedListFlags(gatewaySettings, argv);
     const config = readGatewayConfig({
       flags: extractFlags(argv),
       environment: process.env,

@@ -6,7 +6,7 @@ import { flagGroups, startSettings } from '../../../config/node-flags.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
 import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
-import { extractFlags, toYargsOptions, warnAboutRepeatedLists } from '../../command.ts';
+import { extractFlags, toYargsOptions, warnAboutRepeatedListFlags } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
 
@@ -31,7 +31,7 @@ export const startCommand: CommandModule = {
     // F4 in docs/protocol.md).
     process.env['UV_THREADPOOL_SIZE'] ??= String(limits.threadPoolSize);
     enableAdaptiveHeapTuning();
-    warnAboutRepeatedLists(startSettings, argv);
+    warnAboutRepeatedListFlags(startSettings, argv);
     const { config, warnings } = readNodeConfig({
       flags: extractFlags(argv),
       environment: process.env,

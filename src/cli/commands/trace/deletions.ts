@@ -33,16 +33,16 @@ export const deletionsCommand = defineCommand({
       await exportDeletions(url, exportPath);
       return;
     }
-    const number = typeof argv['number'] === 'string' ? argv['number'] : null;
-    if (number !== null && !/^[1-9]\d{0,14}$/.test(number))
+    const deletionNumber = typeof argv['number'] === 'string' ? argv['number'] : null;
+    if (deletionNumber !== null && !/^[1-9]\d{0,14}$/.test(deletionNumber))
       throw new CommandError(
-        `invalid deletion number ${JSON.stringify(number)}: run \`quorate deletions\` to list them`,
+        `invalid deletion number ${JSON.stringify(deletionNumber)}: run \`quorate deletions\` to list them`,
       );
-    const path = `/api/v1/deletions${number === null ? '' : `/${number}`}`;
-    const notFoundMessage = `deletion ${number} not found: run \`quorate deletions\` to list them`;
+    const path = `/api/v1/deletions${deletionNumber === null ? '' : `/${deletionNumber}`}`;
+    const notFoundMessage = `deletion ${deletionNumber} not found: run \`quorate deletions\` to list them`;
     const response = (await fetchJson(url, path, { notFoundMessage }).catch((error: unknown) => {
       const { deletions = [] } = getPartialResult<{ readonly deletions: readonly Deletion[] }>(error);
-      if (number === null && deletions.length > 0)
+      if (deletionNumber === null && deletions.length > 0)
         process.stdout.write(json ? formatJsonLine({ deletions }) : `${formatDeletionList(deletions)}\n`);
       throw error;
     })) as Deletion | { readonly deletions: readonly Deletion[] };
@@ -51,18 +51,18 @@ export const deletionsCommand = defineCommand({
   },
 });
 
-function formatDeletionList(records: readonly Deletion[]): string {
-  if (records.length === 0) return 'No deletions found.';
-  const hasCells = records.some(({ cell }) => cell !== undefined);
-  const rows = records.map((record) => [
-    ...(hasCells ? [sanitizeForTerminal(record.cell ?? '')] : []),
-    String(record.deletion),
-    formatLocalTime(record.atMs).slice(0, 16),
-    String(record.traces),
-    String(record.spans),
-    sanitizeForTerminal(record.by ?? ''),
-    sanitizeForTerminal(record.ticket ?? ''),
-    formatUnpurgedLocations(record),
+function formatDeletionList(deletions: readonly Deletion[]): string {
+  if (deletions.length === 0) return 'No deletions found.';
+  const hasCells = deletions.some(({ cell }) => cell !== undefined);
+  const rows = deletions.map((deletion) => [
+    ...(hasCells ? [sanitizeForTerminal(deletion.cell ?? '')] : []),
+    String(deletion.deletion),
+    formatLocalTime(deletion.atMs).slice(0, 16),
+    String(deletion.traces),
+    String(deletion.spans),
+    sanitizeForTerminal(deletion.by ?? ''),
+    sanitizeForTerminal(deletion.ticket ?? ''),
+    formatUnpurgedLocations(deletion),
   ]);
   return formatTable(
     [...(hasCells ? ['CELL'] : []), 'NUMBER', 'TIME', 'TRACES', 'SPANS', 'BY', 'TICKET', 'STILL ON DISK'],

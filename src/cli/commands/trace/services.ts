@@ -119,22 +119,22 @@ interface SeriesSummary {
 }
 
 function summarizeSeries(
-  { name, kind, calls, errors, durations, fineDurations }: Series,
+  { name, kind, calls: callsPerStep, errors: errorsPerStep, durations, fineDurations }: Series,
   lookbackMs: number,
 ): SeriesSummary {
   const histogram = mergeDurations(fineDurations ?? durations.map(fromPowerOfTwoBuckets));
-  const callCount = sumNumbers(calls);
+  const callCount = sumNumbers(callsPerStep);
   return {
     name,
     kind,
     calls: callCount,
-    errors: sumNumbers(errors),
+    errors: sumNumbers(errorsPerStep),
     callsPerSecond: callCount / (lookbackMs / 1_000),
     p50Ns: computeQuantileNs(histogram, 0.5),
     p95Ns: computeQuantileNs(histogram, 0.95),
     p99Ns: computeQuantileNs(histogram, 0.99),
     longestNs: callCount === 0 ? null : histogram.longestNs,
-    overTime: calls,
+    overTime: callsPerStep,
   };
 }
 

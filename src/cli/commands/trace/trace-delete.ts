@@ -79,24 +79,24 @@ async function deleteWhere(condition: string, settings: DeleteSettings): Promise
     reportQueryError(condition, error),
   );
   if (preview === undefined) return;
-  const { traces, spans, unfinished: unfinishedDeletion } = preview;
+  const { traces: traceCount, spans: spanCount, unfinished: unfinishedDeletion } = preview;
   const { url, ticket, confirm: confirmedCount } = settings;
   const searchGaps = getReportedGaps(preview);
-  const isEmpty = traces === 0 && unfinishedDeletion === undefined;
-  if (confirmedCount !== null && confirmedCount !== traces && confirmedCount !== unfinishedDeletion?.confirm) {
+  const isEmpty = traceCount === 0 && unfinishedDeletion === undefined;
+  if (confirmedCount !== null && confirmedCount !== traceCount && confirmedCount !== unfinishedDeletion?.confirm) {
     printGaps(searchGaps);
     throw new CommandError(
-      `--confirm is ${confirmedCount}, but the condition matches ${formatTraceCount(traces)}: nothing was deleted; review the matches and confirm their count`,
+      `--confirm is ${confirmedCount}, but the condition matches ${formatTraceCount(traceCount)}: nothing was deleted; review the matches and confirm their count`,
     );
   }
   process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatMatches(preview)}\n`);
   printGaps(searchGaps);
-  const countToConfirm = traces === 0 ? (unfinishedDeletion?.confirm ?? 0) : traces;
+  const countToConfirm = traceCount === 0 ? (unfinishedDeletion?.confirm ?? 0) : traceCount;
   if (isEmpty || (confirmedCount === null && !(await promptForConfirmation(countToConfirm)))) {
     requireCompleteDeletion(searchGaps);
     return;
   }
-  const requestPath = `${deletionsPath}${formatQueryString({ ticket, spans: String(spans) })}`;
+  const requestPath = `${deletionsPath}${formatQueryString({ ticket, spans: String(spanCount) })}`;
   const result = (await fetchJson(url, requestPath, { body: traceIds.bytes, idleTimeoutMs })) as DeletionResult;
   const { complete: isComplete, gaps } = summarizeGaps([...searchGaps, ...getReportedGaps(result)]);
   printResult(result, isComplete);
@@ -152,18 +152,20 @@ function formatNoMatch(gaps: readonly DeletionGap[]): string {
 }
 
 function formatMatches(preview: DeletionPreview): string {
-  const { traces, spans, matching: matchingSpanCount, unfinished: unfinishedDeletion } = preview;
+  const { traces: traceCount, spans: spanCount, matching: matchingSpanCount, unfinished: unfinishedDeletion } = preview;
   const lines: string[] = [];
-  if (traces > 0 && spans === 0)
+  if (traceCount > 0 && spanCount === 0)
     lines.push(
-      traces === 1
+      traceCount === 1
         ? '1 trace matches. It has only log records, which will be deleted.'
-        : `${formatTraceCount(traces)} match. They have only log records, which will be deleted.`,
+        : `${formatTraceCount(traceCount)} match. They have only log records, which will be deleted.`,
     );
-  else if (traces > 0) {
-    const matches = `${pluralize(matchingSpanCount, 'span')} in ${formatTraceCount(traces)} ${matchingSpanCount === 1 ? 'matches' : 'match'}.`;
+  else if (traceCount > 0) {
+    const matches = `${pluralize(matchingSpanCount, 'span')} in ${formatTraceCount(traceCount)} ${matchingSpanCount === 1 ? 'matches' : 'match'}.`;
     const subject =
-      spans === 1 ? 'It' : `All ${pluralize(spans, 'span')} of ${traces === 1 ? 'this trace' : 'these traces'}`;
+      spanCount === 1
+        ? 'It'
+        : `All ${pluralize(spanCount, 'span')} of ${traceCount === 1 ? 'this trace' : 'these traces'}`;
     lines.push(`${matches} ${subject} will be deleted.`);
   }
   if (unfinishedDeletion !== undefined) {
@@ -176,11 +178,11 @@ function formatMatches(preview: DeletionPreview): string {
 }
 
 function printResult(result: DeletionResult, isComplete: boolean): void {
-  const { deletion, tenant, cell, traces, spans } = result;
+  const { deletion: deletionNumber, tenant, cell, traces, spans } = result;
   const unreadableNote = isComplete ? ' and can no longer be read' : '';
   const tenantFlag = tenant === undefined ? '' : ` --tenant ${sanitizeForTerminal(tenant)}`;
   // Each cell numbers its own deletions, so a number is ambiguous at a gateway.
-  const statusCommand = `quorate deletions${cell === undefined ? ` ${deletion}` : ''}${tenantFlag}`;
+  const statusCommand = `quorate deletions${cell === undefined ? ` ${deletionNumber}` : ''}${tenantFlag}`;
   process.stdout.write(
     `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted${formatInTenantPhrase(result)}${unreadableNote}. Run \`${statusCommand}\` to check the purge status.\n`,
   );

@@ -52,7 +52,7 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
     includesRecords: format !== 'json',
   });
   if (replicationWarning !== null) process.stderr.write(`This trace may be incomplete: ${replicationWarning}.\n`);
-  const message =
+  const incompleteWarning =
     skippedFiles.length > 0
       ? `Part of this trace may be missing: ${describeFaults(skippedFiles)}. ${archiveRepairHint}`
       : incompleteReason && incompleteMessages[incompleteReason];
@@ -63,7 +63,7 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
       format === 'json' ? streamTracesJson(trace, options) : streamLogsJson(runSync(restoreLogs(trace)), options);
     if (await printAll(chunks)) await printAll(['\n']);
     // Written to stderr, because programs parse stdout.
-    if (message !== null) process.stderr.write(`${message}\n`);
+    if (incompleteWarning !== null) process.stderr.write(`${incompleteWarning}\n`);
     return;
   }
   const color = shouldUseColor(process.stdout);
@@ -72,13 +72,18 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
   const tree = renderTrace(joinedTrace, { width, color });
   await printAll([`${tree}\n`]);
   const comparison = await compareWithBaseline(url, joinedTrace, consistency);
-  await printAll([comparison === null ? '' : `\n${comparison}\n`, message === null ? '' : `\n${message}\n`]);
+  await printAll([
+    comparison === null ? '' : `\n${comparison}\n`,
+    incompleteWarning === null ? '' : `\n${incompleteWarning}\n`,
+  ]);
 }
 
 /** The baseline is optional, so it must not delay the command for long. */
 const baselineTimeoutMs = 1_000;
 
-/** Compares the root span of `trace` (TracesData bytes) with similar calls. Returns null if no baseline is available. */
+/**
+ * Compares the root span of `trace` (TracesData bytes) with similar calls. Returns null if no baseline is available.
+ */
 async function compareWithBaseline(url: string, trace: Uint8Array, consistency: string | null): Promise<string | null> {
   const root = findEarliestRoot(trace);
   if (root === null) return null;

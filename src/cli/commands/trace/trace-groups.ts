@@ -48,7 +48,7 @@ export async function showGroups(
     const extraGroups = [
       { group: 'others', counted: overflowGroup },
       { group: 'without', counted: unsetGroup },
-    ].flatMap(({ group, counted }) => (counted === null ? [] : [{ group, value: null, ...counted }]));
+    ].flatMap(({ group, counted: statistics }) => (statistics === null ? [] : [{ group, value: null, ...statistics }]));
     await printAll(
       [...shownGroups.map((valueGroup) => ({ group: 'value', ...valueGroup })), ...extraGroups]
         .map(summarizeGroup)
@@ -100,9 +100,12 @@ function formatRow(title: string, group: GroupStatistics): string[] {
 }
 
 /** Returns a phrase such as `20 of 34 values, estimated from 12% of the spans,`. */
-function describeCoverage({ groups, counted, more: hasUncountedSpans }: GroupsResponse, shownCount: number): string {
+function describeCoverage(
+  { groups, counted: countAccuracy, more: hasUncountedSpans }: GroupsResponse,
+  shownCount: number,
+): string {
   if (groups.length === 0) return 'No matching span has this key';
   const values = `${shownCount === groups.length ? '' : `${shownCount} of `}${pluralize(groups.length, 'value')}`;
-  const accuracy = formatCountAccuracy(counted);
+  const accuracy = formatCountAccuracy(countAccuracy);
   return `${values}${hasUncountedSpans === true ? ', some with more spans than were counted,' : ''}${accuracy === '' ? '' : `, ${accuracy},`}`;
 }

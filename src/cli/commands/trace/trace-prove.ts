@@ -36,7 +36,7 @@ export const traceProve = defineCommand({
     const response = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, { notFoundMessage })) as ProofResponse;
     const {
       proof,
-      unproven: unprovenSpans,
+      unproven: unprovenSpanCount,
       unprovenRecords = 0,
       provableFromMs,
       skippedFiles = [],
@@ -57,9 +57,9 @@ export const traceProve = defineCommand({
         `${proof === null ? 'no proof was found in the readable archive files' : 'parts of this trace may be missing from the proof'}: ${sanitizeForTerminal(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
       );
     if (proof === null) throw new CommandError(`trace ${traceId} ${provabilityClause}`);
-    if (unprovenSpans + unprovenRecords > 0)
+    if (unprovenSpanCount + unprovenRecords > 0)
       process.stderr.write(
-        `${formatRowCounts(unprovenSpans, unprovenRecords, 'more')} of this trace${location} ${provabilityClause}.\n`,
+        `${formatRowCounts(unprovenSpanCount, unprovenRecords, 'more')} of this trace${location} ${provabilityClause}.\n`,
       );
   },
 });

@@ -129,17 +129,17 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
   const options = { width, color: shouldUseColor(process.stdout), isCompact: isInteractive };
   const table = new SearchTable(options);
   const traces: TraceOverview[] = [];
-  const controller = new AbortController();
-  const histogram = settings.archive
+  const histogramController = new AbortController();
+  const histogramLinePromise = settings.archive
     ? null
-    : fetchHistogram(url, parameters, { ...options, signal: controller.signal });
+    : fetchHistogram(url, parameters, { ...options, signal: histogramController.signal });
 
   const renderPage = async function* (): AsyncGenerator<string> {
     let isFirstRow = true;
     for await (const trace of fetchWithProgress(pager, limit, bar)) {
       if (isFirstRow) {
-        const timer = setTimeout(() => controller.abort(), histogramTimeoutMs);
-        const line = traces.length === 0 ? await histogram : null;
+        const timer = setTimeout(() => histogramController.abort(), histogramTimeoutMs);
+        const line = traces.length === 0 ? await histogramLinePromise : null;
         clearTimeout(timer);
         yield `${line === null ? '' : `${line}\n\n`}${table.renderHeader()}\n`;
       }
@@ -154,7 +154,7 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
     yield `${result} ${describeCoverage(pager)}${pager.hasMore && !isInteractive ? moreHint : ''}\n`;
   };
 
-  const isPrinted = await printAll(renderPage()).finally(() => controller.abort());
+  const isPrinted = await printAll(renderPage()).finally(() => histogramController.abort());
   if (!isPrinted || !isInteractive || traces.length === 0) return;
   for (;;) {
     const input = await promptUser(

@@ -30,7 +30,7 @@ export const traceTail = defineCommand({
   epilogue: examples,
   run: async ({ url, json }, argv) => {
     const query = getArgumentValues(argv, 'query').join(' ');
-    const messages = followStream(url, '/api/v1/tail', { q: query }, notify) as AsyncGenerator<TailMessage>;
+    const messages = followStream(url, '/api/v1/tail', { q: query }, printNotice) as AsyncGenerator<TailMessage>;
     try {
       await printAll(json ? renderJsonLines(messages) : renderRows(messages));
     } catch (error) {
@@ -40,7 +40,7 @@ export const traceTail = defineCommand({
 });
 
 /** Programs parse stdout, so everything except traces goes to stderr. */
-const notify = (message: string): void => void process.stderr.write(`${message}\n`);
+const printNotice = (message: string): void => void process.stderr.write(`${message}\n`);
 
 async function* renderJsonLines(messages: AsyncGenerator<TailMessage>): AsyncGenerator<string, void, void> {
   for await (const message of messages) {
@@ -67,6 +67,6 @@ async function* renderRows(messages: AsyncGenerator<TailMessage>): AsyncGenerato
 }
 
 function reportSkipped({ skipped: skippedCount, truncated: isTruncated }: TailMessage): void {
-  if (isTruncated === true) notify('     ... some traces were skipped, because the node could not keep up');
-  else if (skippedCount > 0) notify(`     ... ${pluralize(skippedCount, 'more trace')}`);
+  if (isTruncated === true) printNotice('     ... some traces were skipped, because the node could not keep up');
+  else if (skippedCount > 0) printNotice(`     ... ${pluralize(skippedCount, 'more trace')}`);
 }

@@ -31,7 +31,7 @@ const serviceColors = ['cyan', 'green', 'yellow', 'blue', 'magenta'] as const;
 const minLabelColumns = 20;
 /** Branches deeper than this are not indented further. */
 const maxIndentDepth = 24;
-const maxRecordsPerSpan = 5;
+const maxLogRecordsPerSpan = 5;
 
 type TreeSpan = Readonly<ReturnType<typeof toTreeSpan>>;
 
@@ -55,7 +55,7 @@ function toTreeSpan(span: DecodedSpan) {
     events: events.length,
     links: links.length,
     isPlaceholder: isPlaceholder(span),
-    recordLines: formatRecords(span),
+    recordLines: formatLogRecords(span),
   };
 }
 
@@ -75,9 +75,9 @@ function buildProvenanceLegend(spans: readonly TreeSpan[]) {
 }
 
 /** Returns lines such as `· WARN retry: the bank is slow`. */
-function formatRecords(span: DecodedSpan): string[] {
+function formatLogRecords(span: DecodedSpan): string[] {
   const events = listRecordEvents(span);
-  const lines = events.slice(0, maxRecordsPerSpan).map((event) => {
+  const lines = events.slice(0, maxLogRecordsPerSpan).map((event) => {
     const { title, text } = describeRecord(event);
     return `· ${sanitizeForTerminal(`${title}${text === '' ? '' : `: ${text}`}`.replaceAll(/\s+/g, ' '))}`;
   });
@@ -93,8 +93,8 @@ function getStringAttribute(attributes: Attributes, name: string): string | unde
 /** `trace` is TracesData bytes. */
 export function renderTrace(trace: Uint8Array, { width: terminalWidth, color }: TreeOptions): string {
   const treeSpans = Array.from(iterateSpans(trace), toTreeSpan);
-  const spans = treeSpans.filter((span) => !span.isPlaceholder);
-  const timedSpans = spans.length === 0 ? treeSpans : spans;
+  const realSpans = treeSpans.filter((span) => !span.isPlaceholder);
+  const timedSpans = realSpans.length === 0 ? treeSpans : realSpans;
   const [firstSpan] = timedSpans;
   if (firstSpan === undefined) return 'The trace is empty.';
   const colorize = createColorizer(color);
@@ -103,7 +103,7 @@ export function renderTrace(trace: Uint8Array, { width: terminalWidth, color }: 
   const startNs = timedSpans.reduce((min, span) => (span.startNs < min ? span.startNs : min), firstSpan.startNs);
   // An open span has no end time, so the timeline ends at the latest start or end of any span.
   const endNs = timedSpans.reduce((max, { startNs: from, endNs: to }) => maxBigInt(max, from, to), startNs);
-  const services = [...new Set(spans.map(({ service }) => service))].toSorted();
+  const services = [...new Set(realSpans.map(({ service }) => service))].toSorted();
   const colorsByService = new Map(
     services.map((service, index) => [service, serviceColors[index % serviceColors.length] ?? 'cyan']),
   );
@@ -145,9 +145,9 @@ export function renderTrace(trace: Uint8Array, { width: terminalWidth, color }: 
       (line, index) => (index === 0 ? (markers.get(row.span.provenance) ?? '') : ' '.repeat(markerColumns)) + line,
     ),
   );
-  const errorCount = spans.filter(({ isError }) => isError).length;
+  const errorCount = realSpans.filter(({ isError }) => isError).length;
   const summary = [
-    pluralize(spans.length, 'span'),
+    pluralize(realSpans.length, 'span'),
     ...(services.length === 0 ? [] : [pluralize(services.length, 'service')]),
     ...(errorCount === 0 ? [] : [pluralize(errorCount, 'error')]),
     formatDuration(endNs - startNs),
