@@ -39,7 +39,7 @@ export const limits = {
    * A gRPC call gets its response this long before the client's deadline, or after three quarters of the client's
    * timeout, whichever is later.
    */
-  answerMarginMs: 500,
+  grpcDeadlineMarginMs: 500,
   /** A linearizable read that a quorum does not confirm within this time fails with 503. */
   readDeadlineMs: 5_000,
   /** How long a departing node suspends local acknowledgements in ap mode, unless the pause is renewed (rule H11). */
@@ -80,7 +80,7 @@ export const limits = {
    * Number of traces from recent blocks that a node caches while it has event subscribers, so that it reads each block
    * only once.
    */
-  eventTracesKept: 65_536,
+  eventCacheTracesMax: 65_536,
   /** Maximum wait time that a client may request when it long-polls for events. */
   eventWaitMsMax: 30_000,
   /** Keep-alive interval of an idle event stream. */
@@ -101,7 +101,7 @@ export const limits = {
    * Burst allowance for searches on a node that is busy with exports or lookups. Searches get half of the node's time
    * until it is spent, and a twelfth afterward.
    */
-  searchFreeMs: 60,
+  searchBurstMs: 60,
   /** Maximum number of traces in one page of search results. */
   searchResultsMax: 1_000,
   /**
@@ -135,7 +135,7 @@ export const limits = {
    */
   serviceGraphSeriesMax: 2_000,
   /** Maximum total size of the blocks queued for `--service-graph`. Additional blocks are skipped. */
-  serviceGraphWaitingBytesMax: 16 * MiB,
+  serviceGraphQueueBytesMax: 16 * MiB,
   /**
    * Maximum number of spans per second that change detection examines. Above this rate, it samples a half, a quarter
    * and so on.
@@ -174,7 +174,7 @@ export const limits = {
   /** Maximum number of series in a response without time steps, such as the service list for Jaeger and Zipkin. */
   listedSeriesMax: 10_000,
   /** Maximum number of data points (series multiplied by steps) in one statistics response. */
-  statisticsCellsMax: 100_000,
+  statisticsPointsMax: 100_000,
   /**
    * Maximum number of spans that a node scans to count a query's matches exactly. If more spans may match, it samples
    * them.
@@ -183,7 +183,7 @@ export const limits = {
   /** Maximum number of spans scanned for a sampled count. */
   sampledSpansMax: 500_000,
   /** Maximum number of matching spans that are tracked for deduplication, so that a resent span counts once. */
-  countedSpansToldApart: 100_000,
+  deduplicatedSpansMax: 100_000,
   /**
    * Maximum memory used to hold log records while joining them to their spans for a count, chart or trace lookup. A
    * query that needs more is rejected.
@@ -207,7 +207,7 @@ export const limits = {
    * Maximum total size of the log blocks that the service map reads for exact counts. Packed blocks count as a sixth of
    * their original size.
    */
-  joinedBytesMax: 24 * MiB,
+  exactMapBytesMax: 24 * MiB,
   /** Size of the run of adjacent blocks in which the service map searches for a span's parent. */
   sampleRunBytes: 2 * MiB,
   /** Maximum size of JSON that is converted on the main thread. Larger documents go to a worker thread. */
@@ -223,7 +223,7 @@ export const limits = {
   /** Time that a leader spends trying to transfer leadership during shutdown. */
   shutdownTransferMs: 1_000,
   /** Maximum time that a node in AP mode waits during shutdown for its unreplicated spans to be replicated. */
-  drainPatienceMs: 5_000,
+  shutdownDrainMs: 5_000,
   /**
    * Time allowed for a node to restart after `quorate cluster ok-to-stop` succeeds. No other node gets a permit until
    * the node is back or this time expires.
@@ -305,16 +305,16 @@ export const limits = {
   /** Maximum number of warnings that are logged for one remote address per `clientWarningsMs`. */
   clientWarningsPerSourceMax: 10,
   /** Window over which the audit log aggregates rejected requests of the same kind. */
-  auditRefusalsMs: 60_000,
-  /** Maximum number of rejected requests that get their own audit record per `auditRefusalsMs`. */
-  auditRefusalsMax: 20,
+  auditRejectionWindowMs: 60_000,
+  /** Maximum number of rejected requests that get their own audit record per `auditRejectionWindowMs`. */
+  auditRejectionsMax: 20,
   /**
    * Maximum number of command-line sign-in attempts per client per minute. Each attempt sends a request to the identity
    * provider.
    */
   signInsPerMinuteMax: 30,
   /** Memory for buffering audit records while the disk of the `--audit` file is full or slow. */
-  auditWaitingBytesMax: 1 * MiB,
+  auditQueueBytesMax: 1 * MiB,
   /** With `--self-traces`, an export that takes at least this long is recorded as a span. */
   slowExportMs: 250,
   /**
@@ -404,22 +404,22 @@ export const limits = {
    */
   unsyncedBytesMax: 64 * MiB,
   /** Maximum group commit delay for blocks that reach the leader while it is writing its log. */
-  gatherMsMax: 4,
+  groupCommitDelayMsMax: 4,
   /**
    * Blocks below this size wait until earlier ones are committed, and a gateway batches exports below it, because a
    * small write costs nearly as much as a large one.
    */
-  smallBytes: 64 * KiB,
+  smallWriteBytes: 64 * KiB,
   /** Blocks and log writes below this size wait for senders that are expected to send again shortly. */
-  sharedBytesTarget: 1 * MiB,
+  batchBytesTarget: 1 * MiB,
   /** Minimum time that a batch waits for the senders of the previous batch to send again. */
-  returnMsMin: 4,
+  batchWaitMsMin: 4,
   /**
    * Maximum time that a batch waits for the senders of the previous batch. Between the minimum and the maximum, it
    * waits twice as long as they recently took, and it does not wait for slower senders. 48 ms would save 13% of CPU
    * time at full load, but double the latency at a fixed rate.
    */
-  returnMsMax: 16,
+  batchWaitMsMax: 16,
   /** Capacity of the cache of recent log entries, which serves followers and lookups. */
   entryCacheBytesMax: 16 * MiB,
   /**
@@ -462,7 +462,7 @@ export const limits = {
   /** Maximum number of expired entries deleted in one step (rule E2). */
   trimStepEntriesMax: 2_000,
   /** Delay after each step of deleting expired entries, as a multiple of the step's duration (rule E2). */
-  trimRestRatio: 3,
+  trimPauseRatio: 3,
 
   /** Timeout for fetching a corrupt entry from a peer, after which the next peer is tried. */
   repairRetryMs: 500,
@@ -536,15 +536,15 @@ export const limits = {
   ballastPieceBytes: 4 * MiB,
 
   /** A leader transfers leadership after its disk has been much slower than another voter's for this long (rule G3). */
-  reliefSlowDiskMs: 5_000,
+  slowDiskTransferMs: 5_000,
   /**
    * A leader that has been low on disk space for this long transfers leadership to a voter that has space (rule G3).
    */
-  reliefLowSpaceMs: 1_000,
+  lowSpaceTransferMs: 1_000,
   /** Minimum cluster-wide interval between leadership transfers caused by disk problems. */
-  reliefEveryMs: 60_000,
+  diskTransferIntervalMs: 60_000,
   /** Delay before a failed leadership transfer is retried with another voter. */
-  reliefRetryMs: 5_000,
+  transferRetryMs: 5_000,
 
   /**
    * A node raises the clock alarm when its clock differs from the voters' median by more than this. Age-based retention
@@ -567,7 +567,7 @@ export const limits = {
   /**
    * Maximum number of inbound peer connections that have not completed the handshake. Above it, the oldest is closed.
    */
-  strangersMax: 64,
+  pendingHandshakesMax: 64,
   /** Timeout for establishing a connection to a peer. */
   connectTimeoutMs: 2_000,
   /** Initial backoff before reconnecting to a peer. It doubles after each failed attempt. */
@@ -590,16 +590,16 @@ export const limits = {
   /** Probe timeout. A member that exceeds it is marked down, and its pending requests go to another member. */
   memberAnswerMs: 1_000,
   /** Initial backoff before a gateway probes a member that is down. It doubles after each failed probe. */
-  memberOutMsMin: 1_000,
+  memberBackoffMsMin: 1_000,
   /** Maximum backoff before a gateway probes a member that is down. */
-  memberOutMsMax: 30_000,
+  memberBackoffMsMax: 30_000,
   /**
    * Retry budget of a gateway, as a percentage of all requests. More retries would add to the load on an overloaded
    * cluster.
    */
-  secondTriesPercentMax: 20,
+  retryBudgetPercent: 20,
   /** Maximum number of unused retries that a gateway accumulates for when a member fails. */
-  secondTriesSaved: 100,
+  retryBurstMax: 100,
   /** If a cell has not acknowledged an export within this time, a gateway also sends the export to another cell. */
   cellPatienceMs: 1_500,
   /** Maximum number of connections from a gateway to one member for non-streaming requests. */
@@ -607,40 +607,40 @@ export const limits = {
   /** Maximum number of event streams and live tails that a gateway proxies from one member. */
   memberStreamsMax: 128,
   /** Maximum size of a member's response to a rejected WebSocket upgrade. */
-  socketRefusalBytesMax: 64 * 1024,
+  upgradeRejectionBytesMax: 64 * 1024,
   /** Maximum time that a gateway holds small exports for batching while a node is storing earlier ones. */
-  joinMsMax: 20,
+  exportBatchDelayMsMax: 20,
   /** Size at which a batch of exports is sent immediately. */
-  joinedBytesTarget: 256 * KiB,
+  exportBatchBytesTarget: 256 * KiB,
   /**
    * If a node rejects part of a batch, a gateway sends the exports of the affected clients individually for this long.
    */
-  apartMs: 60_000,
+  unbatchedPeriodMs: 60_000,
   /** Maximum number of combinations of token and tenant for which a gateway batches small exports at the same time. */
-  joinersMax: 2_048,
+  exportBatchersMax: 2_048,
   /** Maximum number of concurrent metrics or logs requests that a gateway forwards. */
   otherSignalsMax: 256,
 
   /** Number of traces that the trace index buffers in memory before it writes them as one window (rule F2). */
   indexWindowTraces: 8_192,
   /** Delay after each block while a node backfills summaries for blocks written by older versions. */
-  summaryRestMs: 10,
+  summaryPauseMs: 10,
   /** Delay before the summary backfill resumes after a failure. */
   summaryRetryMs: 60_000,
   /** Interval at which a node checks for blocks that contain deleted traces. */
-  cleaningEveryMs: 1_000,
+  purgePollMs: 1_000,
   /** Number of blocks that are purged of deleted traces before their old versions are compacted away. */
   purgeBatchBlocksMax: 256,
   /** Capacity of the cache of window summaries that searches read. */
   searchSummaryBytesMax: 16 * MiB,
   /** Capacity of the cache of per-minute rollups. */
-  windowRowsBytesMax: 8 * MiB,
+  rollupCacheBytesMax: 8 * MiB,
   /** An export that arrives again within this time is counted as a possible duplicate. */
-  repeatedExportMs: 600_000,
+  resendWindowMs: 600_000,
   /** Maximum number of recent exports that are tracked for duplicate detection. */
   recentExportsMax: 131_072,
   /** Capacity of the cache of hourly rollups, which serve statistics over long time ranges. */
-  hourSumsBytesMax: 8 * MiB,
+  hourlyRollupCacheBytesMax: 8 * MiB,
   /**
    * Memory for the filters that identify the index windows that may contain a trace. Filters of older windows stay on
    * disk.
@@ -658,9 +658,9 @@ export const limits = {
    */
   indexExpiredWindows: 16,
   /** Maximum number of expired index windows deleted in one step. */
-  indexCleanWindows: 64,
+  indexGcWindowsMax: 64,
   /** Maximum number of index keys deleted in one batch. */
-  indexCleanKeys: 256,
+  indexGcKeysMax: 256,
   /** Number of index windows into which the retention period is divided. Data expires one whole window at a time. */
   windowsPerRetentionLimit: 24,
   /** Minimum time span of an index window that is closed for retention. */
@@ -671,7 +671,7 @@ export const limits = {
   trimEveryMs: 5_000,
 
   /** Maximum number of traces in one tombstone (`erase`) entry. Larger deletions use several entries. */
-  erasedTracesMax: 16_384,
+  tombstoneTracesMax: 16_384,
 
   /** Maximum uncompressed size of the spans in one archive file. */
   archiveRawBytesMax: 512 * MiB,
@@ -848,7 +848,7 @@ const invariants = {
     limits.concurrentLookupReadsMax + 6 <= limits.threadPoolSize,
   'an accepted export must have time to commit before the write deadline':
     limits.queueWaitMsMax * 4 < limits.writeDeadlineMs,
-  'returnMsMin must be below returnMsMax': limits.returnMsMin < limits.returnMsMax,
+  'batchWaitMsMin must be below batchWaitMsMax': limits.batchWaitMsMin < limits.batchWaitMsMax,
   'headersTimeoutMs must be shorter than requestTimeoutMs': limits.headersTimeoutMs < limits.requestTimeoutMs,
   'a connection with a slow request must not count as idle': limits.requestTimeoutMs < limits.idleTimeoutMs,
   'a connection that waits for a digest must not count as idle': limits.digestWaitMs < limits.idleTimeoutMs,
@@ -879,7 +879,7 @@ const invariants = {
   'in-flight repair entries must fit in a queue':
     limits.concurrentRepairsMax * limits.blockBytesMax < limits.bulkQueueBytesMax,
   'indexExpiredWindows must be at least 1': limits.indexExpiredWindows > 0,
-  'indexCleanKeys and indexCleanWindows must be at least 1': limits.indexCleanKeys > 0 && limits.indexCleanWindows > 0,
+  'indexGcKeysMax and indexGcWindowsMax must be at least 1': limits.indexGcKeysMax > 0 && limits.indexGcWindowsMax > 0,
 };
 for (const [explanation, holds] of Object.entries(invariants))
   if (!holds) throw new Error(`inconsistent limits in src/common/limits.ts: ${explanation}`);

@@ -55,13 +55,13 @@ export class ExportBatcher {
   async write(request: Uint8Array): Promise<Acknowledgement> {
     const { clock, send } = this.#options;
     if (
-      request.length >= limits.smallBytes ||
+      request.length >= limits.smallWriteBytes ||
       clock.monotonicMs() < this.#batchingDisabledUntilMs ||
       !canBatch(request)
     )
       return send(request);
     return new Promise((resolve) => {
-      if (this.#queue.length === 0) this.#flushDeadlineMs = clock.monotonicMs() + limits.joinMsMax;
+      if (this.#queue.length === 0) this.#flushDeadlineMs = clock.monotonicMs() + limits.exportBatchDelayMsMax;
       this.#queue.push({ request, resolve });
       this.#queuedBytes += request.length;
       this.#delayEstimator.recordArrival();
@@ -76,7 +76,7 @@ export class ExportBatcher {
     const waitMs =
       this.#inFlightBatchCount > 0 ? remainingMs : Math.min(remainingMs, this.#delayEstimator.remainingWaitMs);
     this.#cancelTimer();
-    if (waitMs <= 0 || this.#queuedBytes >= limits.joinedBytesTarget) void this.#flush();
+    if (waitMs <= 0 || this.#queuedBytes >= limits.exportBatchBytesTarget) void this.#flush();
     else this.#cancelTimer = clock.after(waitMs, () => void this.#flush());
   }
 
@@ -90,7 +90,7 @@ export class ExportBatcher {
     const response = send(requests.length === 1 ? (requests[0] as Uint8Array) : Buffer.concat(requests));
     // A retryable error can be returned to every client in the batch.
     const canShareResponse = (await response.then(isFullSuccess, isRetryable)) || batch.length === 1;
-    if (!canShareResponse) this.#batchingDisabledUntilMs = clock.monotonicMs() + limits.apartMs;
+    if (!canShareResponse) this.#batchingDisabledUntilMs = clock.monotonicMs() + limits.unbatchedPeriodMs;
     for (const { request, resolve } of batch) resolve(canShareResponse ? response : send(request));
     this.#inFlightBatchCount -= 1;
     this.#delayEstimator.recordAcknowledged(batch.length);

@@ -80,7 +80,7 @@ export class ExportSender {
     let batcher = batchers.get(key);
     if (batcher === undefined) {
       // Evicted batchers still finish their queued exports. Later exports just start new batches.
-      if (batchers.size >= limits.joinersMax) batchers.clear();
+      if (batchers.size >= limits.exportBatchersMax) batchers.clear();
       batcher = new ExportBatcher({
         clock: this.#options.clock,
         send: (batch) =>
@@ -100,7 +100,7 @@ export class ExportSender {
     const { clock, token } = this.#options;
     const controller = new AbortController();
     // A member responds within the write deadline. The margin allows for network delay.
-    const cancelTimeout = clock.after(limits.writeDeadlineMs + limits.answerMarginMs, () =>
+    const cancelTimeout = clock.after(limits.writeDeadlineMs + limits.grpcDeadlineMarginMs, () =>
       controller.abort(createTimeoutError(signal)),
     );
     // Omit the client's service restrictions, which apply only to reads.

@@ -109,7 +109,7 @@ export class Member {
   #supportsStrictServices = false;
   /** Resolves when the latest probe has finished. */
   #lastProbe = Promise.resolve();
-  readonly #probeBackoff = new Backoff(limits.memberOutMsMin, limits.memberOutMsMax);
+  readonly #probeBackoff = new Backoff(limits.memberBackoffMsMin, limits.memberBackoffMsMax);
   #lastProbeAtMs = -Infinity;
   #isProbing = false;
   #isClosed = false;
@@ -241,7 +241,7 @@ export class Member {
         onResponseStart: (_, status, responseHeaders) => void (statusAndHeaders = { status, headers: responseHeaders }),
         onResponseData: (controller, chunk) => {
           bodyBytes += chunk.length;
-          if (bodyBytes > limits.socketRefusalBytesMax)
+          if (bodyBytes > limits.upgradeRejectionBytesMax)
             controller.abort(new Error('invalid response to the WebSocket handshake'));
           else body.push(chunk);
         },

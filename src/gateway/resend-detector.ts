@@ -20,7 +20,7 @@ export class ResendDetector {
   /** Records the export, and reports whether this tenant has sent it before. `untrack` undoes the recording. */
   record(request: Uint8Array, tenantKey: string): { readonly isResend: boolean; readonly untrack: () => void } {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#rotatedAtMs > limits.repeatedExportMs || this.#currentDigests.size >= limits.recentExportsMax) {
+    if (nowMs - this.#rotatedAtMs > limits.resendWindowMs || this.#currentDigests.size >= limits.recentExportsMax) {
       this.#previousDigests = this.#currentDigests;
       this.#currentDigests = new Set();
       this.#rotatedAtMs = nowMs;

@@ -5,14 +5,14 @@
 import { limits } from '../common/limits.ts';
 
 export class RetryBudget {
-  #tokens: number = limits.secondTriesSaved;
+  #tokens: number = limits.retryBurstMax;
 
   /** Total number of retries granted. */
   retryCount = 0;
 
   /** Each request earns a fraction of a token. */
   recordRequest(): void {
-    this.#tokens = Math.min(limits.secondTriesSaved, this.#tokens + limits.secondTriesPercentMax / 100);
+    this.#tokens = Math.min(limits.retryBurstMax, this.#tokens + limits.retryBudgetPercent / 100);
   }
 
   /** Consumes a token for one retry. Returns false if none is available. */

@@ -31,7 +31,7 @@ export async function runExportJob<Result>(
   request: Uint8Array,
   job: Iterator<void, Result, void>,
 ): Promise<Result> {
-  return request.length < limits.smallBytes ? runSync(job) : executor.run(job);
+  return request.length < limits.smallWriteBytes ? runSync(job) : executor.run(job);
 }
 
 /** A message under construction: its own fields, its children, and the encoded size of both. */

@@ -52,8 +52,8 @@ export class BatchDelayEstimator {
    */
   get timeoutMs(): number {
     const longestMs = Math.max(...this.#roundTripsMs);
-    if (longestMs > limits.returnMsMax) return 0;
-    return Math.min(Math.max(2 * longestMs, limits.returnMsMin), limits.returnMsMax);
+    if (longestMs > limits.batchWaitMsMax) return 0;
+    return Math.min(Math.max(2 * longestMs, limits.batchWaitMsMin), limits.batchWaitMsMax);
   }
 
   /** The remaining time to wait for the outstanding senders, or 0 to proceed immediately. */

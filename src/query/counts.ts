@@ -25,7 +25,7 @@ export function addToCount<Key>(counts: Map<Key, number>, key: Key, count: numbe
 
 /** Returns the maximum number of series or groups in a response with the given number of time steps. */
 export const computeMaxSeries = (stepCount: number): number =>
-  Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsCellsMax / stepCount));
+  Math.min(limits.statisticsSeriesMax, Math.ceil(limits.statisticsPointsMax / stepCount));
 
 export function sumCounts(counts: ArrayLike<number>): number {
   let sum = 0;

@@ -482,7 +482,7 @@ export class LogGroup {
     this.#isShuttingDown = true;
     const { peers, limits } = this.#context;
     const isIsolated = this.replica.status.leader === null && peers.connected.length === 0;
-    await this.localWrites.drainForShutdown(isIsolated ? 0 : limits.drainPatienceMs);
+    await this.localWrites.drainForShutdown(isIsolated ? 0 : limits.shutdownDrainMs);
     await this.leadership.transferIfLeader();
   }
 

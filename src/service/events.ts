@@ -57,7 +57,7 @@ class RecentBlockCache<Value> {
     const weight = Math.max(traceCount, minBlockWeight);
     this.#blocks.set(index, { value, weight });
     this.#totalWeight += weight;
-    while (this.#totalWeight > limits.eventTracesKept) this.#evictOldest();
+    while (this.#totalWeight > limits.eventCacheTracesMax) this.#evictOldest();
     return value;
   }
 

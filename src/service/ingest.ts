@@ -363,7 +363,7 @@ export class IngestBatcher {
    */
   #shouldWaitForClients(): boolean {
     const { remainingWaitMs: waitMs } = this.#delayEstimator;
-    if (waitMs === 0 || this.#builder.isEmpty || this.#builder.rawBytes >= limits.sharedBytesTarget) return false;
+    if (waitMs === 0 || this.#builder.isEmpty || this.#builder.rawBytes >= limits.batchBytesTarget) return false;
     this.#cancelBatchDelay ??= this.#options.clock.after(waitMs, () => {
       this.#cancelBatchDelay = null;
       void this.#processQueue();

@@ -92,7 +92,7 @@ describe('the pods', () => {
 
   test('have a grace period that covers the preStop wait and the shutdown', () => {
     const { terminationGracePeriodSeconds: graceSeconds } = template.spec;
-    const stopMs = limits.drainPatienceMs + limits.shutdownTransferMs + limits.stopPatienceMs;
+    const stopMs = limits.shutdownDrainMs + limits.shutdownTransferMs + limits.stopPatienceMs;
     expect(graceSeconds * 1_000).toBeGreaterThan(getPreStopWaitMs(statefulSet) + stopMs);
   });
 });

@@ -84,7 +84,7 @@ test('without a quorum, keeps using all members, limits retries to the budget, a
   for (const count of getRequestCounts()) expect(count).toBeGreaterThan(200);
   // The retry budget is a percentage of the requests, plus the retries that the gateway has accumulated.
   expect(sum(getRequestCounts())).toBeLessThanOrEqual(
-    (requests * (100 + limits.secondTriesPercentMax)) / 100 + limits.secondTriesSaved,
+    (requests * (100 + limits.retryBudgetPercent)) / 100 + limits.retryBurstMax,
   );
 });
 
@@ -133,7 +133,7 @@ test('marks an unresponsive member as down and moves its pending requests to oth
   for (let n = 0; n < 20; n += 1) await send();
   expect(silent.requestCount).toBe(before);
   Object.assign(silent, { onProbe, onRequest });
-  clock.advance(limits.memberOutMsMin);
+  clock.advance(limits.memberBackoffMsMin);
   await waitForHealthy('n1', 'n2', 'n3');
 });
 
@@ -158,13 +158,13 @@ test('keeps the pending requests of the only member until a second probe fails',
       only.onProbe = onProbe;
       unblock();
     } else {
-      clock.advance(limits.memberOutMsMin);
+      clock.advance(limits.memberBackoffMsMin);
       await eventually('the next probe', async () => only.probeCount > probeCount + 1);
       clock.advance(limits.memberAnswerMs);
     }
     expect(await pending).toEqual(isOnlySlow ? '200 ok' : expect.objectContaining({ code: 'unavailable' }));
     only.onProbe = onProbe;
-    if (!isOnlySlow) clock.advance(limits.memberOutMsMax);
+    if (!isOnlySlow) clock.advance(limits.memberBackoffMsMax);
     await waitForHealthy('n1');
   }
 });
@@ -282,7 +282,7 @@ test('fails a request to a member that is down when the next probe fails', async
   pending.catch(() => undefined);
   await eventually('the request', async () => sum(getRequestCounts()) > before);
   const probeCounts = members.map((member) => member.probeCount);
-  clock.advance(limits.memberOutMsMin);
+  clock.advance(limits.memberBackoffMsMin);
   await eventually('more probes', async () =>
     members.every((member, index) => member.probeCount > (probeCounts[index] ?? 0)),
   );
@@ -292,7 +292,7 @@ test('fails a request to a member that is down when the next probe fails', async
 
 test('rejects an oversized response to a WebSocket upgrade', async () => {
   for (const member of members)
-    member.onRequest = (_request, response) => void response.end(Buffer.alloc(limits.socketRefusalBytesMax + 1));
+    member.onRequest = (_request, response) => void response.end(Buffer.alloc(limits.upgradeRejectionBytesMax + 1));
   const request = { method: 'GET', path: '/api/v1/tail', headers: {}, body: null };
   await expect(cell.openWebSocket(request)).rejects.toMatchObject({ code: 'unavailable' });
 });

@@ -65,7 +65,7 @@ async function batchThree(): Promise<{ bodies: Buffer[]; results: Promise<unknow
   expect(await takeRequests()).toEqual([]);
   first.acknowledge(fullSuccess);
   await firstResult;
-  clock.advance(limits.returnMsMax);
+  clock.advance(limits.batchWaitMsMax);
   return { bodies, results, batch: await takeOneRequest() };
 }
 
@@ -93,7 +93,7 @@ test('holds the next batch briefly, so that the other clients of the previous ba
   const bodies = [createExport(), createExport()];
   void bodies.map(write);
   expect(await takeRequests()).toEqual([]);
-  clock.advance(limits.returnMsMax);
+  clock.advance(limits.batchWaitMsMax);
   expect((await takeOneRequest()).body).toEqual(Buffer.concat(bodies));
 });
 
@@ -103,17 +103,18 @@ test('an unresponsive member delays other exports by at most the batching timeou
   const next = createExport();
   void write(next);
   expect(await takeRequests()).toEqual([]);
-  clock.advance(limits.joinMsMax);
+  clock.advance(limits.exportBatchDelayMsMax);
   expect((await takeOneRequest()).body).toEqual(next);
 });
 
 test('sends a batch when it reaches the target size', async () => {
   void write(createExport());
   await takeOneRequest();
-  for (const body of Array.from({ length: 20 }, () => createExport(limits.smallBytes / 4))) void write(body);
+  for (const body of Array.from({ length: 20 }, () => createExport(limits.smallWriteBytes / 4))) void write(body);
   const batches = await takeRequests();
   expect(batches.length).toBeGreaterThan(1);
-  for (const { body } of batches) expect(body.length).toBeLessThan(limits.joinedBytesTarget + limits.smallBytes);
+  for (const { body } of batches)
+    expect(body.length).toBeLessThan(limits.exportBatchBytesTarget + limits.smallWriteBytes);
 });
 
 const validExport = createExport();
@@ -126,7 +127,7 @@ const scope = bytesField(
   2,
   bytesField(2, Buffer.concat([bytesField(1, Buffer.alloc(16, 1)), bytesField(2, Buffer.alloc(8, 1))])),
 );
-const largeValue = bytesField(2, bytesField(1, 'x'.repeat(limits.smallBytes / 2)));
+const largeValue = bytesField(2, bytesField(1, 'x'.repeat(limits.smallWriteBytes / 2)));
 const resource = bytesField(1, bytesField(1, Buffer.concat([bytesField(1, 'key'), largeValue])));
 const repetitive = bytesField(1, Buffer.concat([resource, ...Array.from({ length: 30 }, () => scope)]));
 test.each([
@@ -136,7 +137,7 @@ test.each([
   ['an export with an unterminated group', Buffer.concat([validExport, Buffer.from([0x7b])])],
   ['an export with a span that a node rejects', exportWithInvalidSpan],
   ['an export without spans', Buffer.from([0x0a, 0])],
-  ['a large export', createExport(limits.smallBytes)],
+  ['a large export', createExport(limits.smallWriteBytes)],
 ])('%s is sent immediately, without batching', async (_, body) => {
   void write(createExport());
   await takeOneRequest();
@@ -160,7 +161,7 @@ test('resends the exports of a partially rejected batch one by one, so each clie
   // Resending costs more than batching saves, so batching is suspended for a while.
   void [createExport(), createExport()].map(write);
   expect(await takeRequests()).toHaveLength(2);
-  clock.advance(limits.apartMs);
+  clock.advance(limits.unbatchedPeriodMs);
   void [createExport(), createExport()].map(write);
   expect(await takeRequests()).toHaveLength(1);
 });

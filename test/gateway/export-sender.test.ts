@@ -82,7 +82,7 @@ test('batches small exports only if their clients present the same token', async
   for (const client of clients) write(createExport(), client);
   const next = [...clients, ...clients].map((client) => ({ client, body: createExport() }));
   for (const { client, body } of next) write(body, client);
-  clock.advance(limits.joinMsMax);
+  clock.advance(limits.exportBatchDelayMsMax);
   expect(requests.splice(0, clients.length)).toHaveLength(clients.length);
   expect(requests.map(({ headers, body }) => [headers['authorization'], body])).toEqual(
     clients.map((client) => [
@@ -115,7 +115,7 @@ test('marks a resent export, because another cell may already have stored it', a
   const write = async (body: Buffer): Promise<boolean | undefined> => {
     // Complete each export before sending the next.
     const writing = sender.write(body, { quota: null }).catch(() => undefined);
-    clock.advance(limits.joinMsMax);
+    clock.advance(limits.exportBatchDelayMsMax);
     await writing;
     return resendFlags.at(-1);
   };
@@ -126,9 +126,9 @@ test('marks a resent export, because another cell may already have stored it', a
   headers = modeHeader;
   expect(await write(rejected)).toBe(false);
   // The record of an export expires.
-  clock.advance(2 * limits.repeatedExportMs + 2);
+  clock.advance(2 * limits.resendWindowMs + 2);
   await write(rejected);
-  clock.advance(limits.repeatedExportMs + 1);
+  clock.advance(limits.resendWindowMs + 1);
   expect(await write(first)).toBe(false);
 });
 
@@ -148,7 +148,7 @@ test('batches small exports only if they are for the same tenant', () => {
   }));
   for (const { tenant, body } of exports)
     void sender.write(body, { quota: null, accessHeaders: { [tenantHeader]: tenant } });
-  clock.advance(limits.joinMsMax);
+  clock.advance(limits.exportBatchDelayMsMax);
   expect(requests).toHaveLength(2 * tenants.length);
   for (const tenant of tenants)
     expect(

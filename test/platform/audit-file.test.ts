@@ -21,7 +21,7 @@ test('reports a full disk, and later records how many lines were lost', async ()
   file.info({ line: 0 });
   await eventually('the error', async () => file.isFailing);
   const text = 'x'.repeat(10_000);
-  const lines = Math.ceil(limits.auditWaitingBytesMax / text.length) + 10;
+  const lines = Math.ceil(limits.auditQueueBytesMax / text.length) + 10;
   for (let line = 1; line < lines; line += 1) file.info({ line, text });
   const { totalDroppedCount } = file;
   expect(totalDroppedCount).toBeGreaterThan(0);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { BatchDelayEstimator } from '../../src/platform/batch-delay-estimator.ts';
 
-const { returnMsMin: minWaitMs, returnMsMax: maxWaitMs } = limits;
+const { batchWaitMsMin: minWaitMs, batchWaitMsMax: maxWaitMs } = limits;
 
 function setUp() {
   const time = { nowMs: 1_000 };

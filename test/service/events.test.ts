@@ -4,10 +4,10 @@ import { limits } from '../../src/common/limits.ts';
 import { startReadyCluster } from './store-cluster.ts';
 
 test('caches the events of only the newest blocks, even if the blocks have few traces', async () => {
-  const { eventTracesKept } = limits;
-  onTestFinished(() => void Object.assign(limits, { eventTracesKept }));
+  const { eventCacheTracesMax } = limits;
+  onTestFinished(() => void Object.assign(limits, { eventCacheTracesMax }));
   // Each block counts as at least 64 traces, so the cache holds two blocks.
-  Object.assign(limits, { eventTracesKept: 128 });
+  Object.assign(limits, { eventCacheTracesMax: 128 });
   const { cluster, leader } = await startReadyCluster(1_000);
   const feed = leader.runningStore.events;
   const afterIndex = feed.appliedIndex;

@@ -27,7 +27,7 @@ test("replicates blocks that arrive during the leader's write in one append", as
   const { cluster, leader, followers } = fixture;
   cluster.appends.length = 0;
   // Each node first batches its own exports for up to 2 ms.
-  await writeToAllNodes(fixture, 1.5 * limits.gatherMsMax);
+  await writeToAllNodes(fixture, 1.5 * limits.groupCommitDelayMsMax);
   // The leader's own block is sent immediately. The two that are forwarded meanwhile are merged into one entry.
   for (const { id } of followers)
     expect(cluster.appends.filter(({ to }) => to === id).map(({ entries }) => entries)).toEqual([1, 1]);
@@ -36,5 +36,7 @@ test("replicates blocks that arrive during the leader's write in one append", as
 
 test('does not delay a block for a slow write on the leader, because the followers can commit it', async () => {
   const baselineMs = await writeToAllNodes(await startReadyCluster(500), 0);
-  expect(await writeToAllNodes(await startReadyCluster(500), 2_000)).toBeLessThan(baselineMs + 2 * limits.gatherMsMax);
+  expect(await writeToAllNodes(await startReadyCluster(500), 2_000)).toBeLessThan(
+    baselineMs + 2 * limits.groupCommitDelayMsMax,
+  );
 });

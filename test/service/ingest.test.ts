@@ -142,7 +142,7 @@ test.each([
     void write();
     await runEventLoop();
     expect(proposals).toHaveLength(2);
-    clock.advance(limits.returnMsMax);
+    clock.advance(limits.batchWaitMsMax);
     await runEventLoop();
     expect(proposals).toHaveLength(3);
     await commitLast();

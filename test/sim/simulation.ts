@@ -173,7 +173,7 @@ const scrubTimeoutMs = 25_000;
 /** Ten times the steps of a normal run. More indicates a livelock. */
 const maxSteps = 1_000_000;
 /** The minimum interval between transfers for disk health, on a clock that runs 10% fast. */
-const minHealthTransferGapMs = 0.9 * limits.reliefEveryMs;
+const minHealthTransferGapMs = 0.9 * limits.diskTransferIntervalMs;
 /**
  * Fraction of seeds that use the TCP transport. The others use the message-level network, which is faster and harsher.
  */

@@ -143,10 +143,10 @@ export class AuditLog {
     const key = JSON.stringify([client, issuer, address, request, status]);
     const loggedRejection = this.#recentRejections.get(key);
     if (loggedRejection !== undefined) loggedRejection.more += 1;
-    else if (this.#recentRejections.size === limits.auditRefusalsMax) this.#overflowCount += 1;
+    else if (this.#recentRejections.size === limits.auditRejectionsMax) this.#overflowCount += 1;
     else {
       if (this.#recentRejections.size === 0)
-        this.#cancelTimer = this.#clock.after(limits.auditRefusalsMs, () => this.flush());
+        this.#cancelTimer = this.#clock.after(limits.auditRejectionWindowMs, () => this.flush());
       this.#recentRejections.set(key, { record, more: 0 });
       this.#logger.info({ audit: 'refused', ...record }, 'request rejected');
     }

@@ -126,7 +126,7 @@ export class ServiceGraph implements LogConsumer {
     if (this.#isClosed) return;
     if (kind === 'erase') this.#enqueue(null);
     if (kind !== 'block' || term !== this.#lastLeaderTerm) return;
-    if (this.#queuedBytes + payload.length > limits.serviceGraphWaitingBytesMax) {
+    if (this.#queuedBytes + payload.length > limits.serviceGraphQueueBytesMax) {
       this.#skippedBlockCount += 1;
       return;
     }

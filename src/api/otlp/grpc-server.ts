@@ -257,7 +257,7 @@ class GrpcCall {
     try {
       const timeoutMs = parseGrpcTimeoutMs(this.#headers['grpc-timeout']);
       if (timeoutMs !== null) {
-        const marginMs = Math.min(fixedLimits.answerMarginMs, timeoutMs / 4);
+        const marginMs = Math.min(fixedLimits.grpcDeadlineMarginMs, timeoutMs / 4);
         cancelDeadline = clock.after(timeoutMs - marginMs, () => this.#respondBeforeDeadline());
       }
       await this.#dispatch();

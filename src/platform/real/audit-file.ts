@@ -64,7 +64,7 @@ export class AuditFile implements Pick<Logger, 'info'> {
 
   /** Appends a record. Audit records consist only of fields, without a message. */
   info(fields: object): void {
-    if (this.#bufferedBytes >= limits.auditWaitingBytesMax) {
+    if (this.#bufferedBytes >= limits.auditQueueBytesMax) {
       this.#unreportedDropCount += 1;
       this.totalDroppedCount += 1;
       return;

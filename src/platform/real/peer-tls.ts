@@ -64,7 +64,7 @@ export class PeerTls {
     return (socket) => {
       // As in the transport, evict the oldest pending handshake, so that idle connections cannot lock out a node.
       const [oldest] = handshakingSockets;
-      if (oldest !== undefined && handshakingSockets.size >= limits.strangersMax) {
+      if (oldest !== undefined && handshakingSockets.size >= limits.pendingHandshakesMax) {
         handshakingSockets.delete(oldest);
         oldest.destroy();
       }

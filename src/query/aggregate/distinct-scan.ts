@@ -15,7 +15,7 @@ interface SpanSink {
 export class DistinctScan {
   readonly #scan: SpanScan;
   readonly #aggregator: SpanSink;
-  readonly #deduplicator = new SpanDeduplicator(limits.countedSpansToldApart);
+  readonly #deduplicator = new SpanDeduplicator(limits.deduplicatedSpansMax);
 
   constructor(scan: SpanScan, aggregator: SpanSink) {
     this.#scan = scan;

@@ -161,7 +161,7 @@ export class ModelCallCounter {
     const previousSpan = this.#spansByResponseId.get(responseId);
     if (previousSpan !== undefined && previousSpan.name !== name && overlapsInTime(previousSpan, { startNs, endNs }))
       return true;
-    if (this.#spansByResponseId.size < limits.countedSpansToldApart)
+    if (this.#spansByResponseId.size < limits.deduplicatedSpansMax)
       this.#spansByResponseId.set(responseId, { name, startNs, endNs });
     return false;
   }
@@ -173,7 +173,7 @@ async function countToolCalls(
 ): Promise<AgentUsage> {
   const { time } = steps;
   const accumulator = new UsageAccumulator(steps.count);
-  const deduplicator = new SpanDeduplicator(limits.countedSpansToldApart);
+  const deduplicator = new SpanDeduplicator(limits.deduplicatedSpansMax);
   const addSpan: SpanVisitor = (scope, bytes, fields) => {
     if (!deduplicator.isNew(scope, bytes, fields)) return;
     const span = toCallSpan(decodeShortFields({ scope, bytes, start: fields.start, end: fields.end }), null);

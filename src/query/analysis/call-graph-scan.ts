@@ -51,7 +51,7 @@ export class CallGraphScanner {
     const windows = await view.rollupWindows({ fromNs: time.fromNs - marginNs, toNs: time.toNs + marginNs });
     if (
       this.#runningCount >= limits.searchesAtOnce ||
-      estimateBatchScanBytes(windows, packSpeedup) > limits.joinedBytesMax
+      estimateBatchScanBytes(windows, packSpeedup) > limits.exactMapBytesMax
     )
       return null;
     this.#runningCount += 1;

@@ -47,11 +47,11 @@ const maxLightLoad = 10;
 /** A token bucket of CPU time. */
 class TimeBucket {
   /** The balance at the last charge. Queries must wait while it is negative. */
-  creditMs: number = limits.searchFreeMs;
+  creditMs: number = limits.searchBurstMs;
   #lastRefillMs = 0;
 
   getCreditMs(nowMs: number): number {
-    return Math.min(limits.searchFreeMs, this.creditMs + (nowMs - this.#lastRefillMs) * busyTimeFraction);
+    return Math.min(limits.searchBurstMs, this.creditMs + (nowMs - this.#lastRefillMs) * busyTimeFraction);
   }
 
   charge(runTimeMs: number, nowMs: number): void {

@@ -240,7 +240,7 @@ class ValueCounter {
     const key = toValueKey(value);
     let counter = values.get(key);
     if (counter !== undefined) return counter;
-    if (this.#distinctValueCount >= limits.statisticsCellsMax / this.#grid.count) {
+    if (this.#distinctValueCount >= limits.statisticsPointsMax / this.#grid.count) {
       this.hasMore = true;
       return undefined;
     }

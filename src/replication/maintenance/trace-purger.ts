@@ -96,7 +96,7 @@ export class TracePurger {
   #isStopped = false;
   /** The last error that was logged. */
   #lastLoggedError: string | null = null;
-  readonly #backoff = new Backoff(limits.cleaningEveryMs, limits.summaryRetryMs);
+  readonly #backoff = new Backoff(limits.purgePollMs, limits.summaryRetryMs);
 
   constructor(options: TracePurgerOptions) {
     this.#options = options;
@@ -233,7 +233,7 @@ export class TracePurger {
         for (const block of rewrittenBlocks)
           if (block >= first && block <= last) failedBlocks.set(block, toError(error));
       });
-      await this.#sleeper.sleep(limits.summaryRestMs);
+      await this.#sleeper.sleep(limits.summaryPauseMs);
     }
   }
 

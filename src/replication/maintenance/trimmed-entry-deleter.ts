@@ -62,7 +62,7 @@ export class TrimmedEntryDeleter {
       this.#hasPendingWork = true;
       if (this.#isStopped || isLowOnSpace()) continue;
       const elapsedMs = Math.max(1, clock.monotonicMs() - startMs);
-      await this.#sleeper.sleep(Math.min(maxDelayMs, limits.trimRestRatio * elapsedMs));
+      await this.#sleeper.sleep(Math.min(maxDelayMs, limits.trimPauseRatio * elapsedMs));
     }
   }
 

@@ -92,7 +92,7 @@ export class LeaderHealthMonitor {
     if (this.#problem?.reason !== decision.reason || this.#problem.term !== leaderTerm)
       this.#problem = { reason: decision.reason, sinceMs: nowMs, term: leaderTerm };
     const durationMs = nowMs - this.#problem.sinceMs;
-    if (durationMs < (decision.reason === 'low space' ? limits.reliefLowSpaceMs : limits.reliefSlowDiskMs)) return;
+    if (durationMs < (decision.reason === 'low space' ? limits.lowSpaceTransferMs : limits.slowDiskTransferMs)) return;
     if (this.#isTransferring || nowMs < this.#nextAttemptMs || this.#hasRecentTransfer(nowMs)) return;
     // With few writes, the median stays high for ten seconds after a brief slowdown, so the latest write must confirm
     // it.
@@ -103,7 +103,7 @@ export class LeaderHealthMonitor {
   /** Whether any leader of this cluster has transferred leadership because of its disk within the last minute. */
   #hasRecentTransfer(nowMs: number): boolean {
     const lastTransferMs = this.#options.leadership.lastHealthTransferMs;
-    return lastTransferMs !== null && nowMs - lastTransferMs < limits.reliefEveryMs;
+    return lastTransferMs !== null && nowMs - lastTransferMs < limits.diskTransferIntervalMs;
   }
 
   async #transfer({ to: target, reason }: HealthTransfer): Promise<void> {
@@ -122,6 +122,6 @@ export class LeaderHealthMonitor {
     }
     this.#isTransferring = false;
     this.#problem = null;
-    this.#nextAttemptMs = clock.monotonicMs() + limits.reliefRetryMs;
+    this.#nextAttemptMs = clock.monotonicMs() + limits.transferRetryMs;
   }
 }

@@ -123,14 +123,14 @@ export class Inbox {
    */
   get #batchDelayMs(): number {
     if (this.#shouldGrowBatch && this.#uncommittedBatch !== null)
-      return Math.max(limits.gatherMsMax, this.#delayEstimator.timeoutMs);
-    if (this.#options.isWriting()) return limits.gatherMsMax;
+      return Math.max(limits.groupCommitDelayMsMax, this.#delayEstimator.timeoutMs);
+    if (this.#options.isWriting()) return limits.groupCommitDelayMsMax;
     return this.#shouldGrowBatch ? this.#delayEstimator.remainingWaitMs : 0;
   }
 
   /** Whether the batch is small enough to wait for more blocks. The limit is higher if more are expected soon. */
   get #shouldGrowBatch(): boolean {
-    const maxBytes = this.#delayEstimator.timeoutMs > 0 ? limits.sharedBytesTarget : limits.smallBytes;
+    const maxBytes = this.#delayEstimator.timeoutMs > 0 ? limits.batchBytesTarget : limits.smallWriteBytes;
     return this.#batchBytes < maxBytes;
   }
 

@@ -216,7 +216,7 @@ export class TcpTransport implements Transport {
     // A real node identifies itself immediately, so evicting the oldest unidentified connection keeps a connection
     // flood from locking out real nodes.
     const [oldest] = this.#unidentifiedConnections;
-    if (this.#unidentifiedConnections.size >= limits.strangersMax) oldest?.close('too many pending handshakes');
+    if (this.#unidentifiedConnections.size >= limits.pendingHandshakesMax) oldest?.close('too many pending handshakes');
     let peer: InboundPeer | null = null;
     const connection = new Connection(pipe, this.#options.clock, {
       onSignal: (signal) => {

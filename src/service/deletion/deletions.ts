@@ -309,7 +309,7 @@ function* splitIntoParts(
   { tenant, traceIds, spans, ticket, by }: DeletionCommand,
   atMs: number,
 ): Generator<UnlinkedRecord, void, void> {
-  const maxPartBytes = limits.erasedTracesMax * traceIdBytes;
+  const maxPartBytes = limits.tombstoneTracesMax * traceIdBytes;
   for (let offset = 0; offset < traceIds.length; offset += maxPartBytes) {
     const isLast = offset + maxPartBytes >= traceIds.length;
     const sortedIds = sortTraceIds(traceIds.subarray(offset, offset + maxPartBytes));

@@ -89,7 +89,7 @@ export class IndexGarbageCollector {
     for (let startKey = firstKey; !job.isStopped;) {
       const [key] = await store.keys({ gte: startKey, lt: windowKey(firstWindow), limit: 1 });
       if (key === undefined) return;
-      const endKey = windowKey(Math.min(firstWindow, parseWindowNumber(key) + limits.indexCleanWindows));
+      const endKey = windowKey(Math.min(firstWindow, parseWindowNumber(key) + limits.indexGcWindowsMax));
       await this.#deleteRange(job, key, endKey);
       if (!job.isStopped) await store.compact({ gte: key, lt: endKey });
       startKey = endKey;
@@ -98,7 +98,7 @@ export class IndexGarbageCollector {
 
   async #deleteRange(job: GcJob, rangeStart: Uint8Array, endKey: Uint8Array): Promise<void> {
     for (let startKey = rangeStart; !job.isStopped;) {
-      const keys = await job.store.keys({ gte: startKey, lt: endKey, limit: limits.indexCleanKeys });
+      const keys = await job.store.keys({ gte: startKey, lt: endKey, limit: limits.indexGcKeysMax });
       const lastKey = keys.at(-1);
       if (lastKey === undefined) return;
       await job.store.batch(

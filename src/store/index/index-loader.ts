@@ -64,7 +64,7 @@ export async function loadExports(
   windows: readonly StoredWindow[],
   recentExports: RecentExportTracker,
 ): Promise<void> {
-  const sinceMs = (windows.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;
+  const sinceMs = (windows.at(-1)?.stats.timeMs ?? 0) - limits.resendWindowMs;
   for (const { number: windowNumber, stats } of windows) {
     if (stats.timeMs < sinceMs) continue;
     const key = exportsKey(windowNumber);

@@ -69,7 +69,7 @@ export class RecentExportTracker {
     for (const { fingerprint, spanCount, isContinuation, isSecondTry } of decodeExports(exportList)) {
       if (
         this.#currentGeneration.fingerprints.size >= limits.recentExportsMax ||
-        timeMs - this.#currentGeneration.firstMs > limits.repeatedExportMs
+        timeMs - this.#currentGeneration.firstMs > limits.resendWindowMs
       ) {
         this.#previousGeneration = this.#currentGeneration;
         this.#currentGeneration = new ExportGeneration(timeMs);
@@ -99,7 +99,7 @@ export class RecentExportTracker {
       const row = fingerprints.find(fingerprint);
       if (row === notFound) continue;
       const isRecent =
-        timeMs - (timesMs[row] as number) <= limits.repeatedExportMs &&
+        timeMs - (timesMs[row] as number) <= limits.resendWindowMs &&
         this.#nextSequence - (sequence[row] as number) <= limits.recentExportsMax;
       return isRecent
         ? { block: block[row] as number, original: original[row] as number, spans: spans[row] as number }

@@ -99,7 +99,7 @@ export class SummaryBackfill {
     if (entry === undefined) return;
     const { rollups } = await loadBlockAggregates(entry, this.#summarizer, platform);
     index.updater.addRollups(block, rollups);
-    await this.#sleeper.sleep(limits.summaryRestMs);
+    await this.#sleeper.sleep(limits.summaryPauseMs);
   }
 
   async #summarizeWindow(window: WindowInfo): Promise<void> {
@@ -114,7 +114,7 @@ export class SummaryBackfill {
       const aggregates = await loadBlockAggregates(entry, this.#summarizer, platform);
       summary.add(entryIndex, aggregates.summary);
       accumulator.add(aggregates.rollups);
-      await this.#sleeper.sleep(limits.summaryRestMs);
+      await this.#sleeper.sleep(limits.summaryPauseMs);
     }
     await index.updater.addSummary(window, summary, accumulator.snapshot()());
   }

@@ -44,7 +44,7 @@ export class SummaryReader {
       },
     });
     this.#rollups = new WindowCache({
-      maxBytes: limits.windowRowsBytesMax,
+      maxBytes: limits.rollupCacheBytesMax,
       read: async (number, limiter) =>
         WindowRollups.decode(
           await limiter(() => this.#readRecord(rollupsKey(number), `rollup record of index window ${number}`)),
@@ -52,7 +52,7 @@ export class SummaryReader {
         ),
     });
     this.#hourlyRollups = new WindowCache({
-      maxBytes: limits.hourSumsBytesMax,
+      maxBytes: limits.hourlyRollupCacheBytesMax,
       read: async (number, limiter) => {
         const location = `hourly rollup ending at index window ${number}`;
         return WindowRollups.decode(await limiter(() => this.#readRecord(hourlyRollupsKey(number), location)), codec);

@@ -442,8 +442,8 @@ export class TraceIndex {
    * leaves behind are garbage-collected with their window.
    */
   #createOldExportDeletions(newWindows: readonly StoredWindow[]): KeyValueOperation[] {
-    const previousSinceMs = (this.#windows.stored.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;
-    const sinceMs = (newWindows.at(-1)?.stats.timeMs ?? 0) - limits.repeatedExportMs;
+    const previousSinceMs = (this.#windows.stored.at(-1)?.stats.timeMs ?? 0) - limits.resendWindowMs;
+    const sinceMs = (newWindows.at(-1)?.stats.timeMs ?? 0) - limits.resendWindowMs;
     return this.#windows.stored
       .filter(({ stats }) => stats.timeMs >= previousSinceMs && stats.timeMs < sinceMs)
       .map(({ number }) => ({ type: 'del', key: exportsKey(number) }));

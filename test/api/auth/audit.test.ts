@@ -266,10 +266,10 @@ test('aggregates a flood of rejections into a bounded number of lines with count
     ).toThrow('no');
   for (let client = 0; client < 1_000; client += 1)
     for (let attempt = 0; attempt < 3; attempt += 1) rejectRequest(`10.0.0.${client}`);
-  expect(lines).toHaveLength(limits.auditRefusalsMax);
+  expect(lines).toHaveLength(limits.auditRejectionsMax);
   endMinute();
   // In a summary line, `more` counts the rejections that did not get a line of their own.
-  const summaries = lines.slice(limits.auditRefusalsMax);
+  const summaries = lines.slice(limits.auditRejectionsMax);
   expect(summaries[0]).toEqual({
     audit: 'refused',
     client: 'ada',
@@ -278,7 +278,7 @@ test('aggregates a flood of rejections into a bounded number of lines with count
     status: 403,
     more: 2,
   });
-  expect(summaries).toHaveLength(limits.auditRefusalsMax + 1);
+  expect(summaries).toHaveLength(limits.auditRejectionsMax + 1);
   expect(lines.length + summaries.reduce((sum, { more }) => sum + Number(more), 0) - summaries.length).toBe(3_000);
   rejectRequest('10.0.0.1');
   expect(lines.at(-1)).not.toHaveProperty('more');

@@ -211,8 +211,8 @@ function expectSentCalls(
   expect(sample).toEqual({ spans: spanCount, of: spanCount });
 }
 
-const { joinedBytesMax } = limits;
-afterEach(() => void Object.assign(limits, { joinedBytesMax }));
+const { exactMapBytesMax } = limits;
+afterEach(() => void Object.assign(limits, { exactMapBytesMax }));
 
 test.each([
   { title: 'all spans', time: allTime, services: null },
@@ -249,7 +249,7 @@ test('omits deleted traces, whose packs are read as entries', async () => {
 });
 
 test('accepts packed data of a size that would exceed the scan limit if it were unpacked', async () => {
-  Object.assign(limits, { joinedBytesMax: totalBytes / 4 });
+  Object.assign(limits, { exactMapBytesMax: totalBytes / 4 });
   expect(await scan(createTestView(unpacked))).toBeNull();
   expect(await scan(createTestView(packed))).not.toBeNull();
 });

@@ -272,7 +272,7 @@ test('does not report a deletion loaded from disk as purged until the index has 
 
   index.applied = asIndex(11);
   unpurgedBlocks.add(first.index);
-  await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.cleaningEveryMs));
+  await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.purgePollMs));
   purger.poll();
   await machine.wait(purger.idle());
   expect(purger.state.cleanTo).toBe(11);
@@ -283,7 +283,7 @@ test('does not report a purge until the local log has been opened and trimmed', 
   const machine = new SimulatedMachine(1);
   const { purger, addTombstone, localLog } = createPurger(machine, new Map(), {});
   const poll = async (): Promise<LogIndex> => {
-    await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.cleaningEveryMs));
+    await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.purgePollMs));
     purger.poll();
     await machine.wait(purger.idle());
     return purger.state.cleanTo;
@@ -392,7 +392,7 @@ test('if a block expires between two batches, the purge stays incomplete until t
   expect(purger.state.cleanTo).toBe(0);
 
   log.deletedTo = 2;
-  await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.cleaningEveryMs));
+  await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.purgePollMs));
   purger.poll();
   await machine.wait(purger.idle());
   expect(purger.state.cleanTo).toBe(12);
@@ -411,7 +411,7 @@ test('if a block expires during a purge, the purge stays incomplete until the bl
   );
   addTombstone(1);
   const pollOnce = async (): Promise<number> => {
-    await machine.wait(new Promise<void>((resolve) => machine.scheduler.after(limits.cleaningEveryMs, resolve)));
+    await machine.wait(new Promise<void>((resolve) => machine.scheduler.after(limits.purgePollMs, resolve)));
     purger.poll();
     await machine.wait(purger.idle());
     return purger.state.cleanTo;

@@ -227,8 +227,10 @@ test('with --peer-san, all nodes can share one certificate', async () => {
 
 test('evicts the oldest idle connection, so that idle clients cannot lock out a node', async () => {
   const { address } = await start('n1', await authority.issueNodeCertificate('n1'));
-  // `strangersMax` limits the connections that have not completed the handshake.
-  const idleSockets = Array.from({ length: limits.strangersMax + 1 }, () => connect(address.port, address.host));
+  // `pendingHandshakesMax` limits the connections that have not completed the handshake.
+  const idleSockets = Array.from({ length: limits.pendingHandshakesMax + 1 }, () =>
+    connect(address.port, address.host),
+  );
   const [oldest, newest] = [idleSockets[0], idleSockets.at(-1)] as [Socket, Socket];
   await once(oldest, 'close');
   expect(newest.closed).toBe(false);

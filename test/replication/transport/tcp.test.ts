@@ -278,8 +278,8 @@ describe('malformed input', () => {
       const dialer = subject.pipes.createInterface('n9', subject.processes.get(n1) ?? throwNoProcess());
       const pipes: Pipe[] = [];
       const closed: number[] = [];
-      // `strangersMax` limits the connections that have not completed the handshake.
-      for (let n = 0; n < limits.strangersMax + 10; n++) {
+      // `pendingHandshakesMax` limits the connections that have not completed the handshake.
+      for (let n = 0; n < limits.pendingHandshakesMax + 10; n++) {
         const pipe = await dialer.connect({ host: 'n1', port: 4319 }, { timeoutMs: 1000 });
         pipe.onClose = () => closed.push(n);
         pipes.push(pipe);

@@ -53,7 +53,7 @@ test('accepts a deletion on any node, and lists it on all nodes', async () => {
 
 test('applies concurrent deletions from all nodes, including one that needs two entries', async () => {
   const cluster = await startCluster();
-  const largeCommand = createCommand(...Array.from({ length: limits.erasedTracesMax + 1 }, (_, trace) => trace));
+  const largeCommand = createCommand(...Array.from({ length: limits.tombstoneTracesMax + 1 }, (_, trace) => trace));
   const commands = [largeCommand, createCommand(1), createCommand(2)];
   const deleted = cluster.nodes.map(({ runningStore }, index) =>
     runningStore.deletions.deleteTraces(commands[index] ?? largeCommand),
@@ -62,7 +62,7 @@ test('applies concurrent deletions from all nodes, including one that needs two 
   await cluster.runFor(500);
   for (const { runningStore } of cluster.nodes) {
     const traces = new Map(runningStore.deletions.completedDeletions.map((record) => [record.deletion, record.traces]));
-    expect(numbers.map((number) => traces.get(number))).toEqual([limits.erasedTracesMax + 1, 1, 1]);
+    expect(numbers.map((number) => traces.get(number))).toEqual([limits.tombstoneTracesMax + 1, 1, 1]);
     expect(traces.size).toBe(3);
   }
 });
