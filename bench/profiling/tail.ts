@@ -49,7 +49,7 @@ const recorderFlushWaitMs = 1_500;
 interface Episode {
   readonly startMs: number;
   endMs: number;
-  lastDueMs: number;
+  lastScheduledMs: number;
   ackCount: number;
   longestMs: number;
 }
@@ -122,12 +122,12 @@ function groupIntoEpisodes(acks: readonly Ack[]): Episode[] {
     const latencyMs = atMs - dueMs;
     if (latencyMs <= slowThresholdMs) continue;
     let episode = episodes.at(-1);
-    if (episode === undefined || dueMs - episode.lastDueMs > maxEpisodeGapMs) {
-      episode = { startMs: dueMs, endMs: atMs, lastDueMs: dueMs, ackCount: 0, longestMs: 0 };
+    if (episode === undefined || dueMs - episode.lastScheduledMs > maxEpisodeGapMs) {
+      episode = { startMs: dueMs, endMs: atMs, lastScheduledMs: dueMs, ackCount: 0, longestMs: 0 };
       episodes.push(episode);
     }
     episode.endMs = Math.max(episode.endMs, atMs);
-    episode.lastDueMs = dueMs;
+    episode.lastScheduledMs = dueMs;
     episode.ackCount += 1;
     episode.longestMs = Math.max(episode.longestMs, latencyMs);
   }

@@ -42,7 +42,9 @@ export function defineCommand<Table extends Settings>(definition: CommandDefinit
     builder: (parser) => {
       for (const subcommand of subcommands) parser.command(subcommand);
       for (const [name, describe] of Object.entries(args)) parser.positional(name, { type: 'string', describe });
-      for (const [line, remark] of Object.entries(examples)) parser.example(line, remark);
+      // In two columns, a long command would wrap around its description and could not be copied.
+      for (const [line, remark] of Object.entries(examples))
+        parser.example(remark === '' ? line : `# ${remark}\n${line}`, '');
       return parser.options(toYargsOptions(settings)).epilogue(epilogue);
     },
     handler: (argv) => {

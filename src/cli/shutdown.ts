@@ -34,8 +34,8 @@ export function waitForSignal(onForcedExit: () => void, onHangup?: () => void): 
  */
 export function waitForStopSignal(name: string, log: Logger, reload: (() => void) | null): Promise<NodeJS.Signals> {
   const shouldIgnoreHangup = process.env['IGNORE_SIGHUP'] !== undefined;
-  const hasTerminal = !shouldIgnoreHangup && [0, 1, 2].some((fd) => isatty(fd));
-  const onHangup = reload !== null && !hasTerminal ? reload : shouldIgnoreHangup ? () => undefined : undefined;
+  const isHangupFromTerminal = !shouldIgnoreHangup && [0, 1, 2].some((fd) => isatty(fd));
+  const onHangup = reload !== null && !isHangupFromTerminal ? reload : shouldIgnoreHangup ? () => undefined : undefined;
   return waitForSignal(
     () => log.warn(`${name} stopped immediately after a second signal, aborting in-flight requests`),
     onHangup,

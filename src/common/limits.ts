@@ -109,7 +109,7 @@ export const limits = {
    * that is still empty uses `searchStreamMs` instead.
    */
   searchWorkMs: 400,
-  /** Time budget for a search that has no results yet, streams NDJSON, or comes from Grafana. */
+  /** Longer time budget for a search that has no results yet, streams NDJSON, or comes from Grafana. */
   searchStreamMs: 4_000,
   /**
    * Time budget for one page of a search that includes the archive, after which the page is returned with a link to the

@@ -13,7 +13,7 @@ export const archiveChangeSettings = defineSettings({
 /** Settings of `quorate archive take-over`. */
 export const takeOverSettings = defineSettings({
   'accept-loss': createBooleanSetting(
-    'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive. Also purges the traces that this cluster has deleted, even if the previous cluster has a legal hold on them.',
+    'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive. This flag also overrides the legal holds of the previous cluster: traces that this cluster has deleted are purged even if they were held.',
   ),
   'in-place': createBooleanSetting(
     'If the previous cluster ran Quorate 0.6.0 or older, adopts its files in place instead of copying them to new names. Use this flag only if that cluster will never run again, because it could still delete the files.',

@@ -47,7 +47,8 @@ export const exportSettings = defineSettings({
   url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
   tenant: {
     ...tenantSettings.tenant,
-    description: 'Sends only the spans of these tenants, as in "prod|staging". Spans always keep their tenant.',
+    description:
+      'Sends only the spans of these tenants, as in "prod|staging". Each span is sent to its original tenant.',
     default: '<all>',
   },
 });
@@ -106,7 +107,9 @@ export const recoverSettings = defineSettings({
   'accept-loss': createBooleanSetting(
     'Recovers from the node specified by --keep even if another node has more data. The additional data is lost.',
   ),
-  yes: createBooleanSetting('Modifies the data directory. Without --yes, the command is a dry run.'),
+  yes: createBooleanSetting(
+    'Performs the recovery, which modifies the data directory. Without --yes, the command is a dry run.',
+  ),
 });
 
 /** Settings of `quorate backup`. */

@@ -83,7 +83,7 @@ export const gatewaySettings = {
     default: '<required, unless --cells is given>',
   },
   cells: createFileSetting(
-    'JSON file that lists several clusters (cells), each with its name, state and node URLs. Use it instead of --members. Changes are reloaded automatically. See cells.md.',
+    'JSON file that lists several clusters (cells), each with its name, state and node URLs. Use it instead of --members. The file is reloaded when it changes. See cells.md.',
   ),
   'metrics-to': createSignalUrlSetting(
     'metrics',

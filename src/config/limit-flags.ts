@@ -87,7 +87,7 @@ export const limitSettings = {
   'shared-ratio-max': createCountLimitSetting(
     'sharedRatioMax',
     { min: 1, max: 10_000 },
-    'Maximum total size of the resources and scopes in a request, as a multiple of the request size. A resource is stored and counted once per scope.',
+    'Maximum total size of the resources and scopes in a request, as a multiple of the request size. A resource is stored with each of its scopes, and every copy counts toward this limit.',
   ),
   'spans-per-request-max': createCountLimitSetting(
     'spansPerRequestMax',

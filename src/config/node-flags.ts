@@ -93,7 +93,8 @@ const addressSettings = {
     description:
       'Listen address for traffic from other nodes. If you specify a hostname, the node listens on all interfaces. Required with --join, where it is also the address that the other nodes connect to.',
     parse: parseAddress,
-    default: "<this node's port in --cluster, bound to all interfaces unless its address there is a loopback address>",
+    default:
+      "<this node's port in --cluster, on all interfaces, or on loopback if --cluster lists a loopback address for this node>",
   },
   advertise: {
     placeholder: 'HOST',
@@ -123,7 +124,7 @@ const clientSettings = {
 
 export const authSettings = {
   auth: createFileSetting(
-    'JSON file that defines client tokens and roles. Changes are reloaded automatically. Without this file, every client has full access. See security.md.',
+    'JSON file that defines client tokens and roles. The file is reloaded when it changes. Without it, every client has full access. See security.md.',
   ),
   'tenant-header': createBooleanSetting(
     'Lets every client select any tenant with the X-Scope-OrgID header. Use it behind a proxy that authenticates clients and sets the header. Cannot be combined with --auth. See tenants.md.',
@@ -225,7 +226,7 @@ const storageSettings = {
   'archive-keep': {
     placeholder: 'SERVICE=AGE,...',
     description:
-      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, but spans that arrive more than a minute apart can expire separately. A change can take two archive periods to apply, and never affects existing files.',
+      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, but spans that arrive more than a minute apart can expire separately. New rules can take two --archive-every intervals to apply, and never affect existing files.',
     parse: parseRetentionRules,
     default: '<forever>',
   },
@@ -242,7 +243,7 @@ const storageSettings = {
   'free-space-min': {
     placeholder: 'PERCENT|BYTES',
     description:
-      'Minimum free disk space, for example 5% or 2GiB. The node rejects exports when free space falls below this threshold. The threshold is never lower than 64MiB or an eighth of the disk, whichever is smaller.',
+      'Minimum free disk space, for example 5% or 2GiB. The node rejects exports when free space falls below this threshold. The lowest possible threshold is 64MiB, or an eighth of a disk smaller than 512MiB.',
     parse: parseFreeSpace,
     default: '<5%, but at most 2GiB>',
   },
@@ -252,7 +253,7 @@ export const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
-      'Records up to ten spans per second about the lookups, searches, slow exports and cluster changes on this node. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
+      'Traces the lookups, searches, slow exports and cluster changes on this node, at up to ten spans per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
     parse: (text) => {
       const url = text === 'self' ? text : parseUrl(text);
       return url instanceof InvalidValue

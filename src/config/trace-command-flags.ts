@@ -33,7 +33,7 @@ export const traceGetSettings = defineSettings({
 export const searchSettings = defineSettings({
   limit: {
     placeholder: 'NUMBER',
-    description: 'Maximum number of traces to show, or of groups with --by.',
+    description: 'Maximum number of traces (or groups, with --by) to show.',
     parse: (text) => parseCount(text, { min: 1, max: 1_000_000 }),
     default: '20',
   },
@@ -58,13 +58,13 @@ export const searchSettings = defineSettings({
     placeholder: 'TIME',
     description: 'Start of the time range: an age such as 1h, or a timestamp such as "2026-12-21 13:52".',
     parse: parseTime,
-    default: '<the oldest trace>',
+    default: '<no lower bound>',
   },
   to: {
     placeholder: 'TIME',
     description: 'End of the time range, in the same format as --from.',
     parse: parseTime,
-    default: '<the newest trace>',
+    default: '<no upper bound>',
   },
   json: createBooleanSetting('Prints each trace as a JSON object on its own line.'),
   ...connectionSettings,

@@ -7,7 +7,7 @@
  * - Corruption can remove a synced batch or change a value without any error from open, get or scan.
  * - A corrupt table can resurrect an older value or a deleted key, garble or misplace a value, and make gets and scans
  *   disagree.
- * - A scan that stops at its limit silently omits what it could not read.
+ * - A scan that stops at its limit may skip unreadable keys without an error.
  *
  * LevelDB verifies the records in its write-ahead log, but not its tables. A corrupt table can trigger an assertion
  * that aborts the process, which callers cannot catch. Callers must sync what they acknowledge and verify what they

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import { journalKey } from '../../src/store/log/log-keys.ts';
-import { toByteKey } from '../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../sim/platform/sorted-byte-map.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
 

@@ -17,7 +17,7 @@ export interface MemoryFiles {
 export function createMemoryStore(files: MemoryFiles): SweepStore {
   return {
     async *list(prefix) {
-      // Listing `logs/` adds no delay of its own, which would change the schedules of recorded simulator seeds.
+      // Listing `logs/` is not delayed, because an extra delay would change the schedules of recorded simulator seeds.
       if (prefix !== 'logs/') await files.delay();
       const keys = [...files.names()].flatMap((name) => [toParquetKey(name), toFilterKey(name)]);
       for (const key of keys) if (key.startsWith(prefix)) yield { key };

@@ -18,7 +18,7 @@ import { TestNode } from '../api/test-node.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { createAppEnvironment } from './agents/agent-apps.ts';
 import { type ContentKind, markedApps, markerPrefix, markers } from './agents/marked-apps.ts';
-import { MarkedModel } from './agents/marked-model.ts';
+import { CanaryModel } from './agents/canary-model.ts';
 import { modelName } from './agents/mock-model.ts';
 
 const run = promisify(execFile);
@@ -53,7 +53,7 @@ test.for(markedApps)('redacts $sdk', async ({ sdk, prepare, env, unsentContent =
   const [program, ...args] = command;
   const home = mkdtempSync(join(tmpdir(), 'quorate-agents-'));
   onTestFinished(() => rmSync(home, { recursive: true, force: true }));
-  const model = await MarkedModel.start();
+  const model = await CanaryModel.start();
   onTestFinished(() => model.stop());
   const plain = await TestNode.start({}, join(home, 'plain'));
   const redacting = await TestNode.start({ redaction }, join(home, 'redacting'));

@@ -37,7 +37,7 @@ interface Fixture {
   readonly client: RecordingClient;
 }
 
-/** Operations are separated by semicolons and written as `call-return kind outcome spans...`. */
+/** Operations are separated by semicolons and written as `START-END KIND OUTCOME SPAN...`. */
 const examples: readonly (readonly [name: string, verdict: Verdict, history: string])[] = [
   [
     'reads return acknowledged spans in any order',

@@ -12,7 +12,7 @@ import { hasMultipleTenants } from './configurations.ts';
 import { check, type Context, formatResponse, waitUntil } from './context.ts';
 import { type Cell, isRunning } from './deployment.ts';
 import type { ModelSpan } from './model.ts';
-import { formatTrace, getTenant, isRedacted, listSecrets, recordKey, toItemId } from './workload.ts';
+import { formatTrace, getTenant, isRedacted, listSecrets, logRecordOnlyAttribute, toItemId } from './workload.ts';
 
 interface OtlpSpan {
   readonly spanId: string;
@@ -164,9 +164,12 @@ async function compareSearchFor(
   const search = `a search ${findsRecords ? 'for records ' : ''}${includesArchive ? 'of the archive' : 'of the log'} in ${tenant} at ${deployment.url}`;
   for (let after: string | null = ''; after !== null;) {
     const query = `limit=1000${includesArchive ? '&archive=true' : ''}${after && `&after=${encodeURIComponent(after)}`}`;
-    const response = await deployment.request(`/api/v1/traces?${query}${findsRecords ? `&q=${recordKey}%3D*` : ''}`, {
-      tenant,
-    });
+    const response = await deployment.request(
+      `/api/v1/traces?${query}${findsRecords ? `&q=${logRecordOnlyAttribute}%3D*` : ''}`,
+      {
+        tenant,
+      },
+    );
     if (response.status !== 200) return `${search} fails with ${formatResponse(response)}`;
     const page = JSON.parse(response.text) as { traces: { traceId: string }[]; next: string | null };
     for (const { traceId } of page.traces) returned.add(toTraceKey({ tenant, traceId }));

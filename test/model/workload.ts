@@ -26,7 +26,7 @@ export const toItemId = (item: Pick<Span, 'trace' | 'spanId'> & { readonly isRec
   `${item.isRecord === true ? 'record of ' : ''}${item.spanId} in ${getTenant(item)}`;
 
 /** Every record has this attribute, and no span does. No redaction rule removes it. */
-export const recordKey = 'error.type';
+export const logRecordOnlyAttribute = 'error.type';
 
 const services = ['payment', 'cart', 'search'];
 const users = ['user-ada', 'user-bob', 'user-eve'];
@@ -63,7 +63,14 @@ export function drawSpan(random: SeededRandom, trace: string): Span {
 
 export function drawRecord(random: SeededRandom, { trace, spanId, service }: Span): Span {
   const { marker, attributes } = drawSpan(random, trace);
-  return { isRecord: true, trace, spanId, service, marker, attributes: { ...attributes, [recordKey]: 'yes' } };
+  return {
+    isRecord: true,
+    trace,
+    spanId,
+    service,
+    marker,
+    attributes: { ...attributes, [logRecordOnlyAttribute]: 'yes' },
+  };
 }
 
 /** Whether the original value of this attribute must never be stored. */
@@ -81,7 +88,7 @@ export function isRedacted(
 export const listSecrets = (span: Span, configuration: Configuration): string[] =>
   Object.entries(span.attributes).flatMap(([key, value]) => (isRedacted(key, span, configuration) ? [value] : []));
 
-const toList = (attributes: Span['attributes']): object[] =>
+const toOtlpAttributes = (attributes: Span['attributes']): object[] =>
   Object.entries(attributes).map(([key, stringValue]) => ({ key, value: { stringValue } }));
 
 /** Returns an OTLP JSON export request for logs. */
@@ -89,9 +96,9 @@ export const toLogsRequest = (records: readonly Span[], nowMs: number): object =
   resourceLogs: records.map(({ trace, spanId, service, attributes, marker }) => {
     const eventName = 'gen_ai.operation.name' in attributes ? 'gen_ai.user.message' : 'audit';
     const { traceId } = parseTraceKey(trace);
-    const content = { eventName, body: { stringValue: marker }, attributes: toList(attributes) };
+    const content = { eventName, body: { stringValue: marker }, attributes: toOtlpAttributes(attributes) };
     return {
-      resource: { attributes: toList({ 'service.name': service }) },
+      resource: { attributes: toOtlpAttributes({ 'service.name': service }) },
       scopeLogs: [{ logRecords: [{ traceId, spanId, timeUnixNano: `${nowMs - 5}000000`, ...content }] }],
     };
   }),
@@ -102,7 +109,7 @@ export function toExportRequest(spans: readonly Span[], nowMs: number): object {
   const times = { startTimeUnixNano: `${nowMs - 10}000000`, endTimeUnixNano: `${nowMs}000000` };
   return {
     resourceSpans: spans.map(({ trace, spanId, service, attributes }) => ({
-      resource: { attributes: toList({ 'service.name': service }) },
+      resource: { attributes: toOtlpAttributes({ 'service.name': service }) },
       scopeSpans: [
         {
           spans: [
@@ -112,7 +119,7 @@ export function toExportRequest(spans: readonly Span[], nowMs: number): object {
               name: 'work',
               kind: 2,
               ...times,
-              attributes: toList(attributes),
+              attributes: toOtlpAttributes(attributes),
             },
           ],
         },

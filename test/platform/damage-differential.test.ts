@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { openLevel } from '../../src/platform/real/key-value.ts';
-import { fromByteKey } from '../sim/platform/ordered-bytes.ts';
+import { fromByteKey } from '../sim/platform/sorted-byte-map.ts';
 import { deepTest, isDeep } from '../support/depth.ts';
 import { testSeed as seed, SeededRandom } from '../support/seeded-random.ts';
 import { StoreInspector } from './damage/store-inspector.ts';

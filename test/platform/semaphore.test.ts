@@ -3,7 +3,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { Semaphore } from '../../src/platform/semaphore.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 
-const timeout = { code: 'unavailable', message: 'busy' };
+const timeoutError = { code: 'unavailable', message: 'busy' };
 
 function createSemaphore(permits: number): { clock: ManualClock; semaphore: Semaphore } {
   const clock = new ManualClock();
@@ -29,12 +29,12 @@ test('a waiter is rejected at its deadline, and the permit goes to the next one'
   const expired = semaphore.acquire(clock.monotonicMs() + 100).catch((error: unknown) => error);
   const next = semaphore.acquire(clock.monotonicMs() + 200);
   clock.advance(100);
-  expect(await expired).toMatchObject(timeout);
+  expect(await expired).toMatchObject(timeoutError);
   release();
   expect(await next).toBeTypeOf('function');
 });
 
-test('a limiter holds the permit until its task settles, even by failing', async () => {
+test('a limiter holds the permit until its task resolves or rejects', async () => {
   const limit = createSemaphore(1).semaphore.createLimiter();
   const first = Promise.withResolvers<never>();
   const second = vi.fn<() => Promise<string>>().mockResolvedValue('done');
@@ -55,7 +55,7 @@ test('a limiter skips a task whose deadline expired in the queue', async () => {
   ]);
   clock.advance(100);
   release();
-  expect(await results).toMatchObject([{ reason: timeout }, { value: 'done' }]);
+  expect(await results).toMatchObject([{ reason: timeoutError }, { value: 'done' }]);
   expect(task).toHaveBeenCalledOnce();
 });
 
@@ -84,7 +84,7 @@ describe('tenants', () => {
   describe.each(['acquire', 'createLimiter'])('%s', (method) => {
     test.each([
       [
-        'a tenant gets at most half of the permits while another waits',
+        'released permits go to a waiting tenant until it holds half of them',
         4,
         'a a a a a a a a b b b',
         'a a a a b b a a b a a',
@@ -131,6 +131,6 @@ describe('tenants', () => {
     const next = semaphore.acquire(Infinity, new Set(['a']));
     clock.advance(100);
     release();
-    expect([await expired, await next]).toMatchObject([timeout, expect.any(Function)]);
+    expect([await expired, await next]).toMatchObject([timeoutError, expect.any(Function)]);
   });
 });

@@ -28,7 +28,7 @@ import {
   type TraceLookupPage,
 } from '../../src/service/lookup.ts';
 import type { TraceReadResult } from '../../src/service/trace-store.ts';
-import { toByteKey } from '../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../sim/platform/sorted-byte-map.ts';
 import { encodeTestExport, decodeTestSpans, type TestSpan, makeTraceId } from '../store/export-fixtures.ts';
 import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { isDeep } from '../support/depth.ts';

@@ -8,7 +8,7 @@ import { asIndex, emptyLog, type Entry } from '../../src/raft/types.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { getPosition } from '../../src/store/log/entry.ts';
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
-import { toByteKey } from '../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../sim/platform/sorted-byte-map.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
 import { makeEntryAfter } from '../store/entry-fixtures.ts';
 import { StoreCluster } from './store-cluster.ts';

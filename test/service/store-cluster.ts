@@ -16,7 +16,7 @@ import { MessageLinks } from '../sim/message-links.ts';
 import { ClockSkew } from '../sim/platform/clock.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { SimDiskState } from '../sim/platform/disk-state.ts';
-import { toByteKey } from '../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../sim/platform/sorted-byte-map.ts';
 import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
 import { SimRandom } from '../sim/platform/random.ts';
 import { SimScheduler } from '../sim/platform/scheduler.ts';

@@ -6,7 +6,7 @@ import { entryKey } from '../../src/store/log/log-keys.ts';
 import { DiskView } from './disk-view.ts';
 import { SimDiskState } from './platform/disk-state.ts';
 import type { BatchWrite, KeyValueState } from './platform/key-value-state.ts';
-import { toByteKey } from './platform/ordered-bytes.ts';
+import { toByteKey } from './platform/sorted-byte-map.ts';
 import { SimRandom } from './platform/random.ts';
 
 function createEntryWrite(index: number): BatchWrite {

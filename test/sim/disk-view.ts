@@ -16,7 +16,7 @@ import { type EntryOnDisk, tryDecodeEntry } from './entry-on-disk.ts';
 import { listIndexes, listPackVersions, type PackOnDisk, PackView, parseRange, tryDecodeInfo } from './pack-view.ts';
 import type { SimDiskState } from './platform/disk-state.ts';
 import type { Batch, KeyValueState } from './platform/key-value-state.ts';
-import { fromByteKey, toByteKey, type ByteKey } from './platform/ordered-bytes.ts';
+import { fromByteKey, toByteKey, type ByteKey } from './platform/sorted-byte-map.ts';
 
 /** A durable batch that changes the pack catalog or the pack store. */
 export interface PackChange {

@@ -14,7 +14,7 @@ import { Pack } from '../../src/store/packs/pack.ts';
 import { type EntryOnDisk, tryDecodeEntry } from './entry-on-disk.ts';
 import { simCodec } from './platform/codec.ts';
 import type { KeyValueState } from './platform/key-value-state.ts';
-import { type ByteKey, fromByteKey } from './platform/ordered-bytes.ts';
+import { type ByteKey, fromByteKey } from './platform/sorted-byte-map.ts';
 
 export interface PackOnDisk extends EntryRange {
   /** Null if the pack is corrupt or missing. */

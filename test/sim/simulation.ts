@@ -29,7 +29,7 @@ import { MessageLinks } from './message-links.ts';
 import { Nemesis } from './nemesis.ts';
 import { checkEntriesPreserved, checkPackAllowed } from './pack-checker.ts';
 import { listIndexes } from './pack-view.ts';
-import { fromByteKey } from './platform/ordered-bytes.ts';
+import { fromByteKey } from './platform/sorted-byte-map.ts';
 import type { SimProcess } from './platform/process.ts';
 import { SimRandom } from './platform/random.ts';
 import { SimScheduler } from './platform/scheduler.ts';

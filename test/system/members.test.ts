@@ -55,7 +55,7 @@ test(
       50,
       cluster.clientsExcept(victim).map(({ id }) => id),
     );
-    // A node that has joined before reads the membership from its log.
+    // On restart, an existing member reads the membership from its log.
     await cluster.node(victim).start();
     await traffic.waitForAcks(50, [victim]);
     const counts = await traffic.finish();

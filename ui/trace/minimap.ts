@@ -1,5 +1,6 @@
 /**
- * The minimap: the whole trace as a strip of time by depth, colored by service, with error markers below. Drag to zoom.
+ * The minimap: an overview of the trace, with time on the x-axis and span depth on the y-axis, colored by service, with
+ * error markers below. Drag to zoom.
  */
 import { prepareCanvas } from '../charts/canvas.ts';
 import type { Scene } from './scene.ts';

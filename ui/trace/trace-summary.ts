@@ -88,10 +88,10 @@ export function summarizeCompleteness(
   const isArchiveUnavailable = source.lacksArchive === true;
   const mayLackOlderSpans = source.hasExpired || isArchiveUnavailable;
   const { orphanCount } = trace;
-  const placeholderCount = countMissingLeaves(trace);
+  const missingLeafCount = countMissingLeaves(trace);
   const time = formatTime(requestedAtMs, zone, { fraction: false });
   const hasAllSpans =
-    isLinearizable && !mayLackOlderSpans && undrainedMembers === '' && orphanCount + placeholderCount === 0;
+    isLinearizable && !mayLackOlderSpans && undrainedMembers === '' && orphanCount + missingLeafCount === 0;
   const sentences: string[] = [];
   if (!isLinearizable) sentences.push(`Stale read from ${node} at ${time}. Other nodes may have more spans.`);
   else if (!mayLackOlderSpans)
@@ -105,8 +105,8 @@ export function summarizeCompleteness(
       isLinearizable && !mayLackOlderSpans ? `${missingText} (dropped, or not exported yet).` : `${missingText}.`,
     );
   }
-  if (placeholderCount > 0)
-    sentences.push(`${pluralize(placeholderCount, 'span with log records is', 'spans with log records are')} missing.`);
+  if (missingLeafCount > 0)
+    sentences.push(`${pluralize(missingLeafCount, 'span with log records is', 'spans with log records are')} missing.`);
   return { severity: hasAllSpans ? 'good' : 'warn', text: sentences.join(' ') };
 }
 

@@ -4,12 +4,12 @@ import { QuorateError } from '../../common/errors.ts';
 import type { Authorizer } from './authorizer.ts';
 import { isSameSet } from './tenant-access.ts';
 
-/** Rejects if the client is no longer authorized, or if the tenants or services that it may read have changed. */
+/** Rejects if the client is no longer authorized, or if its tenant or service permissions have changed. */
 export async function reauthorize(
   authorizer: Authorizer,
   { raw, principal, routeOptions }: FastifyRequest,
 ): Promise<void> {
   const { services, tenants = null } = await authorizer.authorize(raw, routeOptions.config.role);
   if (!isSameSet(services, principal.services) || !isSameSet(tenants, principal.tenants ?? null))
-    throw new QuorateError('forbidden', 'the tenants or services that this client may read have changed: reconnect');
+    throw new QuorateError('forbidden', "this client's tenant or service permissions have changed: reconnect");
 }

@@ -3,7 +3,7 @@ import type { FastifyInstance } from 'fastify';
 import { collectDefaultMetrics, Registry } from 'prom-client';
 import type { ServerOptions, StatusOptions } from '../api-options.ts';
 import { registerNodeMetrics } from './node-metrics.ts';
-import { coalescePerTick } from './coalesce.ts';
+import { coalescePerTurn } from './coalesce.ts';
 
 export async function metricsRoutes(server: FastifyInstance, options: StatusOptions): Promise<void> {
   serveMetrics(server, options, 'node', () => registerNodeMetrics(options));
@@ -25,8 +25,8 @@ export function serveMetrics(
     () => ingestPipeline.admittedBytes,
   );
   // Concurrent scrapes share one rendering, which takes several milliseconds.
-  const renderPrometheus = coalescePerTick(() => registry.metrics());
-  const renderOpenMetrics = coalescePerTick(() => metrics.formatOpenMetrics());
+  const renderPrometheus = coalescePerTurn(() => registry.metrics());
+  const renderOpenMetrics = coalescePerTurn(() => metrics.formatOpenMetrics());
   server.get('/metrics', { config: { role: 'metrics' } }, async ({ headers }, reply) => {
     // Only a node with `--self-traces` has exemplars.
     const useOpenMetrics = selfTraces !== null && headers.accept?.includes('application/openmetrics-text') === true;

@@ -5,7 +5,7 @@ import { hasErrorCode } from './fetch-json.ts';
  * Requests `path` as a linearizable read. If the node cannot serve one, returns its local state instead, prints a
  * warning that names the `consequence`, and makes the command exit with code 1.
  */
-export async function fetchLatest<Result>(
+export async function fetchLinearizableOrStale<Result>(
   path: string,
   request: (path: string) => Promise<Result>,
   consequence: string,

@@ -106,7 +106,7 @@ export class LogRecordFields {
   }
 
   #reset(): void {
-    for (const tag of singularTags) this.#valuesByTag[tag]?.set(0, 0);
+    for (const tag of knownTags) this.#valuesByTag[tag]?.set(0, 0);
     this.eventNameAttribute.set(0, 0);
     this.body.length = 0;
     this.attributes.length = 0;
@@ -148,4 +148,4 @@ export class LogRecordFields {
   }
 }
 
-const singularTags: readonly number[] = Object.values(logRecordTags);
+const knownTags: readonly number[] = Object.values(logRecordTags);

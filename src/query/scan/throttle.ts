@@ -4,11 +4,11 @@
  *
  * Under heavy load, all queries share a token bucket that refills at about a twelfth of real time. While the bucket has
  * credit, as it does for an occasional query, queries get half of the CPU time. Under light load (a few exports per
- * second), they get a third.
+ * second), queries get a third regardless of the bucket. On an idle node, they are not throttled.
  *
  * One tenant's scans must not starve the others. While the shared bucket is empty, a tenant whose own queries have
- * stayed within the same rate draws on a reserve bucket. There is only one reserve, so the CPU share of queries at most
- * doubles, however many tenants there are.
+ * used less than the bucket's refill rate draws on a reserve bucket. There is only one reserve, so the CPU share of
+ * queries at most doubles, however many tenants there are.
  */
 import { limits } from '../../common/limits.ts';
 import { formatTenantHeader, maxTenants } from '../../common/tenants.ts';
@@ -26,7 +26,7 @@ export interface QueryThrottleOptions {
 /** How long a query runs between checks of the load. */
 const quantumMs = 1;
 /** The fraction of time that queries get on a busy node. */
-const busyTimeFraction = 0.08;
+const heavyLoadQueryShare = 0.08;
 /**
  * Maximum delay after a quantum. Quanta are measured in elapsed time, and on an overloaded machine a 1 ms quantum can
  * take 50 ms. Without this cap, queries would be charged for other processes and never finish.
@@ -51,11 +51,11 @@ class TimeBucket {
   #lastRefillMs = 0;
 
   getCreditMs(nowMs: number): number {
-    return Math.min(limits.searchBurstMs, this.creditMs + (nowMs - this.#lastRefillMs) * busyTimeFraction);
+    return Math.min(limits.searchBurstMs, this.creditMs + (nowMs - this.#lastRefillMs) * heavyLoadQueryShare);
   }
 
   charge(runTimeMs: number, nowMs: number): void {
-    this.creditMs = Math.max(this.getCreditMs(nowMs) - runTimeMs, -maxDelayMs * busyTimeFraction);
+    this.creditMs = Math.max(this.getCreditMs(nowMs) - runTimeMs, -maxDelayMs * heavyLoadQueryShare);
     this.#lastRefillMs = nowMs;
   }
 
@@ -102,7 +102,7 @@ export class QueryThrottle {
       if (step.done === true) return step.value;
       const load = this.#load;
       // Leave half of the time to other work even while there is credit.
-      if (load === 'heavy') await this.#sleep(Math.max(quantumMs, -creditMs / busyTimeFraction));
+      if (load === 'heavy') await this.#sleep(Math.max(quantumMs, -creditMs / heavyLoadQueryShare));
       else {
         // The time was not needed for other work, so cancel any debt.
         for (const bucket of [this.#sharedBucket, this.#reserveBucket, tenantBucket]) bucket?.cancelDebt();

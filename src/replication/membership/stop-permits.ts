@@ -3,9 +3,9 @@
  * a quorum without it. The node requests a permit from the leader. The permit ends when the node is ready again after
  * its restart, or after `limits.stopPermitMs`.
  *
- * A permit survives a leader change. Its holder includes it in its reports and sends one immediately. A new leader
- * counts a node as up only after that node has responded to it, and the report precedes that response on the same
- * connection. A permit from a deposed leader is ignored.
+ * A permit survives a leader change. The holder lists the permit in every status report, and sends a report as soon as
+ * the permit is granted. A new leader counts a node as up only after that node has responded to it, and the report
+ * precedes that response on the same connection. A grant that arrives after the term has changed is ignored.
  */
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';

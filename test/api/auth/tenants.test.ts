@@ -18,11 +18,11 @@ import { TestNode } from '../test-node.ts';
 type RequestHeaders = Record<string, string>;
 
 const startMs = Date.now() - 600_000;
-const createSpan = (trace: string, service: string, values = {}): JsonSpan => ({
+const createSpan = (trace: string, service: string, attributes = {}): JsonSpan => ({
   trace,
   id: service,
   service,
-  values,
+  values: attributes,
   startNs: toNs(startMs),
   endNs: toNs(startMs + 1),
 });

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { hardStateSlots } from '../../../src/store/log/hard-state.ts';
 import { entryKey, journalKey } from '../../../src/store/log/log-keys.ts';
 import { disconnect } from '../../sim/faults/network.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import type { SimNode } from '../../sim/sim-node.ts';
 import { isDeep } from '../../support/depth.ts';
 import { CrashPointCluster, type CrashPointOptions, verifyDisk } from './crash-points.ts';

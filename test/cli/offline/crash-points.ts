@@ -11,7 +11,7 @@ import type { TraceStore } from '../../../src/service/trace-store.ts';
 import { MessageLinks } from '../../sim/message-links.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import type { SimDiskState } from '../../sim/platform/disk-state.ts';
-import { fromByteKey, toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { fromByteKey, toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
 import { SimNode } from '../../sim/sim-node.ts';

@@ -9,7 +9,7 @@ import { planRecovery } from '../../../src/cli/offline/recovery-plan.ts';
 import { readRecoverySource, type RecoverySource } from '../../../src/cli/offline/recovery-source.ts';
 import { MemoryLocation } from '../../archive/memory-location.ts';
 import { ClockSkew } from '../../sim/platform/clock.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { bootSimPlatform, type SimPlatform } from '../../sim/platform/platform.ts';
 import { makeEntriesAfter } from '../../store/entry-fixtures.ts';
 import { isDeep } from '../../support/depth.ts';

@@ -13,7 +13,7 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { baseKey, journalKey } from '../../../src/store/log/log-keys.ts';
 import { readSegment } from '../../../src/store/log/log-segment.ts';
 import { type ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 import { bootPlatform, createBackup, startSingleNode } from './simulated-recovery.ts';
 

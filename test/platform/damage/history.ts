@@ -3,7 +3,7 @@
  * that `===` compares them.
  */
 import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
-import { toByteKey, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey, type ByteKey } from '../../sim/platform/sorted-byte-map.ts';
 
 export interface Write {
   readonly key: ByteKey;

@@ -7,7 +7,7 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { decodeEntry, hashPayload } from '../../../src/store/log/entry.ts';
 import { parseEntryKey } from '../../../src/store/log/log-keys.ts';
-import { fromByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { fromByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import type { WriteHistory } from './history.ts';
 
 export type LogOutcome =

@@ -5,7 +5,7 @@
  */
 import type { DiskErrorCode } from '../../../src/platform/disk-error.ts';
 import { storeViews, type StoreView } from '../../sim/platform/key-value-state.ts';
-import type { ByteKey } from '../../sim/platform/ordered-bytes.ts';
+import type { ByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { replayHistory, type StoreContents, type WriteHistory } from './history.ts';
 
 /** The result of `get` for every key that was ever written, and of a full scan in each direction. */

@@ -1,7 +1,7 @@
 /** Opens a store and reads all its contents with point lookups, a forward scan and a reverse scan. */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
-import { fromByteKey, toByteKey, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { fromByteKey, toByteKey, type ByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import type { ReadResults, ReadFailure, StoreOutcome, KeyValuePair } from './outcome.ts';
 
 const fullRange = { gte: new Uint8Array(0), lt: Uint8Array.of(0xff, 0xff) };

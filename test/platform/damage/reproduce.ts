@@ -3,7 +3,7 @@ import { ClockSkew } from '../../sim/platform/clock.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
 import type { KeyValueState, ReadFault } from '../../sim/platform/key-value-state.ts';
-import { fromByteKey, toByteKey, type ByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { fromByteKey, toByteKey, type ByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { bootSimPlatform } from '../../sim/platform/platform.ts';
 import { SimRandom } from '../../sim/platform/random.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';

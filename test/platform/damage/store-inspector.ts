@@ -1,7 +1,7 @@
 /** Opens damaged stores in a child process, because some damage makes LevelDB abort. */
 import { fork, type ChildProcess } from 'node:child_process';
 import type { LevelOptions } from '../../../src/platform/real/key-value.ts';
-import type { ByteKey } from '../../sim/platform/ordered-bytes.ts';
+import type { ByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 import type { LogOutcome } from './log-outcome.ts';
 import type { StoreOutcome } from './outcome.ts';

@@ -14,7 +14,7 @@ import { getPosition } from '../../../src/store/log/entry.ts';
 import { Scrubber } from '../../../src/replication/maintenance/scrub.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { type ClusterNode, scrubIntervalMs, StoreCluster } from '../../service/store-cluster.ts';
 import { noPacks } from '../../support/no-packs.ts';
 

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { IndexScanner } from '../../../src/store/index/index-scanner.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, startReadyCluster, createSingleSpanExport, StoreCluster } from '../store-cluster.ts';
 

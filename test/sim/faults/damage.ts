@@ -8,7 +8,7 @@ import { packKey } from '../../../src/store/packs/pack-catalog.ts';
 import { describePack, type EntryRange } from '../../../src/store/packs/pack-format.ts';
 import { packStoreName } from '../../../src/store/packs/pack-store.ts';
 import { listIndexes } from '../pack-view.ts';
-import { toByteKey } from '../platform/ordered-bytes.ts';
+import { toByteKey } from '../platform/sorted-byte-map.ts';
 import type { SimNode } from '../sim-node.ts';
 import { verifiedTailBytes } from '../sim-node.ts';
 import { pickNode, type FaultContext } from './context.ts';

@@ -7,7 +7,7 @@ import { decodeEntry, encodeEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import type { DeletionClients } from '../deletion-clients.ts';
 import type { EntryOnDisk } from '../entry-on-disk.ts';
-import { toByteKey } from '../platform/ordered-bytes.ts';
+import { toByteKey } from '../platform/sorted-byte-map.ts';
 import { type SimNode, verifiedTailBytes } from '../sim-node.ts';
 import { type FaultContext, findLeader } from './context.ts';
 import { damageEntry } from './damage.ts';

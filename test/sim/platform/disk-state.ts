@@ -2,7 +2,7 @@
  * The persistent contents of one simulated disk, and the faults that can be injected into it. It outlives every boot; a
  * node accesses it through a `SimDisk`. All damage is drawn from the given random stream, so a run is reproducible.
  */
-import { fromByteKey, toByteKey, type ByteKey } from './ordered-bytes.ts';
+import { fromByteKey, toByteKey, type ByteKey } from './sorted-byte-map.ts';
 import { DiskSpaceState } from './disk-space.ts';
 import { KeyValueState } from './key-value-state.ts';
 import type { SimRandom } from './random.ts';

@@ -9,7 +9,7 @@ import { toBytes, expectRejection, toLatin1 } from '../../platform/harness.ts';
 import type { CrashKind } from './disk-io.ts';
 import { SimDisk } from './disk.ts';
 import { SimDiskState } from './disk-state.ts';
-import { toByteKey, OrderedBytes } from './ordered-bytes.ts';
+import { toByteKey, SortedByteMap } from './sorted-byte-map.ts';
 import { SimProcess } from './process.ts';
 import { SimRandom } from './random.ts';
 import { SimScheduler } from './scheduler.ts';
@@ -471,7 +471,7 @@ describe('OrderedBytes', () => {
         fc.boolean(),
         fc.nat(8),
         (operations, gte, lt, reverse, limit) => {
-          const ordered = new OrderedBytes();
+          const ordered = new SortedByteMap();
           const plain = new Map<string, Uint8Array>();
           for (const write of operations) {
             const before = plain.get(toByteKey(write.key));

@@ -1,6 +1,6 @@
 /**
- * The Disk of one boot, or run of a node's process. `crash` decides which operations in flight take effect (rule I2 in
- * docs/protocol.md). After a crash, no operation on this handle completes or takes effect.
+ * The simulated disk, as seen by one run (boot) of a node's process. `crash` decides which operations in flight take
+ * effect (rule I2 in docs/protocol.md). After a crash, no operation on this handle completes or takes effect.
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
@@ -16,7 +16,7 @@ import { SimDiskSpace } from './disk-space.ts';
 import { SimSlotFile } from './slot-file.ts';
 
 /** Space needed to create a store: a MANIFEST and one table, scaled down for the simulation. */
-const openBytes = 4_096;
+const storeCreationBytes = 4_096;
 
 const lockedMessage =
   'the data directory (simulated) is in use by another process: stop that process, or choose another --data';
@@ -44,7 +44,7 @@ export class SimDisk implements Disk {
     return this.#io.after('syncMs', () => {
       if (this.#stores.has(name)) throw new DiskError('locked', lockedMessage);
       // Creating a store writes files, so it can fail.
-      const failure = this.#state.keyValues.has(name) ? null : this.#io.admitWrite(name, openBytes);
+      const failure = this.#state.keyValues.has(name) ? null : this.#io.admitWrite(name, storeCreationBytes);
       if (failure !== null) throw failure;
       const state = this.#state.keyValue(name);
       if (state.openError !== null) throw new DiskError(state.openError, formatOpenError(name));

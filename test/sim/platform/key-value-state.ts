@@ -7,7 +7,7 @@
  * them yields the current contents.
  */
 import { copyBytes } from './copy-bytes.ts';
-import { toByteKey, OrderedBytes, type ByteKey } from './ordered-bytes.ts';
+import { toByteKey, SortedByteMap, type ByteKey } from './sorted-byte-map.ts';
 import type { DiskErrorCode } from '../../../src/platform/disk-error.ts';
 import type { KeyValueOperation } from '../../../src/platform/key-value.ts';
 import type { SimRandom } from './random.ts';
@@ -55,7 +55,7 @@ export function copyWrites(operations: readonly KeyValueOperation[]): BatchWrite
 }
 
 export class KeyValueState {
-  readonly contents = new OrderedBytes();
+  readonly contents = new SortedByteMap();
   readonly readFaults: ReadFault[] = [];
   /** Maps each key that scans return out of order to the key whose position it takes. */
   readonly misplaced = new Map<ByteKey, ByteKey>();

@@ -8,7 +8,7 @@ import { packCatalogPrefix } from '../../../src/store/log/log-keys.ts';
 import { copyBytes } from './copy-bytes.ts';
 import type { CrashKind, DiskIo } from './disk-io.ts';
 import { copyWrites, type BatchWrite, type KeyValueState, type ReadFault } from './key-value-state.ts';
-import { fromByteKey, toByteKey, type ByteKey } from './ordered-bytes.ts';
+import { fromByteKey, toByteKey, type ByteKey } from './sorted-byte-map.ts';
 
 interface PendingBatch {
   /** Names the batch in crash points. */

@@ -5,7 +5,7 @@
  * the affected keys, or null if there is nothing to damage.
  */
 import { storeViews, type KeyValueState } from './key-value-state.ts';
-import { toByteKey, type ByteKey } from './ordered-bytes.ts';
+import { toByteKey, type ByteKey } from './sorted-byte-map.ts';
 import type { SimRandom } from './random.ts';
 
 export interface KeyRange {

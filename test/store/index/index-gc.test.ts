@@ -4,7 +4,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { summaryKey, windowKey } from '../../../src/store/index/index-records.ts';
 import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
 import { storeViews } from '../../sim/platform/key-value-state.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { IndexedNode } from './indexed-node.ts';
 
 /** Returns a node with one window per entry, whose first two windows have expired but are not dropped yet. */

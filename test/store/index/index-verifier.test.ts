@@ -8,7 +8,7 @@ import { IndexVerifier } from '../../../src/store/index/index-verifier.ts';
 import { StoredWindow, windowKey } from '../../../src/store/index/index-records.ts';
 import { setUint64, toDataView, writeChecksum } from '../../../src/store/record.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { makeTraceId } from '../export-fixtures.ts';
 import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeChain } from '../entry-fixtures.ts';

@@ -4,7 +4,7 @@ import { getStartUpperBound } from '../../../src/query/time-range.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { addRecordChecksum, filterKey, timesKey } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { IndexedNode, nowMs } from './indexed-node.ts';
 
 test('a window that lost its time record still matches spans from a clock that is ahead (rule S1)', async () => {

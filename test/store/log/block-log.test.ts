@@ -13,7 +13,7 @@ import { BlockLog, NotInLogError } from '../../../src/store/log/block-log.ts';
 import { CorruptEntryError, CorruptionError } from '../../../src/store/storage-errors.ts';
 import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { SimulatedMachine, withMachine } from '../simulated-machine.ts';
 import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 

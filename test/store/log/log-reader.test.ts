@@ -24,7 +24,7 @@ import type { Limiter } from '../../../src/platform/semaphore.ts';
 import { DiskReadSemaphore } from '../../../src/store/log/disk-read-semaphore.ts';
 import { encodeEntry, sealEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
 
@@ -131,7 +131,7 @@ async function openFixture(entries?: readonly Entry[]): Promise<Fixture> {
 const settleMs = 20;
 
 describe('fetching a corrupt entry', () => {
-  test('a rewrite that fails because the next entry is corrupt starts to repair that entry, so a retry succeeds', async () => {
+  test('if the next entry is corrupt, a rewrite fails, triggers its repair, and succeeds on retry', async () => {
     const fixture = await openFixture();
     const rewrite = (): Promise<unknown> =>
       fixture.machine.wait(fixture.reader.rewrite(fixture.entry(5)).catch((error: unknown) => error));

@@ -12,7 +12,7 @@ import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { type DurableTail, VerifiedTail } from '../../../src/store/log/verified-tail.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { SimulatedMachine } from '../simulated-machine.ts';
 import { makeChain, makeEntriesAfter, makeEntryAfter } from '../entry-fixtures.ts';
 

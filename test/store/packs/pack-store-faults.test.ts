@@ -15,7 +15,7 @@ import { writePack } from '../../../src/store/packs/pack-writer.ts';
 import { type PackCandidate, PackedLogStore } from '../../../src/store/packs/packed-log-store.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { makeEntryAfter } from '../entry-fixtures.ts';
 import { SimulatedMachine, withMachine } from '../simulated-machine.ts';
 

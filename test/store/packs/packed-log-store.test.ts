@@ -15,7 +15,7 @@ import { type PackCandidate, PackedLogStore } from '../../../src/store/packs/pac
 import { toHex } from '../../../src/store/record.ts';
 import { listPackVersions } from '../../sim/pack-view.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
-import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
 import { isDeep } from '../../support/depth.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom, testSeed } from '../../support/seeded-random.ts';

@@ -7,7 +7,7 @@ import { type ExpansionState, buildRows } from '../../../ui/trace/rows.ts';
 import { getEndNs, getSpanName, noIndex, type Trace } from '../../../ui/trace/trace.ts';
 import { createTrace } from './fixtures.ts';
 
-const expandAll = (trace: Trace, openGroups: readonly number[] = []): ExpansionState => ({
+const expandAllSpans = (trace: Trace, openGroups: readonly number[] = []): ExpansionState => ({
   ...{ open: new Uint8Array(trace.count).fill(1), isGrouped: true, visible: null },
   openGroups: new Set(openGroups),
 });
@@ -20,7 +20,7 @@ test('draws a call directly below its caller, and separates concurrent calls wit
     { id: 4, parent: 1, from: 30, to: 60, name: 'bank' },
     { id: 5, parent: 1, from: 70, to: 90, name: 'mail' },
   );
-  const rows = buildRows(trace, expandAll(trace));
+  const rows = buildRows(trace, expandAllSpans(trace));
   const layout = computeFlameLayout(trace, rows);
   const boxes = rows.span.map((span, row) => [
     getSpanName(trace, span),
@@ -43,8 +43,14 @@ test('draws a call directly below its caller, and separates concurrent calls wit
 test('draws grouped calls at one height, and replaces the group with its members when expanded', () => {
   const call = (id: number) => ({ id, parent: 1, from: 10 * id, to: 10 * id + 5, name: 'read' });
   const trace = createTrace({ id: 1, from: 0, to: 100, name: 'order' }, call(2), call(3), call(4));
-  expect([...computeFlameLayout(trace, buildRows(trace, expandAll(trace))).top]).toEqual([0, 21]);
-  expect([...computeFlameLayout(trace, buildRows(trace, expandAll(trace, [1]))).top]).toEqual([0, noIndex, 21, 21, 21]);
+  expect([...computeFlameLayout(trace, buildRows(trace, expandAllSpans(trace))).top]).toEqual([0, 21]);
+  expect([...computeFlameLayout(trace, buildRows(trace, expandAllSpans(trace, [1]))).top]).toEqual([
+    0,
+    noIndex,
+    21,
+    21,
+    21,
+  ]);
 });
 
 test.each([
@@ -53,7 +59,7 @@ test.each([
 ])('puts %s on top where grouped calls overlap', (_, failed, span) => {
   const call = (id: number) => ({ id, parent: 1, from: id, to: 50 + id, name: 'read' });
   const trace = createTrace({ id: 1, from: 0, to: 100 }, call(2), { ...call(3), failed }, call(4));
-  const rows = buildRows(trace, expandAll(trace));
+  const rows = buildRows(trace, expandAllSpans(trace));
   const layout = computeFlameLayout(trace, rows);
   expect(hitTest({ trace, rows, layout }, { y: boxHeightPx, ns: 30e6, toleranceNs: 0 })).toEqual({ row: 1, span });
 });
@@ -63,7 +69,7 @@ test('never overlaps boxes, for arbitrary spans', () => {
   fc.assert(
     fc.property(fc.array(spanArbitrary, { maxLength: 20 }), (specs) => {
       const trace = createTrace(...specs.map((spec, index) => ({ ...spec, id: index + 1, name: `${index}` })));
-      const rows = buildRows(trace, expandAll(trace));
+      const rows = buildRows(trace, expandAllSpans(trace));
       const { top } = computeFlameLayout(trace, rows);
       for (const [row, span] of rows.span.entries())
         for (const [otherRow, otherSpan] of rows.span.entries())

@@ -13,14 +13,14 @@ export interface EdgeLabel extends Point {
  * labeled, near their far end. Without a selection, the worst failing edge into each service is labeled.
  */
 export function placeEdgeLabels(
-  { edges, isDetailed, isTall }: PlacedMap,
+  { edges, isDetailed, isTall: isVertical }: PlacedMap,
   selection: MapSelection | null,
 ): readonly EdgeLabel[] {
   if (isDetailed) return edges.map((edge) => ({ edge, x: edge.x, y: edge.y }));
   const placeNearEndpoint = (edge: PlacedEdge, endpoint: 'from' | 'to'): EdgeLabel => {
     const [servicePoint, nextPoint] = (endpoint === 'from' ? edge.points : edge.points.toReversed()) as [Point, Point];
     const [x, y] = [(servicePoint.x + nextPoint.x) / 2, (servicePoint.y + nextPoint.y) / 2];
-    return isTall ? { edge, x: servicePoint.x, y } : { edge, x, y: servicePoint.y };
+    return isVertical ? { edge, x: servicePoint.x, y } : { edge, x, y: servicePoint.y };
   };
   if (selection === null) {
     const getLowerBound = ({ errors, calls }: PlacedEdge): number => getErrorRateLowerBound(errors, calls);

@@ -16,7 +16,7 @@ const catchUpPollMs = 2_000;
 const idlePollMs = 60_000;
 /** Each minute is analyzed after it ends, so a shorter lag or pause is not worth mentioning. */
 const maxNormalLagMs = 3 * 60_000;
-/** More changes than this are collapsed. On a phone, recent-changes.css shows only the first. */
+/** The number of changes shown while the list is collapsed. On a phone, recent-changes.css shows only the first. */
 const collapsedCount = 4;
 
 /** The changes most recently shown, so that the rest of the page can avoid repeating them. */

@@ -42,7 +42,7 @@ export const clusterReplace = defineCommand({
 
 export const clusterRemove = defineCommand({
   command: 'remove <id>',
-  describe: 'Remove a member; afterward, stop the node and delete its data directory',
+  describe: 'Remove a member (you must then stop the node and delete its data directory yourself)',
   args: { id: 'ID of the member to remove' },
   settings: removeMemberSettings,
   run: async ({ url, force }, argv) => {

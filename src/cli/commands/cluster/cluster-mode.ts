@@ -18,7 +18,7 @@ const progressDelayMs = 1_000;
 
 export const clusterMode = defineCommand({
   command: 'mode <mode>',
-  describe: 'Set the mode: acknowledge exports once stored by a quorum (cp) or by one node (ap)',
+  describe: 'Set whether exports are acknowledged after a quorum (cp) or one node (ap) has stored them',
   args: { mode: modes.join(' or ') },
   settings: connectionSettings,
   epilogue: `See ${getManualPagePath('modes')} for the guarantees of each mode and when to choose it.`,

@@ -27,7 +27,7 @@ import {
 import { addBackupFile, listBackupFiles } from './backup-directory.ts';
 import { CommandError } from '../../command.ts';
 import { fetchResponse, reportSkippedCells, hasErrorCode } from '../../client/fetch-json.ts';
-import { fetchLatest } from '../../client/fetch-latest.ts';
+import { fetchLinearizableOrStale } from '../../client/fetch-latest.ts';
 import { writeFileAtomically } from '../../files.ts';
 
 const fileName = 'deletions';
@@ -63,10 +63,12 @@ const writeDeletions = (path: string, list: DeletionList, isPurged: boolean): Pr
  */
 async function fetchDeletions(url: string, consequence = staleBackupConsequence): Promise<DeletionList | null> {
   const download = (path: string) => fetchResponse(url, path, { accept: 'application/octet-stream' });
-  const response = await fetchLatest('/api/v1/deletions/traces', download, consequence).catch((error: unknown) => {
-    if (hasErrorCode(error, 'no-such-path')) return null;
-    throw error;
-  });
+  const response = await fetchLinearizableOrStale('/api/v1/deletions/traces', download, consequence).catch(
+    (error: unknown) => {
+      if (hasErrorCode(error, 'no-such-path')) return null;
+      throw error;
+    },
+  );
   if (response === null) return null;
   reportSkippedCells(response.headers);
   return decodeDeletions(response.body, `the list of deletions from ${url}`);
@@ -84,7 +86,8 @@ export async function waitUntilLogIsCurrent(url: string, destination: 'backup' |
 /** Implements `quorate deletions --export`. */
 export async function exportDeletions(url: string, path: string): Promise<void> {
   const list = await fetchDeletions(url, 'the file may lack recent deletions');
-  if (list === null) throw new CommandError(`the node at ${url} runs an older version that does not support deletion`);
+  if (list === null)
+    throw new CommandError(`the node at ${url} runs a version that does not support deletion: upgrade it`);
   await writeFileAtomically(path, encodeDeletions(list)).catch((error: unknown) => {
     throw new CommandError(`failed to write the --export file ${path}: ${toError(error).message}`);
   });

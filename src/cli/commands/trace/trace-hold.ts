@@ -6,7 +6,7 @@ import { defaultTenant } from '../../../common/tenants.ts';
 import { holdSettings, holdsSettings, releaseSettings } from '../../../config/trace-command-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fetch-json.ts';
-import { fetchLatest } from '../../client/fetch-latest.ts';
+import { fetchLinearizableOrStale } from '../../client/fetch-latest.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
@@ -62,10 +62,12 @@ export const traceHolds = defineCommand({
   settings: holdsSettings,
   run: async ({ url, json }) => {
     const listHolds = (path: string) => requestHolds(url, path, {});
-    const holds = await fetchLatest(holdsPath, listHolds, 'the list may be outdated').catch(async (error: unknown) => {
-      await printHolds(getPartialResult<HoldsResponse>(error).holds ?? [], json);
-      throw error;
-    });
+    const holds = await fetchLinearizableOrStale(holdsPath, listHolds, 'the list may be outdated').catch(
+      async (error: unknown) => {
+        await printHolds(getPartialResult<HoldsResponse>(error).holds ?? [], json);
+        throw error;
+      },
+    );
     if (holds.length === 0 && !json) process.stdout.write('No legal holds found.\n');
     await printHolds(holds, json);
   },

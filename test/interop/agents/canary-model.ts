@@ -20,7 +20,7 @@ const embeddings = {
   data: [{ object: 'embedding', index: 0, embedding: [0.25, 0.5] }],
 };
 
-export class MarkedModel {
+export class CanaryModel {
   /** Requests that were not for the model, such as `CONNECT api.example:443`. */
   readonly rejectedRequests: string[] = [];
   readonly #server: Server;
@@ -34,8 +34,8 @@ export class MarkedModel {
     });
   }
 
-  static async start(): Promise<MarkedModel> {
-    const model = new MarkedModel();
+  static async start(): Promise<CanaryModel> {
+    const model = new CanaryModel();
     await once(model.#server.listen(0, '127.0.0.1'), 'listening');
     return model;
   }

@@ -20,7 +20,7 @@ export function fromByteKey(key: ByteKey): Uint8Array {
   return bytes;
 }
 
-export class OrderedBytes {
+export class SortedByteMap {
   readonly #values = new Map<ByteKey, Uint8Array>();
   /** Every key of `#values`, sorted. Deleted keys are removed lazily. */
   #keys: ByteKey[] = [];
