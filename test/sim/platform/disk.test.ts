@@ -459,7 +459,7 @@ describe('a failing disk', () => {
   });
 });
 
-describe('OrderedBytes', () => {
+describe('SortedByteMap', () => {
   it('behaves like a plain map with sorted keys', () => {
     const key = fc.uint8Array({ maxLength: 2, max: 3 });
     const operation = fc.record({ key, value: fc.option(fc.uint8Array({ maxLength: 2 }), { nil: undefined }) });
