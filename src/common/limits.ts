@@ -19,10 +19,7 @@ export const limits = {
   /** Maximum election timeout, in ticks. Each node randomizes its timeout, which makes split votes rare. */
   electionTicksMax: 12,
 
-  /**
-   * Maximum number of members in a cluster. Three or five are recommended, because each write in a larger cluster waits
-   * for more disks.
-   */
+  /** Maximum number of members in a cluster. Three or five are recommended, because each write in a larger cluster waits for more disks. */
   votersMax: 7,
 
   /** Size of the libuv thread pool, which handles file I/O, compression and LevelDB (rule F4). */
@@ -30,56 +27,35 @@ export const limits = {
   /** Maximum number of pool threads used by all trace lookups combined. */
   concurrentLookupReadsMax: 8,
 
-  /**
-   * An export that is not committed within this time fails with 503. It is shorter than the common client timeout of 5
-   * s. The spans may still be stored, and the client should retry.
-   */
+  /** An export that is not committed within this time fails with 503. It is shorter than the common client timeout of 5 s. The spans may still be stored, and the client should retry. */
   writeDeadlineMs: 4_000,
-  /**
-   * A gRPC call gets its response this long before the client's deadline, or after three quarters of the client's
-   * timeout, whichever is later.
-   */
+  /** A gRPC call gets its response this long before the client's deadline, or after three quarters of the client's timeout, whichever is later. */
   grpcDeadlineMarginMs: 500,
   /** A linearizable read that a quorum does not confirm within this time fails with 503. */
   readDeadlineMs: 5_000,
   /** How long a departing node suspends local acknowledgements in ap mode, unless the pause is renewed (rule H11). */
   localAckPauseMs: 10_000,
-  /**
-   * Maximum time that a digest request (sent by `quorate verify --url`) waits for the index scan to finish. The request
-   * then fails with 503, and the scan continues.
-   */
+  /** Maximum time that a digest request (sent by `quorate verify --url`) waits for the index scan to finish. The request then fails with 503, and the scan continues. */
   digestWaitMs: 60_000,
-  /**
-   * After this long without a leader, a node immediately rejects exports and linearizable reads with 503. Until then,
-   * they wait for a new leader.
-   */
+  /** After this long without a leader, a node immediately rejects exports and linearizable reads with 503. Until then, they wait for a new leader. */
   leaderlessMs: 2_000,
   /** Maximum number of log blocks read for one page of a trace lookup. Larger traces are paginated (rule D4). */
   lookupBlocksMax: 512,
   /** Maximum size of the spans in one page of a trace lookup. Larger traces are paginated (rule D4). */
   lookupBytesMax: 8 * MiB,
-  /**
-   * Timeout for reading the archive during a trace lookup. After a timeout, the response contains only the spans from
-   * the log.
-   */
+  /** Timeout for reading the archive during a trace lookup. After a timeout, the response contains only the spans from the log. */
   archiveReadMs: 10_000,
   /** A trace lookup that returns more span data than this counts against `largeLookupsAtOnce`. */
   largeLookupBytes: 1 * MiB,
   /** Maximum number of pool threads used by all searches combined. */
   concurrentSearchReadsMax: 4,
-  /**
-   * Maximum number of concurrent trace lookups per node that return more than 1 MiB of spans; additional ones are
-   * queued.
-   */
+  /** Maximum number of concurrent trace lookups per node that return more than 1 MiB of spans; additional ones are queued. */
   largeLookupsAtOnce: 2,
   /** A node closes the connection of a client that stops reading its response for this long. */
   answerStallMs: 10_000,
   /** Maximum number of pool threads used by all event subscribers combined to read past events. */
   concurrentEventReadsMax: 2,
-  /**
-   * Number of traces from recent blocks that a node caches while it has event subscribers, so that it reads each block
-   * only once.
-   */
+  /** Number of traces from recent blocks that a node caches while it has event subscribers, so that it reads each block only once. */
   eventCacheTracesMax: 65_536,
   /** Maximum wait time that a client may request when it long-polls for events. */
   eventWaitMsMax: 30_000,
@@ -97,49 +73,27 @@ export const limits = {
   searchesAtOnce: 4,
   /** Number of additional concurrent searches per node for tenants that have no search running. */
   reservedSearchesAtOnce: 2,
-  /**
-   * Burst allowance for searches on a node that is busy with exports or lookups. Searches get half of the node's time
-   * until it is spent, and a twelfth afterward.
-   */
+  /** Burst allowance for searches on a node that is busy with exports or lookups. Searches get half of the node's time until it is spent, and a twelfth afterward. */
   searchBurstMs: 60,
   /** Maximum number of traces in one page of search results. */
   searchResultsMax: 1_000,
-  /**
-   * Time budget for one page of search results, after which the page is returned with a link to the next one. A page
-   * that is still empty uses `searchStreamMs` instead.
-   */
+  /** Time budget for one page of search results, after which the page is returned with a link to the next one. A page that is still empty uses `searchStreamMs` instead. */
   searchWorkMs: 400,
   /** Longer time budget for a search that has no results yet, streams NDJSON, or comes from Grafana. */
   searchStreamMs: 4_000,
-  /**
-   * Time budget for one page of a search that includes the archive, after which the page is returned with a link to the
-   * next one.
-   */
+  /** Time budget for one page of a search that includes the archive, after which the page is returned with a link to the next one. */
   archiveSearchMs: 20_000,
-  /**
-   * Maximum size of a trace returned to Grafana; larger traces are truncated. The response then includes a note about
-   * the truncation.
-   */
+  /** Maximum size of a trace returned to Grafana; larger traces are truncated. The response then includes a note about the truncation. */
   tempoTraceBytesMax: 32 * MiB,
   /** Maximum number of spans in a Grafana search response: the trace limit multiplied by the spans per trace. */
   tempoSpansMax: 100_000,
-  /**
-   * Maximum total size of the span blocks that a Grafana metrics query scans to compute an exact result; larger queries
-   * use per-minute rollups where possible. A query with a step shorter than a minute scans up to four times as much
-   * before it uses a sample.
-   */
+  /** Maximum total size of the span blocks that a Grafana metrics query scans to compute an exact result; larger queries use per-minute rollups where possible. A query with a step shorter than a minute scans up to four times as much before it uses a sample. */
   countedBytesMax: 8 * MiB,
-  /**
-   * Maximum number of `--service-graph` series, applied separately to operations and to service-to-service edges.
-   * Additional operations are combined under `other`.
-   */
+  /** Maximum number of `--service-graph` series, applied separately to operations and to service-to-service edges. Additional operations are combined under `other`. */
   serviceGraphSeriesMax: 2_000,
   /** Maximum total size of the blocks queued for `--service-graph`. Additional blocks are skipped. */
   serviceGraphQueueBytesMax: 16 * MiB,
-  /**
-   * Maximum number of spans per second that change detection examines. Above this rate, it samples a half, a quarter
-   * and so on.
-   */
+  /** Maximum number of spans per second that change detection examines. Above this rate, it samples a half, a quarter and so on. */
   watchedSpansPerSecond: 1_000,
   /** Memory budget for change detection, including 1 MiB for incomplete traces. */
   watchedCallsBytesMax: 8 * MiB,
@@ -155,19 +109,13 @@ export const limits = {
   eventLinkPairsMax: 262_144,
   /** Maximum number of binary operators in a TraceQL query, not counting comparisons such as `span.id = 1`. */
   traceqlOperatorsMax: 2_000,
-  /**
-   * Maximum combined length of the regular expressions in a search query, in characters. Lists of names, such as
-   * `^(cart|pay)$`, do not count.
-   */
+  /** Maximum combined length of the regular expressions in a search query, in characters. Lists of names, such as `^(cart|pay)$`, do not count. */
   patternCharactersMax: 1_024,
   /** Maximum length of one regular expression after its repetitions are expanded. */
   patternSizeMax: 500,
   /** A complex regular expression is matched against at most this many bytes of a value. */
   patternTextBytesMax: 16 * KiB,
-  /**
-   * Work budget for one regular expression match: input bytes multiplied by compiled instructions. The input is
-   * truncated to fit, so that no match can stall the node.
-   */
+  /** Work budget for one regular expression match: input bytes multiplied by compiled instructions. The input is truncated to fit, so that no match can stall the node. */
   patternWorkMax: 512 * KiB,
   /** Maximum number of services or operations in one statistics response. */
   statisticsSeriesMax: 1_000,
@@ -175,19 +123,13 @@ export const limits = {
   listedSeriesMax: 10_000,
   /** Maximum number of data points (series multiplied by steps) in one statistics response. */
   statisticsPointsMax: 100_000,
-  /**
-   * Maximum number of spans that a node scans to count a query's matches exactly. If more spans may match, it samples
-   * them.
-   */
+  /** Maximum number of spans that a node scans to count a query's matches exactly. If more spans may match, it samples them. */
   countedSpansMax: 2_000_000,
   /** Maximum number of spans scanned for a sampled count. */
   sampledSpansMax: 500_000,
   /** Maximum number of matching spans that are tracked for deduplication, so that a resent span counts once. */
   deduplicatedSpansMax: 100_000,
-  /**
-   * Maximum memory used to hold log records while joining them to their spans for a count, chart or trace lookup. A
-   * query that needs more is rejected.
-   */
+  /** Maximum memory used to hold log records while joining them to their spans for a count, chart or trace lookup. A query that needs more is rejected. */
   joinedRecordBytesMax: 128 * MiB,
   /** Maximum number of blocks that a query reads when it samples spans. */
   sampleBlocksMax: 100,
@@ -199,14 +141,9 @@ export const limits = {
   sampleTracesMax: 200,
   /** Maximum number of traces on each side of a trace comparison. */
   comparedTracesMax: 60,
-  /**
-   * Maximum number of spans that the TraceQL `compare()` function examines in each of the two groups being compared.
-   */
+  /** Maximum number of spans that the TraceQL `compare()` function examines in each of the two groups being compared. */
   comparedSpansMax: 2_000,
-  /**
-   * Maximum total size of the log blocks that the service map reads for exact counts. Packed blocks count as a sixth of
-   * their original size.
-   */
+  /** Maximum total size of the log blocks that the service map reads for exact counts. Packed blocks count as a sixth of their original size. */
   exactMapBytesMax: 24 * MiB,
   /** Size of the run of adjacent blocks in which the service map searches for a span's parent. */
   sampleRunBytes: 2 * MiB,
@@ -224,19 +161,13 @@ export const limits = {
   shutdownTransferMs: 1_000,
   /** Maximum time that a node in AP mode waits during shutdown for its unreplicated spans to be replicated. */
   shutdownDrainMs: 5_000,
-  /**
-   * Time allowed for a node to restart after `quorate cluster ok-to-stop` succeeds. No other node gets a permit until
-   * the node is back or this time expires.
-   */
+  /** Time allowed for a node to restart after `quorate cluster ok-to-stop` succeeds. No other node gets a permit until the node is back or this time expires. */
   stopPermitMs: 60_000,
   /** Maximum replication lag of the voters that must form a quorum for another node to be allowed to stop. */
   stopLagMs: 1_000,
   /** Maximum body size of a cluster administration request. */
   adminBodyBytesMax: 16 * KiB,
-  /**
-   * Maximum size of a JSON request body, except for exports; this is also the default for routes that do not set their
-   * own limit.
-   */
+  /** Maximum size of a JSON request body, except for exports; this is also the default for routes that do not set their own limit. */
   jsonBodyBytesMax: 1 * MiB,
   /** Maximum nesting depth of arrays and objects in a JSON request body other than an export. */
   jsonBodyDepthMax: 64,
@@ -253,32 +184,17 @@ export const limits = {
   requestBytesMax: 64 * MiB,
   /** Maximum compression ratio of a request. Any request may expand to 1 MiB. */
   inflationRatioMax: 100,
-  /**
-   * Memory budget for all requests that are being received, decompressed and stored. Requests that exceed it are
-   * rejected with 503 (rule C6).
-   */
+  /** Memory budget for all requests that are being received, decompressed and stored. Requests that exceed it are rejected with 503 (rule C6). */
   admissionBytesMax: 96 * MiB,
   /** Capacity of the pool of reusable request buffers. Buffers larger than an eighth of it are not pooled. */
   spareBufferBytesMax: 8 * MiB,
-  /**
-   * A node starts rejecting new exports when a queued export has been waiting longer than this. Shedding load lets the
-   * accepted exports, which queue for space in a block, meet their deadline.
-   */
+  /** A node starts rejecting new exports when a queued export has been waiting longer than this. Shedding load lets the accepted exports, which queue for space in a block, meet their deadline. */
   queueWaitMsMax: 500,
-  /**
-   * Maximum number of tenants besides `default`, both in the `--auth` file and on each node. Exports for additional
-   * tenants are rejected with 403.
-   */
+  /** Maximum number of tenants besides `default`, both in the `--auth` file and on each node. Exports for additional tenants are rejected with 403. */
   tenantsMax: maxTenants,
-  /**
-   * A tenant that is not listed in the `--auth` file stops counting against `tenantsMax` after this long without an
-   * export.
-   */
+  /** A tenant that is not listed in the `--auth` file stops counting against `tenantsMax` after this long without an export. */
   tenantIdleMs: dayMs,
-  /**
-   * Maximum combined size of the URL and headers of an HTTP request. It is large enough for an access token that lists
-   * hundreds of groups.
-   */
+  /** Maximum combined size of the URL and headers of an HTTP request. It is large enough for an access token that lists hundreds of groups. */
   headerBytesMax: 64 * KiB,
   /** Timeout for receiving the headers of a request. Metrics count violations under `requestTimeoutMs`. */
   headersTimeoutMs: 10_000,
@@ -286,15 +202,9 @@ export const limits = {
   requestTimeoutMs: 30_000,
   /** A node closes a client connection that has been idle for this long. */
   idleTimeoutMs: 75_000,
-  /**
-   * Maximum number of connections from one remote address, applied separately to HTTP and gRPC. Additional connections
-   * are closed immediately.
-   */
+  /** Maximum number of connections from one remote address, applied separately to HTTP and gRPC. Additional connections are closed immediately. */
   connectionsPerSourceMax: 1_024,
-  /**
-   * Maximum number of client connections as a percentage of `ulimit -n`, applied separately to HTTP and gRPC.
-   * Additional connections are closed immediately, to leave file descriptors for the log.
-   */
+  /** Maximum number of client connections as a percentage of `ulimit -n`, applied separately to HTTP and gRPC. Additional connections are closed immediately, to leave file descriptors for the log. */
   connectionsPercentMax: 40,
   /** Maximum number of pipelined requests on one HTTP connection. A connection that exceeds it is closed. */
   pipelinedRequestsMax: 16,
@@ -308,18 +218,13 @@ export const limits = {
   auditRejectionWindowMs: 60_000,
   /** Maximum number of rejected requests that get their own audit record per `auditRejectionWindowMs`. */
   auditRejectionsMax: 20,
-  /**
-   * Maximum number of command-line sign-in attempts per client per minute. Each attempt sends a request to the identity
-   * provider.
-   */
+  /** Maximum number of command-line sign-in attempts per client per minute. Each attempt sends a request to the identity provider. */
   signInsPerMinuteMax: 30,
   /** Memory for buffering audit records while the disk of the `--audit` file is full or slow. */
   auditQueueBytesMax: 1 * MiB,
   /** With `--self-traces`, an export that takes at least this long is recorded as a span. */
   slowExportMs: 250,
-  /**
-   * Maximum number of spans per second that a node records with `--self-traces`. Additional requests are not traced.
-   */
+  /** Maximum number of spans per second that a node records with `--self-traces`. Additional requests are not traced. */
   selfSpansPerSecondMax: 10,
   /** Maximum number of concurrent gRPC calls per connection. */
   streamsPerConnectionMax: 256,
@@ -328,64 +233,38 @@ export const limits = {
   /** Grace period for in-flight requests during shutdown. Their connections are closed when it expires. */
   stopPatienceMs: 6_000,
 
-  /**
-   * Maximum size of a span, and of its resource and scope combined. Larger spans are rejected and reported in
-   * `partial_success`.
-   */
+  /** Maximum size of a span, and of its resource and scope combined. Larger spans are rejected and reported in `partial_success`. */
   spanBytesMax: 4 * MiB,
   /** Maximum nesting depth of arrays and maps in an attribute value. */
   anyValueDepthMax: 32,
-  /**
-   * Maximum number of attributes per span, event, link, resource or scope. AI agent SDKs emit one for each part of each
-   * message.
-   */
+  /** Maximum number of attributes per span, event, link, resource or scope. AI agent SDKs emit one for each part of each message. */
   attributesMax: 10_000,
   /** Maximum number of events per span: ten times the SDK default. */
   eventsMax: 1_280,
   /** Maximum number of links per span: ten times the SDK default. */
   linksMax: 1_280,
-  /**
-   * Maximum number of protobuf fields per span, resource or scope, including nested fields. This bounds the decoding
-   * time.
-   */
+  /** Maximum number of protobuf fields per span, resource or scope, including nested fields. This bounds the decoding time. */
   fieldsMax: 100_000,
   /** Maximum length of an attribute key. */
   keyBytesMax: 1 * KiB,
-  /**
-   * Maximum protobuf size of an attribute value. AI agent SDKs put whole conversations into one value, so this allows 3
-   * MiB plus overhead.
-   */
+  /** Maximum protobuf size of an attribute value. AI agent SDKs put whole conversations into one value, so this allows 3 MiB plus overhead. */
   valueBytesMax: 3_584 * KiB,
-  /**
-   * Each scope is stored with a copy of its resource. The total size of the copies is limited to this multiple of the
-   * request size, or to 1 MiB if that is larger.
-   */
+  /** Each scope is stored with a copy of its resource. The total size of the copies is limited to this multiple of the request size, or to 1 MiB if that is larger. */
   sharedRatioMax: 16,
-  /**
-   * Maximum number of spans per request. Additional spans are rejected and reported in `partial_success`. A request
-   * with twice as many resources and scopes is rejected entirely.
-   */
+  /** Maximum number of spans per request. Additional spans are rejected and reported in `partial_success`. A request with twice as many resources and scopes is rejected entirely. */
   spansPerRequestMax: 100_000,
 
   /** Uncompressed size at which a node seals a block and proposes it. */
   blockRawBytesTarget: 4 * MiB,
-  /**
-   * Target uncompressed size of a frame. A larger trace gets its own frame (rule C5). Larger frames compress better but
-   * take longer to read. A typical export of 512 spans needs one frame fewer at 72 KiB than at 64 KiB.
-   */
+  /** Target uncompressed size of a frame. A larger trace gets its own frame (rule C5). Larger frames compress better but take longer to read. A typical export of 512 spans needs one frame fewer at 72 KiB than at 64 KiB. */
   frameRawBytesTarget: 72 * KiB,
   /** Maximum size of a block in the log. */
   blockBytesMax: 10 * MiB,
   /** Maximum number of uncommitted blocks that one node may have proposed, not counting overdue blocks. */
   blocksInFlightMax: 4,
-  /**
-   * A block that is not full waits this long for earlier blocks to commit. It is then overdue, and is proposed anyway.
-   */
+  /** A block that is not full waits this long for earlier blocks to commit. It is then overdue, and is proposed anyway. */
   blockDelayMsMax: 50,
-  /**
-   * Maximum number of uncommitted overdue blocks per node. They have a separate limit, so that small blocks cannot
-   * cause load shedding during an election.
-   */
+  /** Maximum number of uncommitted overdue blocks per node. They have a separate limit, so that small blocks cannot cause load shedding during an election. */
   overdueBlocksInFlightMax: 4,
 
   /** Maximum number of log entries in one append message. */
@@ -398,53 +277,31 @@ export const limits = {
   inflightBytesMax: 16 * MiB,
   /** Maximum size of the leader's uncommitted entries. Above it, the leader stops accepting blocks. */
   uncommittedBytesMax: 64 * MiB,
-  /**
-   * Maximum size of the entries, committed or not, that the leader has yet to sync to its disk. Above it, the leader
-   * stops accepting blocks.
-   */
+  /** Maximum size of the entries, committed or not, that the leader has yet to sync to its disk. Above it, the leader stops accepting blocks. */
   unsyncedBytesMax: 64 * MiB,
   /** Maximum group commit delay for blocks that reach the leader while it is writing its log. */
   groupCommitDelayMsMax: 4,
-  /**
-   * Blocks below this size wait until earlier ones are committed, and a gateway batches exports below it, because a
-   * small write costs nearly as much as a large one.
-   */
+  /** Blocks below this size wait until earlier ones are committed, and a gateway batches exports below it, because a small write costs nearly as much as a large one. */
   smallWriteBytes: 64 * KiB,
   /** Blocks and log writes below this size wait for senders that are expected to send again shortly. */
   batchBytesTarget: 1 * MiB,
   /** Minimum time that a batch waits for the senders of the previous batch to send again. */
   batchWaitMsMin: 4,
-  /**
-   * Maximum time that a batch waits for the senders of the previous batch. Between the minimum and the maximum, it
-   * waits twice as long as they recently took, and it does not wait for slower senders. 48 ms would save 13% of CPU
-   * time at full load, but double the latency at a fixed rate.
-   */
+  /** Maximum time that a batch waits for the senders of the previous batch. Between the minimum and the maximum, it waits twice as long as they recently took, and it does not wait for slower senders. 48 ms would save 13% of CPU time at full load, but double the latency at a fixed rate. */
   batchWaitMsMax: 16,
   /** Capacity of the cache of recent log entries, which serves followers and lookups. */
   entryCacheBytesMax: 16 * MiB,
-  /**
-   * Capacity of the cache of encoded entries, which lets the leader encode each entry once for its log and all
-   * followers.
-   */
+  /** Capacity of the cache of encoded entries, which lets the leader encode each entry once for its log and all followers. */
   recordsBytesMax: 2 * MiB,
-  /**
-   * Maximum growth of V8's old generation between collections, as a percentage of the live heap. V8's default is about
-   * 100. 225 would save about 15 MB at the cost of more full collections.
-   */
+  /** Maximum growth of V8's old generation between collections, as a percentage of the live heap. V8's default is about 100. 225 would save about 15 MB at the cost of more full collections. */
   heapGrowingPercent: 300,
-  /**
-   * Replaces `heapGrowingPercent` on a node that is not ingesting spans, or is reading heavily from disk. 40 would save
-   * about 35 MiB, but searches would spend a third of their CPU time in full collections.
-   */
+  /** Replaces `heapGrowingPercent` on a node that is not ingesting spans, or is reading heavily from disk. 40 would save about 35 MiB, but searches would spend a third of their CPU time in full collections. */
   heapGrowingPercentReading: 100,
   /** Minimum growth of V8's old generation between collections, which applies under light load. */
   heapGrowingPercentMin: 25,
   /** A process reduces the growth of its heap while full collections are further apart than this. */
   heapCycleMsTarget: 5_000,
-  /**
-   * For heap tuning, the number of bytes read from or written to disk after which a node counts as read-heavy or
-   * write-heavy.
-   */
+  /** For heap tuning, the number of bytes read from or written to disk after which a node counts as read-heavy or write-heavy. */
   heapPhaseThresholdBytes: 2 * MiB,
   /** Time for which a node continues to count as read-heavy. */
   heapReadPhaseMs: 2_000,
@@ -466,10 +323,7 @@ export const limits = {
 
   /** Timeout for fetching a corrupt entry from a peer, after which the next peer is tried. */
   repairRetryMs: 500,
-  /**
-   * Maximum number of concurrent entry repairs, applied separately to a node's own repairs and to those it serves for
-   * peers.
-   */
+  /** Maximum number of concurrent entry repairs, applied separately to a node's own repairs and to those it serves for peers. */
   concurrentRepairsMax: 4,
 
   /** Default age at which log entries are packed. */
@@ -482,9 +336,7 @@ export const limits = {
   packSavingsPercentMin: 25,
   /** Size of the log entries that are packed before the log is compacted. */
   packRoundBytes: 16 * MiB,
-  /**
-   * Size of the old, unpacked entries above which a joining node waits for packing before it receives more (rule P5).
-   */
+  /** Size of the old, unpacked entries above which a joining node waits for packing before it receives more (rule P5). */
   packBacklogBytesMax: 128 * MiB,
   /** Size of the old, unpacked entries up to which packing waits while writes compete for the machine's CPUs. */
   packDeferredBytesMax: 1_024 * MiB,
@@ -508,27 +360,15 @@ export const limits = {
 
   /** Interval at which a node checks its free disk space (rule A5). */
   spacePollMs: 500,
-  /**
-   * A node rejects exports when free space falls below this share of its disk or 2 GiB, whichever is smaller;
-   * `--free-space-min` overrides this threshold, down to a minimum of 64 MiB (less on very small disks). The cap is
-   * `spaceLowBytesMax`.
-   */
+  /** A node rejects exports when free space falls below this share of its disk or 2 GiB, whichever is smaller; `--free-space-min` overrides this threshold, down to a minimum of 64 MiB (less on very small disks). */
   spaceLowPercent: 5,
+  /** Upper bound on the threshold that `spaceLowPercent` sets. */
   spaceLowBytesMax: 2048 * MiB,
-  /**
-   * A node also rejects exports when fewer bytes than this are free. On disks below 512 MiB, the threshold is an eighth
-   * of the disk.
-   */
+  /** A node also rejects exports when fewer bytes than this are free. On disks below 512 MiB, the threshold is an eighth of the disk. */
   spaceLowBytesMin: 64 * MiB,
-  /**
-   * With fewer free bytes than this, a node stores no spans at all, and startup waits for space. On disks below 512
-   * MiB, the threshold is a sixteenth of the disk.
-   */
+  /** With fewer free bytes than this, a node stores no spans at all, and startup waits for space. On disks below 512 MiB, the threshold is a sixteenth of the disk. */
   spaceReserveBytes: 32 * MiB,
-  /**
-   * Size of the ballast file, which a node deletes if its disk is too full to start. On disks below 1 GiB, it is a
-   * sixteenth of the disk.
-   */
+  /** Size of the ballast file, which a node deletes if its disk is too full to start. On disks below 1 GiB, it is a sixteenth of the disk. */
   ballastBytes: 64 * MiB,
   /** Delay after startup before a node starts writing the ballast file. */
   ballastDelayMs: 10_000,
@@ -537,19 +377,14 @@ export const limits = {
 
   /** A leader transfers leadership after its disk has been much slower than another voter's for this long (rule G3). */
   slowDiskTransferMs: 5_000,
-  /**
-   * A leader that has been low on disk space for this long transfers leadership to a voter that has space (rule G3).
-   */
+  /** A leader that has been low on disk space for this long transfers leadership to a voter that has space (rule G3). */
   lowSpaceTransferMs: 1_000,
   /** Minimum cluster-wide interval between leadership transfers caused by disk problems. */
   diskTransferIntervalMs: 60_000,
   /** Delay before a failed leadership transfer is retried with another voter. */
   transferRetryMs: 5_000,
 
-  /**
-   * A node raises the clock alarm when its clock differs from the voters' median by more than this. Age-based retention
-   * is paused while that node is the leader. Clock readings with a round trip longer than this are discarded (rule E3).
-   */
+  /** A node raises the clock alarm when its clock differs from the voters' median by more than this. Age-based retention is paused while that node is the leader. Clock readings with a round trip longer than this are discarded (rule E3). */
   clockToleranceMs: 60_000,
   /** Time for which a voter's reported clock reading remains valid. */
   clockReportMs: 60_000,
@@ -564,9 +399,7 @@ export const limits = {
   frameBytesMax: 32 * MiB,
   /** Maximum size of the header of a peer message. */
   frameHeaderBytesMax: 16 * KiB,
-  /**
-   * Maximum number of inbound peer connections that have not completed the handshake. Above it, the oldest is closed.
-   */
+  /** Maximum number of inbound peer connections that have not completed the handshake. Above it, the oldest is closed. */
   pendingHandshakesMax: 64,
   /** Timeout for establishing a connection to a peer. */
   connectTimeoutMs: 2_000,
@@ -593,10 +426,7 @@ export const limits = {
   memberBackoffMsMin: 1_000,
   /** Maximum backoff before a gateway probes a member that is down. */
   memberBackoffMsMax: 30_000,
-  /**
-   * Retry budget of a gateway, as a percentage of all requests. More retries would add to the load on an overloaded
-   * cluster.
-   */
+  /** Retry budget of a gateway, as a percentage of all requests. More retries would add to the load on an overloaded cluster. */
   retryBudgetPercent: 20,
   /** Maximum number of unused retries that a gateway accumulates for when a member fails. */
   retryBurstMax: 100,
@@ -612,9 +442,7 @@ export const limits = {
   exportBatchDelayMsMax: 20,
   /** Size at which a batch of exports is sent immediately. */
   exportBatchBytesTarget: 256 * KiB,
-  /**
-   * If a node rejects part of a batch, a gateway sends the exports of the affected clients individually for this long.
-   */
+  /** If a node rejects part of a batch, a gateway sends the exports of the affected clients individually for this long. */
   unbatchedPeriodMs: 60_000,
   /** Maximum number of combinations of token and tenant for which a gateway batches small exports at the same time. */
   exportBatchersMax: 2_048,
@@ -641,10 +469,7 @@ export const limits = {
   recentExportsMax: 131_072,
   /** Capacity of the cache of hourly rollups, which serve statistics over long time ranges. */
   hourlyRollupCacheBytesMax: 8 * MiB,
-  /**
-   * Memory for the filters that identify the index windows that may contain a trace. Filters of older windows stay on
-   * disk.
-   */
+  /** Memory for the filters that identify the index windows that may contain a trace. Filters of older windows stay on disk. */
   traceFilterBytesMax: 16 * MiB,
   /** The index is flushed after this many log entries or after `indexFlushMs`, whichever comes first (rule F1). */
   indexFlushEntries: 2_048,
@@ -652,10 +477,7 @@ export const limits = {
   indexFlushMs: 15_000,
   /** Number of full index windows per flush. Flushing eight at once would stall every node at the same entry. */
   indexFlushWindows: 1,
-  /**
-   * Number of fully expired index windows that are retained, so that a lookup can report that part of a trace has
-   * expired.
-   */
+  /** Number of fully expired index windows that are retained, so that a lookup can report that part of a trace has expired. */
   indexExpiredWindows: 16,
   /** Maximum number of expired index windows deleted in one step. */
   indexGcWindowsMax: 64,
@@ -677,24 +499,19 @@ export const limits = {
   archiveRawBytesMax: 512 * MiB,
   /** Interval at which the leader checks whether an archive file is due. */
   archivePollMs: 500,
-  /** Initial and maximum backoff after an archive failure. The delay doubles after each failure. */
+  /** Initial backoff after an archive failure. The delay doubles after each failure. */
   archiveRetryMs: 1_000,
+  /** Maximum backoff after an archive failure. */
   archiveRetryMsMax: 60_000,
   /** An alarm is raised when an archive file is overdue by more than this. */
   archiveLagMsMax: 900_000,
-  /**
-   * The rules that select a trace for the archive consider its spans in the file, and within this margin before and
-   * after the file.
-   */
+  /** The rules that select a trace for the archive consider its spans in the file, and within this margin before and after the file. */
   archiveMarginMs: 60_000,
   /** Minimum interval between expirations of archive files. */
   archiveExpireEveryMs: 600_000,
   /** Delay after a deletion before the archive is swept for late uploads. An upload takes at most ten minutes. */
   archiveSweepAfterMs: 3_600_000,
-  /**
-   * Once traces have been deleted, the leader sweeps the archive at this interval for files that the log does not
-   * reference.
-   */
+  /** Once traces have been deleted, the leader sweeps the archive at this interval for files that the log does not reference. */
   archiveSweepEveryMs: 86_400_000,
   /** Maximum number of active legal holds. */
   holdsMax: 10_000,

@@ -129,10 +129,12 @@ export function readLimitComments(): ReadonlyMap<string, string> {
   let comment = '';
   const [, table = ''] = /^export const limits = {$(.*?)^}/ms.exec(source) ?? [];
   for (const line of table.split('\n')) {
-    if (line.trim() === '') comment = '';
     comment = /^ {2}\/\*\* (.*) \*\/$/.exec(line)?.[1] ?? comment;
     const name = /^ {2}(\w+): /.exec(line)?.[1];
-    if (name !== undefined) comments.set(name, comment);
+    if (name === undefined) continue;
+    comments.set(name, comment);
+    // The next limit must not inherit this comment if its own is missing or spans several lines.
+    comment = '';
   }
   return comments;
 }
