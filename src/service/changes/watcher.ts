@@ -95,7 +95,7 @@ export class WatchState {
     return this.#assembler.lateSpanCounts.taken;
   }
 
-  /** Whether so many late spans have arrived since `countedLateSpans` was read that a result from then is outdated. */
+  /** Whether late spans have made a result outdated. `countedLateSpans` is their count at the time of that result. */
   isMissingLateSpans(countedLateSpans: number): boolean {
     const spanCount = sumCounts(Array.from(this.#totalsByMinute.values(), (minute) => minute.spanCount));
     return this.#assembler.lateSpanCounts.added - countedLateSpans > maxLateFraction * spanCount;

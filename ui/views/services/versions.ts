@@ -31,7 +31,7 @@ export function getVersionLifetimes({ series, fromMs, stepMs, summarisedFrom, mo
     .filter(({ name, calls }) => name !== '' && calls.some(isActive))
     .map(({ name, calls }) => {
       const [firstStep, lastStep] = [calls.findIndex(isActive), calls.findLastIndex(isActive)];
-      /** Whether, given the version's usual share of the spans, it is unlikely to have sent none of so many. */
+      /** Whether the version's absence is unlikely to be due to chance, given its usual share of the spans. */
       const isSignificantAbsence = (spansWhileSilent: number, spansWhileActive: number): boolean =>
         (1 - sumValues(calls) / spansWhileActive) ** spansWhileSilent < maxAbsenceProbability;
       const hasStarted = isSignificantAbsence(sumSteps(totals, 0, firstStep), sumSteps(totals, firstStep));
