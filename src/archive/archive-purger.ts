@@ -26,6 +26,7 @@ import type { FileAcceptor } from './file-acceptor.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { getPurgeWatermark, listLiveFiles, type UnpurgedFile, listUnpurgedFiles } from './live-files.ts';
 import { findAdoptedFiles } from './ownership.ts';
+import type { SweepResult } from './sweep.ts';
 import { selectTraceHolds } from '../store/log/hold-list.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import { toHex } from '../store/record.ts';
@@ -71,6 +72,8 @@ export class ArchivePurger {
   #nextSweepAtMs: number;
   /** The last log index that was archived at the time of the last sweep. */
   #archivedThroughAtSweep: LogIndex | null = null;
+  /** No deletion completes until the log is archived through this index, and an unlisted file can be swept. */
+  #unsweptThrough = emptyLog.index;
   #retryAtMs = 0;
   readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
   #failureMessage: string | null = null;
@@ -155,7 +158,7 @@ export class ArchivePurger {
     const sweepKey = `${group.tombstones.newestIndex} ${archive.newest.index}`;
     if (this.#lastFaultySweepKey === sweepKey) return;
     try {
-      await this.#sweep(archive, false);
+      await this.#sweep(archive, null);
       this.#lastFaultySweepKey = sweepKey;
     } catch {
       // The next attempt repeats the sweep. The file's fault is the more useful error to report.
@@ -183,8 +186,14 @@ export class ArchivePurger {
       return { what: 'clean', to: archive.to, ...replacements, cleanTo: emptyLog.index, atMs };
     // A file written before the deletion may exist although the log does not list it yet. It can be swept once its
     // range is archived.
-    if (!isDone && nextFileLastIndex < deletionIndex) return null;
-    await this.#sweep(archive, !isDone);
+    if (!isDone && (nextFileLastIndex < deletionIndex || archive.to < this.#unsweptThrough)) return null;
+    const { unsweptThrough } = await this.#sweep(archive, isDone ? null : deletionIndex);
+    // Purging the log shrinks its blocks, so a range that an earlier leader closed at the size limit may be open again.
+    // Only the sweep can find the file that was uploaded for it.
+    if (unsweptThrough !== null) {
+      this.#unsweptThrough = unsweptThrough;
+      return null;
+    }
     const isUnchanged = isDone && archive.to === this.#archivedThroughAtSweep;
     this.#nextSweepAtMs = this.#nowMs + (isUnchanged ? limits.archiveSweepEveryMs : nodeLimits.archiveSweepAfterMs);
     this.#archivedThroughAtSweep = archive.to;
@@ -306,13 +315,13 @@ export class ArchivePurger {
     return tombstoneState === undefined ? [] : this.#options.node.context.tombstoneJournal.loadThrough(tombstoneState);
   }
 
-  async #sweep({ epoch, to: archivedThrough, newest }: ArchiveState, completesDeletion: boolean): Promise<void> {
+  #sweep({ epoch, to: archivedThrough, newest }: ArchiveState, deletionIndex: LogIndex | null): Promise<SweepResult> {
     const { entries } = this.#options.node.context.archiveJournal;
     const files = listLiveFiles(entries);
     const adoptedFiles = findAdoptedFiles(entries, epoch);
     const liveNames = new Set(files.map(({ name }) => name));
-    await this.#options.worker.sweep(
-      { epoch, archivedThrough, latestEntryIndex: newest.index, liveNames, completesDeletion, adoptedFiles },
+    return this.#options.worker.sweep(
+      { epoch, archivedThrough, latestEntryIndex: newest.index, liveNames, deletionIndex, adoptedFiles },
       files,
     );
   }

@@ -8,7 +8,7 @@ import type { ArchivedFile, KeepRule } from '../store/log/archive-record.ts';
 import type { TenantTraceIds } from '../store/log/tombstone-record.ts';
 import type { ArchiveListener } from '../common/archive-faults.ts';
 import type { FileNameRange } from './file-name.ts';
-import type { SweepTask } from './sweep.ts';
+import type { SweepResult, SweepTask } from './sweep.ts';
 import type { HeldTrace } from '../store/log/hold-list.ts';
 
 /** A request to write the files for one range of the log. */
@@ -81,7 +81,7 @@ export interface ArchiveWorker {
    * Deletes orphans left by late uploads and crashed writers (sweep.ts). The sweep reads the filters of `files` only,
    * because the log records no hash with which to verify any other filter.
    */
-  sweep(task: SweepTask, files?: readonly ArchivedFile[]): Promise<void>;
+  sweep(task: SweepTask, files?: readonly ArchivedFile[]): Promise<SweepResult>;
   /**
    * Copies each of these traces from `file` into a separate file, skipping traces that it does not contain. Idempotent.
    */

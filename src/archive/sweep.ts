@@ -36,11 +36,19 @@ export interface SweepTask {
   /** The names of all live files. */
   readonly liveNames: ReadonlySet<string>;
   /**
-   * True if a deletion completes after this sweep. Even recent temporary files must then be removed, because their
-   * writer may have crashed.
+   * The log index of the deletion that completes after this sweep, if there is one. Even recent temporary files must
+   * then be removed, because their writer may have crashed.
    */
-  readonly completesDeletion?: boolean;
+  readonly deletionIndex?: LogIndex | null;
   readonly adoptedFiles?: AdoptedFiles;
+}
+
+export interface SweepResult {
+  /**
+   * The last log index covered by a file that was written before the deletion, but cannot be swept because its range is
+   * not archived yet. Null if there is no such file.
+   */
+  readonly unsweptThrough: LogIndex | null;
 }
 
 /** The files that this cluster has inherited or adopted, by stem (the file name without its revision). */
@@ -66,15 +74,30 @@ const maxFilterBytes = 2 ** 30;
 /**
  * Deletes the files that the log will never list, including filters without a Parquet file. Throws `CorruptionError`.
  */
-export async function sweepOrphans(store: SweepStore, task: SweepTask): Promise<void> {
-  await store.removeStaleTempFiles(task.completesDeletion ?? false);
-  await removeMatchingFiles(store, (name) => isOrphan(store, name, task));
+export async function sweepOrphans(store: SweepStore, task: SweepTask): Promise<SweepResult> {
+  await store.removeStaleTempFiles(task.deletionIndex != null);
+  let unsweptThrough: LogIndex | null = null;
+  await removeMatchingFiles(store, async (name) => {
+    if (await isOrphan(store, name, task)) return true;
+    const range = task.liveNames.has(name) ? null : parseFileRange(name);
+    if (range !== null && isWrittenBeforeDeletion(range, task) && range.last > (unsweptThrough ?? task.archivedThrough))
+      unsweptThrough = range.last;
+    return false;
+  });
   const newestName = [...task.liveNames].at(-1);
   const isOrphanKey = async (key: string): Promise<boolean> => {
     const name = parseObjectKey(key);
     return name !== null && isOrphan(store, name, task);
   };
   await store.removeVersions?.(isOrphanKey, newestName === undefined ? null : toParquetKey(newestName));
+  return { unsweptThrough };
+}
+
+function isWrittenBeforeDeletion(
+  range: FileNameRange & { readonly cleanTo: LogIndex },
+  { epoch, deletionIndex }: SweepTask,
+): boolean {
+  return deletionIndex != null && range.epoch === epoch && Math.max(range.last, range.cleanTo) < deletionIndex;
 }
 
 /** Deletes every file that covers exactly one of these ranges. */

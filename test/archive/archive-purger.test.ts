@@ -9,7 +9,7 @@ import type { PurgeTask } from '../../src/archive/archive-worker.ts';
 import { ArchivePurger, type PurgerOptions, type PurgeStep } from '../../src/archive/archive-purger.ts';
 import { toHeldCopyName, toPurgedName } from '../../src/archive/file-name.ts';
 import { computePurgeProgress, listUnpurgedFiles } from '../../src/archive/live-files.ts';
-import type { SweepTask } from '../../src/archive/sweep.ts';
+import type { SweepResult, SweepTask } from '../../src/archive/sweep.ts';
 import type { LogGroup } from '../../src/replication/log-group.ts';
 import type { RaftNode } from '../../src/replication/raft-node.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -30,8 +30,9 @@ class RewritingWorker extends MemoryWorker {
   readonly corrupt = new Set<string>();
   readonly sweeps: SweepTask[] = [];
 
-  override async sweep(task: SweepTask): Promise<void> {
+  override async sweep(task: SweepTask): Promise<SweepResult> {
     this.sweeps.push(task);
+    return { unsweptThrough: null };
   }
 
   override purge({ file, cleanTo }: PurgeTask): Promise<readonly ArchivedFile[]> {
@@ -105,7 +106,7 @@ test('faulty files keep a deletion unfinished and are reported, while all other 
   entries.push({ ...step, index: 21 } as JournalEntry);
   expect(await runStep()).toBeNull();
   expect(purger.failure).toMatch(/file-0 is corrupt.*and 5 more/);
-  expect(worker.sweeps).toMatchObject([{ completesDeletion: false }]);
+  expect(worker.sweeps).toMatchObject([{ deletionIndex: null }]);
 });
 
 test.each([

@@ -432,6 +432,49 @@ test('does not record a file that a follower has already written if a purge then
   expect(files.map(({ name }) => name).toSorted()).toEqual([...worker.files.keys()].toSorted());
 });
 
+test('does not complete a purge while an unrecorded file holds the trace, even if its range is open again', async () => {
+  const worker = new MemoryWorker();
+  const settings = { everyMs: 120_000, keep: [] };
+  const cluster = new ArchivingCluster(worker, {
+    archive: { location: 'memory', settings, worker },
+    tuning: { archiveRawBytesMax: 1_000 },
+  });
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  await cluster.writeFor(1, 1);
+  await cluster.runFor(settings.everyMs);
+  expect(worker.files.size).toBe(1);
+
+  // The leader uploads a range that ends at the size limit, but never records it.
+  const write = worker.write.bind(worker);
+  worker.write = async (task) => {
+    worker.write = write;
+    await write(task);
+    return new Promise<never>(() => undefined);
+  };
+  const leader = cluster.leader as ClusterNode;
+  const traces: number[] = [];
+  while (worker.files.size === 1 && traces.length < 30) {
+    traces.push(100 + traces.length);
+    await cluster.writeFor(1, traces.at(-1) as number);
+  }
+  expect(cluster.spans.length).toBeGreaterThan(5);
+
+  // After the purge of the log, the remaining blocks no longer fill a range, so the next leader finds none due.
+  const traceIds = Buffer.concat(traces.slice(1).map((trace) => makeTraceId(trace)));
+  const request = { traceIds, spans: traces.length - 1, ticket: null, by: null };
+  await cluster.scheduler.complete(leader.runningStore.deletions.deleteTraces(request));
+  const deletionIndex = leader.runningStore.deletions.completedDeletions[0]?.index ?? asIndex(0);
+  await cluster.runFor(30_000);
+  leader.crash();
+
+  const isPurged = (): boolean =>
+    typeof cluster.leader?.runningStore.archive.getPurgeProgress(deletionIndex)?.sinceMs === 'number';
+  for (let seconds = 0; seconds < 120 && !isPurged(); seconds += 1) await cluster.runFor(1_000);
+  expect(isPurged()).toBe(true);
+  expect(cluster.spans).toHaveLength(2);
+});
+
 test('purges a deleted trace from all files, including one that a former leader uploads late', async () => {
   const worker = new MemoryWorker();
   const cluster = new ArchivingCluster(worker, { tuning: { archiveSweepAfterMs: 20_000 } });

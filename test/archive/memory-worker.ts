@@ -1,7 +1,7 @@
 /** An in-memory archive worker, which stores each file as a list of log entries. */
 import type { ArchiveWorker, PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
 import { toPurgedName, formatFileName, toHeldCopyName, type FileNameRange } from '../../src/archive/file-name.ts';
-import { removeRanges, sweepOrphans, type SweepTask } from '../../src/archive/sweep.ts';
+import { removeRanges, sweepOrphans, type SweepResult, type SweepTask } from '../../src/archive/sweep.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
@@ -88,7 +88,7 @@ export class MemoryWorker implements ArchiveWorker {
     return [{ ...file, name, cleanTo }];
   }
 
-  sweep(task: SweepTask): Promise<void> {
+  sweep(task: SweepTask): Promise<SweepResult> {
     return sweepOrphans(this.#store, task);
   }
 

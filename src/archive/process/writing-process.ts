@@ -10,7 +10,7 @@ import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveWorker, PurgeTask, WriteTask } from '../archive-worker.ts';
 import type { FileNameRange } from '../file-name.ts';
 import type { LocationControl, LocationRequest, OwnerClaim } from '../location-control.ts';
-import type { SweepTask } from '../sweep.ts';
+import type { SweepResult, SweepTask } from '../sweep.ts';
 import type { BlockEntry } from './range-writer.ts';
 import { WorkerClient, type WorkerClientOptions } from './worker-rpc.ts';
 import type { HeldTrace } from '../../store/log/hold-list.ts';
@@ -102,8 +102,8 @@ class WritingProcess implements ArchiveWorker {
     return this.#request({ kind: 'clean', task });
   }
 
-  async sweep(task: SweepTask, files: readonly ArchivedFile[] = []): Promise<void> {
-    await this.#request({ kind: 'sweep', task, files });
+  sweep(task: SweepTask, files: readonly ArchivedFile[] = []): Promise<SweepResult> {
+    return this.#request({ kind: 'sweep', task, files });
   }
 
   copyTraces(file: ArchivedFile, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]> {

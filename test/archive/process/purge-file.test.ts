@@ -177,7 +177,7 @@ test('the sweep deletes stale temporary files, and recent ones only when it comp
     archivedThrough: asIndex(0),
     latestEntryIndex: asIndex(0),
     liveNames: new Set(),
-    completesDeletion: true,
+    deletionIndex: asIndex(10),
   });
   expect(readdirSync(tempDirectory)).toEqual([]);
 });
