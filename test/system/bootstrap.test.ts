@@ -56,7 +56,7 @@ describe('cluster/bootstrap', () => {
   it('exits with code 1 when all nodes have failed', async () => {
     const running = start(['--base-port', String(await findFreeBasePort())], { FAKE: 'fail-later' });
     expect(await running.exited).toBe(1);
-    expect(running.output).toContain('The disk refused a write');
+    expect(running.output).toContain('disk write failed');
   });
 
   it('reports a node that fails to start, with its output, and exits', async () => {
