@@ -114,7 +114,9 @@ export class TakeOverAttempt {
     const { tombstoneJournal, archiveJournal } = this.#deps.node.context;
     const { metadata, replica } = this.#group;
     if (getDeletionFormatLevel(deletion) > replica.status.formatLevel)
-      throw new Error('the previous cluster deleted traces of tenants: upgrade every member to Quorate 0.10 or newer');
+      throw new Error(
+        'the previous cluster has tenant-scoped deletions, which require Quorate 0.10 or newer: upgrade every member',
+      );
     const traces = toTraceSet([deletion]);
     await this.#appendEntry(async () => {
       const { erased: tombstoneState } = metadata.current;

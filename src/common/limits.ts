@@ -31,7 +31,7 @@ export const limits = {
   writeDeadlineMs: 4_000,
   /** A gRPC call gets its response this long before the client's deadline, or after three quarters of the client's timeout, whichever is later. */
   grpcDeadlineMarginMs: 500,
-  /** A linearizable read that a quorum does not confirm within this time fails with 503. */
+  /** A linearizable read fails with 503 if it is not confirmed by a quorum within this time. */
   readDeadlineMs: 5_000,
   /** How long a departing node suspends local acknowledgements in ap mode, unless the pause is renewed (rule H11). */
   localAckPauseMs: 10_000,
@@ -49,7 +49,7 @@ export const limits = {
   largeLookupBytes: 1 * MiB,
   /** Maximum number of pool threads used by all searches combined. */
   concurrentSearchReadsMax: 4,
-  /** Maximum number of concurrent trace lookups per node that return more than 1 MiB of spans; additional ones are queued. */
+  /** Maximum number of large trace lookups (more than 1 MiB of spans) that a node runs concurrently; additional large lookups are queued. */
   largeLookupsAtOnce: 2,
   /** A node closes the connection of a client that stops reading its response for this long. */
   answerStallMs: 10_000,
@@ -71,7 +71,7 @@ export const limits = {
   tailWorkMs: 1_000,
   /** Maximum number of concurrent searches per node; additional ones are queued. */
   searchesAtOnce: 4,
-  /** Number of additional concurrent searches per node for tenants that have no search running. */
+  /** Number of extra search slots per node, reserved for tenants that have no search running. */
   reservedSearchesAtOnce: 2,
   /** Burst allowance for searches on a node that is busy with exports or lookups. Searches get half of the node's time until it is spent, and a twelfth afterward. */
   searchBurstMs: 60,
@@ -87,7 +87,7 @@ export const limits = {
   tempoTraceBytesMax: 32 * MiB,
   /** Maximum number of spans in a Grafana search response: the trace limit multiplied by the spans per trace. */
   tempoSpansMax: 100_000,
-  /** Maximum total size of the span blocks that a Grafana metrics query scans to compute an exact result; larger queries use per-minute rollups where possible. A query with a step shorter than a minute scans up to four times as much before it uses a sample. */
+  /** Maximum total size of the span blocks that a Grafana metrics query scans to compute an exact result; queries that would scan more use per-minute rollups where possible. A query with a step shorter than a minute scans up to four times as much before it uses a sample. */
   countedBytesMax: 8 * MiB,
   /** Maximum number of `--service-graph` series, applied separately to operations and to service-to-service edges. Additional operations are combined under `other`. */
   serviceGraphSeriesMax: 2_000,
@@ -360,7 +360,7 @@ export const limits = {
 
   /** Interval at which a node checks its free disk space (rule A5). */
   spacePollMs: 500,
-  /** A node rejects exports when free space falls below this share of its disk or 2 GiB, whichever is smaller; `--free-space-min` overrides this threshold, down to a minimum of 64 MiB (less on very small disks). */
+  /** A node rejects exports when free space falls below this percentage of disk capacity or 2 GiB, whichever is smaller; use `--free-space-min` to set a different threshold of at least 64 MiB (less on very small disks). */
   spaceLowPercent: 5,
   /** Upper bound on the threshold that `spaceLowPercent` sets. */
   spaceLowBytesMax: 2048 * MiB,

@@ -94,7 +94,7 @@ export const gatewaySettings = {
   logs: {
     ...nodeSettings.logs,
     description:
-      'Which OTLP log records to send to the nodes: exception and event records that belong to a span, all records, or none. The nodes then apply their own --logs setting. See gateway.md.',
+      'Which OTLP log records to send to the nodes. `events` sends exception and event records that belong to a span, `all` sends every record, and `off` sends none. The nodes then apply their own --logs setting. See gateway.md.',
     default: '<all, or off if --logs-to is given>',
   },
   'logs-to': createSignalUrlSetting(

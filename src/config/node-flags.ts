@@ -140,7 +140,7 @@ export const authSettings = {
     'JSON file that configures an OpenID Connect provider, so that users can sign in through the web UI or with `quorate login`. Requires --auth. See sign-in.md.',
   ),
   audit: createFileSetting(
-    'Audit log file, with one JSON line for each request that reads spans, changes the cluster or is denied. Without this flag, these lines go to the main log.',
+    'Audit log file, with one JSON line for each request that reads spans or makes an administrative change, and for each denied request. Without this flag, these lines go to the main log.',
   ),
 } as const satisfies Settings;
 
@@ -148,7 +148,7 @@ const redactionSettings = {
   logs: createChoiceSetting(
     logPolicies,
     'events',
-    'Which OTLP log records to store with their traces: exception and event records that belong to a span, all records that have a trace ID, or none. Log records can contain sensitive data, such as LLM prompts. See logs.md.',
+    'Which OTLP log records to store with their traces. `events` stores exception and event records that belong to a span, `all` stores every record that has a trace ID, and `off` stores none. Log records can contain sensitive data, such as LLM prompts. See logs.md.',
   ),
   redact: {
     placeholder: 'KEY,...',
@@ -226,7 +226,7 @@ const storageSettings = {
   'archive-keep': {
     placeholder: 'SERVICE=AGE,...',
     description:
-      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, but spans that arrive more than a minute apart can expire separately. New rules can take two --archive-every intervals to apply, and never affect existing files.',
+      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, but spans that arrive more than a minute apart can expire separately. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
     parse: parseRetentionRules,
     default: '<forever>',
   },
@@ -243,7 +243,7 @@ const storageSettings = {
   'free-space-min': {
     placeholder: 'PERCENT|BYTES',
     description:
-      'Minimum free disk space, for example 5% or 2GiB. The node rejects exports when free space falls below this threshold. The lowest possible threshold is 64MiB, or an eighth of a disk smaller than 512MiB.',
+      'Minimum free disk space, for example 5% or 2GiB. The node rejects exports when free space falls below this threshold. The threshold is at least 64MiB, or one-eighth of the disk size if the disk is smaller than 512MiB.',
     parse: parseFreeSpace,
     default: '<5%, but at most 2GiB>',
   },
@@ -253,7 +253,7 @@ export const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
-      'Traces the lookups, searches, slow exports and cluster changes on this node, at up to ten spans per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
+      "Emits spans for this node's own lookups, searches, slow exports and cluster changes, at up to ten spans per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.",
     parse: (text) => {
       const url = text === 'self' ? text : parseUrl(text);
       return url instanceof InvalidValue

@@ -59,7 +59,7 @@ export async function ensureConsumer(
     activeConsumers.add(name);
     if (conflictError !== null)
       throw new Error(
-        `the cluster that this one was restored from is also consuming exports from stream ${stream}: use a different stream with --nats-ingest, or shut down the other cluster and restart this node`,
+        `this cluster was restored from another cluster that is still consuming exports from stream ${stream}: use a different stream with --nats-ingest, or shut down the other cluster and restart this node`,
         { cause: conflictError },
       );
   }

@@ -23,7 +23,7 @@ export function verifyProofs(
   const epochs = parts.flatMap((proofParts) => [...new Set(proofParts.map(({ epoch }) => epoch))]);
   if (new Set(epochs).size < epochs.length) throw new Error('it contains two proofs from the same cluster');
   if (new Set(listProvenance(parts.flat()).map(({ tenant }) => tenant)).size > 1)
-    throw new Error('it contains traces of different tenants');
+    throw new Error('it contains traces from more than one tenant');
   return parts.flat();
 }
 

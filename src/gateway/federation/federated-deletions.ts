@@ -120,7 +120,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
     const createPermissionError = (): QuorateError =>
       new QuorateError(
         'forbidden',
-        'nothing was deleted, because the condition depends on log records that are in a different cell than their spans: use credentials that also have the read role for all services',
+        'nothing was deleted, because the condition depends on log records in a different cell than their spans, and joining them requires the read role for all services: retry with credentials that also have this role',
       );
     if (client.services !== null) throw createPermissionError();
     const context = createStrictClient(client, getUpstreamCredentials(client, token), signal);

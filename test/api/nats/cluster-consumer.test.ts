@@ -75,7 +75,7 @@ test.each([{ waiting: 1 }, { isBusy: true }])(
   async (activity) => {
     const ancestor = { name: 'quorate-before', ...activity };
     await expect(joinStream('workqueue', [ancestor])).rejects.toThrow(
-      /also consuming exports from stream SPANS: .*--nats-ingest/,
+      /still consuming exports from stream SPANS: .*--nats-ingest/,
     );
     expect(await joinStream('interest', [ancestor])).toEqual(['quorate-before', 'quorate-own']);
   },

@@ -208,7 +208,7 @@ test('rejects the proofs of two cells if they belong to different tenants', asyn
   const ownProof = decode(await prove('prod', [file]));
   const [sameTenant, otherTenant] = [await prove('prod', [file], otherCell), await prove('staging', [file], otherCell)];
   expect(verify(ownProof, decode(sameTenant))).toHaveLength(2);
-  expect(() => verify(ownProof, decode(otherTenant))).toThrow('different tenants');
+  expect(() => verify(ownProof, decode(otherTenant))).toThrow('more than one tenant');
 });
 
 test('a span that two writers sent is proven with both, and counted once', async () => {

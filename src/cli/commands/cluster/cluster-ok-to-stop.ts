@@ -13,7 +13,8 @@ export const clusterOkToStop = defineCommand({
   command: 'ok-to-stop',
   describe: 'Wait until a node can be stopped without losing quorum; only one node is allowed to stop at a time',
   settings: okToStopSettings,
-  epilogue: 'Exits with code 0 if the node may stop. The next node may stop once this one has restarted and is ready.',
+  epilogue:
+    'Exits with code 0 if the node can be stopped. You can stop the next node once this one has restarted and is ready.',
   run: async ({ url, wait: waitMs, all: shouldStopAll }) => {
     if (shouldStopAll) {
       const { nodes = [], forMs } = await requestOkToStop(url, { all: true });

@@ -26,7 +26,7 @@ export const formatInTenantPhrase = ({ tenant }: Pick<Deletion, 'tenant'>): stri
 export const deletionsCommand = defineCommand({
   command: 'deletions [number]',
   describe: 'List deletions and their purge status',
-  args: { number: 'Deletion to show in detail' },
+  args: { number: 'Number of the deletion to show in detail' },
   settings: deletionsSettings,
   run: async ({ url, json, export: exportPath }, argv) => {
     if (exportPath !== null) {

@@ -2,7 +2,7 @@
 import { extractTraceId, invalidTraceIdMessage } from '../../../otlp/trace-id.ts';
 import { CommandError } from '../../command.ts';
 
-export const traceIdArgs = { 'trace-id': 'Trace ID as hex digits, a UUID or a traceparent header' };
+export const traceIdArgs = { 'trace-id': 'Trace ID, as a hex string, a UUID or a traceparent value' };
 
 /** Returns 32 hex digits. Throws CommandError with a message that ends in `hint`. */
 export function parseTraceIdArgument(argv: Readonly<Record<string, unknown>>, hint = ''): string {
