@@ -1,6 +1,6 @@
 /**
- * Forwards log exports from the gateway to the nodes. Nodes always receive an ExportLogsServiceRequest on `/v1/logs`,
- * never the stored form, which an earlier release would store as spans.
+ * Forwards log exports from the gateway to the nodes. Nodes always receive an ExportLogsServiceRequest on `/v1/logs`.
+ * The stored form encodes log records as spans, so a node on an earlier release would mistake them for real spans.
  *
  * An export is passed on unchanged unless the gateway must select its records (`--logs events`, or the client's
  * `writes` list) or route them by trace ID. In those cases it is translated to the stored form, split like an export of
@@ -31,7 +31,7 @@ export interface LogSenderOptions {
   /** The destination of exports that are not routed by trace ID. */
   readonly cells: Destination;
   readonly sender: Pick<ExportSender, 'sendLogs'>;
-  /** Null with `--members`. */
+  /** Routes by trace ID across cells. Null if the gateway serves a single cluster (`--members`). */
   readonly router: Pick<TraceRouter, 'isRequired' | 'route'> | null;
   /** Sends the whole export to `--logs-to`. Null if there is no log backend. */
   readonly forward: ((logs: Uint8Array) => Promise<Omit<Acknowledgement, 'mode'>>) | null;

@@ -32,7 +32,7 @@ export function withWritableSpans(write: WriteSpans, { executor, metrics, limits
     const { count, firstMessage, countsByReason } = walked.rejected;
     if (firstMessage === null) return write(request, client);
     const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
-    // Forward the export even if every span was rejected, because only a node can report the mode.
+    // Forward the export even if every span was rejected, because only a node can report the durability mode.
     const part = await runExportJob(executor, request, extractSpans(request, walked, rows));
     const { mode, rejectedSpans, message } = await write(part, client);
     metrics.countSpans(0, countsByReason);

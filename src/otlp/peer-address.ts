@@ -24,9 +24,8 @@ export function readPeerAddress(bytes: Uint8Array, fields: SpanFields): Uint8Arr
 }
 
 /**
- * Returns the address if it helps to distinguish calls with the same span name, such as `GET`, which OpenTelemetry uses
- * for every HTTP GET request. Returns '' if the name already contains it, or if it is an IP address, because the
- * machines behind a service come and go.
+ * Returns the address, to distinguish calls that share a generic span name such as `GET`. Returns '' if the name
+ * already contains the address. Also returns '' for an IP address, because a service's IP addresses change.
  */
 export const getDistinguishingAddress = (name: string, address: string): string =>
   isIpAddress(address) || name.includes(address) ? '' : address;

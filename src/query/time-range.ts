@@ -46,8 +46,8 @@ function getRangeUpperBound({ min, max }: TimeRange, { fromNs, toNs }: TimeRange
 const maxLookbackNs = 60n * nsPerMinute;
 
 /**
- * Extends a range backward, for a count that selects spans through other spans of their trace, which may have started
- * earlier. To bound the cost, the range at most doubles.
+ * Extends a range backward, for counts in which a span's match depends on other spans of its trace. Those spans may
+ * have started earlier. To bound the cost, the range at most doubles.
  */
 export function withLookback({ fromNs, toNs }: TimeRangeNs): TimeRangeNs {
   const lengthNs = toNs - fromNs + 1n;
@@ -55,7 +55,7 @@ export function withLookback({ fromNs, toNs }: TimeRangeNs): TimeRangeNs {
   return { fromNs: fromNs > lookbackNs ? fromNs - lookbackNs : 0n, toNs };
 }
 
-/** Clamps the progress of a search that `withLookback` extended to the start of the requested range. */
+/** Clamps `searchedToNs` to the start of the requested range, because `withLookback` lets a search continue past it. */
 export const clampProgress = (searchedToNs: bigint | null, { fromNs }: TimeRangeNs): bigint | null =>
   searchedToNs !== null && searchedToNs < fromNs ? fromNs : searchedToNs;
 

@@ -36,10 +36,14 @@ export class UnpurgedBlockTracker implements LogConsumer {
   readonly name = 'list of blocks with deleted traces';
   readonly applied = null;
   readonly #options: UnpurgedBlockTrackerOptions;
-  /** A trim or a new base removes nothing from this set, because the index may still list expired blocks. */
+  /**
+   * Blocks stay in this set when the log is trimmed or reset, because the trace index may still list them.
+   * `#sortedBlocks` removes them once it no longer does.
+   */
   readonly #blocks = new Set<LogIndex>();
   /**
-   * A sorted superset of `#blocks`, or null after an addition. Every aggregation needs the list, and it can be long.
+   * `#blocks` in ascending order, cached because every aggregation needs the list and it can be long. An addition
+   * resets it to null; removed blocks stay until the next read.
    */
   #sortedCache: readonly LogIndex[] | null = null;
   /** The newest deletion whose traces have been looked up, or null if none has been since startup. */

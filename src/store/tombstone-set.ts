@@ -133,7 +133,7 @@ export function toTraceSet(groups: readonly TenantTraceIds[]): TraceSet {
   return traces;
 }
 
-/** Whether `traces` contains a trace, given as in a legal hold: a hex ID, and a tenant unless it is `default`. */
+/** Whether `traces` contains the trace with this hex ID and tenant. An omitted tenant means `default`. */
 export const hasTrace = (
   traces: Pick<TraceSet, 'has'>,
   { traceId, tenant = defaultTenant }: { readonly traceId: string; readonly tenant?: string | undefined },

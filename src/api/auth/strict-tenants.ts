@@ -11,7 +11,10 @@ import { ClientDenialError, findRequestedTenants } from './client-denial.ts';
 import { checkStrictServices, strictServicesHeader } from './strict-services.ts';
 import { isSameSet, parseTenantHeader } from './tenant-access.ts';
 
-/** Wraps `authorizer` so that it rejects a strict request whose tenants or services it would not apply. */
+/**
+ * Wraps `authorizer` to reject a request with a strict header unless the server would use exactly the tenants and the
+ * service restriction that the request expects.
+ */
 export const withStrictAccessCheck = (authorizer: Authorizer): Authorizer => ({
   authorize: (request, role) => {
     const result = authorizer.authorize(request, role);

@@ -39,7 +39,10 @@ export function findGrants(user: User, rules: readonly UserRule[]): readonly Use
   return matchingRules.some(isRevocation) ? [] : matchingRules;
 }
 
-/** Returns the roles of a user in any tenant, and the services that the user may read in the default tenant. */
+/**
+ * Returns the union of the user's roles across all tenants, and the services that the user may read in the default
+ * tenant.
+ */
 export function computePermissions(user: User, rules: readonly UserRule[]): Permissions {
   const grants = findGrants(user, rules);
   return {

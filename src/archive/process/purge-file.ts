@@ -2,8 +2,8 @@
  * Rewrites an archive file under a new name, without its deleted traces. All other spans keep their exact bytes. The
  * old file stays until the log lists the new one.
  *
- * The new file gets a valid hash, so its source must be trusted: it must have either the hash in the log, or the one
- * that an operator accepted.
+ * The new file gets a fresh hash, which would hide any corruption in the source. The source must therefore match the
+ * hash in the log, or the hash that an operator accepted.
  */
 import { openAsBlob } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
@@ -48,7 +48,8 @@ export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTas
     if (accepted !== undefined) await requireHeldTraces(verifyingReader, file, accepted, writtenFile);
     if (writtenFile === null) return [];
     if (writtenFile.spans === file.spans && accepted === undefined) return [file];
-    // The old Merkle tree is kept, so a span that was altered in an accepted file can never be proven.
+    // Keep the original Merkle leaves, so that a span that was altered before an operator accepted the file cannot get
+    // a valid inclusion proof.
     const leaves = await readMerkleLeaves(verifyingReader, file).catch(ignoreLostFilter);
     const fileMetadata = { ...file, name: buildNextRevisionName(task), cleanTo: purgedThrough };
     return [await storeFile(store, fileMetadata, { path, written: { ...writtenFile, leaves } })];
@@ -80,7 +81,7 @@ async function downloadSource(
   }
 }
 
-/** Increases the revision. In the name of a held copy, the trace ID and tenant stay at the end. */
+/** Returns the file name of the next revision. A copy made for a legal hold keeps its trace ID and tenant suffix. */
 function buildNextRevisionName({ file: { name }, cleanTo: purgedThrough }: PurgeTask): string {
   const trace = parseHeldTrace(name);
   const nextName = toPurgedName(withoutHeldTrace(name), purgedThrough);

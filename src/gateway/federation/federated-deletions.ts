@@ -10,7 +10,7 @@
  * cell but not as a whole. Whether a span matches can still depend on its OTLP log records, which may be in other
  * cells. The gateway reads and evaluates such split traces itself, and its result overrides those of the cells.
  *
- * A gap describes data that the search or the deletion did not cover.
+ * Responses report any data that the search or the deletion did not cover as gaps (`DeletionGap`).
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
@@ -67,9 +67,12 @@ export interface FederatedDeletionOptions {
 }
 
 const path = '/api/v1/deletions';
-/** The gaps in which a cell's search could not read some data. `uncopied-spans` refers to unreplicated spans. */
+/** Gap reasons that mean a cell's search could not read some data. `uncopied-spans` refers to unreplicated spans. */
 const unreadDataReasons = new Set<DeletionGapReason>(['uncopied-spans', 'stale-read', 'archive-unreadable']);
-/** The gaps that show that a cell adapted the condition to its redaction rules, which the gateway does not know. */
+/**
+ * Gap reasons that mean a cell did not evaluate the condition as written, because of its redaction rules or its pattern
+ * work limit. The gateway does not have the cells' redaction rules.
+ */
 const redactionReasons = new Set<DeletionGapReason>([
   'hash-key',
   'hashed-attribute',
@@ -237,7 +240,10 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
   };
 }
 
-/** Returns a condition for the log records that can make a cell's result differ from that of the joined trace. */
+/**
+ * Returns a condition that selects the log records that could change whether a trace matches once it is joined across
+ * cells, or null if no record could.
+ */
 function selectRelevantRecords(traceCondition: TraceCondition): SpanCondition | null {
   const recordCondition = toRecordCondition(includePlaceholders(traceCondition), { includesNegated: true });
   if (recordCondition === null) return null;

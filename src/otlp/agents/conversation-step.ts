@@ -32,7 +32,10 @@ export interface ConversationStep {
   readonly failedBelow: string | null;
   /** Evaluations of the response. An evaluation on an agent's span applies to that agent's last response. */
   readonly evaluations: readonly Evaluation[];
-  /** The start and end of a step that only a log record describes. The step's span can contain other steps too. */
+  /**
+   * The start and end times of a step that comes from a log record and has no span of its own. `spanId` is then the
+   * enclosing span, which other steps may share.
+   */
   readonly record?: Pick<DecodedSpan, 'startTimeUnixNano' | 'endTimeUnixNano'>;
   /** The failure that a log record reports for a tool call. Empty if the record has no message. */
   readonly recordError?: string;

@@ -97,7 +97,7 @@ function readProvenanceFields({ bytes, offset, end }: WireReader): JsonObject {
   };
 }
 
-/** Concatenates chunks, yielding after each one. */
+/** Returns the concatenated chunks. Pauses after each chunk, so that the executor can run other work. */
 export function* concatChunks(chunks: Iterable<string>): Generator<void, string, void> {
   let text = '';
   for (const chunk of chunks) {

@@ -173,8 +173,8 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
     this.#steps = steps;
     this.#grouping = grouping;
     this.#maxSeries = steps.count === 1 ? limits.listedSeriesMax : computeMaxSeries(steps.count);
-    // Spans are unlabeled only if their service name is too long for the index. They cannot belong to this service, so
-    // no scan is needed.
+    // Rollups lack labels only for services whose names are too long for the index. The selected service is not one of
+    // them, so ignore those rows. Without `addUnlabeled`, their spans would be scanned.
     if (grouping.service !== null && !isLongService(grouping.service)) this.addUnlabeled = () => undefined;
   }
 
@@ -239,7 +239,10 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
     return identity.isCall ? entry : null;
   }
 
-  /** The overflow series has a service, but no operation, version or address. */
+  /**
+   * Spans beyond a block's series limit go to an overflow series, which keeps the service but not the operation,
+   * version or address.
+   */
   #hasUnknownName({ isOverflow }: RollupLabels): boolean {
     return isOverflow && this.#grouping.by !== 'service';
   }

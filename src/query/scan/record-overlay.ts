@@ -81,7 +81,10 @@ export async function loadRecordOverlay(
   return { joiner, affects: ({ window, index }) => affectedBlockKeys.has(toKey({ source: window, index })) };
 }
 
-/** Returns the attributes that a condition from `toRecordCondition` reads, or null if it may read any part. */
+/**
+ * Returns the attribute keys that a condition from `toRecordCondition` reads, or null if it may need the whole log
+ * record.
+ */
 function listAttributeKeys(condition: SpanCondition): ReadonlySet<string> | null {
   const tests = condition.kind === 'or' ? condition.operands : [condition];
   const keys = tests.flatMap((test) => (test.kind === 'attribute' && test.key !== null ? [test.key] : []));

@@ -7,12 +7,13 @@ import type { SpanTimes } from '../../store/blocks/block-summary.ts';
 import type { BlockAddress, HourlyRollups, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
 import type { WholeHours } from './whole-hours.ts';
 
-/** Identifies the rollups that cover a window. All windows of an hour share theirs. */
+/** Returns an identity key for the rollups that cover a window. Windows that share hourly rollups have the same key. */
 export const getRollupSource = (window: RollupWindow): object => window.hour ?? window;
 
 /**
- * Runs a job on the visible rollups of each window, until one returns false. Hourly rollups are used for `wholeHours`.
- * Resolves with the windows whose rollups have not been computed yet.
+ * Runs `visit` on each window's rollups, filtered to what the client may read, and stops when it returns false. Uses
+ * hourly rollups, where available, for the hours in `wholeHours`. Resolves with the windows whose rollups have not been
+ * computed yet.
  */
 export async function visitRollups(
   { executor, visibility }: ReadView,
@@ -64,11 +65,12 @@ export async function readBlockRollups(
 }
 
 /**
- * Returns the time in ms from which a result is complete although it lacks the spans of `uncountedWindows`: the first
- * minute after the newest of those spans. Returns null if nothing is missing.
+ * Given the windows that a result omits, returns the time in ms from which the result counts as complete: the start of
+ * the minute after the newest missing span, ignoring outliers. Returns null if nothing is missing.
  */
 export function computeCompleteFromMs(uncountedWindows: readonly Pick<ViewWindow, 'times'>[]): number | null {
-  // Spans from clocks that are far ahead would make the whole result look incomplete.
+  // Ignore outlying start times (`far`) unless the window has no others: one clock that runs ahead would make the whole
+  // result look incomplete.
   const getNewestStartMs = ({ near, far }: SpanTimes): number => (near.min <= near.max ? near.max : far.max);
   // Spreading the windows into Math.max could exceed the argument limit.
   const newestMs = uncountedWindows.reduce((latest, { times }) => Math.max(latest, getNewestStartMs(times)), 0);

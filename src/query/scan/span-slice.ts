@@ -2,7 +2,7 @@
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 
-/** `fields` describes the span in `bytes`. Both are overwritten after the call, unless the visitor uses `copySpan`. */
+/** `fields` describes the span in `bytes`. Both are valid only during the call; use `copySpan` to retain the span. */
 export type SpanVisitor = (scope: BlockScope, bytes: Buffer, fields: SpanFields) => void;
 
 /** A span in its stored encoding. The protobuf message is bytes[start, end). */

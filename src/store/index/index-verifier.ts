@@ -1,7 +1,8 @@
 /**
  * Verifies an index on disk against its log, in both directions: every trace in a block's directory must map to that
- * block, and no trace may map to a block that does not contain it (rule F2 in docs/protocol.md). A window depends only
- * on the entries that it covers, so the verifier rebuilds each window and compares the two.
+ * block, and no trace may map to a block that does not contain it (rule F2 in docs/protocol.md). The index is divided
+ * into windows of consecutive log entries. Each window depends only on its own entries, so the verifier rebuilds it
+ * from the log and compares it with the stored one.
  */
 import { DiskError } from '../../platform/disk-error.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -110,7 +111,10 @@ export class IndexVerifier {
     if (index === window.last && this.#rebuiltWindow !== null) await this.#compareWindow(window, this.#rebuiltWindow);
   }
 
-  /** A trim drops only fully trimmed windows, so the index must not start later than the log. */
+  /**
+   * An index window is dropped only after all of its entries have been trimmed from the log, so the index must not
+   * start later than the log.
+   */
   #checkFirstEntry(index: LogIndex): void {
     if (this.#hasStarted) return;
     this.#hasStarted = true;

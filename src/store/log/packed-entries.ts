@@ -9,7 +9,10 @@ import type { EntryHash, LogIndex, LogPosition, TermRun } from '../../raft/types
 export interface PackedEnd {
   readonly position: LogPosition;
   readonly timeMs: number;
-  /** The index of the newest trim entry in any packed or skipped range up to this entry, or 0 if there is none. */
+  /**
+   * The index of the newest trim entry up to this entry, or 0 if there is none. Covers only the ranges that are packed,
+   * or were skipped because a pack would save too little.
+   */
   readonly trimIndex: LogIndex;
 }
 
@@ -38,8 +41,8 @@ export interface PackedEntries {
   /** Makes the next read of the pack that starts at `index` go to disk. */
   evictPackStartingAt(index: LogIndex): void;
   /**
-   * Drops some of the packs that have entries up to `index`, unpacking any later entries first. Resolves with the
-   * number of dropped entries, which is 0 once no such pack is left.
+   * Drops the next batch of packs that start at or before `index`. If a pack extends past `index`, its later entries
+   * are unpacked first. Resolves with the number of dropped entries; call it again until that is 0.
    */
   dropThrough(index: LogIndex): Promise<number>;
   /** Once this resolves, no file contains a pack that was dropped or abandoned before the call. */

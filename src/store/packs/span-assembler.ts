@@ -36,7 +36,7 @@ export interface PackColumns {
   readonly spanIds: Uint8Array;
 }
 
-/** The largest field other than a value: a trace ID with its tag and length. */
+/** The size of the largest field that does not come from a `PackColumn`: a trace ID with its tag and length. */
 const maxFixedFieldBytes = 2 + traceIdBytes;
 
 export class SpanAssembler {
@@ -78,7 +78,11 @@ export class SpanAssembler {
     return this.#fields.view.getUint32(this.#fieldRanges[range] as number, true);
   }
 
-  /** Returns the position in `#fieldRanges` of a column step's value. `rank` is the row's position in its shape. */
+  /**
+   * Returns the position in `#fieldRanges` of the column value that a step produces, and expands the value on first
+   * use. A shape is a span layout: the list of steps that produce the span's scope and fields. `rank` is the row's
+   * position among the rows with the same shape.
+   */
   #locateField(stepIndex: number, rank: number): number {
     const column = (this.#shapes.steps[stepIndex] as number) - firstColumnStep;
     const value = this.#shapes.stepValues[stepIndex] as number;

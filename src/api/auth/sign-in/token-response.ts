@@ -30,7 +30,7 @@ export async function createUserFromTokens(
 
 /**
  * Returns no claims if the endpoint rejects the request, as it always does for an access token with another audience.
- * Otherwise throws `unavailable`, because a revocation may depend on the missing claims.
+ * Otherwise throws `unavailable`: without the claims, a rule that revokes the user's access might not match.
  */
 function handleUserInfoError(error: unknown): object {
   const response = error instanceof client.WWWAuthenticateChallengeError ? error.response : toError(error).cause;

@@ -4,8 +4,8 @@
  * row.
  *
  * A file has both columns if any of its rows has a writer, or a tenant other than the default one. Otherwise it has
- * neither. No such row exists below format level 9, so old and new nodes write the same bytes for the same range during
- * a rolling upgrade (rule J1 in docs/protocol.md).
+ * neither. Below format level 9, every row has the default tenant and no writer, so during a rolling upgrade old and
+ * new nodes write identical files for the same range of log entries (rule J1 in docs/protocol.md).
  */
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { defaultTenant } from '../../../common/tenants.ts';
