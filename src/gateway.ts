@@ -95,7 +95,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
           executor,
           metrics,
           limits,
-          cells,
+          defaultDestination: cells,
           router,
           policy: config.logs,
           sender,

@@ -29,7 +29,7 @@ export interface LogSenderOptions {
   /** The gateway's `--logs` policy, which selects the records to send. The nodes then apply their own policy. */
   readonly policy: Exclude<LogPolicy, 'off'>;
   /** The destination of exports that are not routed by trace ID. */
-  readonly cells: Destination;
+  readonly defaultDestination: Destination;
   readonly sender: Pick<ExportSender, 'sendLogs'>;
   /** Routes by trace ID across cells. Null if the gateway serves a single cluster (`--members`). */
   readonly router: Pick<TraceRouter, 'isRequired' | 'route'> | null;
@@ -56,14 +56,15 @@ export class LogSender {
   };
 
   async #store(logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {
-    const { cells, executor, metrics, policy, sender } = this.#options;
+    const { defaultDestination, executor, metrics, policy, sender } = this.#options;
     const router = this.#options.router?.isRequired === true ? this.#options.router : null;
     if (router === null && policy === 'all' && client.writableServices === undefined)
-      return sender.sendLogs(cells, logs, client);
+      return sender.sendLogs(defaultDestination, logs, client);
     const { request, walked, unselected } = await this.#translate(logs, client);
     const { count: invalidCount, firstMessage, countsByReason } = walked.rejected;
     const omittedCount = invalidCount + unselected.count;
-    if (omittedCount === 0 && (router === null || walked.spanCount === 0)) return sender.sendLogs(cells, logs, client);
+    if (omittedCount === 0 && (router === null || walked.spanCount === 0))
+      return sender.sendLogs(defaultDestination, logs, client);
 
     const sendPart = async (part: Uint8Array, destination: Destination): Promise<Acknowledgement> => {
       const restoredLogs = await runExportJob(executor, part, restoreLogs(part, { keepsDuplicates: true }));
@@ -75,7 +76,7 @@ export class LogSender {
     // An empty part is sent too, because only a node can report the durability mode and whether it accepts logs.
     const acknowledgement =
       router === null || rows.length === 0
-        ? await sendPart(await runExportJob(executor, request, extractSpans(request, walked, rows)), cells)
+        ? await sendPart(await runExportJob(executor, request, extractSpans(request, walked, rows)), defaultDestination)
         : await router.route(request, walked, sendPart);
     metrics.countLogRecords(0, new Map([...countsByReason, ['not-selected', unselected.count]]));
     const messages = [firstMessage, acknowledgement.message, unselected.firstMessage];
@@ -93,7 +94,7 @@ export class LogSender {
       limits: createSplitLimits(limits, client),
       deletedTraces: null,
       receivedAtMs: clock.nowMs(),
-      hintTarget: 'the gateway and the nodes',
+      whereToSetLogsFlag: 'the gateway and the nodes',
     });
     try {
       return await runExportJob(executor, logs, job);

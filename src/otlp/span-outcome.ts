@@ -20,7 +20,7 @@ export const isExceptionEvent = ({ name, attributes }: Pick<DecodedEvent, 'name'
 
 const exceptionKeys = ['exception.type', 'exception.message'];
 
-export type FailedSpan = Pick<DecodedSpan, 'status'> & {
+export type SpanOutcomeFields = Pick<DecodedSpan, 'status'> & {
   readonly events: readonly Pick<DecodedEvent, 'name' | 'attributes'>[];
 };
 
@@ -28,7 +28,7 @@ export type FailedSpan = Pick<DecodedSpan, 'status'> & {
  * Summarizes a failure from the status message and exception event, for example
  * `card declined (CardDeclined: the bank refused the card)`. The generic exception type `Error` is omitted.
  */
-export function describeFailure({ status, events }: FailedSpan): string {
+export function describeFailure({ status, events }: SpanOutcomeFields): string {
   const exception = events.find(isExceptionEvent);
   const exceptionSummary = exception === undefined ? '' : describeException(exception, ['Error', status.message]);
   if (status.message === '') return exceptionSummary || 'no message';

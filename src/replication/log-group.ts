@@ -260,7 +260,7 @@ export class LogGroup {
       readPurgedIndex: async () => getPurgedIndex(await log.compactor.readPurgeRecord()),
       getFirstIndexedEntry: () => index.first,
       lookup: (trace) => index.lookup(trace),
-      index,
+      traceIndex: index,
     });
     // The tombstone tracker comes first, so that no other consumer sees deleted traces.
     const consumers = [tombstoneTracker, index, unpurgedBlocks, localWrites, history, ...options.consumers];

@@ -24,7 +24,7 @@ export interface UnpurgedBlockTrackerOptions {
   /** Returns the blocks that may contain a trace. */
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
   /** Allows a full scan of the trace index for large deletions. If absent, each trace is looked up individually. */
-  readonly index?: Pick<TraceIndexer, 'windows' | 'findBlocks'>;
+  readonly traceIndex?: Pick<TraceIndexer, 'windows' | 'findBlocks'>;
 }
 
 /** The number of lookups per event loop turn. Each takes about 0.2 ms in an index that covers a week. */
@@ -126,11 +126,11 @@ export class UnpurgedBlockTracker implements LogConsumer {
 
   /** Finds the blocks of the traces in `tombstones` that were deleted after the entry at `afterIndex`. */
   async #search(tombstones: TombstoneSet, afterIndex: LogIndex): Promise<void> {
-    const { index } = this.#options;
+    const { traceIndex } = this.#options;
     const traceCount = tombstones.size - tombstones.asOf(afterIndex).size;
-    if (index === undefined || traceCount <= lookupsPerWindow * Math.max(1, index.windows.length))
+    if (traceIndex === undefined || traceCount <= lookupsPerWindow * Math.max(1, traceIndex.windows.length))
       return this.#lookUp(tombstones.fingerprintsAfter(afterIndex));
-    for (const block of await index.findBlocks((trace) => tombstones.hasFingerprint(trace))) this.#add(block);
+    for (const block of await traceIndex.findBlocks((trace) => tombstones.hasFingerprint(trace))) this.#add(block);
   }
 
   async #lookUp(traces: Iterable<Fingerprint>): Promise<void> {

@@ -73,19 +73,19 @@ export class TokenBucket {
  * Consumes the declared bytes from all buckets, or from none if one of them throws. Returns a function that reconciles
  * them with the actual size.
  */
-export function consumeQuotas(
-  quotas: readonly (TokenBucket | null)[],
+export function consumeFromBuckets(
+  buckets: readonly (TokenBucket | null)[],
   declaredBytes: number,
 ): (inflatedBytes: number) => void {
-  const chargedQuotas: TokenBucket[] = [];
+  const chargedBuckets: TokenBucket[] = [];
   const reconcile = (inflatedBytes: number): void => {
-    for (const quota of chargedQuotas) quota.reconcile({ declaredBytes, inflatedBytes });
+    for (const bucket of chargedBuckets) bucket.reconcile({ declaredBytes, inflatedBytes });
   };
   try {
-    for (const quota of quotas) {
-      if (quota === null) continue;
-      quota.consume(declaredBytes);
-      chargedQuotas.push(quota);
+    for (const bucket of buckets) {
+      if (bucket === null) continue;
+      bucket.consume(declaredBytes);
+      chargedBuckets.push(bucket);
     }
   } catch (error) {
     reconcile(0);

@@ -105,7 +105,7 @@ export function explainMissingRole(user: User, rules: readonly UserRule[]): stri
   const { name, groups, groupsClaim } = user;
   if (rules.some((rule) => isRevocation(rule) && matchesRule(user, rule)))
     return `access for ${name} is revoked by a "people" entry with no roles in the --auth file`;
-  const { email, _claim_names: referencedClaims } = user.claims;
+  const { email, _claim_names: distributedClaimNames } = user.claims;
   const listedNames = rules.flatMap(({ names }) => [...(names ?? [])]);
   const findListedName = (values: readonly string[]): string | undefined =>
     listedNames.find((listedName) =>
@@ -117,7 +117,7 @@ export function explainMissingRole(user: User, rules: readonly UserRule[]): stri
   if (similarName !== undefined && similarName !== name)
     return `"people" in the --auth file lists ${name} with different capitalization, but grants require an exact match`;
   // Microsoft Entra ID replaces the groups claim with a reference if the user is in more than 200 groups.
-  if (groups === null && getClaim({ referencedClaims }, `referencedClaims.${groupsClaim}`) !== undefined)
+  if (groups === null && getClaim({ distributedClaimNames }, `distributedClaimNames.${groupsClaim}`) !== undefined)
     return `the provider omitted the "${groupsClaim}" claim because the user is in too many groups: use app roles, or emit only the groups assigned to the application`;
   const hasGroupRules = rules.some((rule) => rule.groups !== null);
   if (groups === null && hasGroupRules)

@@ -45,7 +45,7 @@ export function getReportedGaps({ gaps }: Partial<Pick<DeletionCoverage, 'gaps'>
  * Throws `conflict` if the data behind `gaps` could exclude a trace from the deletion, as it could for `!{error}`. A
  * missed trace can be deleted later, but a deleted one cannot be restored.
  */
-export function requireDecidable(condition: TraceCondition, gaps: readonly DeletionGap[]): void {
+export function assertGapsCannotChangeMatches(condition: TraceCondition, gaps: readonly DeletionGap[]): void {
   if (gaps.length === 0 || !canMissingDataPreventMatch(condition)) return;
   const reasons = [...new Set(gaps.map(({ reason, names }) => [reason, ...names].join(' ')))].join(', ');
   throw new QuorateError(

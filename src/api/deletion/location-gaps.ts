@@ -4,7 +4,7 @@ import type { Archive } from '../../archive/archive.ts';
 import type { SearchBarrier } from '../../service/deletion/deletions.ts';
 import type { NodePurgeStatus, DeletionGap } from '../../common/api-types.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import { latestNs } from '../query/time-range.ts';
+import { maxTimestampNs } from '../query/time-range.ts';
 import { createGap } from './gaps.ts';
 
 /** A cluster has no record of its backups, so every result has this gap. */
@@ -77,7 +77,7 @@ export function findFileGaps(faults: readonly FileFault[]): DeletionGap[] {
 
 export function findTimeGaps({ fromNs, toNs }: TimeRangeNs, hasExpired: boolean): DeletionGap[] {
   const gaps: DeletionGap[] = [];
-  if (fromNs > 0n || toNs < latestNs)
+  if (fromNs > 0n || toNs < maxTimestampNs)
     gaps.push(createGap('time-range', [], 'Only spans that started in the given time range were searched.'));
   if (hasExpired) {
     const message =

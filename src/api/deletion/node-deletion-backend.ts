@@ -6,7 +6,7 @@ import { type FileFault, maskLegalHoldFileNames } from '../../common/archive-fau
 import { createBugError, QuorateError } from '../../common/errors.ts';
 import type { Deletion, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import { includePlaceholders } from '../../query/language/record-condition.ts';
+import { includePlaceholderSpans } from '../../query/language/record-condition.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import type { SearchService } from '../../service/searches.ts';
@@ -17,7 +17,7 @@ import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import { requireOneTenant } from '../auth/tenant-access.ts';
 import type { DeletionBackend } from './deletion-backend.ts';
-import { requireDecidable } from './gaps.ts';
+import { assertGapsCannotChangeMatches } from './gaps.ts';
 import {
   backupsGap,
   findArchiveGaps,
@@ -64,7 +64,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
           'this node cannot search the archive, which may contain matching traces: use a node that runs with --archive',
         );
       const barrierGaps = findBarrierGaps(barrier);
-      requireDecidable(query.traces, barrierGaps);
+      assertGapsCannotChangeMatches(query.traces, barrierGaps);
       const plan = new DeletionSearchPlan(query, redaction);
       const gaps = [
         ...(await probeForeignHashes(plan, time, searches)),
@@ -74,7 +74,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       const undrainedPeers = barrier.undrainedMembers.filter((id) => id !== store.id);
       for await (const { skippedFiles, hasExpired, ...batch } of findTracesToDelete(
         searches,
-        { query: { ...plan.query, traces: includePlaceholders(plan.query.traces) }, time },
+        { query: { ...plan.query, traces: includePlaceholderSpans(plan.query.traces) }, time },
         signal,
       ))
         yield {

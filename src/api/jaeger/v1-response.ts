@@ -41,7 +41,7 @@ export async function* encodeV1Traces(
     yield prefix + encoder.prefix;
     for await (const page of trace.readPages()) yield* jsonCodec.toChunks(encoder.encodePage(page));
     if (trace.isArchiveUnavailable) encoder.warnings.push(describeArchiveGap(trace.skippedFiles));
-    else if (trace.hasExpired) encoder.warnings.push('part of this trace has expired');
+    else if (trace.isPartlyExpired) encoder.warnings.push('part of this trace has expired');
     if (trace.lacksRecords) encoder.warnings.push(omittedLogRecordsMessage);
   }
   if (encoder !== null && warning !== null) encoder.warnings.push(warning);

@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { TracesJsonEncoder } from '../../otlp/json/json-encode.ts';
+import { OtlpJsonEncoder } from '../../otlp/json/json-encode.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { readRoute } from '../auth/authorizer.ts';
@@ -98,7 +98,7 @@ async function* encodeOtlpResult(
   isRaw: boolean,
   jsonCodec: Pick<JsonCodec, 'toChunks'>,
 ): AsyncGenerator<string, void, void> {
-  const encoder = new TracesJsonEncoder();
+  const encoder = new OtlpJsonEncoder();
   let prefix = '{"result":';
   const encodePage = function* (page: Uint8Array, isSinglePage: boolean): Generator<string | void, void, void> {
     yield* encoder.encode(yield* splitSharedSpanIds(page, { isRaw, isSinglePage }));

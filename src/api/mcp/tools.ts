@@ -31,7 +31,7 @@ import { findGroups } from '../query/span-groups.ts';
 import { parseTraceId } from '../query/parameters.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
 import type { TraceSpanReader } from '../query/span-reader.ts';
-import { latestNs, parseRange } from '../query/time-range.ts';
+import { maxTimestampNs, parseRange } from '../query/time-range.ts';
 import { FullTraceReader } from '../query/full-trace-reader.ts';
 import { addAgentTools } from './agent-tools.ts';
 import { formatTraceDiff } from './compare-traces.ts';
@@ -114,7 +114,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     const query = parseQueryParameter(queryString);
     const time = isTraceIdLookup(query.traces)
       ? allTime
-      : parseRange({ to: String(latestNs) }, clock.nowMs(), query.lastMs);
+      : parseRange({ to: String(maxTimestampNs) }, clock.nowMs(), query.lastMs);
     const turnCollector = new TurnCollector(prices.computeCost.bind(prices));
     const { visit } = turnCollector;
     const request = { query, time, limit, after: cursor, timeBudgetMs: limits.searchStreamMs, visit };

@@ -27,7 +27,7 @@ import {
 } from './request-body.ts';
 import { RequestBufferPool } from './request-buffer-pool.ts';
 import type { TenantRegistry, TenantUsage } from '../auth/tenant-registry.ts';
-import { consumeQuotas } from '../auth/token-bucket.ts';
+import { consumeFromBuckets } from '../auth/token-bucket.ts';
 
 export interface IngestPipelineOptions {
   /** On a gateway, `write` resolves with the acknowledgment from a node, which has already counted the spans. */
@@ -132,7 +132,7 @@ export class IngestPipeline {
       const declaredBytes = body.declaredBytes ?? defaultReservationBytes;
       reservation = this.#admission.admit(declaredBytes, principal.quota, usage?.tenant);
       if (reservation === null) throw createAdmissionError();
-      const reconcileQuotas = consumeQuotas([principal.quota, usage?.quota ?? null], declaredBytes);
+      const reconcileQuotas = consumeFromBuckets([principal.quota, usage?.quota ?? null], declaredBytes);
       const { bytes, receivedBytes } = await this.#readBody(body, reservation).catch((error: unknown) => {
         // Charge for the bytes decompressed before the failure. Otherwise a client could keep the node busy with
         // decompression bombs.

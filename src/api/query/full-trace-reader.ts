@@ -23,28 +23,28 @@ const expiryMessage = 'Part of this trace has expired.';
 type TraceSource = Pick<TraceReadApi, 'read' | 'executor'>;
 
 export class FullTraceReader {
-  readonly #reads: TraceSource;
+  readonly #source: TraceSource;
   readonly #traceId: Uint8Array;
   #page: TraceReadResult;
   readonly #recordJoiner = new RecordJoiner({ mergesExceptions: true });
   /** Whether the log records exceeded `joinedRecordBytesMax`, so that those on later pages were not read. */
   lacksRecords = false;
   /** Whether any page read so far reported that part of the trace has expired. */
-  hasExpired = false;
+  isPartlyExpired = false;
   /** Whether any page read so far reported that the archive may contain more spans, but could not be read. */
   isArchiveUnavailable = false;
   skippedFiles: readonly FileFault[] = [];
   #mustBeComplete = false;
 
-  private constructor(reads: TraceSource, traceId: Uint8Array, firstPage: TraceReadResult) {
-    this.#reads = reads;
+  private constructor(source: TraceSource, traceId: Uint8Array, firstPage: TraceReadResult) {
+    this.#source = source;
     this.#traceId = traceId;
     this.#page = firstPage;
     this.#trackGaps(firstPage);
   }
 
   #trackGaps({ expired, lacksArchive, skippedFiles = [] }: TraceReadResult): void {
-    this.hasExpired ||= expired;
+    this.isPartlyExpired ||= expired;
     this.isArchiveUnavailable ||= lacksArchive === true;
     this.skippedFiles = deduplicateFaults([...this.skippedFiles, ...skippedFiles]);
   }
@@ -66,14 +66,14 @@ export class FullTraceReader {
 
   /** Reads the first page. Returns null if nothing of the trace is stored. Rejects like `TraceStore.read`. */
   static async open(
-    reads: TraceSource,
+    source: TraceSource,
     traceId: string,
     consistency: Consistency | null,
   ): Promise<FullTraceReader | null> {
     const id = Buffer.from(traceId, 'hex');
-    const firstPage = await reads.read(id, consistency, { contents: 'both' });
+    const firstPage = await source.read(id, consistency, { contents: 'both' });
     if (firstPage.trace === null) return null;
-    const reader = new FullTraceReader(reads, id, firstPage);
+    const reader = new FullTraceReader(source, id, firstPage);
     try {
       await reader.#readLogRecords();
     } catch (error) {
@@ -84,7 +84,7 @@ export class FullTraceReader {
   }
 
   async #readLogRecords(): Promise<void> {
-    const { executor } = this.#reads;
+    const { executor } = this.#source;
     let page = this.#page;
     for (;;) {
       await executor.run(this.#recordJoiner.addAll(page.trace ?? new Uint8Array(0)));
@@ -93,7 +93,7 @@ export class FullTraceReader {
       page.release();
       this.lacksRecords = this.#recordJoiner.bytes > limits.joinedRecordBytesMax;
       if (this.lacksRecords) break;
-      page = await this.#reads.read(this.#traceId, page.consistency, { after: page.next, contents: 'records' });
+      page = await this.#source.read(this.#traceId, page.consistency, { after: page.next, contents: 'records' });
     }
     if (page !== this.#page) page.release();
   }
@@ -102,11 +102,11 @@ export class FullTraceReader {
    * Like `open`, for protocols that cannot mark a trace as partial: rejects if archived spans or records are omitted.
    */
   static async openComplete(
-    reads: TraceSource,
+    source: TraceSource,
     traceId: string,
     consistency: Consistency | null,
   ): Promise<FullTraceReader | null> {
-    const reader = await FullTraceReader.open(reads, traceId, consistency);
+    const reader = await FullTraceReader.open(source, traceId, consistency);
     if (reader === null) return null;
     reader.#mustBeComplete = true;
     reader.#checkComplete();
@@ -127,7 +127,7 @@ export class FullTraceReader {
     return [
       ...(this.isArchiveUnavailable ? [describeArchiveGap(this.skippedFiles)] : []),
       ...(this.lacksRecords ? [omittedLogRecordsMessage] : []),
-      ...(this.hasExpired ? [expiryMessage] : []),
+      ...(this.isPartlyExpired ? [expiryMessage] : []),
     ];
   }
 
@@ -146,10 +146,10 @@ export class FullTraceReader {
         if (trace !== null)
           yield this.#recordJoiner.isEmpty
             ? trace
-            : await this.#reads.executor.run(this.#recordJoiner.joinAll(trace, { isLast: nextCursor === null }));
+            : await this.#source.executor.run(this.#recordJoiner.joinAll(trace, { isLast: nextCursor === null }));
         this.release();
         if (nextCursor === null) return;
-        this.#page = await this.#reads.read(this.#traceId, consistency, { after: nextCursor });
+        this.#page = await this.#source.read(this.#traceId, consistency, { after: nextCursor });
         this.#trackGaps(this.#page);
         this.#checkComplete();
       }
@@ -164,7 +164,7 @@ export class FullTraceReader {
     for await (const page of this.readPages()) {
       const warnings = this.#describeGaps().filter((warning) => !reportedWarnings.includes(warning));
       const markedPage =
-        warnings.length === 0 ? null : await this.#reads.executor.run(addSpanWarnings(page, key, warnings));
+        warnings.length === 0 ? null : await this.#source.executor.run(addSpanWarnings(page, key, warnings));
       if (markedPage !== null) reportedWarnings.push(...warnings);
       yield markedPage ?? page;
     }
@@ -187,13 +187,13 @@ export interface OpenedTrace {
 
 /** Opens the traces one at a time. Each is released when the next one is requested. */
 export async function* openTraces(
-  reads: TraceSource,
+  source: TraceSource,
   ids: readonly string[],
   consistency: Consistency | null,
   openMethod: 'open' | 'openComplete' = 'openComplete',
 ): AsyncGenerator<OpenedTrace, void, void> {
   for (const traceId of ids) {
-    const trace = await FullTraceReader[openMethod](reads, traceId, consistency);
+    const trace = await FullTraceReader[openMethod](source, traceId, consistency);
     try {
       yield { traceId, trace };
     } finally {
@@ -207,9 +207,9 @@ export async function* openTraces(
  * archive file does not fail the whole list.
  */
 export function openFoundTraces(
-  reads: TraceSource,
+  source: TraceSource,
   { traces }: { readonly traces: readonly { readonly traceId: string }[] },
 ): AsyncGenerator<OpenedTrace, void, void> {
   const ids = traces.map(({ traceId }) => traceId);
-  return openTraces(reads, ids, 'stale', 'open');
+  return openTraces(source, ids, 'stale', 'open');
 }

@@ -3,7 +3,7 @@ import { isTraceIdLookup } from '../../query/language/trace-id-conditions.ts';
 import { narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
 import type { Query } from '../../query/language/query.ts';
 import type { SearchPageRequest } from '../../service/searches.ts';
-import { latestNs, resolveRange } from './time-range.ts';
+import { maxTimestampNs, resolveRange } from './time-range.ts';
 
 interface SearchParameters {
   readonly q: Query;
@@ -22,7 +22,7 @@ export function resolveSearchScope(
   const durationCondition = buildDurationCondition({ exclusiveMinNs, inclusiveMaxNs });
   const query = durationCondition === null ? q : { ...q, traces: narrowQuery(q.traces, durationCondition) };
   // There is no default upper bound, so that spans from a clock that is ahead are found too.
-  const range = resolveRange({ from: fromNs ?? 0n, to: toNs ?? latestNs }, nowMs, query.lastMs);
+  const range = resolveRange({ from: fromNs ?? 0n, to: toNs ?? maxTimestampNs }, nowMs, query.lastMs);
   // A query for specific trace IDs finds them regardless of their age.
-  return { query, time: isTraceIdLookup(query.traces) ? { fromNs: 0n, toNs: latestNs } : range };
+  return { query, time: isTraceIdLookup(query.traces) ? { fromNs: 0n, toNs: maxTimestampNs } : range };
 }

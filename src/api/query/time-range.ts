@@ -24,7 +24,7 @@ export const maxSteps = 1_440;
 /** Unix times in nanoseconds have at least 17 digits from April 1970 on. */
 const minNsDigits = 17;
 /** The latest time that OTLP can represent. */
-export const latestNs = (1n << 64n) - 1n;
+export const maxTimestampNs = (1n << 64n) - 1n;
 
 /** Like `resolveRange`, for unparsed parameters. */
 export function parseRange(
@@ -71,7 +71,7 @@ export function parseRequestTime(name: string, value: unknown, nowMs: number | n
   const text = typeof value === 'string' ? value.trim() : '';
   const ns = parseUnixTime(text) ?? parseDateTime(text) ?? (nowMs === null ? null : parseRelativeTime(text, nowMs));
   // Clamp the result, because some clients send 0001-01-01 for an unset time.
-  if (ns !== null) return ns < 0n ? 0n : ns < latestNs ? ns : latestNs;
+  if (ns !== null) return ns < 0n ? 0n : ns < maxTimestampNs ? ns : maxTimestampNs;
   throw badRequest(
     `${name} must be a time such as 2026-12-21T13:52:00Z, 1798552320 or 1798552320000000000, got ${JSON.stringify(value).slice(0, 64)}`,
   );

@@ -88,11 +88,11 @@ export class AdminCellClient {
 export class CellAdmin {
   readonly cells: readonly AdminCellClient[];
   /** One failure for each cell in the state `gone`. */
-  readonly goneFailures: readonly CellFailure[];
+  readonly goneCellFailures: readonly CellFailure[];
 
   constructor({ all, goneCellNames }: CellDirectory, credentials: UpstreamHeaders) {
     this.cells = all.map((cell) => new AdminCellClient(cell, credentials));
-    this.goneFailures = goneCellNames.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
+    this.goneCellFailures = goneCellNames.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
   }
 
   /** Runs `operation` on the cells concurrently, and waits for all of them. */

@@ -8,16 +8,17 @@
  *
  * A cell sees only its own spans, so the condition must apply to single spans. Otherwise a trace could match within one
  * cell but not as a whole. Whether a span matches can still depend on its OTLP log records, which may be in other
- * cells. The gateway reads and evaluates such split traces itself, and its result overrides those of the cells.
+ * cells, where a placeholder span stands in for the missing one. The gateway reads and evaluates such split traces
+ * itself, and its result overrides those of the cells.
  *
  * Responses report any data that the search or the deletion did not cover as gaps (`DeletionGap`).
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../api/deletion/deletion-backend.ts';
-import { createGap, getReportedGaps, requireDecidable } from '../../api/deletion/gaps.ts';
+import { createGap, getReportedGaps, assertGapsCannotChangeMatches } from '../../api/deletion/gaps.ts';
 import { findFileGaps } from '../../api/deletion/location-gaps.ts';
-import { latestNs } from '../../api/query/time-range.ts';
+import { maxTimestampNs } from '../../api/query/time-range.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { deduplicateFaults } from '../../common/archive-faults.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
@@ -38,7 +39,7 @@ import { Sleeper } from '../../platform/timers.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import { includePlaceholders, toRecordCondition } from '../../query/language/record-condition.ts';
+import { includePlaceholderSpans, toRecordCondition } from '../../query/language/record-condition.ts';
 import { splitByTraceIds } from '../../query/language/trace-id-conditions.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { toRecordTimeRange } from '../../query/time-range.ts';
@@ -54,8 +55,8 @@ import {
 } from './cell-admin.ts';
 import { type CellDeletionRequest, DeletionPlan } from './deletion-plan.ts';
 import { createStrictClient, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
-import { toExpressibleCondition } from './federated-searches.ts';
-import { evaluateJoinedTraces, type JoinedResult, selectPlaceholders } from './split-records.ts';
+import { toQueryLanguageCondition } from './federated-searches.ts';
+import { evaluateJoinedTraces, type JoinedResult, selectPlaceholderSpans } from './split-records.ts';
 
 export interface FederatedDeletionOptions {
   readonly cells: CellDirectory;
@@ -97,10 +98,14 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
   ): Promise<ReadonlyMap<string, JoinedResult>> {
     const admin = createAdmin(client);
     const recordCondition = selectRelevantRecords(traceCondition);
-    const isDecidedByCells = time.fromNs === 0n && time.toNs >= latestNs && selectsByIdOrAttribute(traceCondition);
+    const isDecidedByCells =
+      time.fromNs === 0n && time.toNs >= maxTimestampNs && selectsByIdOrAttribute(traceCondition);
     if (recordCondition === null || isDecidedByCells || admin.cells.length < 2) return new Map();
-    const where = formatQuery({ traces: { kind: 'some', spans: selectPlaceholders(recordCondition) }, lastMs: null });
-    const body = { where, ...formatRangeParameters({ fromNs: toRecordTimeRange(time).fromNs, toNs: latestNs }) };
+    const where = formatQuery({
+      traces: { kind: 'some', spans: selectPlaceholderSpans(recordCondition) },
+      lastMs: null,
+    });
+    const body = { where, ...formatRangeParameters({ fromNs: toRecordTimeRange(time).fromNs, toNs: maxTimestampNs }) };
     const traceIds = new Set<string>();
     const gaps: DeletionGap[] = [];
     for await (const { cell, line } of searchCells(admin, body, signal)) {
@@ -110,7 +115,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         onSummary(cell, line);
       }
     }
-    requireDecidable(
+    assertGapsCannotChangeMatches(
       traceCondition,
       gaps.filter(({ reason }) => unreadDataReasons.has(reason)),
     );
@@ -126,11 +131,11 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         'nothing was deleted, because the condition depends on log records in a different cell than their spans, and joining them requires the read role for all services: retry with credentials that also have this role',
       );
     if (client.services !== null) throw createPermissionError();
-    const context = createStrictClient(client, getUpstreamCredentials(client, token), signal);
+    const strictClient = createStrictClient(client, getUpstreamCredentials(client, token), signal);
     return evaluateJoinedTraces(
       [...traceIds],
-      { traces: includePlaceholders(traceCondition), time },
-      { ...reads, executor, client: context },
+      { traces: includePlaceholderSpans(traceCondition), time },
+      { ...reads, executor, client: strictClient },
     ).catch((error: unknown) => {
       throw error instanceof QuorateError && error.code === 'forbidden' ? createPermissionError() : error;
     });
@@ -232,7 +237,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const deletions = results
         .flatMap(({ cell, value }) => value.deletions.map((deletion) => qualifyWithCell(cell.name, deletion)))
         .toSorted((a, b) => b.atMs - a.atMs);
-      const allFailures = [...failures, ...admin.goneFailures];
+      const allFailures = [...failures, ...admin.goneCellFailures];
       if (allFailures.length > 0)
         throw createCellsError('the list of deletions is incomplete', allFailures, { deletions });
       return deletions;
@@ -245,10 +250,10 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
  * cells, or null if no record could.
  */
 function selectRelevantRecords(traceCondition: TraceCondition): SpanCondition | null {
-  const recordCondition = toRecordCondition(includePlaceholders(traceCondition), { includesNegated: true });
+  const recordCondition = toRecordCondition(includePlaceholderSpans(traceCondition), { includesNegated: true });
   if (recordCondition === null) return null;
   const { ids, residual } = splitByTraceIds(getPrimarySpanCondition(traceCondition));
-  if (residual !== null) return toExpressibleCondition(recordCondition);
+  if (residual !== null) return toQueryLanguageCondition(recordCondition);
   return { kind: 'or', operands: ids.map((id) => ({ kind: 'trace-id', id })) };
 }
 
@@ -333,8 +338,8 @@ const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): Del
 const isSameGap = (a: DeletionGap, b: DeletionGap): boolean =>
   a.cell === b.cell && a.reason === b.reason && isDeepStrictEqual(a.names, b.names);
 
-const listGoneCellGaps = ({ goneFailures }: CellAdmin): DeletionGap[] =>
-  goneFailures.map(({ cell }) => ({
+const listGoneCellGaps = ({ goneCellFailures }: CellAdmin): DeletionGap[] =>
+  goneCellFailures.map(({ cell }) => ({
     ...createGap(
       'cell',
       [cell],
@@ -353,7 +358,7 @@ const qualifyWithCell = (cell: string, deletion: Deletion): Deletion => ({
 function mergePurgeProgress(deletions: readonly Deletion[]): ArchivePurgeStatus | null {
   const purgeStatuses = deletions.flatMap(({ cell, archive }) => (archive === null ? [] : [{ ...archive, cell }]));
   if (purgeStatuses.length === 0) return null;
-  const completionTimesMs = purgeStatuses.map(({ sinceMs }) => sinceMs);
+  const completionTimesMs = purgeStatuses.map(({ sinceMs: completedAtMs }) => completedAtMs);
   const failures = purgeStatuses.flatMap(({ cell, failure }) => (failure === null ? [] : [`cell ${cell}: ${failure}`]));
   return {
     files: sumCounts(purgeStatuses.map(({ files }) => files)),

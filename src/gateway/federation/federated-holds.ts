@@ -35,7 +35,7 @@ export const fetchHolds = (cell: AdminCellClient): Promise<HoldList> =>
 export async function listHolds(admin: CellAdmin): Promise<HoldList<FederatedHold>> {
   const { results, failures } = await admin.runOnCells(fetchHolds);
   const holds = mergeHolds(results);
-  const allFailures = [...failures, ...admin.goneFailures];
+  const allFailures = [...failures, ...admin.goneCellFailures];
   if (allFailures.length > 0) throw createCellsError('the list of legal holds is incomplete', allFailures, { holds });
   return { holds };
 }
@@ -57,7 +57,7 @@ export async function placeHold(
     acceptWarning(cell, cell.requestJson({ method: 'POST', path, body })),
   );
   if (firstRound.results.length === 0) {
-    const allFailures = [...firstRound.failures.filter((failure) => !hasNoSpans(failure)), ...admin.goneFailures];
+    const allFailures = [...firstRound.failures.filter((failure) => !hasNoSpans(failure)), ...admin.goneCellFailures];
     if (allFailures.length > 0) throw createCellsError(`no hold on trace ${body.traceId} was confirmed`, allFailures);
     throw new QuorateError(
       'not-found',
@@ -86,7 +86,7 @@ export async function placeHold(
     [...firstRound.results, ...secondRound.results].filter((result) => result.cell === cell),
   );
   const holds = mergeHolds(results);
-  const allFailures = [...remainingFailures, ...admin.goneFailures];
+  const allFailures = [...remainingFailures, ...admin.goneCellFailures];
   if (allFailures.length === 0 && warnings.length === 0) return { holds };
   if (allFailures.length === 0)
     throw createCellsError('the legal hold may not protect every span', warnings, { isPlaced: true, holds });
@@ -135,7 +135,7 @@ export async function releaseHold(
   const isNotHeld = ({ cell, error: { code } }: CellFailure): boolean =>
     listedHold?.cells.includes(cell) !== true &&
     (code === 'not-found' || (code === 'conflict' && releasedTicket !== null));
-  const allFailures = [...failures.filter((failure) => !isNotHeld(failure)), ...admin.goneFailures];
+  const allFailures = [...failures.filter((failure) => !isNotHeld(failure)), ...admin.goneCellFailures];
   if (allFailures.length === 0 && results.length === 0) throw createNoMatchError(holds, traceId);
   if (allFailures.length === 0) return { holds: holds.filter((hold) => hold !== listedHold) };
   const releasingCellsLabel = results.length === 0 ? 'no cell' : formatCells(results.map(({ cell }) => cell.name));

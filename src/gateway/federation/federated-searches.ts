@@ -63,7 +63,7 @@ import {
   parseJsonBody,
 } from './fan-out.ts';
 import { computeFederatedUsage } from './federated-usage.ts';
-import { selectPlaceholders } from './split-records.ts';
+import { selectPlaceholderSpans } from './split-records.ts';
 import { addCellToFaults, readAllPages } from './trace-pages.ts';
 
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
@@ -302,10 +302,10 @@ async function* findSplitRecordsInCell(
   fanOut: CellFanOut,
   state: SearchState,
 ): AsyncGenerator<TraceIdPage, void, void> {
-  const recordCondition = toRecordCondition(toExpressibleCondition(spans));
+  const recordCondition = toRecordCondition(toQueryLanguageCondition(spans));
   if (recordCondition === null) return;
   // Pass a copy of the state: this time range starts before that of the search, so it must not set `hasExpired`.
-  yield* findCandidatesInCell(cell, { spans: selectPlaceholders(recordCondition), time }, fanOut, { ...state });
+  yield* findCandidatesInCell(cell, { spans: selectPlaceholderSpans(recordCondition), time }, fanOut, { ...state });
 }
 
 async function* findCandidatesInCell(
@@ -316,7 +316,7 @@ async function* findCandidatesInCell(
 ): AsyncGenerator<TraceIdPage, void, void> {
   const { fromNs, toNs } = time;
   const parameters = {
-    q: formatQuery({ traces: { kind: 'some', spans: toExpressibleCondition(spans) }, lastMs: null }),
+    q: formatQuery({ traces: { kind: 'some', spans: toQueryLanguageCondition(spans) }, lastMs: null }),
     // Nodes reject an empty time range.
     ...formatRangeParameters({ fromNs, toNs: fromNs < toNs ? toNs : fromNs + 1n }),
   };
@@ -389,13 +389,13 @@ async function fetchPage(
  * Weakens a condition to one that the query language can express. Every span that meets the original also meets the
  * result.
  */
-export function toExpressibleCondition(condition: SpanCondition): SpanCondition {
+export function toQueryLanguageCondition(condition: SpanCondition): SpanCondition {
   switch (condition.kind) {
     case 'and':
     case 'or':
-      return { kind: condition.kind, operands: condition.operands.map(toExpressibleCondition) };
+      return { kind: condition.kind, operands: condition.operands.map(toQueryLanguageCondition) };
     case 'predicate':
-      return toExpressibleCondition(condition.operands);
+      return toQueryLanguageCondition(condition.operands);
     case 'not':
       return isExpressible(condition.operands) ? condition : everySpan;
     default:

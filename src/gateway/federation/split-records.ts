@@ -20,7 +20,7 @@ const traceConcurrency = 16;
 const spansPerYield = 32;
 
 /** Returns a condition that matches the placeholders with at least one log record that meets `records`. */
-export const selectPlaceholders = (records: SpanCondition): SpanCondition => ({
+export const selectPlaceholderSpans = (records: SpanCondition): SpanCondition => ({
   kind: 'and',
   operands: [hasAttribute(placeholderKey), records],
 });

@@ -1,7 +1,7 @@
 /** A step of an agent conversation, as conversation.ts reconstructs it. */
 import { statusCode } from '../constants.ts';
 import type { DecodedSpan } from '../read-trace.ts';
-import { type FailedSpan, hasFailed } from '../span-outcome.ts';
+import { type SpanOutcomeFields, hasFailed } from '../span-outcome.ts';
 import type { TokenCounts, ToolUse } from './call.ts';
 import type { Evaluation } from './evaluations.ts';
 import type { ChatMessage } from './messages.ts';
@@ -64,7 +64,7 @@ export const mergeToolUse = (existing: ToolUse, other: ToolUse): ToolUse => ({
 });
 
 /** Returns the span of a step, with the times and the outcome that log records report for the step. */
-export function applyStepRecords<Span extends FailedSpan>(
+export function applyStepRecords<Span extends SpanOutcomeFields>(
   span: Span,
   { record, recordError }: Pick<ConversationStep, 'record' | 'recordError'>,
 ): Span {

@@ -30,14 +30,14 @@ const childTag = makeMessageTag(2);
  * pause, and should not have to hold the whole output in memory.
  */
 export function* streamTracesJson(traces: Uint8Array, options: JsonEncodeOptions = {}): Generator<string, void, void> {
-  const encoder = new TracesJsonEncoder(tracesLayout, options);
+  const encoder = new OtlpJsonEncoder(tracesLayout, options);
   yield* encoder.encode(traces);
   yield encoder.finish();
 }
 
 /** Like `streamTracesJson`, for a LogsData message. */
 export function* streamLogsJson(logs: Uint8Array, options: JsonEncodeOptions = {}): Generator<string, void, void> {
-  const encoder = new TracesJsonEncoder(logsLayout, options);
+  const encoder = new OtlpJsonEncoder(logsLayout, options);
   yield* encoder.encode(logs);
   yield encoder.finish();
 }
@@ -50,8 +50,8 @@ interface SignalLayout {
 const tracesLayout: SignalLayout = { lists: ['resourceSpans', 'scopeSpans', 'spans'], item: span };
 const logsLayout: SignalLayout = { lists: ['resourceLogs', 'scopeLogs', 'logRecords'], item: logRecord };
 
-/** Encodes several TracesData messages as one JSON document. */
-export class TracesJsonEncoder {
+/** Encodes several TracesData messages, or several LogsData messages, as one JSON document. */
+export class OtlpJsonEncoder {
   readonly #builder = new JsonBuilder();
   readonly #layout: SignalLayout;
   readonly #includesProvenance: boolean;

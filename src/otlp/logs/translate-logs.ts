@@ -24,7 +24,7 @@ export interface TranslateLogsOptions {
   /** Stands in for the time of a record that has none. */
   readonly receivedAtMs: number;
   /** The servers whose `--logs` flag a rejection refers to. The default is `the nodes`. */
-  readonly hintTarget?: string;
+  readonly whereToSetLogsFlag?: string;
 }
 
 export interface TranslatedLogs {
@@ -152,7 +152,7 @@ class LogTranslator {
     if (traceId.isUnset)
       return 'has no trace ID: Quorate stores only the records of a trace, regardless of --logs, so send other logs to a log backend';
     if (this.#options.policy === 'all') return null;
-    const hint = `start ${this.#options.hintTarget ?? 'the nodes'} with --logs all to store every record that has a trace ID`;
+    const hint = `start ${this.#options.whereToSetLogsFlag ?? 'the nodes'} with --logs all to store every record that has a trace ID`;
     if (spanId.isUnset) return `has no span ID: ${hint}`;
     const isEvent = eventName.length > 0 || eventNameAttribute.length > 0;
     return isEvent || isException ? null : `is neither an exception nor an event: ${hint}`;

@@ -51,7 +51,7 @@ export type SpanCondition =
       readonly records?: SpanCondition | undefined;
       /**
        * Lets a placeholder, which stands in for a missing span that has log records, meet `operands` through its
-       * resource and scope. See `includePlaceholders`.
+       * resource and scope. See `includePlaceholderSpans`.
        */
       readonly includesPlaceholders?: true;
     };

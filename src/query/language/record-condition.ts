@@ -81,9 +81,9 @@ export function withoutRecordTests(condition: SpanCondition, isNegated = false):
  * its records. Deletion uses this; in a search, a placeholder matches only on the content of its records. The result
  * for real spans is unchanged.
  */
-export function includePlaceholders(condition: TraceCondition): TraceCondition {
+export function includePlaceholderSpans(condition: TraceCondition): TraceCondition {
   if (condition.kind === 'and' || condition.kind === 'or')
-    return { ...condition, operands: condition.operands.map(includePlaceholders) };
+    return { ...condition, operands: condition.operands.map(includePlaceholderSpans) };
   return condition.kind === 'some' ? { ...condition, spans: extendToPlaceholders(condition.spans) } : condition;
 }
 

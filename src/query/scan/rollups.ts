@@ -46,9 +46,9 @@ export async function visitRollups(
       if (!hasExpired) uncountedWindows.push(window);
       continue;
     }
-    const uncountedRows =
+    const remainingRows =
       wholeHours !== null && hasPartialHours === true ? wholeHours.selectPartialHourRows(rollups) : rollups;
-    if (!(await runVisitor(uncountedRows, window))) break;
+    if (!(await runVisitor(remainingRows, window))) break;
   }
   return uncountedWindows;
 }

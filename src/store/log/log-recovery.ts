@@ -70,8 +70,11 @@ export async function recoverLog(kvStore: KeyValueStore, options: LogRecoveryOpt
   const trims = trimIndex > base.position.index ? await readIntactEntry(kvStore, trimIndex) : [];
   // The catalog records only the trim entries inside packs, so also search the gaps between them. Corruption that loses
   // a base record can also undo the packing of its trim entry, while a later pack survives.
-  const gapIndex = packs.findLastGapIndex(Math.max(base.position.index, trimIndex) + 1, lastPackedIndex);
-  if (gapIndex !== null) trims.push(...(await findOlderTrim(packs.unpackedStore, base, gapIndex)));
+  const uncatalogedIndex = packs.findLastUncatalogedIndex(
+    Math.max(base.position.index, trimIndex) + 1,
+    lastPackedIndex,
+  );
+  if (uncatalogedIndex !== null) trims.push(...(await findOlderTrim(packs.unpackedStore, base, uncatalogedIndex)));
   return { ...result, trims: [...trims.toSorted((a, b) => a.index - b.index), ...result.trims] };
 }
 

@@ -37,7 +37,7 @@ export interface PackedEntries {
   /** Returns null if the entry is not packed. */
   findOutline(index: LogIndex): PackOutline | null;
   /** Returns the last entry in [first, last] that is neither packed nor skipped, or null if there is none. */
-  findLastGapIndex(first: number, last: number): LogIndex | null;
+  findLastUncatalogedIndex(first: number, last: number): LogIndex | null;
   /** Makes the next read of the pack that starts at `index` go to disk. */
   evictPackStartingAt(index: LogIndex): void;
   /**

@@ -92,7 +92,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     return this.catalog.find(index);
   }
 
-  findLastGapIndex(first: number, last: number): LogIndex | null {
+  findLastUncatalogedIndex(first: number, last: number): LogIndex | null {
     return this.catalog.listGaps(first, last).at(-1)?.last ?? null;
   }
 

@@ -74,8 +74,8 @@ export class SpanAssembler {
   getScopeNumber(row: number): number {
     const shape = this.#rows.rowShape[row] as number;
     const rank = (this.#rows.rowSlot[row] as number) - (this.#shapes.shapeFirstSlot[shape] as number);
-    const range = this.#locateField(this.#shapes.shapeFirstStep[shape] as number, rank);
-    return this.#fields.view.getUint32(this.#fieldRanges[range] as number, true);
+    const rangeIndex = this.#locateField(this.#shapes.shapeFirstStep[shape] as number, rank);
+    return this.#fields.view.getUint32(this.#fieldRanges[rangeIndex] as number, true);
   }
 
   /**
@@ -88,14 +88,14 @@ export class SpanAssembler {
     const value = this.#shapes.stepValues[stepIndex] as number;
     const valueNumber =
       value < 0 ? -1 - value : ((this.#columns[column] as PackColumn).valueNumbers[value + rank] as number);
-    const range = 2 * ((this.#firstValues[column] as number) + valueNumber);
-    if (this.#fieldRanges[range + 1] === 0) {
+    const rangeIndex = 2 * ((this.#firstValues[column] as number) + valueNumber);
+    if (this.#fieldRanges[rangeIndex + 1] === 0) {
       const start = this.#fields.length;
       (this.#columns[column] as PackColumn).writeField(valueNumber, this.#fields);
-      this.#fieldRanges[range] = start;
-      this.#fieldRanges[range + 1] = this.#fields.length - start;
+      this.#fieldRanges[rangeIndex] = start;
+      this.#fieldRanges[rangeIndex + 1] = this.#fields.length - start;
     }
-    return range;
+    return rangeIndex;
   }
 
   /** Appends the row's span message. */
@@ -112,8 +112,8 @@ export class SpanAssembler {
     for (let index = (shapeFirstStep[shape] as number) + 1; index < stepEnd; index += 1) {
       const step = steps[index] as number;
       if (step >= firstColumnStep) {
-        const range = this.#locateField(index, rank);
-        target.append(this.#fields, fieldRanges[range] as number, fieldRanges[range + 1] as number);
+        const rangeIndex = this.#locateField(index, rank);
+        target.append(this.#fields, fieldRanges[rangeIndex] as number, fieldRanges[rangeIndex + 1] as number);
         continue;
       }
       target.reserve(maxFixedFieldBytes);

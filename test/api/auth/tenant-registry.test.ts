@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { TenantRegistry } from '../../../src/api/auth/tenant-registry.ts';
-import { consumeQuotas, TokenBucket } from '../../../src/api/auth/token-bucket.ts';
+import { consumeFromBuckets, TokenBucket } from '../../../src/api/auth/token-bucket.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { createRateLimit } from '../../../src/config/auth-file.ts';
@@ -82,6 +82,6 @@ test("an export that the tenant's limit rejects is not charged to the client", (
   const [client, tenant] = [new TokenBucket('client', clock), new TokenBucket('tenant', clock)];
   for (const bucket of [client, tenant]) bucket.limit = createRateLimit(100, 100);
   tenant.consume(100);
-  expect(() => consumeQuotas([client, tenant], 100)).toThrow('tenant exceeded');
+  expect(() => consumeFromBuckets([client, tenant], 100)).toThrow('tenant exceeded');
   expect(() => client.consume(100)).not.toThrow();
 });

@@ -19,9 +19,9 @@ export interface SearchTableOptions {
   readonly isCompact: boolean;
 }
 
-const minRootColumns = 12;
+const minRootWidth = 12;
 /** The column of other services is omitted if less width than this remains. */
-const minDetailColumns = 50;
+const minWidthForServices = 50;
 
 /** Abbreviates a trace ID to its last digits, because some systems start trace IDs with a timestamp. */
 export const abbreviateTraceId = (traceId: string): string => `…${traceId.slice(-8)}`;
@@ -37,12 +37,10 @@ export class SearchTable {
   constructor(options: SearchTableOptions) {
     this.#options = options;
     this.#colorize = createColorizer(options.color);
-    const availableColumns = options.width - getDisplayWidth(this.#padCells('', '', '', '', '', '').join('  ')) - 2;
+    const availableWidth = options.width - getDisplayWidth(this.#padCells('', '', '', '', '', '').join('  ')) - 2;
     this.#rootWidth =
-      availableColumns < minDetailColumns
-        ? Math.max(minRootColumns, availableColumns)
-        : Math.floor(availableColumns * 0.6);
-    this.#servicesWidth = Math.max(0, availableColumns - this.#rootWidth - 2);
+      availableWidth < minWidthForServices ? Math.max(minRootWidth, availableWidth) : Math.floor(availableWidth * 0.6);
+    this.#servicesWidth = Math.max(0, availableWidth - this.#rootWidth - 2);
   }
 
   renderHeader(): string {
@@ -121,9 +119,9 @@ const maxHistogramColumns = 60;
 
 /** Returns a line such as `13:00 ▁▂█▅ 14:00  1,234 spans, 12 errors`, or null if there are no spans. */
 export function renderHistogram(histogram: Histogram, { width, color }: SearchTableOptions): string | null {
-  const { stepMs, searchedTo } = histogram;
-  const searchedToMs = searchedTo === null ? 0 : Number(BigInt(searchedTo) / nsPerMs);
-  const firstStep = Math.max(0, Math.floor((searchedToMs - histogram.fromMs) / stepMs));
+  const { stepMs, searchedTo: countedFromNs } = histogram;
+  const countedFromMs = countedFromNs === null ? 0 : Number(BigInt(countedFromNs) / nsPerMs);
+  const firstStep = Math.max(0, Math.floor((countedFromMs - histogram.fromMs) / stepMs));
   const counts = histogram.counts.slice(firstStep);
   const total = sumNumbers(counts);
   if (total === 0) return null;
