@@ -30,7 +30,20 @@ async function expectSharedPageTokens(oldUrl: string, newUrl: string): Promise<v
   }
 }
 
-test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.9.0', '0.10.0'])(
+const releases: readonly Release[] = [
+  '0.2.0',
+  'a611b5d',
+  '0.3.1',
+  '0.4.0',
+  '0.5.0',
+  '0.6.0',
+  '0.7.0',
+  '0.9.0',
+  '0.10.0',
+  '1.0.0-rc.1',
+];
+
+test.each(releases)(
   'upgrades from %s under load, rolls back before the last node, upgrades again, and adds a member',
   { timeout: 600_000 },
   async (release) => {
