@@ -43,12 +43,17 @@ function readDocumentedSql(archive: string): string[] {
 }
 
 const duckdbScript = `
-import duckdb, glob, json, os, sys
+import duckdb, glob, json, os, re, sys
 archive, *statements = json.load(sys.stdin)
 files = f"read_parquet('{archive}/spans/**/*.parquet')"
 query = lambda sql: duckdb.execute(sql).fetchall()
 [[trace, user, service, month]] = query(f"SELECT TraceId, SpanAttributes['user.id'], ServiceName, strftime(Timestamp, '%Y-%m') FROM {files} WHERE SpanAttributes['user.id'] <> '' LIMIT 1")
 path = max(glob.glob(f'{archive}/spans/*/*/*.parquet'), key=os.path.getsize)
+# These are replaced in one pass, because one value can contain another example: the path contains today's date.
+examples = {
+    '4bf92f3577b34da6a3ce929d0e0e4736': trace, '4711': user, "'payment'": f"'{service}'",
+    'FILE.parquet': path, 'FILE.new': f'{archive}/new.parquet', '2026-12-01': '2000-01-01', '2027-01-01': '2100-01-01',
+}
 results = [query(f'SELECT count(*) FROM {files}')[0][0]]
 for sql in statements:
     if 'Tenant' in sql and 'GROUP BY' in sql:
@@ -57,10 +62,7 @@ for sql in statements:
     if '/logs/' in sql:
         results.append(len(query(sql)))
         continue
-    for name, value in [('4bf92f3577b34da6a3ce929d0e0e4736', trace), ('4711', user), ("'payment'", f"'{service}'"), ('FILE.parquet', path), ('FILE.new', f'{archive}/new.parquet')]:
-        sql = sql.replace(name, value)
-    for name, value in [('2026-12-01', '2000-01-01'), ('2027-01-01', '2100-01-01')]:
-        sql = sql.replace(name, value)
+    sql = re.sub('|'.join(map(re.escape, examples)), lambda match: examples[match[0]], sql)
     results.append(len(query(sql)))
 results.append(query(f"SELECT count(*) FROM '{archive}/new.parquet' WHERE TraceId = '{trace}'")[0][0])
 results.append(query(f"SELECT count(*) FROM {files} WHERE TraceId = '{trace}'")[0][0])
