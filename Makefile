@@ -116,6 +116,7 @@ model: build ## run the model-based system test: SEED=n replays one sequence; SE
 	  $(call flag,JOBS,--jobs) $(call flag,WITHOUT,--without) $(if $(KEEP_GOING),--keep-going)
 
 soak: build ## run three nodes with every feature enabled under kills and pauses, and check for lost data and leaks; MINUTES=120, SEED=n, KEEP=1 keeps the data of a passing run, PLANT=spans|records plants a loss, PROGRAM=path tests another build
+	@test/tooling/debian-tools soak
 	@node test/soak/main.ts $(call flag,MINUTES,--minutes) $(call flag,SEED,--seed) $(call flag,PLANT,--plant) $(if $(KEEP),--keep)
 
 fuzz: install ## fuzz the decoders against each other, by default for a minute; FOR=seconds or INPUTS=n, SEED=n, TARGET=wire|json|merge|frames|logs
