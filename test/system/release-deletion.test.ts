@@ -1,14 +1,16 @@
-/** Traces deleted by Quorate 0.6.0 stay deleted after an upgrade, and the blocks that it rewrote remain readable. */
+/** Traces deleted by an earlier release stay deleted after an upgrade, and the blocks it rewrote remain readable. */
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgramPath } from '../../cluster/local-process.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { unpackRelease } from '../support/release.ts';
+import { type Release, unpackRelease } from '../support/release.ts';
 import { createKeywordExport } from '../support/keyword-export.ts';
 
-test('a deletion made by 0.6.0 stays in effect after the upgrade', async () => {
-  const { program, remove } = unpackRelease('0.6.0');
+const releases: readonly Release[] = ['0.6.0', '0.7.0', '0.9.0', '0.10.0', '1.0.0-rc.1'];
+
+test.each(releases)('a deletion made by %s stays in effect after the upgrade', async (release) => {
+  const { program, remove } = unpackRelease(release);
   onTestFinished(remove);
   const cluster = await startTestCluster({ nodes: 1, program });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
