@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
 import { deflateSync, gzipSync, zstdCompressSync } from 'node:zlib';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { encodeReference, decodeReference } from '../../otlp/reference.ts';
@@ -378,13 +378,12 @@ test('shutdown lets a call in flight finish, and closes idle connections', async
 });
 
 describe('shutdown', () => {
-  /** Stops the node, and returns whether it stopped before the grace period for requests in flight ran out. */
-  async function stopsPromptly(target: TestNode): Promise<boolean> {
-    let isLate = false;
-    const timer = setTimeout(() => (isLate = true), limits.stopPatienceMs - 1_000);
+  /** Stops the node with a grace period so long that the test times out if the node waits for it. */
+  async function stopWithoutWaiting(target: TestNode): Promise<void> {
+    const { stopPatienceMs } = limits;
+    Object.assign(limits, { stopPatienceMs: 3_600_000 });
+    onTestFinished(() => void Object.assign(limits, { stopPatienceMs }));
     await target.stop();
-    clearTimeout(timer);
-    return !isLate;
   }
 
   test('sends NOT_SERVING to a health watch and ends it without waiting', async () => {
@@ -395,7 +394,7 @@ describe('shutdown', () => {
     stream.on('data', (part: Buffer) => received.push(part));
     stream.end(encodePrefix(0, 0));
     await once(stream, 'data');
-    expect(await stopsPromptly(watchedNode)).toBe(true);
+    await stopWithoutWaiting(watchedNode);
     expect(Buffer.concat(received)).toEqual(
       Buffer.concat([encodePrefix(0, 2), Buffer.of(8, 1), encodePrefix(0, 2), Buffer.of(8, 2)]),
     );
@@ -404,10 +403,12 @@ describe('shutdown', () => {
 
   test('does not wait for connections that have sent nothing', async () => {
     const idleNode = await TestNode.start();
-    const sockets = [idleNode.node.grpc.port, idleNode.node.http.port].map((port) => connectTcp(port, '127.0.0.1'));
+    const sockets = [idleNode.node.grpc.port, idleNode.node.http.port].map((port) =>
+      connectTcp(port, '127.0.0.1').resume(),
+    );
     await Promise.all(sockets.map(async (socket) => once(socket, 'connect')));
-    expect(await stopsPromptly(idleNode)).toBe(true);
-    for (const socket of sockets) socket.destroy();
+    await stopWithoutWaiting(idleNode);
+    await expect.poll(() => sockets.map((socket) => socket.destroyed)).toEqual([true, true]);
   });
 
   test('completes even if a client never closes its connection', async () => {

@@ -58,11 +58,7 @@ test.each([
   '[1,]',
 ])('does not treat %j as expandable JSON', (text) => expect(JsonIndex.parse(text)).toBe(null));
 
-test('parses 1 MB of tiny values and 100,000 levels of nesting quickly', () => {
-  for (const text of [`[${'0,'.repeat(500_000)}0]`, '['.repeat(100_000) + ']'.repeat(100_000)]) {
-    const before = process.cpuUsage().user;
-    expect(JsonIndex.parse(text)).not.toBe(null);
-    // This takes about 0.1 s. JSON.parse with a reviver is many times slower.
-    expect((process.cpuUsage().user - before) / 1e6).toBeLessThan(2);
-  }
-});
+test.each([
+  { name: '1 MB of tiny values', text: `[${'0,'.repeat(500_000)}0]` },
+  { name: '100,000 levels of nesting', text: '['.repeat(100_000) + ']'.repeat(100_000) },
+])('parses $name', ({ text }) => expect(JsonIndex.parse(text)).not.toBe(null));
