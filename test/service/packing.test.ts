@@ -15,6 +15,7 @@ import { decodeEntry, encodeEntry } from '../../src/store/log/entry.ts';
 import { FieldBuffer } from '../../src/store/packs/field-buffer.ts';
 import { spanIdsStream } from '../../src/store/packs/pack-constants.ts';
 import { PackStore, packStoreName } from '../../src/store/packs/pack-store.ts';
+import { PackedLogStore } from '../../src/store/packs/packed-log-store.ts';
 import { toHex } from '../../src/store/record.ts';
 import { MemoryWorker } from '../archive/memory-worker.ts';
 import { bootPlatform, createBackup, startSingleNode } from '../cli/offline/simulated-recovery.ts';
@@ -94,6 +95,25 @@ describe('a faulty pack', () => {
     expect(getPackingStatus(first)).toMatchObject({ state: 'on', error: null });
     await expectTraces(cluster, first, [...traces, 13]);
   });
+});
+
+test('a retryable error is cleared by the next successful round, even if a backlog remains', async () => {
+  const cluster = await startPackingCluster({ tuning: { packRoundBytes: 1 } }, (node) => (node.packAfterMs = null));
+  const [node] = cluster.nodes;
+  for (const trace of traces) await cluster.write(node, [trace, 100 + trace, 200 + trace]);
+  await cluster.runFor(2 * packAfterMs);
+  const install = vi.spyOn(PackedLogStore.prototype, 'install').mockRejectedValueOnce(new Error('transient failure'));
+  onTestFinished(() => install.mockRestore());
+  await cluster.scheduler.complete(node.stop());
+  node.packAfterMs = packAfterMs;
+  await cluster.start(node);
+  await cluster.runUntil(() => getPackingStatus(node).error === 'transient failure');
+
+  // Each round writes one pack, so the first round has ended by now.
+  await cluster.runUntil(() => getPackingStatus(node).packCount === 2);
+  const { error, pendingBytes } = getPackingStatus(node);
+  expect(pendingBytes).toBeGreaterThan(0);
+  expect(error).toBeNull();
 });
 
 describe('enabling packs', () => {

@@ -203,9 +203,15 @@ export class Packer {
       if (range === undefined || this.#state !== 'on' || diskMonitor.level === 'reserve') break;
       const isGap = range.first <= packs.catalog.last;
       if (!(await this.#pack(range))) break;
+      // A stale error would disable `shouldDrop` and `hasBacklog` until the whole backlog is packed.
+      this.#clearFailure();
       // A caller of `repackGaps` needs only the gaps, and the remaining backlog can take hours.
       if (this.#waiterCount > 0 && !isGap) break;
     }
+    this.#clearFailure();
+  }
+
+  #clearFailure(): void {
     if (this.#state === 'failed') return;
     this.#lastError = null;
     this.#backoff.reset();
