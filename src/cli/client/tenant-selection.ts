@@ -13,7 +13,7 @@ export async function assertServerHonorsTenant(url: string): Promise<void> {
   if (tenants === null || tenants.every((tenant) => tenant === defaultTenant)) return;
   const selected = await fetchSelectedTenants(url);
   if (selected === null) enableStrictTenants();
-  else if (selected.some((tenant) => !tenants.includes(tenant)))
+  else if (new Set(selected).symmetricDifference(new Set(tenants)).size > 0)
     throw new CommandError(
       `the server at ${url} ignores --tenant ${formatTenantHeader(tenants)} for this client, and would use the tenant "${defaultTenant}": add "tenants" to the client's entry in the --auth file, or omit --tenant`,
     );

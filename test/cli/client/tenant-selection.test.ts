@@ -95,13 +95,15 @@ deepTest('commands that change data fail if the server would ignore --tenant', a
   const file = join(directory, 'empty.json');
   writeFileSync(file, '{}');
   for (const args of [
-    ['trace', 'delete', traceId, '--confirm', '1'],
+    ['trace', 'delete', traceId],
     ['trace', 'hold', traceId, '--ticket', 'case 12'],
     ['trace', 'release', traceId],
     ['import', file],
   ]) {
-    const { code, stderr } = await runAs('legacy', [...args, '--tenant', 'prod']);
-    expect([code, stderr], args.join(' ')).toEqual([1, expect.stringContaining('ignores --tenant prod')]);
+    for (const tenants of ['prod', 'default|prod']) {
+      const { code, stderr } = await runAs('legacy', [...args, '--tenant', tenants]);
+      expect([code, stderr], args.join(' ')).toEqual([1, expect.stringContaining(`ignores --tenant ${tenants}`)]);
+    }
   }
   expect((await runAs('legacy', ['trace', 'get', traceId])).stdout).toContain('in-default');
 });
