@@ -62,6 +62,7 @@ const config: KnipConfig = {
     'fallocate',
     'kubectl',
     'make',
+    'mkfifo',
     'mount',
     'nats-server',
     'nsenter',
