@@ -1,6 +1,6 @@
 /**
- * The values of `--logs`, which selects the OTLP log records that are stored. `events` selects the exceptions and
- * events that have a span ID.
+ * The values of `--logs`, which selects the OTLP log records that are stored. `events` stores exceptions and events, if
+ * they have a span ID. `all` stores every record that has a trace ID.
  */
 export const logPolicies = ['events', 'all', 'off'] as const;
 export type LogPolicy = (typeof logPolicies)[number];

@@ -66,7 +66,7 @@ export const certificateSettings = defineSettings({
       return names.every(isNodeId)
         ? names
         : new InvalidValue(
-            'is not a valid list of names. Use comma-separated names made of letters, digits, dots and dashes',
+            'is not a valid list of names. Separate names with commas. Each must start with a letter or digit, and have at most 63 letters, digits, dots, dashes or underscores',
           );
     },
     default: '<none>',

@@ -33,6 +33,7 @@ export const connectionSettings = defineSettings({
 
 export const jsonSetting = createBooleanSetting('Prints one JSON object instead of a table.');
 
+/** `--ticket`: the case reference that is recorded with a deletion or legal hold. Each command adds a description. */
 export const ticketSetting = {
   placeholder: 'TICKET',
   parse: (text: string) =>

@@ -76,7 +76,7 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   readonly logs: LogPolicy;
   /** The redaction applied to spans before they are stored, or null for none. */
   readonly redaction: RedactionRules | null;
-  /** Additional addresses at which a compatibility API is served without its path prefix, such as `/tempo`. */
+  /** Additional listeners that serve a compatibility API at `/` instead of under its prefix (such as `/tempo`). */
   readonly toolPorts: Partial<Record<Tool, Address>>;
   readonly logLevel: LogLevel;
   readonly retention: RetentionLimits;
@@ -159,6 +159,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
       `Anyone who can reach --peer ${formatAddress(peer)} can impersonate a node, and read and write all spans. Use --peer-tls DIR to authenticate peers (${getManualPagePath('security')}).`,
     );
   }
+  // 0 for a joining node, which does not know the size of its cluster.
   const clusterSize = cluster?.size ?? 0;
   if (clusterSize !== 1 && isLoopback(http.host) && !isLoopback(advertised.http.host)) {
     warnings.push(

@@ -84,7 +84,7 @@ export class ExportQueue<Export extends QueuedExport> {
 
   /**
    * Whether to reject the tenant's new exports: one of its exports is overdue, and it has at least an equal share of
-   * the queued bytes. With less than that, the delay is caused by other tenants.
+   * the queued bytes. A tenant with a smaller share is being delayed by the others, so it is not shed.
    */
   shouldShed(tenant: string, nowMs: number): boolean {
     const queue = this.#queues.get(tenant);

@@ -1,4 +1,7 @@
-/** The `after` and `next` tokens of a search. They hold all of its state, so any node can serve the next page. */
+/**
+ * The `after` and `next` tokens of a search. A token holds the search's entire state, so any node can serve the next
+ * page.
+ */
 import { badRequest, type QuorateError } from '../common/errors.ts';
 import { crc32 } from '../platform/digest.ts';
 import { formatQuery } from '../query/language/format-query.ts';
@@ -19,6 +22,7 @@ export interface SearchContinuation {
 
 const tokenVersion = 1;
 const noLocalBlocksSuffix = '0';
+/** Excludes `last:`, because the token holds the resolved time range. */
 const hashQuery = (query: Query): number => crc32(Buffer.from(formatQuery({ ...query, lastMs: null })));
 
 export function encodePageToken(query: Query, { snapshot, time, position }: SearchContinuation): string {

@@ -1062,9 +1062,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a pack from a faulty writer replaces its entries without being verified',
     from: 'rule P2',
     file: packRound,
-    find: 'record: isWorthwhile ? record : null,\n    verify: (storedRecord) => runner.run(verifyPack(storedRecord, entries, codec)).catch(rejectAsWriterError),',
+    find: 'record: savesEnoughSpace ? record : null,\n    verify: (storedRecord) => runner.run(verifyPack(storedRecord, entries, codec)).catch(rejectAsWriterError),',
     replace:
-      'record: isWorthwhile ? await runner.run(writePack(entries.map((entry) => ({ ...entry, timeMs: entry.timeMs + 1 })), codec)) : null, verify: async () => undefined,',
+      'record: savesEnoughSpace ? await runner.run(writePack(entries.map((entry) => ({ ...entry, timeMs: entry.timeMs + 1 })), codec)) : null, verify: async () => undefined,',
     caughtBy: ['X13'],
   },
   {

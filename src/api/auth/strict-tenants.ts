@@ -1,8 +1,8 @@
 /**
- * A server ignores X-Scope-OrgID if it has no tenants, if the client's entry in the `--auth` file lists none, or if it
- * runs an earlier release. A gateway or command that acts for one tenant would then read or write the default tenant
- * instead. Such clients add the Quorate-Strict-Tenants header, which makes the server reject the request in the first
- * two cases. A server that supports the header echoes it in every response, so that clients can detect an old release.
+ * A server ignores X-Scope-OrgID if tenants are not configured, or if the client's entry in the `--auth` file lists
+ * none. A gateway or command that acts for one tenant would then read or write the default tenant instead. To prevent
+ * this, it adds the Quorate-Strict-Tenants header, which makes the server reject such a request. Older releases ignore
+ * both headers, so a server echoes the strict header in every response to show that it is supported.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { defaultTenant, strictTenantsHeader } from '../../common/tenants.ts';
@@ -22,12 +22,12 @@ export const withStrictAccessCheck = (authorizer: Authorizer): Authorizer => ({
     const isStrict = headers[strictTenantsHeader] !== undefined || headers[strictServicesHeader] !== undefined;
     if (role === 'open' || !isStrict) return result;
     return result instanceof Promise
-      ? result.then((principal) => checkSelection(principal, request))
-      : checkSelection(result, request);
+      ? result.then((principal) => checkStrictHeaders(principal, request))
+      : checkStrictHeaders(result, request);
   },
 });
 
-function checkSelection(principal: Principal, request: RequestMetadata): Principal {
+function checkStrictHeaders(principal: Principal, request: RequestMetadata): Principal {
   try {
     if (request.headers[strictTenantsHeader] !== undefined) checkTenants(principal, request);
     checkStrictServices(principal, request);

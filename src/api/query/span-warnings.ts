@@ -1,4 +1,4 @@
-/** Reports the gaps of a trace in a span attribute, for protocols that have no trace-level warnings. */
+/** Reports in a span attribute that a trace may be incomplete, for protocols that have no trace-level warnings. */
 import { decodeLatin1, readFields, readFieldValues } from '../../otlp/encoded-fields.ts';
 import { encodeScopedSpans, splitByScope } from '../../otlp/logs/scoped-spans.ts';
 import { attributesTag, keyTag, valueTag } from '../../otlp/span-tags.ts';
@@ -22,7 +22,10 @@ export function* addSpanWarnings(
   return yield* encodeScopedSpans([{ ...group, spans }, ...otherGroups]);
 }
 
-/** Attribute keys must be unique, and a span that was imported from Jaeger may already have warnings. */
+/**
+ * Merges `texts` into any existing array under `key`, because keys must be unique, and a span that was imported from
+ * Jaeger may already have warnings. A value that is not an array is replaced.
+ */
 function appendToAttribute(span: Uint8Array, key: string, texts: readonly string[]): Uint8Array {
   const fields = readFields(span);
   const otherFields: Uint8Array[] = [];

@@ -18,12 +18,13 @@ export const hasTree = (file: ArchivedFile): file is FileWithTree => file.tree !
 
 /** All that verification needs to know about an archive file. */
 export interface FileSummary {
-  /** The epoch of the cluster that listed the file. */
+  /** The cluster epoch of the `archive` entry that added the file. */
   readonly epoch: string;
   /** The root of the file's Merkle tree, in hex. */
   readonly root: string;
   /** The number of leaves in that tree. */
   readonly leaves: number;
+  /** The timestamps of the file's first and last log entries. */
   readonly firstMs: number;
   readonly lastMs: number;
 }
@@ -38,6 +39,7 @@ export interface ProvenSummary extends FileSummary {
 
 /** Returns the summaries of the provable files that an entry adds. */
 export function summarizeFiles(record: ArchiveRecord): readonly FileSummary[] {
+  // An `expire` record adds files too: copies of the traces that are under a legal hold.
   const files = 'files' in record ? record.files : 'held' in record ? record.held : [];
   return files.filter(hasTree).map(({ tree, firstMs, lastMs }) => ({ epoch: record.epoch, ...tree, firstMs, lastMs }));
 }

@@ -3,7 +3,7 @@ import { fetchChunks } from './fetch-json.ts';
 
 export class LogDownload {
   readonly chunks: AsyncGenerator<Uint8Array, void, undefined>;
-  /** The node's commit index and mode, which are known once the first chunk has arrived. */
+  /** The node's commit index and consistency mode (`cp` or `ap`), which are known once the first chunk has arrived. */
   commitIndex = 0;
   mode = '';
 

@@ -6,7 +6,8 @@ import { fetchJson, hasErrorCode } from './fetch-json.ts';
 
 /**
  * Throws CommandError if the server ignores `--tenant`, because the command would then change the default tenant. The
- * check requires the `read` role. A client without that role enables strict mode instead, which makes the server check.
+ * check requires the `read` role. Without that role, this function adds Quorate-Strict-Tenants to all later requests,
+ * so that the server rejects them instead.
  */
 export async function assertServerHonorsTenant(url: string): Promise<void> {
   const tenants = getSelectedTenants();

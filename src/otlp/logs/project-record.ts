@@ -3,10 +3,14 @@ import { readFields, readFieldValues } from '../encoded-fields.ts';
 import { eventAttributesTag, eventsTag, keyTag } from '../span-tags.ts';
 import { concatBytes, encodeBytesField } from '../wire.ts';
 
-/** Returns a copy that has only the attributes with these keys, or all attributes if `keys` is null. */
+/**
+ * Returns a copy with the fields that precede the event, and an event that has only the attributes with these keys.
+ * Copies the whole record if `keys` is null.
+ */
 export function projectRecord(record: Uint8Array, keys: ReadonlySet<string> | null): Uint8Array {
-  const event = keys && readFields(record).find(({ tag }) => tag === eventsTag);
-  if (keys === null || event == null) return Uint8Array.from(record);
+  if (keys === null) return Uint8Array.from(record);
+  const event = readFields(record).find(({ tag }) => tag === eventsTag);
+  if (event === undefined) return Uint8Array.from(record);
   const attributes = readFieldValues(event.value, eventAttributesTag).filter((attribute) =>
     keys.has(Buffer.from(readFieldValues(attribute, keyTag).at(-1) ?? []).toString()),
   );

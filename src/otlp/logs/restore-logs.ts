@@ -22,8 +22,8 @@ export function* restoreLogs(traces: Uint8Array, { keepsDuplicates = false } = {
   const groups: ScopedSpans[] = [];
   for (const { scope, spans } of splitByScope(traces)) {
     if (!isRecordScope(scope)) continue;
-    // Deduplicate by the restored bytes. A record without a timestamp is stored with its time of receipt, so its stored
-    // copies differ.
+    // Deduplicate by the restored bytes. A record without a timestamp is stored with its time of receipt, so a retried
+    // export stores different bytes. To keep duplicates, use `records.size`, which is unique, as the key.
     const records = new Map<string | number, Uint8Array>();
     for (const storedRecord of spans) {
       const record = restoreLogRecord(storedRecord);

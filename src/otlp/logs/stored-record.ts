@@ -1,7 +1,8 @@
 /**
  * The stored form of a log record (rule C8 in docs/protocol.md). A record is stored as a Span message with one event,
  * under a scope that starts with `recordScopeMarker`. Everything that protects, moves or deletes spans therefore covers
- * records too, and readers check the marker once per scope rather than per message. The mapping is lossless:
+ * records too, and readers check the marker once per scope rather than per message. The mapping is lossless, except
+ * that a span ID equal to `missingSpanId` is restored as absent:
  *
  *   Span.trace_id, Span.span_id    the record's IDs; `missingSpanId` if it has no span ID
  *   Span.name                      event_name
@@ -15,14 +16,14 @@
  *   Event.attributes               attributes, then severity_text as `severityKey`, then body as `bodyKey`
  *   Event.dropped_attributes_count dropped_attributes_count
  *
- * A client's own attributes can also use `severityKey` or `bodyKey`. If one does and the record lacks that field, a
- * KeyValue without a value is appended, so that the last attribute with the key always represents the field.
+ * If a client sends a `bodyKey` attribute but no body, a `bodyKey` attribute without a value is appended, so that the
+ * last attribute with that key is always the body. The same applies to `severityKey`.
  *
  * The web UI shares this file, so it must not use Node.js APIs.
  */
 import type { Scope } from '../walk.ts';
 
-/** Field 536,870,000 of ScopeSpans with the value 1. An export of spans must not contain it. */
+/** Field 536,870,000 of ScopeSpans with the value 1. A trace export that contains it is rejected. */
 export const recordScopeMarker: Uint8Array = Uint8Array.of(0x80, 0xc7, 0xff, 0xff, 0x0f, 0x01);
 
 export const bodyKey = 'log.body';
@@ -34,6 +35,7 @@ export const missingSpanId: Uint8Array = /* @__PURE__ */ new Uint8Array(8).fill(
 /** Tags in a stored record that span-tags.ts does not define. */
 export const storedRecordTags = {
   flags: 0x85,
+  /** Field 1000, length-delimited. */
   unknownFields: 8 * 1000 + 2,
   eventName: 0x12,
   eventDroppedAttributesCount: 0x20,

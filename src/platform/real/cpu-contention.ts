@@ -16,7 +16,10 @@ function readRunQueueMs(): number {
   }
 }
 
-/** Returns a function that reports whether the CPUs were contended in the last complete sample interval. */
+/**
+ * Returns a function that reports whether the CPUs were contended between its last two samples. A call takes a new
+ * sample if the previous one is at least `sampleIntervalMs` old.
+ */
 export function createContentionDetector(
   clock: Pick<Clock, 'monotonicMs'>,
   readWaitMs: () => number = readRunQueueMs,

@@ -3,8 +3,8 @@
  * fixed headroom that suits peak load, a lightly loaded process would accumulate garbage for minutes, and neither V8
  * nor malloc reliably returns that memory to the kernel afterwards.
  *
- * V8 reads the setting at the end of a full collection. The setting therefore starts each cycle high and falls
- * as the cycle lasts longer, so that it is correct whenever the collection happens.
+ * A cycle is the time between two full collections. V8 reads `--heap-growing-percent` at the end of each one, so the
+ * flag starts high and is lowered as the cycle continues. It is then correct whenever the collection happens.
  */
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
@@ -13,7 +13,8 @@ import { limits } from '../../common/limits.ts';
 const updateIntervalMs = 500;
 /**
  * The headroom rises only if this many consecutive cycles were short. A brief burst causes one or two short cycles, and
- * so does V8's memory reducer, which collects twice in a row. The light load that follows would fill all the headroom.
+ * so does V8's memory reducer, which collects twice in a row. If those raised the headroom, the light load that follows
+ * would slowly fill it with garbage.
  */
 const cyclesBeforeIncrease = 3;
 

@@ -9,7 +9,7 @@ import { KiB } from '../../common/units.ts';
 import { DiskError } from '../disk-error.ts';
 import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../key-value.ts';
 import { recordDiskRead, recordDiskWrite } from './heap-growth.ts';
-import { truncateInfoLog } from './level-info-log.ts';
+import { truncateInfoLog } from './leveldb-info-log.ts';
 import { toDiskError, withDiskErrors } from './system-error.ts';
 
 export interface LevelOptions {

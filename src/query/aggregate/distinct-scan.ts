@@ -33,7 +33,10 @@ export class DistinctScan {
     const addIfNew: SpanVisitor = (scope, bytes, fields) => {
       if (deduplicator.isNew(scope, bytes, fields)) this.#aggregator.addSpan?.(scope, bytes, fields);
     };
-    /** Possible duplicates of batched spans, keyed by the block that must be read to compare their content. */
+    /**
+     * Spans that were aggregated in a batch are known only by key. A later span with the same key waits here, under the
+     * earlier span's block, until that block is read again and their contents can be compared.
+     */
     const deferredSpans = new Map<CandidateBlock, SpanSlice[]>();
     const visitSpan: SpanVisitor = (scope, bytes, fields) => {
       const unreadBlock = deduplicator.findUnreadBlock(bytes, fields);

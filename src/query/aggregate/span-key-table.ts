@@ -1,7 +1,7 @@
 /**
- * Assigns dense IDs to span keys, which `computeSpanKey` derives from a trace ID and a span ID, by open addressing.
- * Nearly every lookup is for a key that is absent, so a bitmap that fits into the CPU cache rules most of them out.
- * Keys are passed as two 32-bit integers, which V8 does not box on the heap.
+ * An open-addressing hash table that assigns dense IDs to span keys (see `computeSpanKey`). Nearly every lookup is for
+ * a key that is absent, so a bitmap that fits into the CPU cache rules most of them out. Keys are passed as two 32-bit
+ * integers, which V8 does not box on the heap.
  */
 import { mix32 } from '../../store/blocks/fingerprint.ts';
 
@@ -12,7 +12,7 @@ export class SpanKeyTable {
   size = 0;
   #slotCount = 256;
   #slots = new Int32Array(wordsPerSlot * this.#slotCount);
-  /** One byte per slot, with a bit for each key that hashes to the slot. */
+  /** A Bloom filter with one hash function: each key sets one of the eight bits in the byte of its home slot. */
   #bitmap = new Uint8Array(this.#slotCount);
 
   /** Returns the ID of the key, or -1. */

@@ -87,7 +87,7 @@ async function scanSegments(
   const { clock, executor, deadlineMs } = view;
   const arena = new Arena();
   const traces = new FingerprintTable();
-  // Traces that share a fingerprint get the later of their segments, which is harmless.
+  // A fingerprint collision is harmless: it only delays a trace's join until the other trace's last segment.
   const lastSegments: number[] = [];
   const recordTraces = (part: Pack | OpenBlock, segment: number): void => {
     for (const trace of listFingerprints(part)) lastSegments[traces.add(trace as Fingerprint)] = segment;
@@ -119,6 +119,7 @@ async function scanSegments(
   }
   await executor.run(builder.join());
   const { spanCount, firstMs } = builder;
+  // An exact scan is reported as a sample of all spans.
   return { ...builder.result(), sample: { spans: spanCount, of: spanCount }, firstMs };
 }
 

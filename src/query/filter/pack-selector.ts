@@ -104,12 +104,13 @@ function compileLeaf(condition: LeafCondition): PackSelector {
   return function* (pack) {
     const scopeMatchers: ScopeMatcher[] = [];
     for (const scope of pack.scopes) {
-      // Treat a scope of log records like any other: the extra test that `forScope` adds for records applies to a whole
-      // condition, not to each leaf.
+      // Strip the record marker, so that `forScope` compiles only this leaf. Its additional check for log records
+      // applies to the whole condition.
       scopeMatchers.push(matcher.forScope(isRecordScope(scope) ? withoutRecordMarker(scope) : scope));
       if (scopeMatchers.length % testsPerYield === 0) yield;
     }
-    // A leaf's residual predicate is the same for every scope, so the first one serves for all.
+    // `some` means that the scope alone does not decide the condition. The remaining test is the same for all such
+    // scopes, so use the first.
     const residual = scopeMatchers.find(({ verdict }) => verdict === 'some');
     let verdicts = selectScopes(
       pack,

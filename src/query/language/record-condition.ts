@@ -6,15 +6,15 @@ import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
 import { splitByTraceIds } from './trace-id-conditions.ts';
 
-/** Makes a read load every log record. `everySpan` would not, because `toRecordCondition` maps it to null. */
+/** Selects every log record. `everySpan` cannot be used for this, because `toRecordCondition` maps it to null. */
 export const everyRecord: SpanCondition = { kind: 'predicate', operands: everySpan, passes: () => true };
 
 export const hasAttribute = (key: string): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } });
 
 /**
- * Returns a condition that selects the log records that can make a span match `condition`, or null if none can. It may
- * select too many: the guarantee is that a span that matches only because of its records has at least one selected
- * record. With `includesNegated`, the same holds for records that make a span fail `condition`. With `ignoresScope`,
+ * Returns a condition that selects the log records that can make a span match `condition`, or null if none can. False
+ * positives are allowed. If a span matches only after its records are joined, at least one of those records is
+ * selected. With `includesNegated`, the same holds for records that make a span fail `condition`. With `ignoresScope`,
  * the result does not depend on a record's resource and scope.
  */
 export function toRecordCondition(
@@ -72,6 +72,7 @@ export function withoutRecordTests(condition: SpanCondition, isNegated = false):
       return { kind: 'not', operands: withoutRecordTests(condition.operands, !isNegated) };
     default:
       if (toRecordCondition(condition) === null) return condition;
+      // An empty `or` is false, and an empty `and` is true.
       return { kind: isNegated ? 'or' : 'and', operands: [] };
   }
 }
@@ -94,6 +95,7 @@ function extendToPlaceholders(condition: SpanCondition): SpanCondition {
     return { kind: 'or', operands: condition.operands.map(extendToPlaceholders) };
   if (!isDecidable) return condition;
   // Trace IDs must stay outside the `predicate` condition, so that the traces are still found through the index.
+  // `everyRecord` is always true, but makes the read load log records.
   if (residual === null) return { kind: 'and', operands: [condition, everyRecord] };
   return { kind: 'predicate', operands: condition, passes: () => true, projection: {}, includesPlaceholders: true };
 }

@@ -81,7 +81,7 @@ export class PackScan {
   readonly #arena = new Arena();
   readonly #fields = new SpanFields();
   readonly #buffer = new FieldBuffer(maxBufferBytes);
-  /** A view of `#buffer` that is replaced whenever the buffer is reused, because decoders cache by identity. */
+  /** A view of `#buffer`. Decoders cache by identity, so it is replaced whenever the buffer is overwritten. */
   #spanBytes = this.#buffer.bytes;
 
   /** `matcher` must be compiled from `condition`. */
@@ -101,6 +101,7 @@ export class PackScan {
     const clamp = (ns: bigint): bigint => (ns < 0n ? 0n : ns > maxNs ? maxNs : ns);
     const toWords = (ns: bigint): number[] => [Number(ns >> 32n), Number(ns & 0xffff_ffffn)];
     const isEmpty = time.toNs < 0n || time.fromNs > maxNs;
+    // An empty range is stored as [1, 0], which no time is within.
     this.#timeBoundWords = Uint32Array.from(
       (isEmpty ? [1n, 0n] : [clamp(time.fromNs), clamp(time.toNs)]).flatMap(toWords),
     );
@@ -183,7 +184,7 @@ export class PackScan {
         high > toHigh ||
         (high === toHigh && low > toLow)
       ) {
-        // The row of a verbatim span has no times.
+        // A verbatim span is stored whole rather than in columns, so its row has no times, and cannot be skipped.
         if (high === 0 && pack.isVerbatim(rowShape[row] as number)) return row;
         continue;
       }
@@ -227,7 +228,10 @@ export class PackScan {
 
 const maxNs = 2n ** 64n - 1n;
 
-/** The columns are more selective than a block's frame mask, so only the mask of a sample applies. */
+/**
+ * Ignores the block's `frameMask`, because the columns are more selective. `sampleMask` still applies: bit n selects
+ * the frames whose number is n modulo 8.
+ */
 function listRowRanges(pack: Pack, { index, sampleMask }: CandidateBlock): RowRange[] {
   const block = PackedBlock.open(pack, index);
   if (block === null) return [];

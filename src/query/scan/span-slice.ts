@@ -15,7 +15,7 @@ export interface SpanSlice {
 
 const spansPerYield = 64;
 
-/** A job that reads the fields of each span, and passes the span to `visit`. */
+/** Reads the fields of each span, and passes the span to `visit`. Yields periodically. */
 export function* visitEachSpan(
   spans: readonly SpanSlice[],
   visit: (scope: BlockScope, bytes: Buffer, fields: SpanFields, slice: SpanSlice) => void,

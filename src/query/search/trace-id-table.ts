@@ -1,6 +1,6 @@
 /**
  * Assigns dense row numbers to trace IDs in insertion order. An open-addressing hash table with linear probing, which
- * takes 24 bytes per ID. Its capacity is fixed, because rehashing a million IDs would block the event loop.
+ * takes 24 to 32 bytes per ID. Its capacity is fixed, because rehashing a million IDs would block the event loop.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { mix32 } from '../../store/blocks/fingerprint.ts';

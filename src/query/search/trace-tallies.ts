@@ -1,6 +1,7 @@
 /**
- * Evaluates a query on many traces at once, from spans that arrive in any order. It selects the same traces as
- * `TraceMatcher`, but does not rank them, and keeps only a few bytes per trace in typed arrays.
+ * Evaluates a query on many traces at once. Spans may arrive in any order, but placeholders must follow them. It
+ * selects the same traces as `TraceMatcher`, but does not rank them, and keeps only a few bytes per trace in typed
+ * arrays.
  */
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
@@ -113,6 +114,7 @@ export class TraceTallies {
   add(row: number, scope: BlockScope, bytes: Uint8Array, fields: SpanFields): void {
     const { startNs } = fields;
     const isInTimeRange = startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
+    // Log records have already been joined to their spans, so only placeholders still have a record scope.
     const isPlaceholder = isRecordScope(scope);
     if (!isPlaceholder) this.#spanCounts[row] = this.countSpans(row) + 1;
     if (isInTimeRange && this.#primaryMatcher.matches(scope, bytes, fields))

@@ -28,7 +28,10 @@ export interface PackRoundDeps {
   readonly packs: Pick<PackedLogStore, 'beginPacking' | 'install'>;
   readonly runner: BackgroundRunner;
   readonly receivedPacks: Pick<ReceivedPacks, 'findNext' | 'isReceiving'>;
-  /** Whether a block still has spans of deleted traces. It is not packed, because the purger would unpack it again. */
+  /**
+   * Whether a block still has spans of deleted traces. Such a block must not be packed, because the purger would unpack
+   * it again.
+   */
   readonly isUnpurged: (index: LogIndex) => boolean;
 }
 
@@ -69,12 +72,13 @@ export async function packRange(
     const run = await readRun({ first, last: asIndex(Math.min(boundary, range.last)) }, { ...deps, limits: runLimits });
     ({ blockedIndex, isCorrupt } = run);
     const isFull = run.isFull || run.entries.at(-1)?.index === boundary;
-    const isWorthPacking = isFull || (blockedIndex === null ? includesPartialRun : run.isCorrupt);
-    if (run.entries.length === 0 || !isWorthPacking) break;
+    // A partial run that ends at a corrupt entry cannot grow, so it is packed now.
+    const shouldPackNow = isFull || (blockedIndex === null ? includesPartialRun : run.isCorrupt);
+    if (run.entries.length === 0 || !shouldPackNow) break;
     // The entries differ from the received pack if they have been purged since it arrived.
     const candidate =
-      received?.version === computeContentKey(run.entries)
-        ? adoptCandidate(run.entries, received.record)
+      received?.contentKey === computeContentKey(run.entries)
+        ? reuseReceivedPack(run.entries, received.record)
         : await buildCandidate(run.entries, deps);
     candidates.push(candidate);
     roundBytes += candidate.info.entryBytes;
@@ -119,7 +123,7 @@ const sumEntryBytes = (entries: readonly Entry[]): number =>
  * Reuses `record`, an encoded pack from the leader. The entries were rebuilt from it, so a byte comparison verifies the
  * write.
  */
-function adoptCandidate(entries: readonly Entry[], record: Uint8Array): PackCandidate {
+function reuseReceivedPack(entries: readonly Entry[], record: Uint8Array): PackCandidate {
   const info = createPackInfo(entries, { bytes: record.length, entryBytes: sumEntryBytes(entries) });
   const verify = async (storedRecord: Uint8Array): Promise<void> => {
     if (Buffer.compare(storedRecord, record) !== 0)
@@ -139,10 +143,10 @@ async function buildCandidate(entries: readonly Entry[], deps: PackRoundDeps): P
     });
   };
   const record = await runner.run(writePack(entries, codec)).catch(rejectAsWriterError);
-  const isWorthwhile = record.length <= entryBytes * (1 - limits.packSavingsPercentMin / 100);
+  const savesEnoughSpace = record.length <= entryBytes * (1 - limits.packSavingsPercentMin / 100);
   return {
-    info: isWorthwhile ? { ...baseInfo, bytes: record.length } : { ...baseInfo, state: 'skipped' },
-    record: isWorthwhile ? record : null,
+    info: savesEnoughSpace ? { ...baseInfo, bytes: record.length } : { ...baseInfo, state: 'skipped' },
+    record: savesEnoughSpace ? record : null,
     verify: (storedRecord) => runner.run(verifyPack(storedRecord, entries, codec)).catch(rejectAsWriterError),
   };
 }

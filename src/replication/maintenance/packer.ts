@@ -7,8 +7,8 @@
  * - An index window becomes eligible when its last entry is `packAfterMs` old. The newest eligible entries wait until
  *   they amount to half of `packRoundBytes`, or for another `packAfterMs`.
  * - A gap between packs, left by a purge, a repair or a trim, is packed again at once.
- * - A failure of the pack writer stops packing until the node restarts. A failed write stops the node (rule A5).
- *   Other failures are retried.
+ * - A failure to build or verify a pack stops packing until the node restarts. A disk write error stops the node
+ *   (rule A5). Other failures are retried.
  */
 import { toError } from '../../common/errors.ts';
 import type { Limits } from '../../common/limits.ts';
@@ -103,8 +103,8 @@ export class Packer {
     this.#runner = new BackgroundRunner({
       platform,
       getLastLogIndex: () => options.log.last.index,
-      // Ignore contention once the backlog is large. On a machine that is always busy, it would otherwise keep growing
-      // until the disk is low on space.
+      // Ignore contention once the backlog is large. On a machine that is always busy, the backlog would otherwise keep
+      // growing until the disk is low on space.
       isCpuContended: () => this.#pendingBytes <= limits.packDeferredBytesMax && platform.isCpuContended?.() === true,
       isBusy,
       isUrgent,
@@ -122,7 +122,8 @@ export class Packer {
   get hasBacklog(): boolean {
     const { platform, packAfterMs, index, diskMonitor } = this.#options;
     if (this.#state !== 'on' || this.#lastError !== null || diskMonitor.level === 'reserve') return false;
-    // Old entries that were just indexed become due with the next flush. The newest window may stay open indefinitely.
+    // Old entries that were just indexed become due with the next flush. Skip the newest window, which may never be
+    // closed and flushed.
     const unflushed = index.windows.slice(0, -1).find(({ last }) => last > index.flushedIndex);
     if (unflushed !== undefined && platform.clock.nowMs() - unflushed.timeMs >= (packAfterMs ?? Infinity)) return true;
     return this.#plan().some(({ isDue }) => isDue);
@@ -201,12 +202,12 @@ export class Packer {
       if (packs.hasGarbage) await packs.collectGarbage();
       const range = this.#plan().find(({ isDue }) => isDue);
       if (range === undefined || this.#state !== 'on' || diskMonitor.level === 'reserve') break;
-      const isGap = range.first <= packs.catalog.last;
+      const isBetweenPacks = range.first <= packs.catalog.last;
       if (!(await this.#pack(range))) break;
       // A stale error would disable `shouldDrop` and `hasBacklog` until the whole backlog is packed.
       this.#clearFailure();
       // A caller of `repackGaps` needs only the gaps, and the remaining backlog can take hours.
-      if (this.#waiterCount > 0 && !isGap) break;
+      if (this.#waiterCount > 0 && !isBetweenPacks) break;
     }
     this.#clearFailure();
   }

@@ -12,7 +12,7 @@ export interface ReceivedPack extends EntryRange {
   /** The encoded pack. */
   readonly record: Uint8Array;
   /** The result of `computeContentKey` for the entries that the pack reproduces. */
-  readonly version: string;
+  readonly contentKey: string;
 }
 
 /** The time without a new pack after which the transfer is assumed to have ended. */
@@ -23,10 +23,10 @@ const transferIdleMs = 5_000;
  * without changing its header (rule J7).
  */
 export function computeContentKey(entries: readonly Entry[]): string {
-  const purgeMarks = entries.flatMap(({ index, rewritten }) =>
+  const purgeFields = entries.flatMap(({ index, rewritten }) =>
     rewritten === undefined ? [] : [index, rewritten.payloadHash, rewritten.cleanTo],
   );
-  return [entries.at(-1)?.hash, ...purgeMarks].join(' ');
+  return [entries.at(-1)?.hash, ...purgeFields].join(' ');
 }
 
 export class ReceivedPacks {
@@ -49,7 +49,7 @@ export class ReceivedPacks {
     const [first, last] = [entries[0]?.index, entries.at(-1)?.index];
     const bytes = this.#packs.values().reduce((sum, pack) => sum + pack.record.length, record.length);
     if (first === undefined || last === undefined || bytes > limits.receivedPackBytesMax) return;
-    this.#packs.set(first, { first, last, record, version: computeContentKey(entries) });
+    this.#packs.set(first, { first, last, record, contentKey: computeContentKey(entries) });
     this.#receivedAtMs = this.#clock.monotonicMs();
   }
 

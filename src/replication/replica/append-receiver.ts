@@ -1,7 +1,7 @@
 /**
  * Passes the leader's appends to the replica, and turns a pack into an ordinary append first (rule P6 in
- * docs/protocol.md). Rebuilding a pack takes time, so later appends wait behind it. If they overtook it, the replica
- * would reject them. To Raft, this queue is a part of the network, which may delay and drop messages.
+ * docs/protocol.md). Rebuilding the entries of a pack takes time, so later appends wait behind it. If they overtook it,
+ * the replica would reject them. To Raft, this queue is a part of the network, which may delay and drop messages.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -65,7 +65,8 @@ export class AppendReceiver {
     const bytes = Math.max(payloadBytes, minMessageBytes);
     this.#queuedBytes += bytes;
     this.#queueTail = this.#queueTail.then(async () => {
-      // Drop the appends of a disconnected leader: they would keep this node from voting for its successor.
+      // Drop the appends of a disconnected leader. Each would count as contact with a leader, and delay this node's
+      // vote for a new one.
       if (!this.#isStopped && this.#options.isConnected(toNodeId(from))) await deliver();
       this.#queuedBytes -= bytes;
     });

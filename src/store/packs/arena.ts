@@ -7,7 +7,7 @@ import { MiB } from '../../common/units.ts';
 /** Returns uninitialized bytes whose offset is a multiple of eight. */
 export type Allocator = (bytes: number) => Uint8Array<ArrayBuffer>;
 
-export const allocateOnHeap: Allocator = (bytes) => new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
+export const allocateUnpooled: Allocator = (bytes) => new Uint8Array(Buffer.allocUnsafeSlow(bytes).buffer);
 
 export class Arena {
   #buffer = new Uint8Array(0);
@@ -20,7 +20,7 @@ export class Arena {
 
   readonly allocate: Allocator = (bytes) => {
     if (this.#usedBytes + bytes > this.#buffer.length) {
-      this.#buffer = allocateOnHeap(Math.max(1 * MiB, 2 * (this.#usedBytes + bytes)));
+      this.#buffer = allocateUnpooled(Math.max(1 * MiB, 2 * (this.#usedBytes + bytes)));
       this.#usedBytes = 0;
     }
     const start = this.#usedBytes;

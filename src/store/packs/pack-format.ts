@@ -36,7 +36,7 @@ import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { checksumBytes, verifyChecksum, writeChecksum } from '../record.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
-import { allocateOnHeap, type Allocator } from './arena.ts';
+import { allocateUnpooled, type Allocator } from './arena.ts';
 import { spanStreamCount } from './pack-constants.ts';
 
 const formatVersion = 1;
@@ -159,7 +159,7 @@ export class PackStreams implements EntryRange {
       this.throwCorrupt(`stream ${stream} is too short`);
     // Callers keep scopes after they are done with the pack, so scopes must not be in an arena. The codec needs one
     // spare byte.
-    const allocate = stream === scopesStream ? allocateOnHeap : this.#allocate;
+    const allocate = stream === scopesStream ? allocateUnpooled : this.#allocate;
     chunk.raw ??= this.#decompress(
       chunk,
       chunk.storedBytes === chunk.rawBytes ? undefined : this.allocate(chunk.rawBytes + 1, allocate),

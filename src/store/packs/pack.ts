@@ -10,7 +10,7 @@ import { decodeScopes } from '../blocks/frame-writer.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
 import { toDataView } from '../record.ts';
 import { VarintReader } from '../varint.ts';
-import { allocateOnHeap, type Arena } from './arena.ts';
+import { allocateUnpooled, type Arena } from './arena.ts';
 import { type FrameTable, readEntryTable, readFrameTable, type TableEntry } from './entry-table.ts';
 import { PackColumn } from './pack-column.ts';
 import { firstColumnStep, spanIdsStream, traceIdsStream, verbatimLevel } from './pack-constants.ts';
@@ -42,7 +42,7 @@ export class Pack implements EntryRange, PackColumns {
    */
   constructor(record: Uint8Array, codec: Codec, arena?: Arena) {
     arena?.reset();
-    this.#streams = new PackStreams(record, codec, arena?.allocate ?? allocateOnHeap);
+    this.#streams = new PackStreams(record, codec, arena?.allocate ?? allocateUnpooled);
     this.first = this.#streams.first;
     this.last = this.#streams.last;
   }

@@ -15,12 +15,13 @@ import { compressors, type FileBytes } from './file-bytes.ts';
 import type { RowGroup } from './row-groups.ts';
 
 const columnNames = ['Tenant', 'Writer'];
-/** Bounds the memory of a verification, because every row can repeat a large resource. */
-const maxBatchBytes = 16 * MiB;
+/** The approximate size of the batches in which rows are decoded, because every row can repeat a large resource. */
+const targetBatchBytes = 16 * MiB;
 
 /** A SQL select list that supplies the columns for a file without them. */
 export const defaultProvenanceSql = `'${defaultTenant}' AS Tenant, '' AS Writer`;
 
+/** Compares by identity: `withoutProvenance` returns its argument if there is nothing to remove. */
 export const needsProvenanceColumns = ({ scopes }: RowGroup): boolean =>
   scopes.some(({ resourceBytes }) => withoutProvenance(resourceBytes) !== resourceBytes);
 
@@ -72,7 +73,7 @@ function* splitRows({ row_groups: groups }: FileMetaData): Generator<{ rowStart:
   let groupStart = 0;
   for (const { num_rows: rowCount, total_byte_size: bytes } of groups) {
     const groupEnd = groupStart + Number(rowCount);
-    const rowsPerBatch = Math.ceil(Number(rowCount) / Math.max(1, Math.round(Number(bytes) / maxBatchBytes)));
+    const rowsPerBatch = Math.ceil(Number(rowCount) / Math.max(1, Math.round(Number(bytes) / targetBatchBytes)));
     for (let rowStart = groupStart; rowStart < groupEnd; rowStart += rowsPerBatch)
       yield { rowStart, rowEnd: Math.min(groupEnd, rowStart + rowsPerBatch) };
     groupStart = groupEnd;

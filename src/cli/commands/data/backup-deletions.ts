@@ -27,7 +27,7 @@ import {
 import { addBackupFile, listBackupFiles } from './backup-directory.ts';
 import { CommandError } from '../../command.ts';
 import { fetchResponse, reportSkippedCells, hasErrorCode } from '../../client/fetch-json.ts';
-import { fetchLinearizableOrStale } from '../../client/fetch-latest.ts';
+import { fetchLinearizableOrStale } from '../../client/linearizable-read.ts';
 import { writeFileAtomically } from '../../files.ts';
 
 const fileName = 'deletions';

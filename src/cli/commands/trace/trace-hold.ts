@@ -6,7 +6,7 @@ import { defaultTenant } from '../../../common/tenants.ts';
 import { holdSettings, holdsSettings, releaseSettings } from '../../../config/trace-command-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fetch-json.ts';
-import { fetchLinearizableOrStale } from '../../client/fetch-latest.ts';
+import { fetchLinearizableOrStale } from '../../client/linearizable-read.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';

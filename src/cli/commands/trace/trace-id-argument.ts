@@ -4,7 +4,7 @@ import { CommandError } from '../../command.ts';
 
 export const traceIdArgs = { 'trace-id': 'Trace ID, as a hex string, a UUID or a traceparent value' };
 
-/** Returns 32 hex digits. Throws CommandError with a message that ends in `hint`. */
+/** Returns 32 hex digits. Throws CommandError if the argument is not a trace ID, and appends `hint` to the message. */
 export function parseTraceIdArgument(argv: Readonly<Record<string, unknown>>, hint = ''): string {
   const argument = String(argv['trace-id']);
   const traceId = extractTraceId(argument);
