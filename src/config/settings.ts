@@ -23,6 +23,8 @@ export interface Setting<Value> {
   readonly default?: string;
   /** Marks a command's flag as required. Completes the error message after `Specify --name`. */
   readonly requiredHint?: string;
+  /** Whether quotes inside the value are significant, as in a query. Quotes around the whole value are still removed. */
+  readonly keepsInnerQuotes?: boolean;
 }
 
 /** Returned by a parser for an invalid value. `reason` completes a sentence that starts with the quoted value. */
@@ -118,8 +120,10 @@ export function readSettings<Table extends Settings>(
     }
   }
   for (const [name, setting] of Object.entries(table)) {
+    const normalize = setting.keepsInnerQuotes === true ? stripOuterQuotes : normalizeValue;
     const variableValue = readVariable(environment, name);
-    const text = variableValue === undefined ? '' : normalizeUnlessPath(variableValue, normalizeVariable);
+    const text =
+      variableValue === undefined ? '' : normalizeUnlessPath(variableValue, (raw) => normalize(stripComment(raw)));
     // Sample environment files leave unused variables empty, so empty means unset. The exception is a setting that
     // accepts an empty value, such as a boolean flag, which is then enabled.
     if (variableValue !== undefined && (text !== '' || !(setting.parse('') instanceof InvalidValue)))
@@ -127,7 +131,7 @@ export function readSettings<Table extends Settings>(
     const flag = flags[name];
     const flagText = typeof flag === 'string' ? flag : JSON.stringify(flag);
     if (flagText !== undefined)
-      rawValues.set(name, { setting, text: normalizeUnlessPath(flagText, normalizeValue), origin: '' });
+      rawValues.set(name, { setting, text: normalizeUnlessPath(flagText, normalize), origin: '' });
   }
 
   const values: Record<string, unknown> = {};
@@ -260,16 +264,18 @@ const trailingCommentPattern = /^("[^"]*"|'[^']*'|[^"'#]*?)\s+#.*$/s;
  * Strips surrounding quotes and whitespace from a value. `docker run --env-file` and YAML lists keep quotes, and
  * Windows adds line endings and byte order marks.
  */
-function normalizeValue(rawText: string): string {
+function stripOuterQuotes(rawText: string): string {
   const text = rawText.trim();
   const [, ...groups] = quotedPattern.exec(text) ?? [];
   const unquoted = groups.find((group) => group !== undefined);
-  return unquoted === undefined ? text.replaceAll(quotedItemPattern, '$2') : normalizeValue(unquoted);
+  return unquoted === undefined ? text : stripOuterQuotes(unquoted);
 }
 
-/** Like `normalizeValue`, but also strips a trailing comment, which Docker keeps in a variable. */
-const normalizeVariable = (rawText: string): string =>
-  normalizeValue(rawText.trim().replace(trailingCommentPattern, '$1'));
+/** Like `stripOuterQuotes`, but also unquotes each item of a list. */
+const normalizeValue = (rawText: string): string => stripOuterQuotes(rawText).replaceAll(quotedItemPattern, '$2');
+
+/** Strips a trailing comment, which Docker keeps in a variable. */
+const stripComment = (rawText: string): string => rawText.trim().replace(trailingCommentPattern, '$1');
 
 /**
  * Converts a config file value to flag syntax. Returns null if the value leaves the setting unset, and undefined if its

@@ -81,6 +81,7 @@ export const tailSettings = defineSettings({
 export const deleteSettings = defineSettings({
   where: {
     placeholder: 'CONDITION',
+    keepsInnerQuotes: true,
     description:
       'Deletes all traces that match a search query, for example user.id=4711. See search.md for the syntax.',
     parse: (text) =>

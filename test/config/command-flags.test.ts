@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { connectionSettings } from '../../src/config/client-flags.ts';
 import { readCommandSettings } from '../../src/config/command-flags.ts';
 import { backupSettings } from '../../src/config/data-command-flags.ts';
-import { traceGetSettings } from '../../src/config/trace-command-flags.ts';
+import { deleteSettings, traceGetSettings } from '../../src/config/trace-command-flags.ts';
 
 describe('client command settings', () => {
   it('prefer flags, then the environment, then defaults', () => {
@@ -39,4 +39,28 @@ describe('client command settings', () => {
       '--to is required. Specify --to DIR, the backup directory.',
     );
   });
+});
+
+describe('the condition of a deletion', () => {
+  const readCondition = (text: string): (string | null | undefined)[] => [
+    readCommandSettings(deleteSettings, { flags: { where: text }, environment: {} }).where,
+    readCommandSettings(deleteSettings, { flags: {}, environment: { QUORATE_WHERE: text } }).where,
+  ];
+
+  it.each([
+    'url.path="/cart/"',
+    'user.id="*"',
+    "user.id='ab*'",
+    'user.id="007"',
+    'user.name="John Smith"',
+    'service:shop user.id="1 or error"',
+    '"my key"="*"',
+  ])('keeps the quotes in %s', (condition) => expect(readCondition(condition)).toEqual([condition, condition]));
+
+  it.each([
+    ['"user.id=4711"', 'user.id=4711'],
+    [`'user.id="*"'\r`, 'user.id="*"'],
+  ])('may be enclosed in quotes, as in %j', (text, condition) =>
+    expect(readCondition(text)).toEqual([condition, condition]),
+  );
 });
