@@ -57,8 +57,7 @@ export class RangeReader {
     const { codec, executor } = this.#node.context.platform;
     for (let nextIndex = first; nextIndex <= last;) {
       const batch = await this.readEntries(nextIndex, last);
-      // After a new deletion, this node may have started to purge its blocks while another writer has not.
-      if (this.#node.requireGroup().tombstones.newestIndex !== tombstones.newestIndex)
+      if (this.#conflictsWithNewDeletion(batch, tombstones.newestIndex))
         throw new Error('traces were deleted while an archive file was being written, so it will be rewritten');
       nextIndex = asIndex(nextIndex + batch.length);
       const blocks: Entry[] = [];
@@ -70,5 +69,17 @@ export class RangeReader {
       }
       yield blocks;
     }
+  }
+
+  /**
+   * Whether a deletion after `snapshotIndex` requires the write to start over. If this node has already purged a block,
+   * its file would differ from another writer's file with the same name. Otherwise the leader continues, so that
+   * frequent deletions cannot stall the archive; it purges the file afterward (rule J5). Any other node stops, because
+   * its upload could arrive after the leader has completed that purge.
+   */
+  #conflictsWithNewDeletion(batch: readonly Entry[], snapshotIndex: LogIndex): boolean {
+    const { tombstones, replica } = this.#node.requireGroup();
+    if (tombstones.newestIndex === snapshotIndex) return false;
+    return replica.status.role !== 'leader' || batch.some(({ rewritten }) => (rewritten?.cleanTo ?? 0) > snapshotIndex);
   }
 }

@@ -475,6 +475,62 @@ test('does not complete a purge while an unrecorded file holds the trace, even i
   expect(cluster.spans).toHaveLength(2);
 });
 
+/** Makes the worker delete one trace during each write. `selectTrace` gets the number of the write, starting at 1. */
+function deleteDuringWrites(cluster: ArchivingCluster, selectTrace: (write: number) => number | null): void {
+  const { worker } = cluster;
+  worker.delay = async () => {
+    const trace = selectTrace(worker.writeCount);
+    if (trace === null) return;
+    const request = { traceIds: Buffer.from(makeTraceId(trace)), spans: 1, ticket: null, by: null };
+    await cluster.leader?.runningStore.deletions.deleteTraces(request);
+    // Wait for the leader to purge its log.
+    await new Promise<void>((resolve) => void cluster.scheduler.after(10_000, resolve));
+  };
+}
+
+test('the archive advances although an unrelated trace is deleted during every write', async () => {
+  const cluster = new ArchivingCluster(new MemoryWorker());
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  deleteDuringWrites(cluster, (write) => 1_000 + write);
+  await cluster.write(cluster.nodes[0], [1, 2, 3]);
+  await cluster.runFor(60_000);
+  expect(cluster.spans).toHaveLength(3);
+});
+
+test('a write is repeated if its blocks were purged in the meantime, so that equal names imply equal bytes', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new ArchivingCluster(worker);
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  deleteDuringWrites(cluster, (write) => (write === 1 ? 2 : null));
+  await cluster.write(cluster.nodes[0], [1, 2, 3]);
+  await cluster.runFor(60_000);
+  expect(worker.writeCount).toBe(2);
+  expect(cluster.spans).toHaveLength(2);
+});
+
+test('a former leader abandons its write after any deletion', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new ArchivingCluster(worker);
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  const resume = Promise.withResolvers<void>();
+  // The new leader's write never finishes, so the range stays unarchived.
+  worker.delay = () => (worker.writeCount === 1 ? resume.promise : new Promise(() => undefined));
+  await cluster.write(cluster.nodes[0], [1]);
+  await cluster.runUntil(() => worker.writeCount === 1);
+  await cluster.scheduler.complete((cluster.leader as ClusterNode).runningStore.cluster.transferLeadership(null));
+  await cluster.runUntil(() => worker.writeCount === 2);
+  const request = { traceIds: Buffer.from(makeTraceId(1_000)), spans: 1, ticket: null, by: null };
+  await cluster.scheduler.complete(cluster.nodes[0].runningStore.deletions.deleteTraces(request));
+  await cluster.runFor(2 * everyMs);
+
+  resume.resolve();
+  await cluster.runFor(everyMs);
+  expect(worker.files.size).toBe(0);
+});
+
 test('purges a deleted trace from all files, including one that a former leader uploads late', async () => {
   const worker = new MemoryWorker();
   const cluster = new ArchivingCluster(worker, { tuning: { archiveSweepAfterMs: 20_000 } });

@@ -248,7 +248,9 @@ export class TracePurger {
     const entry = await logReader.readStoredEntry(block);
     if (entry === null) throw new Error(`entry ${block} has not been written to disk yet`);
     const { newestIndex } = tombstones;
-    const payload = await platform.executor.run(removeTraces(entry.payload, tombstones, platform.codec));
+    // Use a snapshot, so that the block's rewrite mark covers every deletion that is applied to it.
+    const snapshot = tombstones.asOf(newestIndex);
+    const payload = await platform.executor.run(removeTraces(entry.payload, snapshot, platform.codec));
     if (payload === entry.payload) return;
     // Unpacked entries take several times the space, and stay that way while packing is off.
     if (packs.catalog.find(block) !== null && diskMonitor.level === 'reserve')
