@@ -15,7 +15,7 @@ import { computeEntryDigest, hasTree } from './proofs/entry-digest.ts';
 
 const noProof: ProofResult = {
   proof: null,
-  spanIds: new Set(),
+  spanKeys: new Set(),
   recordHashes: new Set(),
   hasSpansWithoutTree: false,
   skippedFiles: [],

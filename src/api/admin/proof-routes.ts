@@ -13,9 +13,9 @@ import { requireOneTenant } from '../auth/tenant-access.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
-/** Returns the IDs of a trace's stored spans and the hashes of its log records, or null if it has neither. */
+/** Returns the identities of a trace's stored spans and log records, or null if it has neither. */
 async function readIdentities(reads: Pick<TraceReadApi, 'read'>, traceId: Uint8Array) {
-  const [spanIds, recordHashes] = [new Set<string>(), new Set<string>()];
+  const [spanKeys, recordHashes] = [new Set<string>(), new Set<string>()];
   const skippedFiles: FileFault[] = [];
   let cursor: PageCursor | null = null;
   do {
@@ -25,12 +25,12 @@ async function readIdentities(reads: Pick<TraceReadApi, 'read'>, traceId: Uint8A
     if (page.lacksArchive === true && page.skippedFiles === undefined)
       throw new QuorateError('unavailable', 'the archive is unavailable: retry later');
     const identities = collectIdentities([page.trace]);
-    for (const id of identities.spanIds) spanIds.add(id);
+    for (const key of identities.spanKeys) spanKeys.add(key);
     for (const hash of identities.recordHashes) recordHashes.add(hash);
     skippedFiles.push(...(page.skippedFiles ?? []));
     cursor = page.next;
   } while (cursor !== null);
-  return { spanIds, recordHashes, skippedFiles };
+  return { spanKeys, recordHashes, skippedFiles };
 }
 
 export async function proofRoutes(
@@ -57,12 +57,12 @@ export async function proofRoutes(
         'not-found',
         `trace ${String(request.params['traceId'])} not found: the ID may be wrong, or the trace may have expired or been deleted`,
       );
-    const { spanIds, recordHashes } = stored;
+    const { spanKeys, recordHashes } = stored;
     const skippedFiles = deduplicateFaults([...proven.skippedFiles, ...stored.skippedFiles]);
     const unprovenRecords = recordHashes.difference(proven.recordHashes).size;
     return {
       proof,
-      unproven: spanIds.difference(proven.spanIds).size,
+      unproven: spanKeys.difference(proven.spanKeys).size,
       ...(unprovenRecords === 0 ? {} : { unprovenRecords }),
       provableFromMs: hasSpansWithoutTree ? null : provableFromMs,
       ...(skippedFiles.length === 0 ? {} : { skippedFiles }),

@@ -18,3 +18,23 @@ test('counts the unproven spans on every page of a trace', async () => {
   await eventually('the archiver to start', async () => (await fetch(url)).ok);
   expect(await getJson(url)).toMatchObject({ proof: null, unproven: 3 });
 });
+
+test('counts spans that share an ID separately, and a resent span once', async () => {
+  const node = await TestNode.start({
+    archive: {
+      location: createTestDirectory('proof-routes'),
+      everyMs: 24 * hourMs,
+      keep: [],
+      proofs: true,
+      duckdb: null,
+    },
+    lookupBlocksMax: 1,
+  });
+  onTestFinished(() => node.stop());
+  const span = { trace: 't', id: 'shared', startNs: 1n, endNs: 2n };
+  for (const variant of [span, span, { ...span, endNs: 3n }, { ...span, service: 'other' }])
+    await sendSpans(node.url, [variant]);
+  const url = `${node.url}/api/v1/cluster/proofs/${deriveTraceId('t')}`;
+  await eventually('the archiver to start', async () => (await fetch(url)).ok);
+  expect(await getJson(url)).toMatchObject({ proof: null, unproven: 3 });
+});

@@ -140,7 +140,7 @@ describe.each([
       const result = await prove(tenant, getFiles());
       const parts = verify(decode(result));
       expect(parts.map(({ checkpoint }) => checkpoint?.line)).toEqual([1]);
-      expect([countDistinctSpans(parts), result.spanIds.size]).toEqual([spans, spans]);
+      expect([countDistinctSpans(parts), result.spanKeys.size]).toEqual([spans, spans]);
       expect(listProvenance(parts)).toEqual([{ tenant, writer }]);
       expect(result.proof).toMatch(/^quorate-proof 2 /);
       expect(result.proof).not.toMatch(/keep=|payroll/);
