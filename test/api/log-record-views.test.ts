@@ -80,6 +80,24 @@ describe('exceptions', () => {
     });
   });
 
+  test.for(forms)('the form "%s" matches a TraceQL test for an attribute that it lacks', async (form) => {
+    const q = `{ resource.service.name = "${form}" && event.exception.stacktrace = nil }`;
+    expect(await getJson(`${node.url}/tempo/api/search`, { q })).toMatchObject({ traces: [{}] });
+    expect(
+      await getJson(`${node.url}/tempo/api/metrics/query`, { q: `${q} | count_over_time()`, since: '1h' }),
+    ).toMatchObject({ series: [{ value: 1 }] });
+  });
+
+  test.for(['!(event.log.severity = "WARN")', '(event.log.severity = "WARN") = false'])(
+    '%s counts a span if one of its records lacks the attribute',
+    async (condition) => {
+      const q = `{ resource.service.name = "db" && ${condition} } | count_over_time()`;
+      expect(await getJson(`${node.url}/tempo/api/metrics/query`, { q, since: '1h' })).toMatchObject({
+        series: [{ value: 1 }],
+      });
+    },
+  );
+
   test.for(forms)('the form "%s" gives the same group and failure in MCP', async (form) => {
     expect(await callTool('group_spans', { query: `service:${form}`, by: 'exception.type' })).toContain(
       '"CardDeclined": 1 call, 100% failed',

@@ -3,7 +3,7 @@ import { kindTag, nameTag, statusTag, traceStateTag } from '../../otlp/span-fiel
 import type { SpanProjection } from '../../store/packs/span-classes.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { everyRecord, hasAttribute } from '../language/record-condition.ts';
-import { getEventOrLinkLevel, type TraceqlField } from './ast.ts';
+import { type Expression, getEventOrLinkLevel, listFields, type TraceqlField } from './ast.ts';
 
 const tagsByIntrinsic: Readonly<Record<string, number>> = {
   name: nameTag,
@@ -34,4 +34,22 @@ export function buildLogRecordCondition(fields: readonly TraceqlField[]): SpanCo
   const eventFields = fields.filter((field) => getEventOrLinkLevel(field) === 'event');
   const operands = eventFields.map(({ kind, name }) => (kind === 'attribute' ? hasAttribute(name) : everyRecord));
   return operands.length === 0 ? undefined : { kind: 'or', operands };
+}
+
+/** Like `buildLogRecordCondition`, but also selects the records that can meet a filter by lacking an attribute. */
+export function buildFilterRecordCondition(filter: Expression): SpanCondition | undefined {
+  const stack = [filter];
+  for (let node = stack.pop(); node !== undefined; node = stack.pop()) {
+    if (node.kind === 'and' || node.kind === 'or') stack.push(node.left, node.right);
+    else if (canNegate(node) && listFields(node).some((field) => getEventOrLinkLevel(field) === 'event'))
+      return everyRecord;
+  }
+  return buildLogRecordCondition(listFields(filter));
+}
+
+/** Whether a term has the form `x = nil` or `!x`, or tests the result of another test, as in `(x = 1) = false`. */
+function canNegate(term: Expression): boolean {
+  if (term.kind === 'missing' || term.kind === 'not') return true;
+  const operands = 'left' in term ? [term.left, term.right] : 'operand' in term ? [term.operand] : [];
+  return operands.some((operand) => ('left' in operand || 'operand' in operand) && operand.type === 'bool');
 }

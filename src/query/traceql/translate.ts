@@ -33,7 +33,7 @@ import {
   isTraceLevelField,
   type Stage,
 } from './ast.ts';
-import { buildLogRecordCondition, toProjection } from './field-projection.ts';
+import { buildFilterRecordCondition, toProjection } from './field-projection.ts';
 import { valueTag, keyTag } from '../../otlp/span-tags.ts';
 import { WireReader } from '../../otlp/wire.ts';
 
@@ -98,7 +98,7 @@ function withResidualPredicate(pruningCondition: SpanCondition, expression: Expr
     kind: 'predicate',
     ...(projection && { projection }),
     operands: pruningCondition,
-    records: buildLogRecordCondition(listFields(expression)),
+    records: buildFilterRecordCondition(expression),
     passes: compileSpanAttributePredicate(expression) ?? testDecodedSpan,
     requiredSubstring: findLinkedId(expression) ?? findPatternSubstring(expression),
   };
