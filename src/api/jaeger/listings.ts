@@ -10,12 +10,18 @@ export class JaegerListings {
   }
 
   async listServices(): Promise<string[]> {
-    return (await this.#listings.listServices()).map(toJaegerServiceName);
+    return [...new Set((await this.#listings.listServices()).map(toJaegerServiceName))];
   }
 
   /** A null `spanKind` selects all kinds. */
   async listOperations(service: string, spanKind: string | null): Promise<{ name: string; spanKind: string }[]> {
-    return (await this.#listings.listOperations(fromJaegerServiceName(service)))
+    // Spans that were relayed by Jaeger are stored under its placeholder name, and other unnamed spans under ''.
+    const storedNames = [...new Set([fromJaegerServiceName(service), service])];
+    const operations = await Promise.all(storedNames.map((name) => this.#listings.listOperations(name)));
+    const distinctOperations = new Map(
+      operations.flat().map((operation) => [`${operation.kind} ${operation.name}`, operation]),
+    );
+    return [...distinctOperations.values()]
       .filter(({ kind }) => spanKind === null || kind === spanKind)
       .map(({ name, kind }) => ({ name, spanKind: kind }));
   }

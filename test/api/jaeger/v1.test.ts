@@ -1,5 +1,5 @@
 /** Compares the responses of the Jaeger v1 HTTP API with those recorded from a real Jaeger that held the same spans. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import {
   type Exchange,
   type Json,
@@ -11,6 +11,7 @@ import {
   sendRecordedSpans,
   normalizeJson,
 } from '../../support/corpus.ts';
+import { getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { TestNode } from '../test-node.ts';
 
 const timeShift = computeShiftSeconds();
@@ -267,14 +268,14 @@ test('assigns distinct IDs to a client and a server span that share one, in both
     ['get /item', '0000000000000001', sharedSpanId],
     ['read', '08a0000000000003', '0000000000000001'],
   ];
-  const getJson = async (path: string): Promise<unknown> => (await fetch(`${node.url}/jaeger/api/${path}`)).json();
-  const { data } = (await getJson(`traces/${traceId}`)) as {
+  const query = (path: string): Promise<unknown> => getJson(`${node.url}/jaeger/api/${path}`);
+  const { data } = (await query(`traces/${traceId}`)) as {
     readonly data: readonly [{ readonly spans: readonly V1Span[] }];
   };
   expect(
     data[0].spans.map(({ operationName, spanID, references }) => [operationName, spanID, references[0]?.spanID]),
   ).toEqual(tree);
-  const { result } = (await getJson(`v3/traces/${traceId}`)) as { readonly result: TracesJson };
+  const { result } = (await query(`v3/traces/${traceId}`)) as { readonly result: TracesJson };
   const spans = result.resourceSpans.flatMap(({ scopeSpans }) => scopeSpans.flatMap((scope) => scope.spans));
   expect(spans.map(({ name, spanId, parentSpanId }) => [name, spanId, parentSpanId])).toEqual(tree);
 });
@@ -291,3 +292,21 @@ interface TracesJson {
     }[];
   }[];
 }
+
+test('lists unnamed spans, and spans that Jaeger has named missing-service-name, as one service', async () => {
+  const ownNode = await TestNode.start();
+  onTestFinished(() => ownNode.stop());
+  const span = { trace: 't', startNs: toNs(Date.now()), endNs: toNs(Date.now()) };
+  await sendSpans(ownNode.url, [
+    { ...span, id: 'direct', service: '' },
+    { ...span, id: 'relayed', service: 'missing-service-name' },
+    { ...span, id: 'a', name: 'both', service: '' },
+    { ...span, id: 'b', name: 'both', service: 'missing-service-name' },
+  ]);
+  const services = `${ownNode.url}/jaeger/api/services`;
+  expect(await getJson(services)).toMatchObject({ data: ['missing-service-name'] });
+  const { data } = (await getJson(`${ownNode.url}/jaeger/api/operations`, { service: 'missing-service-name' })) as {
+    data: { name: string }[];
+  };
+  expect(data.map(({ name }) => name).toSorted()).toEqual(['both', 'direct', 'relayed']);
+});
