@@ -451,7 +451,10 @@ export class Archiver {
     const { first, last, settings } = range;
     const { tombstones } = this.#node.requireGroup();
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
-    const tombstoneSnapshot = tombstones.asOf(tombstones.newestIndex);
+    const snapshot = {
+      tombstones: tombstones.asOf(tombstones.newestIndex),
+      leaderTerm: this.#leaderGroup?.replica.status.term ?? null,
+    };
     const { keep, proofs = false } = settings;
     const pendingFiles = this.#options.worker.write({
       cluster: this.#node.context.log.clusterId ?? '',
@@ -459,12 +462,12 @@ export class Archiver {
       epoch: this.#epoch,
       first,
       last,
-      cleanTo: tombstoneSnapshot.newestIndex,
+      cleanTo: snapshot.tombstones.newestIndex,
       keep,
       proofs,
       isUrgent,
-      readBlocks: (fromIndex) => this.#rangeReader.readBlocks(fromIndex, last, tombstoneSnapshot),
-      readAdjacentBlocks: () => this.#rangeReader.readAdjacentBlocks(range, tombstoneSnapshot),
+      readBlocks: (fromIndex) => this.#rangeReader.readBlocks(fromIndex, last, snapshot),
+      readAdjacentBlocks: () => this.#rangeReader.readAdjacentBlocks(range, snapshot),
     });
     const clearActiveWrite = (): void => {
       this.#activeWrite = null;

@@ -1,6 +1,6 @@
 /** Reads the log entries from which archive files are written. */
 import { limits } from '../common/limits.ts';
-import { asIndex, emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
+import { asIndex, emptyLog, type Entry, type LogIndex, type Term } from '../raft/types.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { removeTraces } from '../store/blocks/trace-removal.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
@@ -8,6 +8,13 @@ import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import { readAdjacentBlocks } from './adjacent-blocks.ts';
 import type { ArchiveRange } from './range-splitter.ts';
+
+/** The state of the node when a write started. */
+export interface WriteSnapshot {
+  readonly tombstones: TombstoneSet;
+  /** The term in which this node started the write as the leader, or null if it was not the leader. */
+  readonly leaderTerm: Term | null;
+}
 
 export class RangeReader {
   readonly #node: RaftNode;
@@ -17,7 +24,7 @@ export class RangeReader {
   }
 
   /** Yields the blocks around a range. Throws `NotInLogError` if the range is already archived. */
-  readAdjacentBlocks(range: Omit<ArchiveRange, 'dueAtMs'>, tombstones: TombstoneSet): AsyncIterable<readonly Entry[]> {
+  readAdjacentBlocks(range: Omit<ArchiveRange, 'dueAtMs'>, snapshot: WriteSnapshot): AsyncIterable<readonly Entry[]> {
     const { archiveJournal, limits: nodeLimits, log } = this.#node.context;
     const { metadata: metadataTracker, index, replica } = this.#node.requireGroup();
     // Fail if the range is already archived: the minute before it may have expired, and without it traces could be
@@ -36,7 +43,7 @@ export class RangeReader {
       baseIndex: replica.base.position.index,
       windows: index.windows,
       readEntries: (fromIndex, last) => this.readEntries(fromIndex, last),
-      readBlocks: (fromIndex, last) => this.readBlocks(fromIndex, last, tombstones),
+      readBlocks: (fromIndex, last) => this.readBlocks(fromIndex, last, snapshot),
     });
   }
 
@@ -53,11 +60,12 @@ export class RangeReader {
   }
 
   /** Yields batches of block entries, with deleted traces removed. */
-  async *readBlocks(first: LogIndex, last: LogIndex, tombstones: TombstoneSet): AsyncGenerator<readonly Entry[]> {
+  async *readBlocks(first: LogIndex, last: LogIndex, snapshot: WriteSnapshot): AsyncGenerator<readonly Entry[]> {
+    const { tombstones } = snapshot;
     const { codec, executor } = this.#node.context.platform;
     for (let nextIndex = first; nextIndex <= last;) {
       const batch = await this.readEntries(nextIndex, last);
-      if (this.#conflictsWithNewDeletion(batch, tombstones.newestIndex))
+      if (this.#conflictsWithNewDeletion(batch, snapshot))
         throw new Error('traces were deleted while an archive file was being written, so it will be rewritten');
       nextIndex = asIndex(nextIndex + batch.length);
       const blocks: Entry[] = [];
@@ -72,14 +80,16 @@ export class RangeReader {
   }
 
   /**
-   * Whether a deletion after `snapshotIndex` requires the write to start over. If this node has already purged a block,
+   * Whether a deletion after the snapshot requires the write to start over. If this node has already purged a block,
    * its file would differ from another writer's file with the same name. Otherwise the leader continues, so that
-   * frequent deletions cannot stall the archive; it purges the file afterward (rule J5). Any other node stops, because
-   * its upload could arrive after the leader has completed that purge.
+   * frequent deletions cannot stall the archive; it purges the file afterward (rule J5). A delegated write, or one from
+   * an earlier term, stops, because its upload could arrive after that purge has completed.
    */
-  #conflictsWithNewDeletion(batch: readonly Entry[], snapshotIndex: LogIndex): boolean {
+  #conflictsWithNewDeletion(batch: readonly Entry[], snapshot: WriteSnapshot): boolean {
     const { tombstones, replica } = this.#node.requireGroup();
+    const snapshotIndex = snapshot.tombstones.newestIndex;
     if (tombstones.newestIndex === snapshotIndex) return false;
-    return replica.status.role !== 'leader' || batch.some(({ rewritten }) => (rewritten?.cleanTo ?? 0) > snapshotIndex);
+    if (replica.status.role !== 'leader' || replica.status.term !== snapshot.leaderTerm) return true;
+    return batch.some(({ rewritten }) => (rewritten?.cleanTo ?? 0) > snapshotIndex);
   }
 }

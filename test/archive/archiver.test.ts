@@ -510,7 +510,10 @@ test('a write is repeated if its blocks were purged in the meantime, so that equ
   expect(cluster.spans).toHaveLength(2);
 });
 
-test('a former leader abandons its write after any deletion', async () => {
+test.each([
+  { role: 'a former leader', isReelected: false },
+  { role: 'a reelected leader', isReelected: true },
+])('$role abandons a write from an earlier term after any deletion', async ({ isReelected }) => {
   const worker = new MemoryWorker();
   const cluster = new ArchivingCluster(worker);
   await cluster.start(...cluster.nodes);
@@ -520,8 +523,10 @@ test('a former leader abandons its write after any deletion', async () => {
   worker.delay = () => (worker.writeCount === 1 ? resume.promise : new Promise(() => undefined));
   await cluster.write(cluster.nodes[0], [1]);
   await cluster.runUntil(() => worker.writeCount === 1);
-  await cluster.scheduler.complete((cluster.leader as ClusterNode).runningStore.cluster.transferLeadership(null));
+  const { id, runningStore } = cluster.leader as ClusterNode;
+  await cluster.scheduler.complete(runningStore.cluster.transferLeadership(null));
   await cluster.runUntil(() => worker.writeCount === 2);
+  if (isReelected) await cluster.scheduler.complete(runningStore.cluster.transferLeadership(id));
   const request = { traceIds: Buffer.from(makeTraceId(1_000)), spans: 1, ticket: null, by: null };
   await cluster.scheduler.complete(cluster.nodes[0].runningStore.deletions.deleteTraces(request));
   await cluster.runFor(2 * everyMs);

@@ -28,7 +28,7 @@ export interface ProofSources {
   readonly reader: ProofReader;
 }
 
-/** A proof, with the span IDs and log record hashes that it covers. */
+/** A proof, with the identities of the spans and log records that it covers. */
 export interface ProofResult extends TraceIdentities {
   /** Null if no file with a Merkle tree contains the trace. */
   readonly proof: string | null;
