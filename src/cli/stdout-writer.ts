@@ -12,6 +12,7 @@ const retryDelayMs = 10;
 const maxQueuedBytes = 16 * MiB;
 /** How long an exiting process waits for a reader that accepts no data. */
 const maxExitStallMs = 3_000;
+const gapLine = Buffer.from('{"level":50,"msg":"dropped log lines, because the reader of stdout fell behind"}\n');
 
 /** Whether a write failed only because a non-blocking pipe or terminal is full. */
 const isWouldBlockError = (error: unknown): boolean =>
@@ -26,6 +27,8 @@ export class StdoutWriter {
 
   write(line: string): void {
     if (this.#queuedBytes >= maxQueuedBytes) {
+      // stderr can be the same stalled pipe, so the log itself also records the gap.
+      if (this.#queue.at(-1) !== gapLine) this.#queue.push(gapLine);
       this.#reportDrop('its reader is not keeping up');
       return;
     }

@@ -68,3 +68,9 @@ test.each([
   const { status, stderr } = runWithLogger(statements, stdout);
   expect([status, stderr]).toEqual([0, expect.stringContaining(reason)]);
 });
+
+test('marks the place in the log where lines were dropped', () => {
+  const { stdout } = runWithLogger(logMegabytes(20), 'pipe');
+  const messages = stdout.split('\n').flatMap((line) => (line === '' ? [] : (JSON.parse(line) as { msg: string }).msg));
+  expect(messages.findIndex((message) => message.startsWith('dropped log lines'))).toBe(messages.length - 1);
+});
