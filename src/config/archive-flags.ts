@@ -25,7 +25,7 @@ export interface ArchiveConfig {
  * can contain any separator. In that position, it also makes older releases reject the rule instead of misreading it.
  */
 export function parseRetentionRules(text: string): ArchiveConfig['keep'] | InvalidValue {
-  const rules = text.split(',').map((rule): ArchiveConfig['keep'][number] => {
+  const rules = text.split(/\s*[,\n]\s*/).map((rule): ArchiveConfig['keep'][number] => {
     const separatorOffset = rule.lastIndexOf('=');
     const [age = '', tenant] = rule.slice(separatorOffset + 1).split(/@(.*)/s);
     const ageMs = parseDurationMs(age.trim());
@@ -35,7 +35,7 @@ export function parseRetentionRules(text: string): ArchiveConfig['keep'] | Inval
       ...(tenant !== undefined && { tenant: tenant.trim() }),
     };
   });
-  const areValid = rules.every(({ service, days }) => service !== '' && Number.isInteger(days) && days > 0);
+  const areValid = rules.every(({ service, days }) => isServiceName(service) && Number.isInteger(days) && days > 0);
   const areDistinct = new Set(rules.map(({ service, tenant = '' }) => `${tenant},${service}`)).size === rules.length;
   if (!areValid || !areDistinct)
     return new InvalidValue(
@@ -46,9 +46,12 @@ export function parseRetentionRules(text: string): ArchiveConfig['keep'] | Inval
     : new InvalidValue(`has an invalid tenant. The name after "@" ${invalidTenantNameMessage}`);
 }
 
+/** Rejects a name such as `payment=400d audit`, which results from rules that are not separated by a comma. */
+const isServiceName = (name: string): boolean => name !== '' && !/=\s*\d.*[\s;]/.test(name);
+
 /** Parses a directory, or an S3 bucket with an optional key prefix. */
 export function parseArchiveLocation(text: string): string | InvalidValue {
-  if (/^s3:\/\/[a-z\d][a-z\d.-]{1,62}(?:\/[\w!.*'()/-]*)?$/i.test(text)) return text.replace(/\/+$/, '');
+  if (/^s3:\/\/[A-Za-z\d][A-Za-z\d.-]{1,62}(?:\/[\w!.*'()/-]*)?$/.test(text)) return text.replace(/\/+$/, '');
   if (/^s3:\/\/.*:.*@/s.test(text))
     return new InvalidValue(
       'must not contain credentials. Use s3://BUCKET/PREFIX, and set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',

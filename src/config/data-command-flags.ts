@@ -65,7 +65,7 @@ export const importSettings = defineSettings({
     placeholder: 'FILE',
     description:
       'File containing HTTP headers for requests to --from, one per line, for example `X-Scope-OrgID: shop`.',
-    parse: (text) => resolve(text),
+    parse: parseFile,
     default: '<none>',
   },
   last: {
@@ -117,7 +117,10 @@ export const backupSettings = defineSettings({
   to: {
     placeholder: 'DIR',
     description: 'Backup directory. If it contains an earlier backup, only new data is added.',
-    parse: parseDirectory,
+    parse: (text) =>
+      /^[a-z\d]+:\/\//i.test(text)
+        ? new InvalidValue('must be a directory. To keep the backup in a bucket, copy the directory there afterward')
+        : parseDirectory(text),
     requiredHint: 'DIR, the backup directory',
   },
   ...connectionSettings,

@@ -270,10 +270,15 @@ export function parseNodeHosts(text: string): ReadonlyMap<string, readonly strin
 
 /**
  * Parses attribute names, separated by commas or newlines. A name may contain spaces. `user.*` matches all names that
- * start with `user.`.
+ * start with `user.`. The brackets, dashes and quotes of a JSON or YAML list are removed, because a name that kept them
+ * would silently match nothing.
  */
 export function parseAttributeNames(text: string): readonly string[] | InvalidValue {
-  const names = text.trim().split(/\s*[,\n]\s*/);
+  const names = text
+    .trim()
+    .replace(/^\[\s*(.*?)\s*\]$/s, '$1')
+    .split(/\s*[,\n]\s*/)
+    .map((item) => item.replace(/^-\s+/, '').replace(/^(["'])(.*)\1$/, '$2'));
   return names.every((name) => /^[^*]+\*?$/.test(name))
     ? names
     : new InvalidValue(

@@ -23,8 +23,11 @@ export interface Setting<Value> {
   readonly default?: string;
   /** Marks a command's flag as required. Completes the error message after `Specify --name`. */
   readonly requiredHint?: string;
-  /** Whether quotes inside the value are significant, as in a query. Quotes around the whole value are still removed. */
-  readonly keepsInnerQuotes?: boolean;
+  /**
+   * Whether the value is a query or other text in which quotes and `#` are significant. Quotes around the whole value
+   * are still removed, as is a comment that has a space after its `#`.
+   */
+  readonly isFreeText?: boolean;
 }
 
 /** Returned by a parser for an invalid value. `reason` completes a sentence that starts with the quoted value. */
@@ -120,10 +123,13 @@ export function readSettings<Table extends Settings>(
     }
   }
   for (const [name, setting] of Object.entries(table)) {
-    const normalize = setting.keepsInnerQuotes === true ? stripOuterQuotes : normalizeValue;
+    const { isFreeText = false } = setting;
+    const normalize = isFreeText ? stripOuterQuotes : normalizeValue;
     const variableValue = readVariable(environment, name);
     const text =
-      variableValue === undefined ? '' : normalizeUnlessPath(variableValue, (raw) => normalize(stripComment(raw)));
+      variableValue === undefined
+        ? ''
+        : normalizeUnlessPath(variableValue, (raw) => normalize(stripComments(raw, isFreeText)));
     // Sample environment files leave unused variables empty, so empty means unset. The exception is a setting that
     // accepts an empty value, such as a boolean flag, which is then enabled.
     if (variableValue !== undefined && (text !== '' || !(setting.parse('') instanceof InvalidValue)))
@@ -258,7 +264,9 @@ export function describeUnknownVariables(variableNames: readonly string[], setti
 const quotedPattern = /^(?:"([^"]*)"|'([^']*)'|[\u2018-\u201F]([^\u2018-\u201F]*)[\u2018-\u201F])$/s;
 /** Matches a quoted list item, as in `"a","b"` or `n1="host:1",n2="host:2"`. */
 const quotedItemPattern = /(?<=^|[,=])\s*(["'])([^"',]*)\1\s*(?=,|$)/g;
-const trailingCommentPattern = /^("[^"]*"|'[^']*'|[^"'#]*?)\s+#.*$/s;
+/** These capture the part of a line that precedes a comment. A `#` inside quotes does not start one. */
+const commentPattern = /^((?:"[^"]*"|'[^']*'|[^"'])*?)\s+#.*$/s;
+const spacedCommentPattern = /^((?:"[^"]*"|'[^']*'|[^"'])*?)\s+#\s.*$/s;
 
 /**
  * Strips surrounding quotes and whitespace from a value. `docker run --env-file` and YAML lists keep quotes, and
@@ -274,8 +282,14 @@ function stripOuterQuotes(rawText: string): string {
 /** Like `stripOuterQuotes`, but also unquotes each item of a list. */
 const normalizeValue = (rawText: string): string => stripOuterQuotes(rawText).replaceAll(quotedItemPattern, '$2');
 
-/** Strips a trailing comment, which Docker keeps in a variable. */
-const stripComment = (rawText: string): string => rawText.trim().replace(trailingCommentPattern, '$1');
+/** Strips the comments that Docker's environment files and YAML blocks leave in a variable. */
+function stripComments(rawText: string, isFreeText: boolean): string {
+  const lines = rawText.trim().split('\n');
+  return lines
+    .filter((line) => lines.length === 1 || !/^\s*#/.test(line))
+    .map((line) => line.replace(isFreeText ? spacedCommentPattern : commentPattern, '$1'))
+    .join('\n');
+}
 
 /**
  * Converts a config file value to flag syntax. Returns null if the value leaves the setting unset, and undefined if its

@@ -2,8 +2,15 @@
 import { describe, expect, it } from 'vitest';
 import { connectionSettings } from '../../src/config/client-flags.ts';
 import { readCommandSettings } from '../../src/config/command-flags.ts';
-import { backupSettings } from '../../src/config/data-command-flags.ts';
-import { deleteSettings, traceGetSettings } from '../../src/config/trace-command-flags.ts';
+import { parseArchiveLocation } from '../../src/config/archive-flags.ts';
+import { backupSettings, importSettings } from '../../src/config/data-command-flags.ts';
+import { InvalidValue } from '../../src/config/settings.ts';
+import {
+  deleteSettings,
+  holdSettings,
+  releaseSettings,
+  traceGetSettings,
+} from '../../src/config/trace-command-flags.ts';
 
 describe('client command settings', () => {
   it('prefer flags, then the environment, then defaults', () => {
@@ -63,4 +70,28 @@ describe('the condition of a deletion', () => {
   ])('may be enclosed in quotes, as in %j', (text, condition) =>
     expect(readCondition(text)).toEqual([condition, condition]),
   );
+});
+
+it.each([
+  ['case #12', 'case #12'],
+  ['#12', '#12'],
+  ['case #12 # a comment', 'case #12'],
+])('reads the variable %j as the ticket %j', (QUORATE_TICKET, ticket) => {
+  const sources = { flags: {}, environment: { QUORATE_TICKET } };
+  expect([
+    readCommandSettings(deleteSettings, sources).ticket,
+    readCommandSettings(holdSettings, sources).ticket,
+    readCommandSettings(releaseSettings, sources).ticket,
+  ]).toEqual([ticket, ticket, ticket]);
+});
+
+it('never treats a bucket URL as a local directory', () => {
+  const flags = { to: 's3://traces/backup' };
+  expect(() => readCommandSettings(backupSettings, { flags, environment: {} })).toThrow('must be a directory');
+  expect(parseArchiveLocation('S3://traces/quorate')).toBeInstanceOf(InvalidValue);
+});
+
+it('treats an empty QUORATE_FROM_HEADERS as unset', () => {
+  const environment = { QUORATE_FROM_HEADERS: '' };
+  expect(readCommandSettings(importSettings, { flags: {}, environment })['from-headers']).toBeNull();
 });

@@ -181,3 +181,14 @@ test('the member list of a gateway may contain newlines and a trailing comma', (
     'http://10.0.0.2:4318',
   ]);
 });
+
+test.each([
+  'password\n# personal data\nuser.email\n',
+  '# secrets\r\npassword # the login form\r\nuser.email # personal data',
+  '"password","user.email" # personal data',
+  '"password"\n"user.email"',
+  '["password", "user.email"]',
+  '- password\n- user.email',
+])('redacts both keys in %j', (QUORATE_REDACT) => {
+  expect(withVariables({ QUORATE_REDACT })).toEqual(withVariables({ QUORATE_REDACT: 'password,user.email' }));
+});

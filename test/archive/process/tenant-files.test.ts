@@ -262,11 +262,29 @@ describe('retention', () => {
         { service: '*', days: 2, tenant: 'prod' },
       ],
     ],
+    [
+      'payment=400d\naudit=400d,\n*=30d',
+      [
+        { service: 'payment', days: 400 },
+        { service: 'audit', days: 400 },
+        { service: '*', days: 30 },
+      ],
+    ],
+    ['my shop=1d', [{ service: 'my shop', days: 1 }]],
     ['a@b=1d@default', [{ service: 'a@b', days: 1, tenant: 'default' }]],
   ])('parses the --archive-keep value %s', (text, rules) => expect(parseRetentionRules(text)).toStrictEqual(rules));
 
-  test.each(['*=1d@', '*=1d@*', '*=1d@a|b', '*=1d@a@b', '*=@a', '=1d@a', '*=1d@a,*=2d@a', '*=1d,*=2d'])(
-    'rejects the --archive-keep value %s',
-    (text) => expect(parseRetentionRules(text)).toBeInstanceOf(InvalidValue),
-  );
+  test.each([
+    '*=1d@',
+    '*=1d@*',
+    '*=1d@a|b',
+    '*=1d@a@b',
+    '*=@a',
+    '=1d@a',
+    '*=1d@a,*=2d@a',
+    '*=1d,*=2d',
+    'a=9d b=1d',
+    'a=9d;b=1d',
+    'a=9d@x b=1d',
+  ])('rejects the --archive-keep value %s', (text) => expect(parseRetentionRules(text)).toBeInstanceOf(InvalidValue));
 });
