@@ -48,11 +48,22 @@ export function defineCommand<Table extends Settings>(definition: CommandDefinit
       return parser.options(toYargsOptions(settings)).epilogue(epilogue);
     },
     handler: (argv) => {
+      rejectExtraArguments(definition.command, argv);
       warnAboutRepeatedListFlags(settings, argv);
       const flags = extractFlags(argv, [...Object.keys(args), ...ignoredFlags]);
       return definition.run(readCommandSettings(settings, { flags, environment: process.env }), argv);
     },
   };
+}
+
+/** yargs does not check the arguments after `--`, so a command that is not variadic would silently ignore them. */
+function rejectExtraArguments(command: string, argv: Argv): void {
+  if (command.includes('..')) return;
+  const [name = ''] = command.split(' ');
+  const words = argv['_'] as readonly (string | number)[];
+  const extra = words.at(words.indexOf(name) + 1);
+  if (extra !== undefined)
+    throw new CommandError(`unexpected argument ${JSON.stringify(unescapeArgument(String(extra)))} after --`);
 }
 
 /** Converts a settings table to yargs options. Values remain strings, because src/config/settings.ts validates them. */
@@ -81,12 +92,15 @@ const unicodeMinus = '\u2212';
 /**
  * Escapes arguments for yargs. A leading single hyphen is replaced, because yargs would parse the query term
  * `-service:cart` as a flag, and drop a lone `-`. No command has single-hyphen flags. `--yes` becomes `--yes=`, because
- * yargs would consume the next argument as its value.
+ * yargs would consume the next argument as its value. `--redact="a","b"` is split in two, because yargs would remove the
+ * first and last quote.
  */
 export const escapeArguments = (args: readonly string[]): string[] =>
-  args.map((arg, index) => {
+  args.flatMap((arg, index) => {
     if (/^-(?!-)/.test(arg)) return unicodeMinus + arg.slice(1);
-    return isBooleanFlag(arg, args[0]) && !args.slice(0, index).includes('--') ? `${arg}=` : arg;
+    if (args.slice(0, index).includes('--')) return arg;
+    if (isBooleanFlag(arg, args[0])) return `${arg}=`;
+    return /^(--[\w-]+)=((["']).*\3.*\3)$/s.exec(arg)?.slice(1, 3) ?? arg;
   });
 
 const unescapeArgument = (arg: string): string => (arg.startsWith(unicodeMinus) ? `-${arg.slice(1)}` : arg);

@@ -76,16 +76,26 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   const isBytes = body instanceof Uint8Array;
   const contentType = isBytes ? 'application/octet-stream' : 'application/json';
   const headers = { ...options.headers, ...(await getAuthHeaders(url)), accept };
-  let response: Response;
-  try {
-    response = await fetch(url + path, {
+  const send = (redirect: 'follow' | 'manual'): Promise<Response> =>
+    fetch(url + path, {
       ...(method === undefined ? {} : { method }),
       ...(body === undefined ? {} : { method: 'POST', body: isBytes ? new Uint8Array(body) : JSON.stringify(body) }),
       headers: { ...headers, ...(body === undefined ? {} : { 'content-type': contentType }) },
       signal,
+      redirect,
+    }).catch((error: unknown) => {
+      throw createConnectionError(url, error, idleTimeoutMs);
     });
-  } catch (error) {
-    throw createConnectionError(url, error, idleTimeoutMs);
+  let response = await send(body === undefined ? 'follow' : 'manual');
+  const location = response.headers.get('location');
+  if (location !== null && response.status >= 300 && response.status < 400) {
+    await response.body?.cancel();
+    // Any other redirect would turn the POST into a GET, which changes nothing but can still succeed.
+    if (response.status !== 307 && response.status !== 308)
+      throw new CommandError(
+        `${url} redirects to ${sanitizeForTerminal(location)} (${response.status}), so the request had no effect: set --url to the new address`,
+      );
+    response = await send('follow');
   }
   // For a stale read, a gateway leaves out the cells that are unavailable.
   if (path.includes('consistency=stale'))

@@ -25,9 +25,12 @@ let url: string;
 let requests: [request: string, body: string][];
 let searchLines: object[];
 let result: DeletionResult;
+/** If set, the mock redirects all requests to /moved with this status. */
+let redirectStatus: number | null;
 
 beforeEach(async () => {
   requests = [];
+  redirectStatus = null;
   result = { ...deletion, gaps: [] };
   const totals = { traces: 2, spans: 4_870, matching: 3, uncopied: [], gaps: [] };
   searchLines = [{ ...totals, traceIds: ids, searchedTo: null }, totals];
@@ -44,6 +47,10 @@ async function handleRequest(request: IncomingMessage, response: ServerResponse)
   const path = request.url ?? '';
   const body = await buffer(request);
   requests.push([`${request.method} ${path}`, body.toString(path.startsWith('/api/v1/deletions?') ? 'hex' : 'utf8')]);
+  if (redirectStatus !== null && path !== '/moved') {
+    response.writeHead(redirectStatus, { location: '/moved' }).end();
+    return;
+  }
   // This route finds the traces that a deletion would remove, and deletes nothing.
   const isSearch = path.endsWith('/found');
   response.writeHead(200, { 'content-type': isSearch ? 'application/x-ndjson' : 'application/json' });
@@ -146,13 +153,32 @@ describe('quorate trace delete', () => {
     expect(requests).toEqual([['POST /api/v1/deletions', `{"traceId":"${ids[0]}"}`]]);
   });
 
-  it.each([[[]], [['--where', '']], [['user.id=4711']], [[ids[0] ?? '', '--where', 'user.id=4711']]])(
-    'rejects %j without sending a request',
-    async (args) => {
-      expect((await runQuorate('trace', 'delete', ...args)).code).toBe(1);
-      expect(requests).toEqual([]);
-    },
-  );
+  it('keeps the quotes in --where=CONDITION', async () => {
+    const condition = '"my key"="*"';
+    await runQuorate('trace', 'delete', `--where=${condition}`);
+    expect(requests).toEqual([['POST /api/v1/deletions/found', JSON.stringify({ where: condition })]]);
+  });
+
+  it.each([
+    { status: 301, code: 1, last: 'POST /api/v1/deletions' },
+    { status: 307, code: 0, last: 'POST /moved' },
+  ])('follows a redirect only if it preserves the request: $status', async ({ status, code, last }) => {
+    redirectStatus = status;
+    const run = await runQuorate('trace', 'delete', ids[0] ?? '');
+    expect([run.code, requests.at(-1)?.[0]]).toEqual([code, last]);
+    expect(run.stderr.includes('/moved')).toBe(code === 1);
+  });
+
+  it.each([
+    [[]],
+    [['--where', '']],
+    [['user.id=4711']],
+    [[ids[0] ?? '', '--where', 'user.id=4711']],
+    [['--where', 'user.id=4711', '--', '-service:cart']],
+  ])('rejects %j without sending a request', async (args) => {
+    expect((await runQuorate('trace', 'delete', ...args)).code).toBe(1);
+    expect(requests).toEqual([]);
+  });
 });
 
 describe('quorate deletions', () => {
