@@ -26,6 +26,7 @@ import {
   type TraceCondition,
   type ValueTest,
 } from '../../query/language/query.ts';
+import { compilePattern } from '../../query/language/pattern.ts';
 import { compileStringTest } from '../../query/filter/string-predicates.ts';
 import { parseCanonicalInteger, parseDecimal } from '../../query/filter/value-predicates.ts';
 import { createGap } from './gaps.ts';
@@ -34,7 +35,8 @@ import { createGap } from './gaps.ts';
 type ValueCondition = Extract<LeafCondition, { readonly test: unknown } | { readonly text: string }>;
 
 const noSpan: SpanCondition = { kind: 'or', operands: [] };
-const hashPattern = '^[0-9a-f]{16}$';
+const hashLength = 16;
+const hashPattern = `^[0-9a-f]{${hashLength}}$`;
 const hashFormatTest: PatternTest = { kind: 'pattern', pattern: hashPattern };
 /** A masked card number consists of groups of at least three asterisks. */
 const cardMask = '***';
@@ -149,13 +151,18 @@ export class DeletionSearchPlan {
       this.#reportGap('hashed-attribute', name);
       undecidedConditions.push(withTest(condition, hashFormatTest));
     }
-    if (hashing === 'whole' && value === null && !isExistenceTest)
-      // A prefix, pattern or comparison would match the hashes of unrelated values by chance.
-      passingConditions.push({
-        kind: 'and',
-        operands: [storedValueCondition, { kind: 'not', operands: withTest(condition, hashFormatTest) }],
-      });
-    else passingConditions.push(storedValueCondition);
+    // A substring, prefix, pattern or comparison would match the hashes of unrelated values by chance.
+    const mayMatchByChance = hashing !== 'none' && value === null && !isExistenceTest;
+    const chanceTest = mayMatchByChance
+      ? hashing === 'whole'
+        ? hashFormatTest
+        : buildChanceMatchTest(condition)
+      : null;
+    passingConditions.push(
+      chanceTest === null
+        ? storedValueCondition
+        : { kind: 'and', operands: [storedValueCondition, { kind: 'not', operands: withTest(condition, chanceTest) }] },
+    );
     const hashInput = condition.kind === 'text' && condition.speaker === undefined ? condition.text : value;
     // Any attribute can be a map with a hashed entry, so this does not depend on the name.
     if (hashInput !== null && rules.hash.length > 0 && condition.kind !== 'operation') {
@@ -265,6 +272,38 @@ function withTest(condition: ValueCondition, test: StringTest): SpanCondition {
   const valueTest: ValueTest = test.kind === 'equals' ? { ...test, isString: true } : test;
   if (condition.kind === 'text') return { kind: 'attribute', key: null, test: valueTest };
   return condition.kind === 'attribute' ? { ...condition, test: valueTest } : { ...condition, test };
+}
+
+/**
+ * Returns a test that every hash passes if it can meet `condition` by chance, or null if no hash can. The test is kept
+ * narrow, because a span with such a hash is not selected even if another of its values matches.
+ */
+function buildChanceMatchTest(condition: ValueCondition): PatternTest | null {
+  if (condition.kind === 'text') return buildHashTest(condition.text);
+  const { test } = condition;
+  switch (test.kind) {
+    case 'prefix':
+      return buildHashTest(test.text, { isPrefix: true });
+    case 'pattern':
+      return buildHashTest(compilePattern(test.pattern).requiredSubstring?.toString() ?? '');
+    case 'compare':
+      return { kind: 'pattern', pattern: `^[0-9e]{${hashLength}}$` };
+    default:
+      return null;
+  }
+}
+
+/** Matches the hashes that contain `literal`. Returns null if none can, or if it is a whole hash, and so deliberate. */
+function buildHashTest(literal: string, { isPrefix = false } = {}): PatternTest | null {
+  const otherDigits = hashLength - literal.length;
+  if (otherDigits <= 0 || !/^[0-9a-f]*$/.test(literal)) return null;
+  // Many hashes contain a shorter literal anyway, and its alternatives would exceed the size limit for patterns.
+  if (literal.length < 3 && !isPrefix) return hashFormatTest;
+  const alternatives = Array.from(
+    { length: isPrefix ? 1 : otherDigits + 1 },
+    (_, offset) => `[0-9a-f]{${offset}}${literal}[0-9a-f]{${otherDigits - offset}}`,
+  );
+  return { kind: 'pattern', pattern: `^(?:${alternatives.join('|')})$` };
 }
 
 /** Whether every value that passes the test has the hash of the test's text. */

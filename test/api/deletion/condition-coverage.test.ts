@@ -97,6 +97,25 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['plan=gold or user.id=47*', 'ada', hashed],
     ],
   },
+  '--redact-hash, with hashes that happen to contain the value': {
+    rules: { hash: ['user.id'] },
+    traces: {
+      // The hashes are 32b7847113823d3d, 4733a8a6ede330d0 and one that contains neither 4711 nor a leading 47.
+      inside: { 'user.id': '2475' },
+      leading: { 'user.id': '259' },
+      order: { 'user.id': '7', note: '4711 was paid' },
+    },
+    rows: [
+      ['text:4711', 'order', hashed],
+      ['*=47*', 'order', hashed],
+      ['*=/4711/', 'order', hashed],
+      ['*=/paid$/', 'order', hashed],
+      // Any hash could match a pattern without a literal, so no span that has one is selected.
+      ['*=/[0-9]{4}/', '', hashed],
+      ['text:32b7847113823d3d', 'inside', hashed],
+      ...Array.from({ length: 15 }, (_, index): Row => [`text:${'b7847113823d3d0'.slice(0, index + 1)}`, '', hashed]),
+    ],
+  },
   '--redact-hash, after `quorate export` or `import` has resent a hashed value': {
     rules: { hash: ['user.id'] },
     traces: {
