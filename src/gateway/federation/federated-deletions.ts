@@ -18,6 +18,7 @@ import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../api/deletion/deletion-backend.ts';
 import { createGap, getReportedGaps, assertGapsCannotChangeMatches } from '../../api/deletion/gaps.ts';
 import { findFileGaps } from '../../api/deletion/location-gaps.ts';
+import { DeletionSearchPlan } from '../../api/deletion/search-plan.ts';
 import { maxTimestampNs } from '../../api/query/time-range.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { deduplicateFaults } from '../../common/archive-faults.ts';
@@ -88,10 +89,11 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
 
   /**
    * Evaluates the query on the traces that have a relevant log record in a different cell than its span. `onSummary`
-   * receives the final line of each cell's search for such records.
+   * receives the final line of each cell's search for such records. `searchPlan` collects the gaps of the evaluation.
    */
   async function evaluateSplitTraces(
     { query: { traces: traceCondition }, time }: DeletionCriteria,
+    searchPlan: DeletionSearchPlan,
     client: Principal,
     signal: AbortSignal,
     onSummary: (cell: string, summary: DeletionPreview) => void,
@@ -120,11 +122,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       gaps.filter(({ reason }) => unreadDataReasons.has(reason)),
     );
     if (traceIds.size === 0) return new Map();
-    if (gaps.some(({ reason }) => redactionReasons.has(reason)))
-      throw new QuorateError(
-        'conflict',
-        'nothing was deleted, because the condition depends on redacted values in log records whose span is not in the same cell: delete by ID, or use a single key=value test, such as user.id=4711, without a time range',
-      );
+    assertUnaffectedByRedaction(gaps);
     const createPermissionError = (): QuorateError =>
       new QuorateError(
         'forbidden',
@@ -134,7 +132,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
     const strictClient = createStrictClient(client, getUpstreamCredentials(client, token), signal);
     return evaluateJoinedTraces(
       [...traceIds],
-      { traces: includePlaceholderSpans(traceCondition), time },
+      { traces: includePlaceholderSpans(searchPlan.query.traces), time },
       { ...reads, executor, client: strictClient },
     ).catch((error: unknown) => {
       throw error instanceof QuorateError && error.code === 'forbidden' ? createPermissionError() : error;
@@ -153,12 +151,14 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const unreplicatedNodes = new Set<string>();
       // Gaps in the search for log records are reported too, because they may hide a match that no cell finds alone.
       const recordSearchGaps: DeletionGap[] = [];
-      const joinedResults = await evaluateSplitTraces(criteria, client, signal, (cell, summary) => {
+      const searchPlan = new DeletionSearchPlan(query, null);
+      const joinedResults = await evaluateSplitTraces(criteria, searchPlan, client, signal, (cell, summary) => {
         for (const id of summary.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
         recordSearchGaps.push(...readCellGaps(cell, summary).filter(({ mayRemainReadable }) => mayRemainReadable));
       });
       const conditionText = formatQuery({ traces: query.traces, lastMs: null });
-      const body = { where: conditionText, ...formatRangeParameters(time) };
+      // A condition that only has a time range is formatted as the empty string, which cells reject.
+      const body = { where: conditionText || '{}', ...formatRangeParameters(time) };
       const foundIds = new Set<string>();
       const isById = /^trace:[\da-f]{32}$/.test(conditionText);
       const gaps = [...listGoneCellGaps(admin), ...(isById ? [] : plan.findGapsCausedByHolds())];
@@ -171,6 +171,8 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       let previousTotals = { spans: 0, matching: 0 };
       for await (const { cell, line } of searchCells(admin, body, signal)) {
         for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
+        // The search for records omits the tests that only a span can meet, and so does not report their gaps.
+        if (joinedResults.size > 0) assertUnaffectedByRedaction(readCellGaps(cell, line));
         if ('traceIds' in line) {
           const traceIds = line.traceIds.filter((id) => !foundIds.has(id) && joinedResults.get(id)?.isMatch !== false);
           for (const id of traceIds) foundIds.add(id);
@@ -189,7 +191,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const joinFaults = deduplicateFaults(
         [...joinedResults.values()].flatMap(({ skippedFiles = [] }) => skippedFiles),
       );
-      gaps.push(...findFileGaps(joinFaults));
+      gaps.push(...findFileGaps(joinFaults), ...searchPlan.gaps);
       const joinedOnlyMatches = { traceIds: [] as string[], spans: 0, matching: 0 };
       for (const [id, { isMatch, spans, matching }] of joinedResults) {
         if (!isMatch || foundIds.has(id)) continue;
@@ -245,6 +247,15 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
   };
 }
 
+/** Throws `conflict` if a cell reported that it could not evaluate the condition as the gateway would. */
+function assertUnaffectedByRedaction(gaps: readonly DeletionGap[]): void {
+  if (gaps.some(({ reason }) => redactionReasons.has(reason)))
+    throw new QuorateError(
+      'conflict',
+      'nothing was deleted, because the condition depends on redacted values, and on log records whose span is not in the same cell: delete by ID, or use a single key=value test, such as user.id=4711, without a time range',
+    );
+}
+
 /**
  * Returns a condition that selects the log records that could change whether a trace matches once it is joined across
  * cells, or null if no record could.
@@ -253,8 +264,14 @@ function selectRelevantRecords(traceCondition: TraceCondition): SpanCondition | 
   const recordCondition = toRecordCondition(includePlaceholderSpans(traceCondition), { includesNegated: true });
   if (recordCondition === null) return null;
   const { ids, residual } = splitByTraceIds(getPrimarySpanCondition(traceCondition));
-  if (residual !== null) return toQueryLanguageCondition(recordCondition);
-  return { kind: 'or', operands: ids.map((id) => ({ kind: 'trace-id', id })) };
+  if (residual === null) return { kind: 'or', operands: ids.map((id) => ({ kind: 'trace-id', id })) };
+  const condition = toQueryLanguageCondition(recordCondition);
+  if (condition.kind !== 'or') return condition;
+  // Each test occurs twice, which could make the query too long for the cells.
+  const operandsByText = new Map(
+    condition.operands.map((spans) => [formatQuery({ traces: { kind: 'some', spans }, lastMs: null }), spans]),
+  );
+  return { kind: 'or', operands: [...operandsByText.values()] };
 }
 
 /** Whether the condition only selects traces by ID, or by an attribute of any one span or record. */

@@ -392,8 +392,14 @@ async function fetchPage(
 export function toQueryLanguageCondition(condition: SpanCondition): SpanCondition {
   switch (condition.kind) {
     case 'and':
-    case 'or':
-      return { kind: condition.kind, operands: condition.operands.map(toQueryLanguageCondition) };
+    case 'or': {
+      // Flatten chains, because TraceQL nests each operator, and the query language limits the depth of brackets.
+      const { kind } = condition;
+      const operands = condition.operands
+        .map(toQueryLanguageCondition)
+        .flatMap((operand) => (operand.kind === kind ? operand.operands : operand));
+      return { kind, operands };
+    }
     case 'predicate':
       return toQueryLanguageCondition(condition.operands);
     case 'not':

@@ -130,6 +130,45 @@ test.each<[DeletionGapReason, string]>([
   expect(await requestJson(url, 'POST', '/api/v1/deletions/found', { where })).toMatchObject({ status: 409 });
 });
 
+test('a deletion is rejected if only the search for spans reports that it was affected by redaction', async () => {
+  let searchCount = 0;
+  const gaps = [createGap('hashed-attribute', ['to:'], '')];
+  setup.cells.a.fault = ({ url: path }) =>
+    path === '/api/v1/deletions/found' && (searchCount += 1) === 2
+      ? { status: 200, body: { traces: 0, spans: 0, matching: 0, uncopied: [], gaps } }
+      : null;
+  const where = 'exception.type=CardDeclined -to:ledger';
+  expect(await requestJson(url, 'POST', '/api/v1/deletions/found', { where })).toMatchObject({ status: 409 });
+});
+
+test('a deletion preview matches that of a single node for long values, long conditions and time ranges', async () => {
+  // The token is beyond the part of a value that a search tests against a complex pattern.
+  const body = `${'item '.repeat(4_000)}tok_${'0a'.repeat(12)}`;
+  const timing = { startNs: at(-60_000), endNs: at(-59_000) };
+  for (const { url: nodeUrl } of [setup.cells.a.node, reference])
+    await sendSpans(nodeUrl, [{ trace: 'long', id: 's', name: 'upload', ...timing }]);
+  for (const { url: nodeUrl } of [setup.cells.b.node, reference])
+    await sendLogs(nodeUrl, [{ trace: 'long', span: 's', timeNs: timing.endNs, eventName: 'dump', body }]);
+  const manyTerms = Array.from({ length: 200 }, (_, n) => `user.id=${String(n).padStart(36, 'u')}`).join(' or ');
+  for (const [where, traces] of [
+    ['name=upload log.body=/tok_[0-9a-f]{24}/', 1],
+    ['name=upload log.body!=/tok_[0-9a-f]{24}/', 0],
+    [`(${manyTerms}) last:7d`, 0],
+    ['last:1s', 0],
+  ] as const)
+    for (const base of [reference.url, url]) {
+      const response = await requestJson(base, 'POST', '/api/v1/deletions/found', { where });
+      expect.soft(response, where.slice(0, 50)).toMatchObject({ status: 200, body: { traces } });
+    }
+});
+
+test('a TraceQL search may have more alternatives than the query language has levels of nesting', async () => {
+  const names = ['refund', ...Array.from({ length: 40 }, (_, n) => `other ${n}`)];
+  const q = `{ ${names.map((name) => `name = "${name}"`).join(' || ')} }`;
+  const { traces } = await getJson<{ traces: { traceID: string }[] }>(`${url}/tempo/api/search`, { q });
+  expect(traces.map(({ traceID }) => traceID.padStart(32, '0'))).toEqual([deriveTraceId('refund')]);
+});
+
 test('a deletion omits a trace that cannot be joined because of an unreadable file, and reports the file', async () => {
   const skippedFiles = [{ name: 'spans/a.parquet', problem: 'corrupt', reason: '' }];
   setup.cells.b.fault = ({ url: path = '' }) =>
