@@ -26,13 +26,16 @@ export function buildJsonNodeQuery(
   node: number,
   depth: number,
 ): string {
-  if (!isString && depth === 0)
-    return json
-      .getLeaves(node, maxConditions)
-      .map((leaf) => buildValueQuery(key, json.getText(leaf), json.getFirstChar(leaf) === '"'))
-      .join(' ');
+  if (!isString && depth === 0) {
+    // No condition matches null or an empty map or array.
+    const leaves = json.getLeaves(node, maxConditions).filter((leaf) => !/[n[{]/.test(json.getFirstChar(leaf)));
+    const conditions = leaves.map((leaf) => buildValueQuery(key, json.getText(leaf), json.getFirstChar(leaf) === '"'));
+    return conditions.length === 0 ? `${formatQueryKey(key)}=*` : conditions.join(' ');
+  }
   let source = json.getEntrySource(node, maxPatternChars).replace(/\\(?:u[\da-fA-F]{0,3})?$/, '');
   for (let level = 0; level < depth; level += 1) source = JSON.stringify(source).slice(1, -1);
   const isLiteral = /[-+.\w]/.test(json.getFirstChar(node));
-  return `${formatQueryKey(key)}=/${source.replaceAll(/[\\^$.+*?()[\]{}|/]/g, String.raw`\$&`)}${isLiteral ? String.raw`\b` : ''}/`;
+  // A slash after `=` or `:` does not end a pattern that contains spaces, so a final one of these is escaped too.
+  const pattern = source.replaceAll(/[\\^$.+*?()[\]{}|/]|[=:]$/g, String.raw`\$&`);
+  return `${formatQueryKey(key)}=/${pattern}${isLiteral ? String.raw`\b` : ''}/`;
 }

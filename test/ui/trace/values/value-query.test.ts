@@ -44,3 +44,19 @@ test.each(['span.name', 'event.kind', 'resource.id', 'service_name'])(
       expect(parseQuery(query).traces).toMatchObject({ spans: { kind: 'attribute', key } });
   },
 );
+
+test('builds a valid pattern wherever a long JSON node is cut', () => {
+  for (let length = 0; length < 50; length += 1) {
+    const value = `{"args": {"city": "${'x'.repeat(length)}", "unit": "a=b", "days": 3}}`;
+    const query = buildJsonNodeQuery({ key: 'call', value, isString: true }, JsonIndex.parse(value) as JsonIndex, 1, 0);
+    expect(parseQuery(query).traces, query).toMatchObject({ spans: { key: 'call', test: { kind: 'pattern' } } });
+  }
+});
+
+test.each([
+  ['{"a":"x","b":null,"c":[],"d":{}}', 'm=x'],
+  ['{"b":null}', 'm=*'],
+])('omits the entries of the map %s that no condition can match', (value, query) => {
+  const json = JsonIndex.parse(value) as JsonIndex;
+  expect(buildJsonNodeQuery({ key: 'm', value, isString: false }, json, rootNode, 0)).toBe(query);
+});
