@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 import { dayMs } from '../common/units.ts';
-import { parseDurationMs } from './flag-values.ts';
+import { parseDurationMs, splitItems } from './flag-values.ts';
 import { InvalidValue } from './settings.ts';
 
 export interface ArchiveConfig {
@@ -25,7 +25,7 @@ export interface ArchiveConfig {
  * can contain any separator. In that position, it also makes older releases reject the rule instead of misreading it.
  */
 export function parseRetentionRules(text: string): ArchiveConfig['keep'] | InvalidValue {
-  const rules = text.split(/\s*[,\n]\s*/).map((rule): ArchiveConfig['keep'][number] => {
+  const rules = splitItems(text).map((rule): ArchiveConfig['keep'][number] => {
     const separatorOffset = rule.lastIndexOf('=');
     const [age = '', tenant] = rule.slice(separatorOffset + 1).split(/@(.*)/s);
     const ageMs = parseDurationMs(age.trim());

@@ -36,7 +36,7 @@ export const jsonSetting = createBooleanSetting('Prints one JSON object instead 
 /** `--ticket`: the case reference that is recorded with a deletion or legal hold. Each command adds a description. */
 export const ticketSetting = {
   placeholder: 'TICKET',
-  isFreeText: true,
+  syntax: 'ticket' as const,
   parse: (text: string) =>
     text.trim() === '' ? new InvalidValue('is empty. Specify a ticket, for example "case 12"') : text.trim(),
 };

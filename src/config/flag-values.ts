@@ -269,16 +269,19 @@ export function parseNodeHosts(text: string): ReadonlyMap<string, readonly strin
 }
 
 /**
- * Parses attribute names, separated by commas or newlines. A name may contain spaces. `user.*` matches all names that
- * start with `user.`. The brackets, dashes and quotes of a JSON or YAML list are removed, because a name that kept them
- * would silently match nothing.
+ * Splits a list of items that may contain spaces, at commas and newlines. Removes the brackets, dashes and quotes of a
+ * JSON or YAML list, because a name that kept them would silently match nothing.
  */
-export function parseAttributeNames(text: string): readonly string[] | InvalidValue {
-  const names = text
+export const splitItems = (text: string): string[] =>
+  text
     .trim()
-    .replace(/^\[\s*(.*?)\s*\]$/s, '$1')
+    .replace(/^\[\s*(\S.*?)\s*\]$/s, '$1')
     .split(/\s*[,\n]\s*/)
     .map((item) => item.replace(/^-\s+/, '').replace(/^(["'])(.*)\1$/, '$2'));
+
+/** Parses a list of attribute names. `user.*` matches all names that start with `user.`. */
+export function parseAttributeNames(text: string): readonly string[] | InvalidValue {
+  const names = splitItems(text);
   return names.every((name) => /^[^*]+\*?$/.test(name))
     ? names
     : new InvalidValue(

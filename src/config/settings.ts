@@ -23,11 +23,8 @@ export interface Setting<Value> {
   readonly default?: string;
   /** Marks a command's flag as required. Completes the error message after `Specify --name`. */
   readonly requiredHint?: string;
-  /**
-   * Whether the value is a query or other text in which quotes and `#` are significant. Quotes around the whole value
-   * are still removed, as is a comment that has a space after its `#`.
-   */
-  readonly isFreeText?: boolean;
+  /** Marks text in which punctuation is significant: the quotes in a query, or the `#` in the ticket `case #12`. */
+  readonly syntax?: 'query' | 'ticket';
 }
 
 /** Returned by a parser for an invalid value. `reason` completes a sentence that starts with the quoted value. */
@@ -123,13 +120,13 @@ export function readSettings<Table extends Settings>(
     }
   }
   for (const [name, setting] of Object.entries(table)) {
-    const { isFreeText = false } = setting;
-    const normalize = isFreeText ? stripOuterQuotes : normalizeValue;
+    const { syntax } = setting;
+    const normalize = syntax === 'query' ? stripOuterQuotes : normalizeValue;
     const variableValue = readVariable(environment, name);
     const text =
       variableValue === undefined
         ? ''
-        : normalizeUnlessPath(variableValue, (raw) => normalize(stripComments(raw, isFreeText)));
+        : normalizeUnlessPath(variableValue, (raw) => normalize(stripComments(raw, syntax)));
     // Sample environment files leave unused variables empty, so empty means unset. The exception is a setting that
     // accepts an empty value, such as a boolean flag, which is then enabled.
     if (variableValue !== undefined && (text !== '' || !(setting.parse('') instanceof InvalidValue)))
@@ -264,9 +261,14 @@ export function describeUnknownVariables(variableNames: readonly string[], setti
 const quotedPattern = /^(?:"([^"]*)"|'([^']*)'|[\u2018-\u201F]([^\u2018-\u201F]*)[\u2018-\u201F])$/s;
 /** Matches a quoted list item, as in `"a","b"` or `n1="host:1",n2="host:2"`. */
 const quotedItemPattern = /(?<=^|[,=])\s*(["'])([^"',]*)\1\s*(?=,|$)/g;
-/** These capture the part of a line that precedes a comment. A `#` inside quotes does not start one. */
-const commentPattern = /^((?:"[^"]*"|'[^']*'|[^"'])*?)\s+#.*$/s;
-const spacedCommentPattern = /^((?:"[^"]*"|'[^']*'|[^"'])*?)\s+#\s.*$/s;
+const quotedWithCommentPattern = /^("[^"]*"|'[^']*')\s+#[^\n]*$/;
+/** Each pattern captures the part of a line that precedes a comment. A `#` inside quotes does not start one. */
+const commentPatterns = {
+  default: /^((?:"[^"]*"|'[^']*'|[^"'])*?)\s+#.*$/s,
+  // A line with quotes is left to the query parser.
+  query: /^([^"'#]*?)\s+#.*$/s,
+  ticket: /^([^"']*?)\s+#\s.*$/s,
+};
 
 /**
  * Strips surrounding quotes and whitespace from a value. `docker run --env-file` and YAML lists keep quotes, and
@@ -283,11 +285,11 @@ function stripOuterQuotes(rawText: string): string {
 const normalizeValue = (rawText: string): string => stripOuterQuotes(rawText).replaceAll(quotedItemPattern, '$2');
 
 /** Strips the comments that Docker's environment files and YAML blocks leave in a variable. */
-function stripComments(rawText: string, isFreeText: boolean): string {
-  const lines = rawText.trim().split('\n');
+function stripComments(rawText: string, syntax: keyof typeof commentPatterns = 'default'): string {
+  const lines = rawText.trim().replace(quotedWithCommentPattern, '$1').split('\n');
   return lines
     .filter((line) => lines.length === 1 || !/^\s*#/.test(line))
-    .map((line) => line.replace(isFreeText ? spacedCommentPattern : commentPattern, '$1'))
+    .map((line) => line.replace(commentPatterns[syntax], '$1'))
     .join('\n');
 }
 

@@ -81,7 +81,7 @@ export const tailSettings = defineSettings({
 export const deleteSettings = defineSettings({
   where: {
     placeholder: 'CONDITION',
-    isFreeText: true,
+    syntax: 'query',
     description:
       'Deletes all traces that match a search query, for example user.id=4711. See search.md for the syntax.',
     parse: (text) =>
@@ -92,7 +92,7 @@ export const deleteSettings = defineSettings({
   },
   ticket: {
     placeholder: 'TEXT',
-    isFreeText: true,
+    syntax: 'ticket',
     description:
       'Reason for the deletion, for example the ticket DSR-812. It is stored permanently, so do not include personal data.',
     parse: (text) => text,

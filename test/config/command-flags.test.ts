@@ -70,6 +70,12 @@ describe('the condition of a deletion', () => {
   ])('may be enclosed in quotes, as in %j', (text, condition) =>
     expect(readCondition(text)).toEqual([condition, condition]),
   );
+
+  it.each([
+    ['user.id=4711 #gdpr', 'user.id=4711'],
+    ['user.id=4711 # the customer\nservice:shop', 'user.id=4711\nservice:shop'],
+    ['service:"a b" message=/order # 12/', 'service:"a b" message=/order # 12/'],
+  ])('is read from the variable %j as %j', (text, condition) => expect(readCondition(text)[1]).toBe(condition));
 });
 
 it.each([

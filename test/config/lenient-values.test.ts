@@ -189,6 +189,11 @@ test.each([
   '"password"\n"user.email"',
   '["password", "user.email"]',
   '- password\n- user.email',
+  '"password,\nuser.email" # personal data',
 ])('redacts both keys in %j', (QUORATE_REDACT) => {
   expect(withVariables({ QUORATE_REDACT })).toEqual(withVariables({ QUORATE_REDACT: 'password,user.email' }));
+});
+
+test('accepts the empty list that a template can produce for the keys to redact', () => {
+  expect(() => withVariables({ QUORATE_REDACT: '[]' })).not.toThrow();
 });

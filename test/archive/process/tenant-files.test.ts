@@ -270,6 +270,13 @@ describe('retention', () => {
         { service: '*', days: 30 },
       ],
     ],
+    [
+      '- a=2d\n- "*=1d"',
+      [
+        { service: 'a', days: 2 },
+        { service: '*', days: 1 },
+      ],
+    ],
     ['my shop=1d', [{ service: 'my shop', days: 1 }]],
     ['a@b=1d@default', [{ service: 'a@b', days: 1, tenant: 'default' }]],
   ])('parses the --archive-keep value %s', (text, rules) => expect(parseRetentionRules(text)).toStrictEqual(rules));
