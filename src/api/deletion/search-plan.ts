@@ -26,7 +26,7 @@ import {
   type TraceCondition,
   type ValueTest,
 } from '../../query/language/query.ts';
-import { compilePattern } from '../../query/language/pattern.ts';
+import { compilePattern, mayMatchAlphabet } from '../../query/language/pattern.ts';
 import { compileStringTest } from '../../query/filter/string-predicates.ts';
 import { parseCanonicalInteger, parseDecimal } from '../../query/filter/value-predicates.ts';
 import { createGap } from './gaps.ts';
@@ -161,7 +161,10 @@ export class DeletionSearchPlan {
     passingConditions.push(
       chanceTest === null
         ? storedValueCondition
-        : { kind: 'and', operands: [storedValueCondition, { kind: 'not', operands: withTest(condition, chanceTest) }] },
+        : {
+            kind: 'and',
+            operands: [storedValueCondition, { kind: 'not', operands: withTest(condition, chanceTest), isGuard: true }],
+          },
     );
     const hashInput = condition.kind === 'text' && condition.speaker === undefined ? condition.text : value;
     // Any attribute can be a map with a hashed entry, so this does not depend on the name.
@@ -285,6 +288,7 @@ function buildChanceMatchTest(condition: ValueCondition): PatternTest | null {
     case 'prefix':
       return buildHashTest(test.text, { isPrefix: true });
     case 'pattern':
+      if (!mayMatchAlphabet(test.pattern, '0123456789abcdef')) return null;
       return buildHashTest(compilePattern(test.pattern).requiredSubstring?.toString() ?? '');
     case 'compare':
       return { kind: 'pattern', pattern: `^[0-9e]{${hashLength}}$` };

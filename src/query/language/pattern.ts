@@ -69,6 +69,36 @@ function findRequiredLiteral(compiled: RE2JS): Buffer | null {
   return longest;
 }
 
+/** An instruction of the NFA that RE2JS compiles. */
+interface Instruction {
+  readonly op: number;
+  readonly out: number;
+  readonly arg: number;
+  matchRune(codePoint: number): boolean;
+}
+
+/** RE2JS does not export these constants either. `alternations` branch to both `out` and `arg`. */
+const opcodes = { alternations: [1, 2], fail: 5, match: 6, characters: [8, 9] };
+
+/** Returns false only if a valid pattern cannot match any string that consists of the characters in `alphabet`. */
+export function mayMatchAlphabet(pattern: string, alphabet: string): boolean {
+  if (estimateExpandedSize(pattern) > limits.patternSizeMax) return true;
+  const program = RE2JS.compile(pattern).re2().prog as { readonly start: number; readonly inst: Instruction[] };
+  const codePoints = Array.from(alphabet, (character) => character.codePointAt(0) ?? 0);
+  // Iteration also visits the elements that are added to the set.
+  const reachable = new Set([program.start]);
+  for (const position of reachable) {
+    const instruction = program.inst[position] as Instruction;
+    const { op, out, arg } = instruction;
+    if (op === opcodes.match) return true;
+    if (op === opcodes.fail) continue;
+    if (opcodes.alternations.includes(op)) reachable.add(arg);
+    if (!opcodes.characters.includes(op) || codePoints.some((codePoint) => instruction.matchRune(codePoint)))
+      reachable.add(out);
+  }
+  return false;
+}
+
 /**
  * Returns the only bytes that decode to `literal`. Returns null if there are others, because all invalid UTF-8 decodes
  * to U+FFFD, or if there are none.

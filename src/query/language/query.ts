@@ -34,7 +34,12 @@ export type SpanCondition =
   /** An `and` without operands holds for every span, and an `or` without operands for none. */
   | { readonly kind: 'and' | 'or'; readonly operands: readonly SpanCondition[] }
   /** `operands` is the single condition that is negated. */
-  | { readonly kind: 'not'; readonly operands: SpanCondition }
+  | {
+      readonly kind: 'not';
+      readonly operands: SpanCondition;
+      /** Set if this only rules out false matches of a neighboring test, and so needs no data that the test lacks. */
+      readonly isGuard?: true;
+    }
   /**
    * Holds if the span meets the single condition in `operands`, which is used for pruning, and the predicate `passes`
    * returns true. Represents conditions that only another language, such as TraceQL, can express.

@@ -107,6 +107,7 @@ function extendToPlaceholders(condition: SpanCondition): SpanCondition {
 const isDecidableForPlaceholders = (condition: SpanCondition): boolean =>
   condition.kind === 'and' || condition.kind === 'or'
     ? condition.operands.every(isDecidableForPlaceholders)
-    : ['trace-id', 'service', 'version', 'tenant', 'tenant-set', 'writer', 'attribute', 'text'].includes(
+    : (condition.kind === 'not' && condition.isGuard === true) ||
+      ['trace-id', 'service', 'version', 'tenant', 'tenant-set', 'writer', 'attribute', 'text'].includes(
         condition.kind,
       );

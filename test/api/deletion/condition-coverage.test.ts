@@ -105,15 +105,20 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       leading: { 'user.id': '259' },
       order: { 'user.id': '7', note: '4711 was paid' },
     },
+    bodies: { record: 'lost 4712' },
     rows: [
       ['text:4711', 'order', hashed],
       ['*=47*', 'order', hashed],
       ['*=/4711/', 'order', hashed],
       ['*=/paid$/', 'order', hashed],
-      // Any hash could match a pattern without a literal, so no span that has one is selected.
-      ['*=/[0-9]{4}/', '', hashed],
+      ['*=/(?i)WAS PAID/', 'order', hashed],
+      ['*=/paid|refunded/', 'order', hashed],
+      ['*=/(?i)32B7847/', '', hashed],
+      ['service:"" text:4712', 'record', hashed],
+      // Any hash could match this pattern, so no span that has one is selected.
+      ['*=/^[0-9]{4}/', '', hashed],
       ['text:32b7847113823d3d', 'inside', hashed],
-      ...Array.from({ length: 15 }, (_, index): Row => [`text:${'b7847113823d3d0'.slice(0, index + 1)}`, '', hashed]),
+      ...Array.from({ length: 15 }, (_, index): Row => [`text:${'847113823d3d000'.slice(0, index + 1)}`, '', hashed]),
     ],
   },
   '--redact-hash, after `quorate export` or `import` has resent a hashed value': {

@@ -4,7 +4,7 @@
 import fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
-import { compilePattern, computePatternCost } from '../../../src/query/language/pattern.ts';
+import { compilePattern, computePatternCost, mayMatchAlphabet } from '../../../src/query/language/pattern.ts';
 
 const name = fc
   .array(fc.constantFrom('a', 'B', '.', String.raw`\.`, String.raw`\|`, String.raw`\\`, '-', '/', 'é', '😀'), {
@@ -37,3 +37,18 @@ test.for(['^(a)|(b)$', '^(a+|b)$', '^(a|[bc])$', String.raw`^(a|\d)$`, String.ra
     expect(computePatternCost(pattern)).toBe(pattern.length);
   },
 );
+
+test.each([
+  ['', true],
+  ['^a.*f$', true],
+  ['(?i)CAFE', true],
+  [String.raw`x?\d{4}\b`, true],
+  ['alice|bad', true],
+  ['CAFE', false],
+  ['alice|bob', false],
+  [String.raw`(?i)ada@example\.com`, false],
+  [String.raw`\d+-\d+`, false],
+  ['[^0-9a-f]', false],
+])('whether /%s/ may match a hex string is %s', (pattern, expected) => {
+  expect(mayMatchAlphabet(pattern, '0123456789abcdef')).toBe(expected);
+});
