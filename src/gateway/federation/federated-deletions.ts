@@ -172,7 +172,9 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       for await (const { cell, line } of searchCells(admin, body, signal)) {
         for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
         // The search for records omits the tests that only a span can meet, and so does not report their gaps.
-        if (joinedResults.size > 0) assertUnaffectedByRedaction(readCellGaps(cell, line));
+        // A pattern limit is harmless here, because the gateway applies the same limit as the cells.
+        if (joinedResults.size > 0)
+          assertUnaffectedByRedaction(readCellGaps(cell, line).filter(({ reason }) => reason !== 'pattern-limit'));
         if ('traceIds' in line) {
           const traceIds = line.traceIds.filter((id) => !foundIds.has(id) && joinedResults.get(id)?.isMatch !== false);
           for (const id of traceIds) foundIds.add(id);

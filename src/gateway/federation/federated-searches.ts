@@ -21,6 +21,7 @@ import {
   type TraceComparisonRequest,
   compareTraces,
 } from '../../query/analysis/compare-traces.ts';
+import { findAgentKeyword } from '../../query/language/agent-keywords.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
@@ -394,10 +395,13 @@ export function toQueryLanguageCondition(condition: SpanCondition): SpanConditio
     case 'and':
     case 'or': {
       // Flatten chains, because TraceQL nests each operator, and the query language limits the depth of brackets.
+      // An agent keyword stays intact, because it is formatted as a single test.
       const { kind } = condition;
       const operands = condition.operands
         .map(toQueryLanguageCondition)
-        .flatMap((operand) => (operand.kind === kind ? operand.operands : operand));
+        .flatMap((operand) =>
+          operand.kind === kind && findAgentKeyword(operand) === null ? operand.operands : operand,
+        );
       return { kind, operands };
     }
     case 'predicate':

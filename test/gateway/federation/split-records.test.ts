@@ -141,6 +141,25 @@ test('a deletion is rejected if only the search for spans reports that it was af
   expect(await requestJson(url, 'POST', '/api/v1/deletions/found', { where })).toMatchObject({ status: 409 });
 });
 
+test('a deletion reports a pattern limit that only the search for spans has reached', async () => {
+  let searchCount = 0;
+  const gaps = [createGap('pattern-limit', ['dump'], '')];
+  setup.cells.a.fault = ({ url: path }) =>
+    path === '/api/v1/deletions/found' && (searchCount += 1) === 2
+      ? { status: 200, body: { traces: 0, spans: 0, matching: 0, uncopied: [], gaps } }
+      : null;
+  const where = 'name=charge exception.type=CardDeclined';
+  expect(await requestJson(url, 'POST', '/api/v1/deletions/found', { where })).toMatchObject({
+    status: 200,
+    body: { traces: 2, complete: false },
+  });
+});
+
+test('a search for agent keywords is not expanded beyond the limit for patterns', async () => {
+  const q = `tool:/${'a'.repeat(95)}/ or tool:/${'b'.repeat(95)}/`;
+  expect(await searchByPages(url, q)).toEqual([]);
+});
+
 test('a deletion preview matches that of a single node for long values, long conditions and time ranges', async () => {
   // The token is beyond the part of a value that a search tests against a complex pattern.
   const body = `${'item '.repeat(4_000)}tok_${'0a'.repeat(12)}`;
