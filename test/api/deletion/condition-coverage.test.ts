@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { DeletionGapReason } from '../../../src/common/api-types.ts';
 import { computeRedactionHash, type RedactionRules } from '../../../src/otlp/redaction/redaction-rules.ts';
-import { toAnyValue } from '../../support/json-logs.ts';
+import { toAnyValue, toKeyValues } from '../../support/json-logs.ts';
 import { deriveTraceId, type JsonSpan, sendSpans, toNs } from '../../support/json-spans.ts';
 import { TestNode } from '../test-node.ts';
 import { previewDeletion, listBlockingReasons, postJson } from './deletion-client.ts';
@@ -114,7 +114,9 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['*=/(?i)WAS PAID/', 'order', hashed],
       ['*=/paid|refunded/', 'order', hashed],
       ['*=/(?i)32B7847/', '', hashed],
-      ['service:"" text:4712', 'record', hashed],
+      ['service:logs text:4712', 'record', hashed],
+      // The record's span is not stored, and the record matches only by its resource.
+      ['service:logs (service:logs or text:4713)', 'record', hashed],
       // Any hash could match this pattern, so no span that has one is selected.
       ['*=/^[0-9]{4}/', '', hashed],
       ['text:32b7847113823d3d', 'inside', hashed],
@@ -294,7 +296,8 @@ async function storeRecords(node: TestNode, bodies: Attributes): Promise<void> {
       ...{ traceId: toTraceId(name), spanId: '1'.repeat(16), timeUnixNano: '1700000000000000000' },
       ...{ eventName: 'note', body: toAnyValue(body) },
     };
-    const request = { resourceLogs: [{ scopeLogs: [{ logRecords: [record] }] }] };
+    const resource = { attributes: toKeyValues({ 'service.name': 'logs' }) };
+    const request = { resourceLogs: [{ resource, scopeLogs: [{ logRecords: [record] }] }] };
     expect(await (await postJson(node, '/v1/logs', request)).json()).toEqual({});
   }
 }
