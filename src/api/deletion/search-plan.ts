@@ -278,8 +278,8 @@ function withTest(condition: ValueCondition, test: StringTest): SpanCondition {
 }
 
 /**
- * Returns a test that every hash passes if it can meet `condition` by chance, or null if no hash can. The test is kept
- * narrow, because a span with such a hash is not selected even if another of its values matches.
+ * Returns a test for the hashes that could meet `condition` by chance, or null if none could. The test is as narrow as
+ * possible, because a span with such a hash is not selected even if another of its values matches.
  */
 function buildChanceMatchTest(condition: ValueCondition): PatternTest | null {
   if (condition.kind === 'text') return buildHashTest(condition.text);
@@ -297,7 +297,10 @@ function buildChanceMatchTest(condition: ValueCondition): PatternTest | null {
   }
 }
 
-/** Matches the hashes that contain `literal`. Returns null if none can, or if it is a whole hash, and so deliberate. */
+/**
+ * Matches the hashes that contain `literal`. Returns null if no hash can contain it, or if it is a whole hash, which
+ * does not match by chance.
+ */
 function buildHashTest(literal: string, { isPrefix = false } = {}): PatternTest | null {
   const otherDigits = hashLength - literal.length;
   if (otherDigits <= 0 || !/^[0-9a-f]*$/.test(literal)) return null;

@@ -90,7 +90,7 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   const location = response.headers.get('location');
   if (location !== null && response.status >= 300 && response.status < 400) {
     await response.body?.cancel();
-    // Any other redirect would turn the POST into a GET, which changes nothing but can still succeed.
+    // Only 307 and 308 preserve a POST. Other redirects turn it into a GET, which can succeed without any effect.
     if (response.status !== 307 && response.status !== 308)
       throw new CommandError(
         `${url} redirects to ${sanitizeForTerminal(location)} (${response.status}), so the request had no effect: set --url to the new address`,

@@ -269,7 +269,7 @@ function selectRelevantRecords(traceCondition: TraceCondition): SpanCondition | 
   if (residual === null) return { kind: 'or', operands: ids.map((id) => ({ kind: 'trace-id', id })) };
   const condition = toQueryLanguageCondition(recordCondition);
   if (condition.kind !== 'or') return condition;
-  // Each test occurs twice, which could make the query too long for the cells.
+  // `toRecordCondition` lists each test twice here. The duplicates could make the query too long for the cells.
   const operandsByText = new Map(
     condition.operands.map((spans) => [formatQuery({ traces: { kind: 'some', spans }, lastMs: null }), spans]),
   );

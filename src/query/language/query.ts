@@ -37,7 +37,7 @@ export type SpanCondition =
   | {
       readonly kind: 'not';
       readonly operands: SpanCondition;
-      /** Set if this only rules out false matches of a neighboring test, and so needs no data that the test lacks. */
+      /** Marks a negation that only excludes chance matches of hashes. Unlike others, it applies to placeholders. */
       readonly isGuard?: true;
     }
   /**
