@@ -4,6 +4,7 @@ import { toError } from '../../common/errors.ts';
 import { listMissingCells } from '../../common/partial-reasons.ts';
 import { describeCertificateError } from '../../platform/certificates.ts';
 import { getAuthHeaders } from './credentials.ts';
+import { fetchPreservingMethod } from './redirects.ts';
 import { CommandError, isOperatorError } from '../command.ts';
 import { sanitizeForTerminal } from '../output/terminal-text.ts';
 
@@ -76,27 +77,15 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   const isBytes = body instanceof Uint8Array;
   const contentType = isBytes ? 'application/octet-stream' : 'application/json';
   const headers = { ...options.headers, ...(await getAuthHeaders(url)), accept };
-  const send = (redirect: 'follow' | 'manual'): Promise<Response> =>
-    fetch(url + path, {
-      ...(method === undefined ? {} : { method }),
-      ...(body === undefined ? {} : { method: 'POST', body: isBytes ? new Uint8Array(body) : JSON.stringify(body) }),
-      headers: { ...headers, ...(body === undefined ? {} : { 'content-type': contentType }) },
-      signal,
-      redirect,
-    }).catch((error: unknown) => {
-      throw createConnectionError(url, error, idleTimeoutMs);
-    });
-  let response = await send(body === undefined ? 'follow' : 'manual');
-  const location = response.headers.get('location');
-  if (location !== null && response.status >= 300 && response.status < 400) {
-    await response.body?.cancel();
-    // Only 307 and 308 preserve a POST. Other redirects turn it into a GET, which can succeed without any effect.
-    if (response.status !== 307 && response.status !== 308)
-      throw new CommandError(
-        `${url} redirects to ${sanitizeForTerminal(location)} (${response.status}), so the request had no effect: set --url to the new address`,
-      );
-    response = await send('follow');
-  }
+  const request = {
+    method: body === undefined ? (method ?? 'GET') : 'POST',
+    headers: { ...headers, ...(body === undefined ? {} : { 'content-type': contentType }) },
+    ...(body === undefined ? {} : { body: isBytes ? new Uint8Array(body) : JSON.stringify(body) }),
+    signal,
+  };
+  const response = await fetchPreservingMethod(url + path, request).catch((error: unknown) => {
+    throw error instanceof CommandError ? error : createConnectionError(url, error, idleTimeoutMs);
+  });
   // For a stale read, a gateway leaves out the cells that are unavailable.
   if (path.includes('consistency=stale'))
     reportOmittedCells(
