@@ -56,9 +56,11 @@ export const restoreCommand = defineCommand({
       process.stdout.write(
         `${takeOverInstructions}\nHolds and deletions made after the last backup do not apply until then. The takeover restores those that the previous cluster recorded in the archive.\n`,
       );
-    if (providedDeletions === null)
-      process.stdout.write(
-        `Any traces deleted after ${new Date(deletions?.atMs ?? endTimeMs).toISOString()} have been restored, because the backup predates their deletion. To exclude them, delete ${dataDir} and restore again with --deletions FILE, using a file from \`quorate deletions --export FILE\`.\n`,
-      );
+    const deletionsEnd = new Date(deletions?.atMs ?? endTimeMs).toISOString();
+    process.stdout.write(
+      providedDeletions === null
+        ? `Any traces deleted after ${deletionsEnd} have been restored, because the backup predates their deletion. To exclude them, delete ${dataDir} and restore again with --deletions FILE, using a file from \`quorate deletions --export FILE\`.\n`
+        : `Deletions made up to ${deletionsEnd} were applied. If any traces were deleted later, they have been restored: delete them again.\n`,
+    );
   },
 });

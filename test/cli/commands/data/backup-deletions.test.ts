@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { listBackupFiles } from '../../../../src/cli/commands/data/backup-directory.ts';
+import { decodeDeletions } from '../../../../src/store/log/deletion-list.ts';
 import { TestNode } from '../../../api/test-node.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
@@ -81,6 +82,17 @@ deepTest('detects a corrupt deletion list before a restore needs it', async () =
 deepTest('names the flag if the deletion list cannot be written', async () => {
   const outcome = await runCli(['deletions', '--export', join(directory, 'none/list'), '--url', node.url]);
   expect(outcome).toMatchObject({ code: 1, stderr: expect.stringMatching(/failed to write the --export file/) });
+});
+
+test('a restore with --deletions reports the time up to which deletions are known', async () => {
+  const list = join(directory, 'exported');
+  expect((await runCli(['deletions', '--export', list, '--url', node.url])).code).toBe(0);
+  const exportTime = new Date(decodeDeletions(readFileSync(list), list).atMs).toISOString();
+  const flags = ['--from', copyOldBackup('with-list'), '--data', join(directory, 'filtered'), '--deletions', list];
+  expect(await runCli(['restore', ...flags])).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining(`Deletions made up to ${exportTime} were applied.`),
+  });
 });
 
 test('purges the trace even if the backup cannot be extended because the deletion has expired from the log', async () => {
