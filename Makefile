@@ -66,8 +66,9 @@ dev: install ## run three local nodes with sample traces and the web UI, until C
 flag = $(if $($1),$2 $($1))
 run-tests = node test/tooling/run-tests.ts $(call flag,SLOWEST,--slowest)
 
-test: check ## run the checks, unit tests, simulator and end-to-end scenarios; SEED=n, SLOWEST=n lists the slowest files
-	@$(run-tests) unit sim stories
+test: check ## run the checks, unit tests, simulator and end-to-end scenarios; FULL=1 adds the slow files, as in CI; SEED=n, SLOWEST=n lists the slowest files
+	@$(if $(FULL),,echo 'omitting the slow test files; run make test FULL=1 to include them')
+	@OMIT_SLOW_FILES=$(if $(FULL),0,1) $(run-tests) unit sim stories
 
 test-all: tools install ## run every suite, as required before a release, resuming an interrupted run; JOBS=n runs n jobs at once, FRESH=1 starts over, SEED=n, ONLY=part of a job name, DURATIONS=1 refreshes CI's estimates
 	@node test/tooling/pipeline/run-all.ts $(if $(FRESH),--fresh) $(if $(DURATIONS),--durations) $(call flag,JOBS,--jobs) $(call flag,ONLY,--only)

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { hangTimeoutMs } from './test/support/timeouts.ts';
 import { listDeepFiles, deepOnlyFiles } from './test/tooling/deep-files.ts';
+import { slowFiles } from './test/tooling/slow-files.ts';
 
 /** These only detect hangs. No test may come close to them, even on a slow, busy machine. */
 const timeouts = { testTimeout: 600_000, hookTimeout: 600_000, expect: { poll: { timeout: hangTimeoutMs } } };
@@ -20,6 +21,9 @@ const nativeImports = { viteModuleRunner: false, nodeLoader: false };
 
 /** The cache that bin/quorate uses, so that test workers, worker threads and child processes share compiled code. */
 const compileCache = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node-compile-cache') };
+
+/** Only `make test` sets OMIT_SLOW_FILES, so other commands can run a slow file by name. */
+const omittedFiles = [...deepOnlyFiles, ...(process.env['OMIT_SLOW_FILES'] === '1' ? slowFiles : [])];
 
 // Without this, a bucket that has no credentials would query the cloud's metadata address. Workers and child processes
 // inherit it.
@@ -41,7 +45,7 @@ export default defineConfig({
             ...['sim', 'stories', 'system', 'browser', 'containers', 'interop', 'packages'].map(
               (folder) => `test/${folder}/**`,
             ),
-            ...deepOnlyFiles,
+            ...omittedFiles,
           ],
           // Importing the product once per worker instead of once per file saves much CPU time.
           isolate: false,
@@ -61,6 +65,7 @@ export default defineConfig({
         test: {
           name: 'sim',
           include: ['test/sim/**/*.test.ts'],
+          exclude: omittedFiles,
           isolate: false,
           experimental: nativeImports,
           env: compileCache,
@@ -73,7 +78,7 @@ export default defineConfig({
         test: {
           name: 'stories',
           include: ['test/stories/**/*.test.ts'],
-          exclude: [...deepOnlyFiles],
+          exclude: omittedFiles,
           isolate: false,
           experimental: nativeImports,
           env: compileCache,

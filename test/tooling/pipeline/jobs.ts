@@ -27,7 +27,7 @@ export const isPlantJob = ({ id }: Job): boolean => /^test\/sim\/plants[^/]*\.te
 
 export function buildMakeArguments({ id, stage }: Job): readonly string[] {
   const argumentsByStage: Record<Stage, readonly string[]> = {
-    test: ['test'],
+    test: ['test', 'FULL=1'],
     browser: ['test-ui'],
     packages: ['test-packages'],
     containers: ['test-containers'],
