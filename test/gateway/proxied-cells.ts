@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { ArchiveConfig } from '../../src/config/archive-flags.ts';
 import type { CellState } from '../../src/config/cells-file.ts';
+import type { RedactionRules } from '../../src/otlp/redaction/redaction-rules.ts';
 import { TestNode } from '../api/test-node.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { TestGateway } from './test-gateway.ts';
@@ -57,8 +58,12 @@ export class ProxiedCell {
     this.#proxy = createServer((request, response) => void this.#handle(request, response));
   }
 
-  static async start(name: string, archive: ArchiveConfig | null): Promise<ProxiedCell> {
-    const cell = new ProxiedCell(name, await TestNode.start({ archive }));
+  static async start(
+    name: string,
+    archive: ArchiveConfig | null,
+    redaction: RedactionRules | null = null,
+  ): Promise<ProxiedCell> {
+    const cell = new ProxiedCell(name, await TestNode.start({ archive, redaction }));
     await once(cell.#proxy.listen(0, '127.0.0.1'), 'listening');
     if (archive !== null)
       await eventually('the archive to begin', async () =>
@@ -128,12 +133,15 @@ export class ProxiedCells<Name extends string> {
   }
 
   /** `archives` has the archive settings of each cell by name, or null for a cell without an archive. */
-  static async start<Name extends string>(archives: Record<Name, ArchiveOverrides>): Promise<ProxiedCells<Name>> {
+  static async start<Name extends string>(
+    archives: Record<Name, ArchiveOverrides>,
+    redaction: RedactionRules | null = null,
+  ): Promise<ProxiedCells<Name>> {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-proxied-cells-'));
     const cells = await Promise.all(
       Object.entries<ArchiveOverrides>(archives).map(async ([name, overrides]) => {
         const defaults = { location: join(directory, name), everyMs: 3_600_000, keep: [], duckdb: null };
-        return [name, await ProxiedCell.start(name, overrides && { ...defaults, ...overrides })];
+        return [name, await ProxiedCell.start(name, overrides && { ...defaults, ...overrides }, redaction)];
       }),
     );
     return new ProxiedCells(directory, Object.fromEntries(cells) as Record<Name, ProxiedCell>);

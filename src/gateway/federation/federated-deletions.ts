@@ -8,8 +8,8 @@
  *
  * A cell sees only its own spans, so the condition must apply to single spans. Otherwise a trace could match within one
  * cell but not as a whole. Whether a span matches can still depend on its OTLP log records, which may be in other
- * cells, where a placeholder span stands in for the missing one. The gateway reads and evaluates such split traces
- * itself, and its result overrides those of the cells.
+ * cells. A cell attaches a record to a placeholder span if it does not have the real one. The gateway reads and
+ * evaluates such split traces itself, and its result overrides those of the cells.
  *
  * Responses report any data that the search or the deletion did not cover as gaps (`DeletionGap`).
  */
@@ -34,6 +34,7 @@ import type {
 } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { DeletionCriteria } from '../../service/deletion/traces-to-delete.ts';
+import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { Sleeper } from '../../platform/timers.ts';
@@ -75,7 +76,7 @@ const unreadDataReasons = new Set<DeletionGapReason>(['uncopied-spans', 'stale-r
  * Gap reasons that mean a cell did not evaluate the condition as written, because of its redaction rules or its pattern
  * work limit. The gateway does not have the cells' redaction rules.
  */
-const redactionReasons = new Set<DeletionGapReason>([
+const inexactEvaluationReasons = new Set<DeletionGapReason>([
   'hash-key',
   'hashed-attribute',
   'removed-attribute',
@@ -121,8 +122,12 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       traceCondition,
       gaps.filter(({ reason }) => unreadDataReasons.has(reason)),
     );
+    // A cell omits the records on which it cannot decide a test, but a single node lets such a record exclude its trace.
+    // A record that was hashed with a different key is not detected by a single node either.
+    if (canMissingDataPreventMatch(traceCondition))
+      assertEvaluatedExactly(gaps.filter(({ reason }) => reason !== 'hash-key'));
     if (traceIds.size === 0) return new Map();
-    assertUnaffectedByRedaction(gaps);
+    assertEvaluatedExactly(gaps);
     const createPermissionError = (): QuorateError =>
       new QuorateError(
         'forbidden',
@@ -171,10 +176,10 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       let previousTotals = { spans: 0, matching: 0 };
       for await (const { cell, line } of searchCells(admin, body, signal)) {
         for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
-        // The search for records omits the tests that only a span can meet, and so does not report their gaps.
+        // `evaluateSplitTraces` searched only for what log records can match, so check the gaps of the full condition.
         // A pattern limit is harmless here, because the gateway applies the same limit as the cells.
         if (joinedResults.size > 0)
-          assertUnaffectedByRedaction(readCellGaps(cell, line).filter(({ reason }) => reason !== 'pattern-limit'));
+          assertEvaluatedExactly(readCellGaps(cell, line).filter(({ reason }) => reason !== 'pattern-limit'));
         if ('traceIds' in line) {
           const traceIds = line.traceIds.filter((id) => !foundIds.has(id) && joinedResults.get(id)?.isMatch !== false);
           for (const id of traceIds) foundIds.add(id);
@@ -250,11 +255,11 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
 }
 
 /** Throws `conflict` if a cell reported that it could not evaluate the condition as the gateway would. */
-function assertUnaffectedByRedaction(gaps: readonly DeletionGap[]): void {
-  if (gaps.some(({ reason }) => redactionReasons.has(reason)))
+function assertEvaluatedExactly(gaps: readonly DeletionGap[]): void {
+  if (gaps.some(({ reason }) => inexactEvaluationReasons.has(reason)))
     throw new QuorateError(
       'conflict',
-      'nothing was deleted, because the condition depends on redacted values, and on log records whose span is not in the same cell: delete by ID, or use a single key=value test, such as user.id=4711, without a time range',
+      'nothing was deleted, because the condition may depend on log records in a different cell than their spans, and redaction or the pattern work limit prevented a cell from evaluating it exactly: delete by ID, or use a single key=value test, such as user.id=4711, without a time range',
     );
 }
 
