@@ -57,13 +57,13 @@ export function defineCommand<Table extends Settings>(definition: CommandDefinit
 }
 
 /** yargs does not check the arguments after `--`, so a command that is not variadic would silently ignore them. */
-function rejectExtraArguments(command: string, argv: Argv): void {
+export function rejectExtraArguments(command: string, argv: Argv): void {
   if (command.includes('..')) return;
   const [name = ''] = command.split(' ');
   const words = argv['_'] as readonly (string | number)[];
   const extra = words.at(words.indexOf(name) + 1);
   if (extra !== undefined)
-    throw new CommandError(`unexpected argument ${JSON.stringify(unescapeArgument(String(extra)))} after --`);
+    throw new ConfigError(`unexpected argument ${JSON.stringify(unescapeArgument(String(extra)))} after --`);
 }
 
 /** Converts a settings table to yargs options. Values remain strings, because src/config/settings.ts validates them. */

@@ -785,6 +785,18 @@ describe('malloc settings', () => {
 });
 
 it.each([
+  ['start', 78],
+  ['gateway', 78],
+  ['dev', 1],
+])('%s rejects arguments after --', async (command, code) => {
+  // The unknown flag prevents a server from starting if the extra argument is ignored.
+  expect(await runCli([command, '--unknown', '1', '--', '--redact', 'password'])).toMatchObject({
+    code,
+    stderr: 'unexpected argument "--redact" after --\n',
+  });
+});
+
+it.each([
   [['start'], '--redact'],
   [['gateway', '--log-level', 'invalid'], '--members'],
   [['token', 'create', 'ada', '--roles', 'invalid'], '--writes'],

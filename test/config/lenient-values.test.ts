@@ -190,6 +190,7 @@ test.each([
   '["password", "user.email"]',
   '- password\n- user.email',
   '"password,\nuser.email" # personal data',
+  '"password # the login form\nuser.email # personal data"',
 ])('redacts both keys in %j', (QUORATE_REDACT) => {
   expect(withVariables({ QUORATE_REDACT })).toEqual(withVariables({ QUORATE_REDACT: 'password,user.email' }));
 });

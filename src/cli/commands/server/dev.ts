@@ -1,7 +1,7 @@
 /** `quorate dev`: runs a local development cluster until Ctrl-C, and prints the address of the web UI. */
 import type { CommandModule } from 'yargs';
 import { devSettings, readDevConfig } from '../../../config/dev-flags.ts';
-import { extractFlags, toYargsOptions } from '../../command.ts';
+import { extractFlags, rejectExtraArguments, toYargsOptions } from '../../command.ts';
 
 export const devCommand: CommandModule = {
   command: 'dev',
@@ -14,6 +14,7 @@ export const devCommand: CommandModule = {
         'The nodes keep at most 1 GB of spans. Set other node options through the environment, for example QUORATE_RETENTION=7d.',
       ),
   handler: async (argv) => {
+    rejectExtraArguments('dev', argv);
     const config = readDevConfig({ flags: extractFlags(argv), environment: process.env });
     // Loaded on demand, so that other commands start faster.
     const { runDev } = await import('../../../../cluster/dev.ts');

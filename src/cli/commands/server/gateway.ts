@@ -3,7 +3,7 @@ import type { CommandModule } from 'yargs';
 import { gatewaySettings, readGatewayConfig } from '../../../config/gateway-flags.ts';
 import type { RunningGateway } from '../../../gateway.ts';
 import { controlHeapHeadroom } from '../../../platform/real/heap-headroom.ts';
-import { extractFlags, toYargsOptions, warnAboutRepeatedListFlags } from '../../command.ts';
+import { extractFlags, rejectExtraArguments, toYargsOptions, warnAboutRepeatedListFlags } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
 
@@ -21,6 +21,7 @@ export const gatewayCommand: CommandModule = {
         'Gateways are stateless. Run as many as you need, for example one per machine or several behind a load balancer.',
       ),
   handler: async (argv) => {
+    rejectExtraArguments('gateway', argv);
     controlHeapHeadroom();
     warnAboutRepeatedListFlags(gatewaySettings, argv);
     const config = readGatewayConfig({

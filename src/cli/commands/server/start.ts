@@ -6,7 +6,7 @@ import { flagGroups, startSettings } from '../../../config/node-flags.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
 import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
-import { extractFlags, toYargsOptions, warnAboutRepeatedListFlags } from '../../command.ts';
+import { extractFlags, rejectExtraArguments, toYargsOptions, warnAboutRepeatedListFlags } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
 
@@ -27,6 +27,7 @@ export const startCommand: CommandModule = {
         'Run the example on three machines, setting --id to n1, n2 and n3 respectively. To run three nodes on this machine instead, use `quorate dev`.',
       ),
   handler: async (argv) => {
+    rejectExtraArguments('start', argv);
     // libuv reads this only when the thread pool is first used, so it must be set before src/node.ts is loaded (rule
     // F4 in docs/protocol.md).
     process.env['UV_THREADPOOL_SIZE'] ??= String(limits.threadPoolSize);
