@@ -4,9 +4,12 @@
  */
 export const slowFiles: readonly string[] = [
   'test/api/auth/sign-in/provider-variants.test.ts',
+  'test/api/deletion/tenant-deletions.test.ts',
   'test/api/json/json-codec.test.ts',
+  'test/api/otlp/grpc-server.test.ts',
   'test/api/query/trace-pages.test.ts',
   'test/api/tempo/query-equivalence.test.ts',
+  'test/cli/commands.test.ts',
   'test/cli/commands/archive/archive-write.test.ts',
   'test/cli/commands/auth/token-create.test.ts',
   'test/cli/commands/data/backup.test.ts',
@@ -19,7 +22,9 @@ export const slowFiles: readonly string[] = [
   'test/config/config-files.test.ts',
   'test/gateway/federation/cell-changes.test.ts',
   'test/gateway/federation/deletion-plan.test.ts',
+  'test/gateway/federation/federated-reads.test.ts',
   'test/gateway/federation/single-cell.test.ts',
+  'test/replication/transport/peer-tls.test.ts',
   'test/service/changes/confirmed-changes.test.ts',
   'test/sim/simulation.test.ts',
   'test/stories/corrupt-entry.test.ts',
