@@ -66,7 +66,7 @@ dev: install ## run three local nodes with sample traces and the web UI, until C
 flag = $(if $($1),$2 $($1))
 run-tests = node test/tooling/run-tests.ts $(call flag,SLOWEST,--slowest)
 
-test: check ## run the checks, unit tests, simulator and end-to-end scenarios; FULL=1 adds the slow files, as in CI; SEED=n, SLOWEST=n lists the slowest files
+test: check ## run the checks, unit tests, simulator and end-to-end scenarios; FULL=1 adds the slow files, as in CI; SEED=n sets the seed; SLOWEST=n lists the n slowest files
 	@$(if $(FULL),,echo 'omitting the slow test files; run make test FULL=1 to include them')
 	@OMIT_SLOW_FILES=$(if $(FULL),0,1) $(run-tests) unit sim stories
 

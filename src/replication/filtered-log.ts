@@ -68,7 +68,7 @@ export class FilteredLog {
     if (tombstones === null || entry.kind !== 'block' || !mayContainTraces(entry.payload, tombstones, codec))
       return entry;
     const { newestIndex } = tombstones;
-    // Use a snapshot, so that the block's rewrite mark covers every deletion that is applied to it.
+    // Use a snapshot, so that no deletion newer than the block's purge watermark (`cleanTo`) is applied to it.
     const payload = await executor.run(removeTraces(entry.payload, tombstones.asOf(newestIndex), codec));
     return payload === entry.payload ? entry : withPurgedPayload(entry, payload, newestIndex);
   }

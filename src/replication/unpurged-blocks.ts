@@ -42,8 +42,8 @@ export class UnpurgedBlockTracker implements LogConsumer {
    */
   readonly #blocks = new Set<LogIndex>();
   /**
-   * `#blocks` in ascending order, cached because every aggregation needs the list and it can be long. An addition
-   * resets it to null; removed blocks stay until the next read.
+   * `#blocks` in ascending order, cached because every aggregation needs the list and it can be long. Adding a block
+   * invalidates the cache. Removed blocks are filtered out on the next access.
    */
   #sortedCache: readonly LogIndex[] | null = null;
   /** The newest deletion whose traces have been looked up, or null if none has been since startup. */

@@ -291,6 +291,7 @@ function buildChanceMatchTest(condition: ValueCondition): PatternTest | null {
       if (!mayMatchAlphabet(test.pattern, '0123456789abcdef')) return null;
       return buildHashTest(compilePattern(test.pattern).requiredSubstring?.toString() ?? '');
     case 'compare':
+      // A hash that consists of decimal digits and `e` can parse as a number.
       return { kind: 'pattern', pattern: `^[0-9e]{${hashLength}}$` };
     default:
       return null;
@@ -304,7 +305,8 @@ function buildChanceMatchTest(condition: ValueCondition): PatternTest | null {
 function buildHashTest(literal: string, { isPrefix = false } = {}): PatternTest | null {
   const otherDigits = hashLength - literal.length;
   if (otherDigits <= 0 || !/^[0-9a-f]*$/.test(literal)) return null;
-  // Many hashes contain a shorter literal anyway, and its alternatives would exceed the size limit for patterns.
+  // For a very short literal, match every hash. Many hashes contain it anyway, and one alternative per offset would
+  // exceed the size limit for patterns.
   if (literal.length < 3 && !isPrefix) return hashFormatTest;
   const alternatives = Array.from(
     { length: isPrefix ? 1 : otherDigits + 1 },

@@ -19,7 +19,7 @@ export interface TraceIdentities {
 export function collectIdentities(messages: readonly Uint8Array[]): TraceIdentities {
   const [spanKeys, recordHashes] = [new Set<string>(), new Set<string>()];
   for (const { scope, spans } of messages.flatMap((message) => [...splitByScope(message)])) {
-    // The writer is not part of the identity, and a lookup returns only one of the copies.
+    // Exclude the writer: if several writers sent the same span, a lookup returns only one copy.
     const scopeDigest = hashScope({ ...scope, resourceBytes: withoutWriter(scope.resourceBytes) });
     const scopeChecksum = crc32(scopeDigest);
     for (const span of spans)

@@ -4,8 +4,8 @@ import { eventAttributesTag, eventsTag, keyTag } from '../span-tags.ts';
 import { concatBytes, encodeBytesField } from '../wire.ts';
 
 /**
- * Returns a copy with the fields that precede the event, and an event that has only the attributes with these keys.
- * Copies the whole record if `keys` is null.
+ * A record is stored as a span with one event. Returns a copy that keeps the span fields before that event, and reduces
+ * the event to the attributes in `keys`. Copies the whole record if `keys` is null.
  */
 export function projectRecord(record: Uint8Array, keys: ReadonlySet<string> | null): Uint8Array {
   if (keys === null) return Uint8Array.from(record);

@@ -104,8 +104,8 @@ function compileLeaf(condition: LeafCondition): PackSelector {
   return function* (pack) {
     const scopeMatchers: ScopeMatcher[] = [];
     for (const scope of pack.scopes) {
-      // Strip the record marker, so that `forScope` compiles only this leaf. Its additional check for log records
-      // applies to the whole condition.
+      // Strip the record marker, so that `forScope` compiles only this leaf. With the marker, it would also require the
+      // record's content to contribute to the match, a rule that applies to the whole condition and not to each leaf.
       scopeMatchers.push(matcher.forScope(isRecordScope(scope) ? withoutRecordMarker(scope) : scope));
       if (scopeMatchers.length % testsPerYield === 0) yield;
     }

@@ -77,7 +77,7 @@ interface Instruction {
   matchRune(codePoint: number): boolean;
 }
 
-/** RE2JS does not export these constants either. `alternations` branch to both `out` and `arg`. */
+/** Opcodes of RE2JS instructions, which the library does not export. `alternations` branch to `out` and `arg`. */
 const opcodes = { alternations: [1, 2], fail: 5, match: 6, characters: [8, 9] };
 
 /** Returns false only if a valid pattern cannot match any string that consists of the characters in `alphabet`. */

@@ -37,7 +37,10 @@ export type SpanCondition =
   | {
       readonly kind: 'not';
       readonly operands: SpanCondition;
-      /** Marks a negation that only excludes chance matches of hashes. Unlike others, it applies to placeholders. */
+      /**
+       * Marks a negation that only excludes chance matches of hashes. Unlike other negations, it can be evaluated on a
+       * placeholder span.
+       */
       readonly isGuard?: true;
     }
   /**

@@ -1,7 +1,7 @@
 /**
- * Evaluates a query on many traces at once. Spans may arrive in any order, but placeholders must follow them. It
- * selects the same traces as `TraceMatcher`, but does not rank them, and keeps only a few bytes per trace in typed
- * arrays.
+ * Evaluates a query on many traces at once. It selects the same traces as `TraceMatcher`, but does not rank them, and
+ * keeps only a few bytes per trace in typed arrays. Real spans may be added in any order, but must be added before any
+ * placeholder spans.
  */
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';

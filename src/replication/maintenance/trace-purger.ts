@@ -248,7 +248,7 @@ export class TracePurger {
     const entry = await logReader.readStoredEntry(block);
     if (entry === null) throw new Error(`entry ${block} has not been written to disk yet`);
     const { newestIndex } = tombstones;
-    // Use a snapshot, so that the block's rewrite mark covers every deletion that is applied to it.
+    // Use a snapshot, so that no deletion newer than the block's purge watermark (`cleanTo`) is applied to it.
     const snapshot = tombstones.asOf(newestIndex);
     const payload = await platform.executor.run(removeTraces(entry.payload, snapshot, platform.codec));
     if (payload === entry.payload) return;
