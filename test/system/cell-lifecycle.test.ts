@@ -4,7 +4,7 @@
  */
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import type { CellState } from '../../src/config/cells-file.ts';
 import { TestNode } from '../api/test-node.ts';
@@ -18,6 +18,7 @@ import { changeMembers, membersPath } from '../support/membership.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
+import { restoreLimits } from '../support/time-limits.ts';
 import { trimLog } from '../support/trim-log.ts';
 
 const createSettings = (location: string): NodeEnvironment => ({
@@ -66,6 +67,12 @@ test('per-service retention rules apply to whole traces, although their spans ar
       settings: { ...createSettings(join(directory, name)), QUORATE_ARCHIVE_KEEP: 'payment=400d,*=30d' },
     });
   const [a, b] = await Promise.all([start('a'), start('b')]);
+  // On a busy machine, the default time limits would cause a failover, which splits a trace between the cells.
+  vi.stubEnv('EXTEND_DEADLINES', '1');
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    restoreLimits();
+  });
   const url = await startGateway({ a: ['write', getUrl(a)], b: ['write', getUrl(b)] });
   const traceIds = Array.from({ length: 12 }, createTraceId);
   for (const stringValue of ['cart', 'payment'])
@@ -74,6 +81,8 @@ test('per-service retention rules apply to whole traces, although their spans ar
       const resource = { attributes: [{ key: 'service.name', value: { stringValue } }] };
       await store(url, { resourceSpans: resourceSpans.map((resourceSpan) => ({ ...resourceSpan, resource })) });
     }
+  for (const cell of ['a', 'b'])
+    expect(await fetchMetric(url, `quorate_gateway_failover_spans_total{cell="${cell}"}`)).toBe(0);
   await eventually(
     'all spans in the archives',
     async () => (await fetchArchive(a)).spans + (await fetchArchive(b)).spans >= 2 * traceIds.length,
@@ -82,8 +91,6 @@ test('per-service retention rules apply to whole traces, although their spans ar
     { timeoutMs: 300_000 },
   );
   expect(globSync('*/spans/*', { cwd: directory }).toSorted()).toEqual(['a/spans/keep=400d', 'b/spans/keep=400d']);
-  for (const cell of ['a', 'b'])
-    expect(await fetchMetric(url, `quorate_gateway_failover_spans_total{cell="${cell}"}`)).toBe(0);
 });
 
 test('a retired cell shrinks to one node, whose archive still supports reads, proofs, holds and deletions', async () => {
