@@ -1,4 +1,4 @@
-# `make test` checks a change, `make test-all` checks a release, and `make help` lists all targets.
+# `make test FULL=1` checks a change, `make test-all` checks a release, and `make help` lists all targets.
 # The build tools and Node.js itself come from node_modules, which npm on Node.js 20 or later can install.
 SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)

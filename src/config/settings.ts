@@ -287,7 +287,8 @@ const normalizeValue = (rawText: string): string => stripOuterQuotes(rawText).re
 /** Strips the comments that Docker's environment files and YAML blocks leave in a variable. */
 function stripComments(rawText: string, syntax: keyof typeof commentPatterns = 'default'): string {
   const text = rawText.trim().replace(quotedWithCommentPattern, '$1');
-  // Quotes around several lines would hide the comments on the first and last of them.
+  // Unquote a multi-line value first. Otherwise, the unmatched quote on its first or last line can prevent that line's
+  // comment from being stripped.
   const lines = (syntax === 'default' && text.includes('\n') ? stripOuterQuotes(text) : text).split('\n');
   return lines
     .filter((line) => lines.length === 1 || !/^\s*#/.test(line))

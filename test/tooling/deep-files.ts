@@ -5,7 +5,8 @@ import { dirname, join } from 'node:path';
 const root = join(import.meta.dirname, '../..');
 
 /**
- * Test files that are too slow for `make test`. In that tier, quicker tests or the simulator cover the same features.
+ * Test files that are too slow even for `make test FULL=1`. In that tier, quicker tests or the simulator cover the same
+ * features.
  */
 export const deepOnlyFiles: readonly string[] = [
   'test/api/bad-clients.test.ts',

@@ -1,6 +1,6 @@
 /**
- * Follows only the redirects that preserve a request. `fetch` turns a POST into a GET after a 301 or 302, and a DELETE
- * too after a 303. That GET can succeed, so a command would report a change that it never made.
+ * Follows only the redirects that preserve a request. `fetch` turns a POST into a GET after a 301, 302 or 303, and a
+ * DELETE into a GET after a 303. That GET can succeed, so a command would report a change that it never made.
  */
 import { CommandError } from '../command.ts';
 import { sanitizeForTerminal } from '../output/terminal-text.ts';

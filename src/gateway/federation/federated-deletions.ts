@@ -122,8 +122,9 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       traceCondition,
       gaps.filter(({ reason }) => unreadDataReasons.has(reason)),
     );
-    // A cell omits the records on which it cannot decide a test, but a single node lets such a record exclude its trace.
-    // A record that was hashed with a different key is not detected by a single node either.
+    // The search above misses records on which a cell cannot evaluate a test. On a single node, such a record would
+    // exclude its trace, so reject the deletion even if no records were found. Ignore `hash-key`: a single node also
+    // misses records that were hashed with a different key.
     if (canMissingDataPreventMatch(traceCondition))
       assertEvaluatedExactly(gaps.filter(({ reason }) => reason !== 'hash-key'));
     if (traceIds.size === 0) return new Map();
@@ -259,7 +260,7 @@ function assertEvaluatedExactly(gaps: readonly DeletionGap[]): void {
   if (gaps.some(({ reason }) => inexactEvaluationReasons.has(reason)))
     throw new QuorateError(
       'conflict',
-      'nothing was deleted, because the condition may depend on log records in a different cell than their spans, and redaction or the pattern work limit prevented a cell from evaluating it exactly: delete by ID, or use a single key=value test, such as user.id=4711, without a time range',
+      'nothing was deleted, because the condition may depend on log records in a different cell than their spans, and redaction or the regular expression matching limit prevented a cell from evaluating it exactly: delete by ID, or use a single key=value test, such as user.id=4711, without a time range',
     );
 }
 

@@ -54,7 +54,7 @@ export const restoreCommand = defineCommand({
     );
     if (archive !== null)
       process.stdout.write(
-        `${takeOverInstructions}\nHolds and deletions made after the last backup do not apply until then. The takeover restores those that the previous cluster recorded in the archive.\n`,
+        `${takeOverInstructions}\nHolds and deletions made after the last backup do not apply until then. The take-over applies those that the previous cluster recorded in the archive.\n`,
       );
     const deletionsEnd = new Date(deletions?.atMs ?? endTimeMs).toISOString();
     process.stdout.write(
