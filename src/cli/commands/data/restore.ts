@@ -3,6 +3,7 @@ import { restoreSettings } from '../../../config/data-command-flags.ts';
 import { restoreBackup } from '../../offline/restore-backup.ts';
 import { withNewDirectory } from '../../../platform/real/new-directory.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
+import { isSameLineage } from '../../../raft/cluster-id.ts';
 import { asNodeId } from '../../../raft/types.ts';
 import { mergeDeletionLists } from '../../../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../../../store/log/tombstone-record.ts';
@@ -56,7 +57,11 @@ export const restoreCommand = defineCommand({
       process.stdout.write(
         `${takeOverInstructions}\nHolds and deletions made after the last backup do not apply until then. The take-over applies those that the previous cluster recorded in the archive.\n`,
       );
-    const deletionsEnd = new Date(deletions?.atMs ?? endTimeMs).toISOString();
+    // A list from an unrelated cluster, such as another cell, says nothing about this cluster's later deletions.
+    const listTimesMs = deletionLists
+      .filter((list) => list !== providedDeletions || isSameLineage(list.clusterId, clusterId))
+      .map(({ atMs }) => atMs);
+    const deletionsEnd = new Date(listTimesMs.length > 0 ? Math.max(...listTimesMs) : endTimeMs).toISOString();
     process.stdout.write(
       providedDeletions === null
         ? `Any traces deleted after ${deletionsEnd} have been restored, because the backup predates their deletion. To exclude them, delete ${dataDir} and restore again with --deletions FILE, using a file from \`quorate deletions --export FILE\`.\n`

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { listBackupFiles } from '../../../../src/cli/commands/data/backup-directory.ts';
-import { decodeDeletions } from '../../../../src/store/log/deletion-list.ts';
+import { decodeDeletions, encodeDeletions } from '../../../../src/store/log/deletion-list.ts';
 import { TestNode } from '../../../api/test-node.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
@@ -93,6 +93,15 @@ test('a restore with --deletions reports the time up to which deletions are know
     code: 0,
     stdout: expect.stringContaining(`Deletions made up to ${exportTime} were applied.`),
   });
+});
+
+test("a restore does not report the time of another cluster's deletion list", async () => {
+  const list = join(directory, 'unrelated');
+  writeFileSync(list, encodeDeletions({ clusterId: 'f'.repeat(32), atMs: Date.UTC(2099, 0), parts: [] }));
+  const flags = ['--from', copyOldBackup('other-list'), '--data', join(directory, 'unfiltered'), '--deletions', list];
+  const { code, stdout } = await runCli(['restore', ...flags]);
+  expect([code, stdout]).toEqual([0, expect.stringContaining('Deletions made up to')]);
+  expect(stdout).not.toContain('up to 2099');
 });
 
 test('purges the trace even if the backup cannot be extended because the deletion has expired from the log', async () => {
