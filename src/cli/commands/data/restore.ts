@@ -13,6 +13,7 @@ import { readBackupDeletions, readDeletions } from './backup-deletions.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { describePreservedState, takeOverInstructions } from './inherited-state.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
+import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatNextSteps } from './recover.ts';
 
 export const restoreCommand = defineCommand({
@@ -58,9 +59,13 @@ export const restoreCommand = defineCommand({
         `${takeOverInstructions}\nHolds and deletions made after the last backup do not apply until then. The take-over applies those that the previous cluster recorded in the archive.\n`,
       );
     // A list from an unrelated cluster, such as another cell, says nothing about this cluster's later deletions.
-    const listTimesMs = deletionLists
-      .filter((list) => list !== providedDeletions || isSameLineage(list.clusterId, clusterId))
-      .map(({ atMs }) => atMs);
+    const unrelatedList =
+      providedDeletions === null || isSameLineage(providedDeletions.clusterId, clusterId) ? null : providedDeletions;
+    if (unrelatedList !== null)
+      process.stderr.write(
+        `Warning: ${deletionsPath} was exported from the unrelated cluster ${sanitizeForTerminal(unrelatedList.clusterId)}, and its deletions were applied. If this is the wrong file, delete ${dataDir} and restore again with the right one.\n`,
+      );
+    const listTimesMs = deletionLists.filter((list) => list !== unrelatedList).map(({ atMs }) => atMs);
     const deletionsEnd = new Date(listTimesMs.length > 0 ? Math.max(...listTimesMs) : endTimeMs).toISOString();
     process.stdout.write(
       providedDeletions === null

@@ -92,15 +92,17 @@ test('a restore with --deletions reports the time up to which deletions are know
   expect(await runCli(['restore', ...flags])).toMatchObject({
     code: 0,
     stdout: expect.stringContaining(`Deletions made up to ${exportTime} were applied.`),
+    stderr: expect.not.stringContaining('Warning'),
   });
 });
 
-test("a restore does not report the time of another cluster's deletion list", async () => {
+test("a restore warns about another cluster's deletion list, and does not report its time", async () => {
   const list = join(directory, 'unrelated');
   writeFileSync(list, encodeDeletions({ clusterId: 'f'.repeat(32), atMs: Date.UTC(2099, 0), parts: [] }));
   const flags = ['--from', copyOldBackup('other-list'), '--data', join(directory, 'unfiltered'), '--deletions', list];
-  const { code, stdout } = await runCli(['restore', ...flags]);
+  const { code, stdout, stderr } = await runCli(['restore', ...flags]);
   expect([code, stdout]).toEqual([0, expect.stringContaining('Deletions made up to')]);
+  expect(stderr).toContain(`unrelated cluster ${'f'.repeat(32)}`);
   expect(stdout).not.toContain('up to 2099');
 });
 
