@@ -6,6 +6,7 @@ import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 
 const timeoutMs = 5_000;
+const contentType = 'application/x-protobuf';
 /**
  * The trace flags `00` mark the request as not sampled. Otherwise a receiver that also traces itself could produce
  * spans about spans indefinitely.
@@ -30,12 +31,16 @@ async function send(url: string, request: Uint8Array): Promise<string> {
   try {
     const response = await fetch(url, {
       method: 'POST',
-      headers: { 'content-type': 'application/x-protobuf', traceparent: unsampledTraceparent },
+      headers: { 'content-type': contentType, traceparent: unsampledTraceparent },
       body: Buffer.from(request),
       signal: AbortSignal.timeout(timeoutMs),
     });
     await response.body?.cancel();
-    return response.ok ? '' : `status ${response.status}`;
+    if (!response.ok) return `status ${response.status}`;
+    // A redirect can turn the request into a GET, for example of a sign-in page, which also succeeds.
+    const isAcknowledged =
+      !response.redirected || response.headers.get('content-type')?.startsWith(contentType) === true;
+    return isAcknowledged ? '' : `redirected to ${response.url.replace(/[?#].*/, '')}`;
   } catch (error) {
     const { cause, message } = toError(error);
     return cause instanceof Error && cause.message !== '' ? cause.message : message;

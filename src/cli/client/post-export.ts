@@ -2,15 +2,16 @@
 import { strictTenantsHeader } from '../../common/tenants.ts';
 import type { Signal } from '../../otlp/constants.ts';
 import { decodeRpcStatus, getContentType } from '../../otlp/responses.ts';
-import type { CommandError } from '../command.ts';
+import { CommandError } from '../command.ts';
 import { getAuthHeaders } from './credentials.ts';
 import { type BufferedResponse, createConnectionError, createNotANodeError } from './fetch-json.ts';
+import { fetchPreservingMethod } from './redirects.ts';
 
 const timeoutMs = 30_000;
 
 /**
  * Returns the response, whatever its status, or an error if the connection fails, so that the caller can retry. Throws
- * CommandError for a 200 that is not an acknowledgment.
+ * CommandError for a redirect that would drop the request's body, and for a 200 that is not an acknowledgment.
  */
 export async function postExport(
   url: string,
@@ -19,14 +20,17 @@ export async function postExport(
   extraHeaders: Readonly<Record<string, string>> = {},
 ): Promise<(BufferedResponse & { readonly status: number }) | CommandError> {
   const type = getContentType('protobuf');
-  const result = await fetch(`${url}/v1/${signal}`, {
+  const result = await fetchPreservingMethod(`${url}/v1/${signal}`, {
     method: 'POST',
     headers: { ...(await getAuthHeaders(url)), ...extraHeaders, [strictTenantsHeader]: '1', 'content-type': type },
     body: Buffer.from(request),
     signal: AbortSignal.timeout(timeoutMs),
   })
     .then(async (response) => ({ status: response.status, headers: response.headers, body: await response.bytes() }))
-    .catch((error: unknown) => createConnectionError(url, error, timeoutMs));
+    .catch((error: unknown) => {
+      if (error instanceof CommandError) throw error;
+      return createConnectionError(url, error, timeoutMs);
+    });
   if ('status' in result && result.status === 200 && result.headers.get('content-type')?.startsWith(type) !== true)
     throw createNotANodeError(url, 'an acknowledgment');
   return result;

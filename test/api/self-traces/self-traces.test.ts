@@ -183,3 +183,21 @@ test('logs only one warning if the receiver keeps failing', async () => {
   for (let attempt = 0; attempt < 3; attempt += 1) await send(new Uint8Array(0));
   expect(warnings).toEqual([expect.stringContaining('/elsewhere (status 404)')]);
 });
+
+test.each([
+  { status: 302, type: 'text/html', expected: [expect.stringMatching(/redirected to http:\S+\/moved\)/)] },
+  { status: 307, type: 'application/x-protobuf', expected: [] },
+])('warns about a redirect only if it loses the spans: $status', async ({ status, type, expected }) => {
+  let nonce = 0;
+  const receiver = createServer((request, response) => {
+    if (request.url === '/v1/traces') response.writeHead(status, { location: `/moved?nonce=${(nonce += 1)}` }).end();
+    else response.writeHead(200, { 'content-type': type }).end();
+  });
+  onTestFinished(() => void receiver.close());
+  await once(receiver.listen(0, '127.0.0.1'), 'listening');
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
+  const send = createSpanSender(`http://127.0.0.1:${(receiver.address() as AddressInfo).port}`, logger);
+  for (let attempt = 0; attempt < 2; attempt += 1) await send(new Uint8Array(0));
+  expect(warnings).toEqual(expected);
+});

@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
+import { postExport } from '../../../src/cli/client/post-export.ts';
 import { fetchPreservingMethod } from '../../../src/cli/client/redirects.ts';
 
 const headers = { authorization: 'Bearer secret' };
@@ -53,6 +54,14 @@ test.each([
   const { url, received } = await startServer();
   await expect(fetchPreservingMethod(`${url}/${statuses}`, { method, headers })).rejects.toThrow(
     `(${statuses.slice(-3)}), so the request had no effect`,
+  );
+  expect(received).toEqual([]);
+});
+
+test.each([301, 302, 303])('an export fails at %i, and is not retried as a connection error', async (status) => {
+  const { url, received } = await startServer('/');
+  await expect(postExport(`${url}/${status}`, 'traces', new Uint8Array(1))).rejects.toThrow(
+    `(${status}), so the request had no effect`,
   );
   expect(received).toEqual([]);
 });
