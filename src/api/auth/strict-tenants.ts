@@ -2,7 +2,7 @@
  * A server ignores X-Scope-OrgID if tenants are not configured, or if the client's entry in the `--auth` file lists
  * none. A gateway or command that acts for one tenant would then read or write the default tenant instead. To prevent
  * this, it adds the Quorate-Strict-Tenants header, which makes the server reject such a request. Older releases ignore
- * both headers, so a server echoes the strict header in every response to show that it is supported.
+ * both headers, so a server echoes the strict header of a request in its response, to show that it is supported.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { defaultTenant, strictTenantsHeader } from '../../common/tenants.ts';
@@ -40,6 +40,8 @@ function checkStrictHeaders(principal: Principal, request: RequestMetadata): Pri
 }
 
 function checkTenants({ name, tenants }: Principal, request: RequestMetadata): void {
+  // `selectTenants` accepted the header, but selected no tenant because their service restrictions differ.
+  if (tenants?.size === 0) return;
   const requestedTenants = parseTenantHeader(request);
   if (requestedTenants === null || isSameSet(requestedTenants, tenants ?? new Set([defaultTenant]))) return;
   const tenant = [...requestedTenants].find((candidate) => candidate !== defaultTenant);

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { withStrictAccessCheck } from '../../../src/api/auth/strict-tenants.ts';
 import { describeTenants } from '../../../src/api/auth/tenant-routes.ts';
 import { selectTenants } from '../../../src/api/auth/tenant-access.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -89,15 +90,21 @@ describe('GET /api/v1/tenants', () => {
     expect((await fetch(url, { headers: asClient('shop', 'staging') })).status).toBe(403);
   });
 
-  test('lists the tenants of a user who cannot read them together', () => {
+  test.each([
+    ['no headers', {}],
+    ['a strict selection', { 'x-scope-orgid': 'prod|staging', 'quorate-strict-tenants': '1' }],
+  ])('lists the tenants of a user who cannot read them together, given %s', async (_, headers) => {
     const grants: Permissions[] = [
       { roles: new Set(['read']), services: new Set(['cart']), tenants: new Set(['prod']) },
       { roles: new Set(['read']), services: null, tenants: new Set(['staging']) },
     ];
     const user = { name: 'ada', services: null, quota: null };
-    const request = { headers: {}, rawHeaders: [], socket: undefined };
-    expect(() => selectTenants(user, grants, 'read', request)).toThrow('different services');
-    const principal = selectTenants(user, grants, 'read', { ...request, readsNoSpans: true });
+    const authorizer = withStrictAccessCheck({
+      authorize: (metadata) => selectTenants(user, grants, 'read', metadata),
+    });
+    const request = { headers, rawHeaders: [], socket: undefined };
+    expect(() => authorizer.authorize(request, 'read')).toThrow('different services');
+    const principal = await authorizer.authorize({ ...request, readsNoSpans: true }, 'read');
     expect(describeTenants(principal)).toEqual({ tenants: ['prod', 'staging'], canSelectAny: false, selected: [] });
   });
 });
