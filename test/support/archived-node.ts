@@ -28,18 +28,27 @@ export async function startArchivedNode(
   const random = new SeededRandom(seed);
   const traceIds: string[] = [];
   while (traceIds.length < traces) traceIds.push(await storeTrace(node, random));
+  return { node: await restartWithArchiveOnly(node, { archive }, spansPerTrace * traces), traceIds };
+}
+
+/** Waits until the archive has `itemCount` spans and log records, and restarts the node without them in its log. */
+export async function restartWithArchiveOnly(
+  node: TestNode,
+  options: Parameters<typeof TestNode.start>[0],
+  itemCount: number,
+): Promise<TestNode> {
   let archivedIndex = 0;
   const isArchived = async (): Promise<boolean> => {
     const status = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as {
-      readonly archive: { readonly spans: number; readonly archivedTo: number };
+      readonly archive: { readonly spans: number; readonly logRecords?: number; readonly archivedTo: number };
     };
     archivedIndex = status.archive.archivedTo;
-    return status.archive.spans >= spansPerTrace * traces;
+    return status.archive.spans + (status.archive.logRecords ?? 0) >= itemCount;
   };
   await eventually('the archive has the traces', isArchived);
   await node.stopAndKeepData();
   await trimLog(node.dataDir, archivedIndex);
-  return { node: await TestNode.start({ archive }, node.dataDir), traceIds };
+  return TestNode.start(options, node.dataDir);
 }
 
 /** Writes a script that imitates DuckDB and returns `traceIds` for every query. */
