@@ -40,7 +40,7 @@ import {
   type PageCursor,
   type TraceLookupPage,
 } from './lookup.ts';
-import { LookupPacks } from './lookup-packs.ts';
+import { LookupArenaPool } from './lookup-arena-pool.ts';
 import { createNodeBehindError, ReadResources, ReadViewFactory } from './read-views.ts';
 import { SearchService, type CombinedTrace, type CombinedTraceOptions } from './searches.ts';
 import { StatisticsService } from './statistics.ts';
@@ -124,7 +124,7 @@ export class TraceStore {
   readonly #node: RaftNode;
   readonly #ingest: IngestBatcher;
   readonly #largeLookupSemaphore: Semaphore;
-  readonly #lookupPacks = new LookupPacks();
+  readonly #lookupArenas = new LookupArenaPool();
   readonly #resources: ReadResources;
   readonly #eventReader: EventReader;
   /** The number of lookups started. */
@@ -326,7 +326,7 @@ export class TraceStore {
       if (visibility === null) return deletedTracePage;
       const traceLog = filteredLog.getTraceReader();
       const limiter = this.#resources.lookupReadSemaphore.createLimiter(deadlineMs, permissions.tenants);
-      return this.#lookupPacks.run(
+      return this.#lookupArenas.run(
         (block, arena) => traceLog.openPack(block, { limiter, arena }),
         (openPack) =>
           lookUpTrace(

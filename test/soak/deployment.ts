@@ -46,7 +46,7 @@ export async function retry<Result>(description: string, attempt: () => Promise<
   }
 }
 
-export interface Request {
+export interface SendOptions {
   /** Each tenant has a client of the same name. The default is the administrator of the whole cluster. */
   readonly client?: Tenant;
   readonly selectedTenant?: Tenant;
@@ -131,7 +131,7 @@ export class Deployment {
   }
 
   /** Sends one request. Throws `TransientError` if there is no response, or if the status asks for a retry. */
-  async send(path: string, request: Request = {}): Promise<BufferedResponse> {
+  async send(path: string, request: SendOptions = {}): Promise<BufferedResponse> {
     const { client = 'admin', node = this.pickNode(), body, contentType = 'application/json' } = request;
     const http = this.#clients.get(node.http) ?? new HttpClient(node.http);
     this.#clients.set(node.http, http);
@@ -146,7 +146,7 @@ export class Deployment {
     throw isTransient ? new TransientError(message) : new Error(message);
   }
 
-  async sendForJson<Body>(path: string, request: Request = {}): Promise<Body> {
+  async sendForJson<Body>(path: string, request: SendOptions = {}): Promise<Body> {
     return JSON.parse(String((await this.send(path, request)).body)) as Body;
   }
 

@@ -38,7 +38,15 @@ function fail(error: unknown): never {
   const { message, cause } = toError(error);
   console.error(`\nThe soak test failed: ${message}${cause === undefined ? '' : `: ${toError(cause).message}`}`);
   console.error(`The data, the log and the resource samples are in ${directory}`);
-  console.error(`To repeat the run: make soak MINUTES=${minutes} SEED=${seed}`);
+  const variables = Object.entries({
+    MINUTES: minutes,
+    SEED: seed,
+    PLANT: plantedLoss,
+    PROGRAM: process.env['PROGRAM'],
+  })
+    .filter(([, value]) => Boolean(value))
+    .map(([name, value]) => `${name}=${value}`);
+  console.error(`To repeat the run: make soak ${variables.join(' ')}`);
   process.exit(1);
 }
 

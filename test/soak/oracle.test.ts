@@ -33,7 +33,7 @@ test.each(signals)('a lookup must return exactly the %s that the tenant sent', (
   );
 });
 
-test('a trace may be absent once its deletion is requested, and must be absent once it is acknowledged', () => {
+test('a trace may be absent once its deletion is requested, and must be absent once the deletion is acknowledged', () => {
   const oracle = createOracle('deleting');
   const items = workload.listItems(trace, 'spans');
   oracle.checkLookup(trace, 'spans', items, false);

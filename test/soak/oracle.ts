@@ -17,7 +17,7 @@ import {
 
 const flags = {
   sent: 1,
-  /** Both exports were acknowledged. */
+  /** The exports of its spans and of its log records were both acknowledged. */
   acknowledged: 2,
   lookedUp: 4,
   /** A NATS event has listed the trace. */

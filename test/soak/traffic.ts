@@ -28,7 +28,7 @@ const probeIntervalMs = 2_000;
 const deletionIntervalMs = 15_000;
 /** The first lookup of a trace happens at a random age below this, so that it covers packed and unpacked traces. */
 const maxLookupDelayMs = 0.75 * retentionMs;
-/** Rounds that have not been looked up yet. A longer backlog means that the run is not applying its load. */
+/** The most rounds that may await their lookups. A longer backlog means that the run is not applying its load. */
 const maxPendingRounds = 300;
 
 // Without these limits, the backlog from an outage would arrive at once, and retries could keep the nodes overloaded.
@@ -201,8 +201,9 @@ export class Traffic {
     });
     const found = page.traces.map(({ traceId }) => traceId).join();
     const mayBeAbsent = oracle.has(trace, 'deleting') || run.elapsedMs - getRound(trace) * roundMs > retentionMs;
-    if (found === '' ? !mayBeAbsent : wasDeleted || found !== oracle.workload.getTraceId(trace))
-      throw new Error(`the search for ${query} returned [${found}]`);
+    const isMissing = found === '' && !mayBeAbsent;
+    const isUnexpected = found !== '' && (wasDeleted || found !== oracle.workload.getTraceId(trace));
+    if (isMissing || isUnexpected) throw new Error(`the search for ${query} returned [${found}]`);
     run.count('searches');
   }
 

@@ -141,7 +141,7 @@ interface OtlpResource {
   readonly scopeLogs?: readonly { readonly logRecords: readonly OtlpItem[] }[];
 }
 
-const toRecordOfStrings = (attributes: OtlpAttributes = []): Record<string, string> =>
+const toAttributeMap = (attributes: OtlpAttributes = []): Record<string, string> =>
   Object.fromEntries(attributes.map(({ key, value }) => [key, value.stringValue]));
 
 /** Returns the spans or log records in the JSON response to a lookup. */
@@ -153,10 +153,10 @@ export function decodeLookup(json: string): Item[] {
       writer: owner.quorateWriter ?? '',
       traceId: item.traceId,
       spanId: item.spanId,
-      service: toRecordOfStrings(owner.resource.attributes)['service.name'] ?? '',
+      service: toAttributeMap(owner.resource.attributes)['service.name'] ?? '',
       text: item.name ?? item.body?.stringValue ?? '',
       timeMs: Number(item.startTimeUnixNano?.slice(0, -6) ?? item.timeUnixNano?.slice(0, -6)),
-      attributes: toRecordOfStrings(item.attributes),
+      attributes: toAttributeMap(item.attributes),
     })),
   );
 }

@@ -129,6 +129,7 @@ class LogTranslator {
     this.#recordCount += 1;
     // Copy the record without parsing it: `walkExport` rejects it on its size or the record count alone.
     if (end - start > spanBytesMax || this.positions.length >= spansPerRequestMax) {
+      // Only the first record over the count limit needs a position, for the error message.
       if (this.positions.length <= spansPerRequestMax) this.positions.push(position);
       this.#writer.putBytes(tag, this.#source, start, end);
       return;
@@ -193,6 +194,8 @@ class LogTranslator {
         attributes[index] as number,
         attributes[index + 1] as number,
       );
+    // If the client used one of these keys, write the attribute even without a value, so that the last attribute with
+    // that key is never the client's.
     if (severityText.length > 0 || fields.hasSeverityAttribute) {
       const attributeStart = this.#openAttribute(severityKeyBytes);
       if (severityText.length > 0) {

@@ -104,8 +104,8 @@ function compileLeaf(condition: LeafCondition): PackSelector {
   return function* (pack) {
     const scopeMatchers: ScopeMatcher[] = [];
     for (const scope of pack.scopes) {
-      // Strip the record marker, so that `forScope` compiles only this leaf. With the marker, it would also require the
-      // record's content to contribute to the match, a rule that applies to the whole condition and not to each leaf.
+      // A log record matches a condition only if its own content contributes to the match. That rule applies to the
+      // whole condition, so strip the record marker to keep `forScope` from applying it to this leaf.
       scopeMatchers.push(matcher.forScope(isRecordScope(scope) ? withoutRecordMarker(scope) : scope));
       if (scopeMatchers.length % testsPerYield === 0) yield;
     }
@@ -122,11 +122,13 @@ function compileLeaf(condition: LeafCondition): PackSelector {
   };
 }
 
+const alwaysTrue: SpanCondition = { kind: 'and', operands: [] };
+
 /** Returns a condition that the columns can test, and that every span meets if it meets `condition`. */
 function toNecessaryCondition(condition: LeafCondition): SpanCondition {
   if (condition.kind === 'text') return { kind: 'text', text: condition.text };
   if (!hasPrefixLimit(condition)) return condition;
-  return condition.kind === 'attribute' ? { ...condition, test: { kind: 'exists' } } : { kind: 'and', operands: [] };
+  return condition.kind === 'attribute' ? { ...condition, test: { kind: 'exists' } } : alwaysTrue;
 }
 
 export const selectAllowedScopes = (pack: Pack, allowsScope: (scope: BlockScope) => boolean): SlotVerdicts =>

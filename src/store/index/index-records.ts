@@ -1,8 +1,8 @@
 /**
  * Keys and records of the `index` store. Every key starts with its window number, so keys increase monotonically and a
- * flush never overlaps an earlier one (rule F2 in docs/protocol.md). There is no fixed key: the newest flush record is
- * the last key in the store. A record's checksum is seeded with the CRC of its key, so a misplaced record is detected
- * as corrupt.
+ * flush never overlaps an earlier one (rule F2 in docs/protocol.md). The flush record has no fixed key: the newest one
+ * is the last key in the store. A record's checksum is seeded with the CRC of its key, so a misplaced record is
+ * detected as corrupt.
  */
 import { crc32 } from '../../platform/digest.ts';
 import { invariant } from '../../raft/invariant.ts';
@@ -53,16 +53,17 @@ function encodeKey(window: number, kind: number, ...suffixBytes: number[]): Uint
   return key;
 }
 export const windowKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window);
-/** The key of the window's ranges of span start times. */
+/** The key of the window's ranges of span start times. `signaturesKey` has the same suffix, plus one byte. */
 export const timesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 8);
 /**
- * The key under which Quorate 0.3 stores the span time ranges. Its summaries include span counts, and current summaries
- * do not. The current time ranges use a different key, so that after a downgrade, Quorate 0.3 finds none and rebuilds
- * its summaries.
+ * The key under which Quorate 0.3 stores the span time ranges. That release needs span counts in its summaries, which
+ * current summaries lack. The current time ranges use a different key, so that after a downgrade, Quorate 0.3 finds
+ * none and rebuilds its summaries.
  */
 export const legacyTimesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 1);
 /** The key of the window's search summary, which excludes the blocks' Bloom filters. */
 export const summaryKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 2);
+/** The key of one shard of the blocks' Bloom filters. */
 export const filterKey = (window: number, shard: number): Uint8Array => encodeKey(window, recordKinds.window, 3, shard);
 export const rollupsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 4);
 /** The key of the list of the window's spans that may be duplicates of earlier ones. */

@@ -126,7 +126,7 @@ export class BlockLog {
   private constructor(options: BlockLogOptions) {
     this.#storage = new LogStorage(options.kvStore);
     const { packs = null } = options;
-    if (packs !== null) packs.onLogWriteFailure = (cause) => this.#storage.recordWriteFailure(cause);
+    if (packs !== null) packs.onWriteFailure = (cause) => this.#storage.recordWriteFailure(cause);
     this.journal = new JournalStore(this.#storage);
     this.compactor = new LogCompactor({
       storage: this.#storage,

@@ -33,7 +33,7 @@ export interface PackedEntries {
   /** Null if nothing is packed. */
   readonly end: PackedEnd | null;
   /** Handles a failed write to either store, and returns the error to throw (rule A5 in docs/protocol.md). */
-  onLogWriteFailure: (cause: unknown) => Error;
+  onWriteFailure: (cause: unknown) => Error;
   /** Returns null if the entry is not packed. */
   findOutline(index: LogIndex): PackOutline | null;
   /** Returns the last entry in [first, last] that is neither packed nor skipped, or null if there is none. */

@@ -30,7 +30,7 @@ export interface LoadedCatalog {
   readonly garbage: readonly PackInfo[];
   /** The records that reconciliation added or changed, which the caller must write. */
   readonly changedRecords: readonly PackInfo[];
-  /** The ranges that no pack covers, including skipped ranges. */
+  /** The ranges that no pack covers. Skipped ranges count as uncovered. */
   readonly gaps: readonly EntryRange[];
 }
 
@@ -59,7 +59,7 @@ export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore)
   for (const gap of catalog.listGaps(0, maxLogIndex))
     for (const range of await packStore.list(gap.first, gap.last).catch(ignoreCorruption([]))) {
       if (garbage.some((info) => isSameRange(info, range))) continue;
-      const info = await describeUnlistedPack(range, logStore, packStore);
+      const info = await classifyUnlistedPack(range, logStore, packStore);
       if (info.state === 'dropped') drop(info);
       else await register(info);
       if (catalog.find(info.first) === info) changedRecords.push(info);
@@ -83,7 +83,7 @@ async function readCatalogRecords(logStore: KeyValueStore): Promise<PackInfo[]> 
 const isStored = (range: EntryRange, packStore: PackStore): Promise<boolean> =>
   packStore.read(range).then(() => true, ignoreCorruption(false));
 
-async function describeUnlistedPack(
+async function classifyUnlistedPack(
   range: EntryRange,
   logStore: KeyValueStore,
   packStore: PackStore,

@@ -39,7 +39,9 @@ const timeRangeBytes = 16;
 
 export class EntryTableWriter {
   readonly frames = new ByteWriter();
+  /** Becomes the `entries` stream. */
   readonly numbers = new ByteWriter();
+  /** Becomes the `entryBytes` stream. */
   readonly bytes = new ByteWriter();
   /** Per boot ID in the block headers: its number in this table, and the counter of its previous block. */
   readonly #boots = new Map<string, { readonly number: number; counter: number }>();
@@ -183,6 +185,7 @@ class EntryTableReader {
   #readBlock(timeMs: number): BlockMetadata {
     const numbers = this.#numbers;
     const bootNumber = numbers.readVarint();
+    // A boot ID has the same size as a hash.
     const boot = (this.#boots[bootNumber] ??= { id: this.readHash(), counter: 0 });
     boot.counter += numbers.readSigned();
     const flags = numbers.readByte();

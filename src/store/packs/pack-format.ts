@@ -2,7 +2,7 @@
  * The pack format. A pack holds consecutive log entries of every kind, with the spans of their blocks stored as
  * columns, and reproduces each entry byte for byte (rule P1 in docs/protocol.md).
  *
- *   CRC-32 of the rest | version u8 | first index | entry count | size of the entries | stream count |
+ *   CRC-32 of the rest | version u8 | first index (zigzag) | entry count | size of the entries | stream count |
  *   chunk lists | chunks
  *
  * Numbers are varints unless a type is given. A stream is cut into chunks that are compressed independently, so a query
@@ -25,7 +25,8 @@
  * - `traceIds`: 16 bytes per trace. `spanIds`: 8 bytes per row, followed by the IDs of parents outside the pack.
  * - `rowShapes`, `rowTraces` and `rowParents`: one number per row, or per row with a parent
  * - `timeSizes` and `timeBits`: the bit length and the remaining bits of each time difference (see wasm/row-encoder.ts)
- * - `lengths`, `texts` and `binary`: the dictionaries. Each length is stored as `3 * length + form`.
+ * - `lengths`, `texts` and `binary`: the dictionaries. Each length is stored as `3 * length + form`. The form is
+ *   text, hex or UUID, and the last two are stored as bytes in `binary`.
  * - `codes`: the codes of each column, as byte planes
  * - `scopes`: the distinct scopes, encoded as in a block. Whatever a block records in its scopes is therefore
  *   preserved.
@@ -157,9 +158,9 @@ export class PackStreams implements EntryRange {
     const chunk = this.#chunks[stream]?.findLast((candidate) => candidate.start <= start);
     if (chunk === undefined || start + length > chunk.start + chunk.rawBytes)
       this.throwCorrupt(`stream ${stream} is too short`);
-    // Callers keep scopes after they are done with the pack, so scopes must not be in an arena. The codec needs one
-    // spare byte.
+    // Callers keep scopes after they are done with the pack, so scopes must not be in an arena.
     const allocate = stream === scopesStream ? allocateUnpooled : this.#allocate;
+    // The codec needs one spare byte.
     chunk.raw ??= this.#decompress(
       chunk,
       chunk.storedBytes === chunk.rawBytes ? undefined : this.allocate(chunk.rawBytes + 1, allocate),

@@ -64,9 +64,11 @@ class PackWriter {
     const frameSpanCounts: number[] = [];
     let contentChecksum = 0;
     // The codec needs one spare byte after a frame.
-    const blockEnd = wasm.allocate(reader.rawBytes + 1) + reader.rawBytes + 1;
-    for (let frame = 0, start = blockEnd - reader.rawBytes - 1; frame < reader.frameCount; frame += 1) {
+    const blockStart = wasm.allocate(reader.rawBytes + 1);
+    const blockEnd = blockStart + reader.rawBytes + 1;
+    for (let frame = 0, start = blockStart; frame < reader.frameCount; frame += 1) {
       const target = instance.getBytes(start, blockEnd - start);
+      // The reader has already decompressed the last frame, to read its scopes.
       const { raw, end } = reader.frame(frame, frame === reader.frameCount - 1 ? undefined : target);
       if (raw.buffer !== target.buffer) target.set(raw.subarray(0, end));
       contentChecksum = crc32(raw, contentChecksum);
@@ -75,7 +77,7 @@ class PackWriter {
       yield;
     }
     const { bootId, counter, flags, minStartUnixNano, maxEndUnixNano } = reader.header;
-    const hasRowTimeRange =
+    const isTimeRangeDerivable =
       minStartUnixNano === BigInt.asUintN(64, wasm.minStartNs.value) &&
       maxEndUnixNano === BigInt.asUintN(64, wasm.maxEndNs.value);
     const summary = reader.storedSummary;
@@ -83,7 +85,7 @@ class PackWriter {
       bootId,
       counter,
       flags,
-      timeRange: hasRowTimeRange ? null : payload.subarray(headerOffsets.minStart, headerOffsets.directoryBytes),
+      timeRange: isTimeRangeDerivable ? null : payload.subarray(headerOffsets.minStart, headerOffsets.directoryBytes),
       scopeNumbers,
       summary: summary && { format: summary.format, blockTimeMs: summary.blockTimeMs },
       otherSections: reader.otherSections,

@@ -7,8 +7,8 @@
  * - A corrupt pack reads as unreadable entries. The first repair of one of them drops the pack, and the others are then
  *   missing until they are repaired too.
  *
- * Every move between the two stores is one synced batch in the log store, which also updates the catalog. A pack's
- * bytes are written before that batch, and erased after it.
+ * Every move between the two stores is one synced batch in the log store, which also updates the catalog. A new pack is
+ * written before that batch, and a dropped pack is erased after it.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -43,7 +43,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   readonly unpackedStore: KeyValueStore;
   readonly packStore: PackStore;
   readonly catalog: PackCatalog;
-  onLogWriteFailure = toError;
+  onWriteFailure = toError;
   /** The dropped packs whose bytes may still be on disk. */
   #garbage: PackInfo[];
   /** The ranges that no pack covered at startup, until `eraseDroppedPacks` has compacted them. */
@@ -58,7 +58,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   /** The ranges of the writes in progress. */
   readonly #activeWrites = new Set<EntryRange>();
   /** Between `beginPacking` and the end of `install`: the watched range, and its parts that were written meanwhile. */
-  #watch: { readonly range: EntryRange; readonly written: EntryRange[] } | null = null;
+  #packingInProgress: { readonly range: EntryRange; readonly written: EntryRange[] } | null = null;
 
   private constructor(unpackedStore: KeyValueStore, packStore: PackStore, { catalog, garbage, gaps }: LoadedCatalog) {
     this.unpackedStore = unpackedStore;
@@ -259,7 +259,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     try {
       await this.unpackedStore.batch(operations, { sync: true });
     } catch (error) {
-      throw this.onLogWriteFailure(error);
+      throw this.onWriteFailure(error);
     }
   }
 
@@ -268,7 +268,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
    * stops (rule A5). Corruption is only reported, because it would stop the node again after every restart.
    */
   readonly #rejectPackWrite = (error: unknown): never => {
-    throw isCorruption(error) ? error : this.onLogWriteFailure(error);
+    throw isCorruption(error) ? error : this.onWriteFailure(error);
   };
 
   /** Moves the entries of the pack that holds `index`, if any, to the log store. Rejects if the pack is unreadable. */
@@ -304,7 +304,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     return this.#garbage.length > 0;
   }
 
-  /** Whether a `collectGarbage` call may be blocked behind `install`. Packing should then not yield to other work. */
+  /** Whether a `collectGarbage` call may be blocked behind `install`. If so, the packer runs at high priority. */
   get hasGarbageWaiters(): boolean {
     return this.#garbageWaiterCount > 0;
   }
@@ -349,15 +349,16 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
 
   /** Call this before reading the entries to pack. `install` rejects candidates whose entries change afterward. */
   beginPacking(range: EntryRange): void {
-    this.#watch = { range, written: [...this.#activeWrites] };
+    this.#packingInProgress = { range, written: [...this.#activeWrites] };
   }
 
   #recordWrite(range: EntryRange): void {
-    if (this.#watch !== null && overlaps(this.#watch.range, range)) this.#watch.written.push(range);
+    if (this.#packingInProgress !== null && overlaps(this.#packingInProgress.range, range))
+      this.#packingInProgress.written.push(range);
   }
 
   #isStale({ info }: PackCandidate): boolean {
-    return this.#watch === null || this.#watch.written.some((range) => overlaps(range, info));
+    return this.#packingInProgress === null || this.#packingInProgress.written.some((range) => overlaps(range, info));
   }
 
   /**
@@ -379,11 +380,11 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
         }
         return installed;
       } finally {
-        this.#watch = null;
+        this.#packingInProgress = null;
         const abandoned = current.filter(({ info, record }) => record !== null && !installed.includes(info));
         const dropped = abandoned.map(({ info }): PackInfo => ({ ...info, state: 'dropped' }));
-        // Persist the drop before the packs can be erased: a failed commit may still have reached the disk, and its
-        // pack is then the only copy.
+        // A failed commit may still have reached the disk, and its pack is then the only copy. The log store rejects
+        // all writes after a failure (rule A5), so in that case this write throws before the pack becomes garbage.
         if (dropped.length > 0) await this.#writeLog(dropped.map(createCatalogPut));
         this.#garbage.push(...dropped);
       }

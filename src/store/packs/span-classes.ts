@@ -14,7 +14,7 @@ import type { Pack } from './pack.ts';
 export interface SpanProjection {
   /** The tags of fields other than IDs, times, attributes and events. */
   readonly fieldTags?: readonly number[];
-  /** Attributes of the span, its events and its links. Each attribute of an event appears in an event of its own. */
+  /** Attributes of the span, its events and its links. A sample wraps each event attribute in a separate event. */
   readonly attributeKeys?: readonly string[];
 }
 
@@ -62,7 +62,7 @@ export class SpanClasses {
           keys.some((key) => mayHoldAttribute(column, key));
     // Values are numbered consecutively across the selected columns.
     let valueCount = 0;
-    const firstValues = Int32Array.from(columns, (column) =>
+    const firstValueNumbers = Int32Array.from(columns, (column) =>
       isSelected(column) ? (valueCount += column.valueCount) - column.valueCount : -1,
     );
     this.#pack = pack;
@@ -74,16 +74,19 @@ export class SpanClasses {
       const stepEnd = commonClass === noClass ? 0 : (shapeFirstStep[shape + 1] as number);
       for (let step = shapeFirstStep[shape] as number; step < stepEnd; step += 1) {
         const columnIndex = (steps[step] as number) - firstColumnStep;
-        if (columnIndex < 0 || (firstValues[columnIndex] as number) < 0) continue;
-        const [column, firstValue] = [columns[columnIndex] as PackColumn, firstValues[columnIndex] as number];
-        const value = stepValues[step] as number;
-        if (commonClass !== null && value < 0) {
-          commonClass = this.#extend(commonClass, column, firstValue, -1 - value);
+        if (columnIndex < 0 || (firstValueNumbers[columnIndex] as number) < 0) continue;
+        const [column, firstValueNumber] = [
+          columns[columnIndex] as PackColumn,
+          firstValueNumbers[columnIndex] as number,
+        ];
+        const stepValue = stepValues[step] as number;
+        if (commonClass !== null && stepValue < 0) {
+          commonClass = this.#extend(commonClass, column, firstValueNumber, -1 - stepValue);
           continue;
         }
         if (commonClass !== null) this.slotClasses.fill(commonClass, firstSlot, slotEnd);
         commonClass = null;
-        this.#extendSlots(this.slotClasses.subarray(firstSlot, slotEnd), column, firstValue, value);
+        this.#extendSlots(this.slotClasses.subarray(firstSlot, slotEnd), column, firstValueNumber, stepValue);
       }
       if (commonClass !== null) this.slotClasses.fill(commonClass, firstSlot, slotEnd);
     }
@@ -94,7 +97,7 @@ export class SpanClasses {
     return this.#pairs.size + 1;
   }
 
-  #extendSlots(classes: Int32Array, column: PackColumn, firstValue: number, stepValue: number): void {
+  #extendSlots(classes: Int32Array, column: PackColumn, firstValueNumber: number, stepValue: number): void {
     const numbers = stepValue < 0 ? null : column.valueNumbers;
     // Adjacent slots usually have the same class and value, so reuse the previous result.
     for (let rank = 0, lastClass = -1, lastNumber = -1, extendedClass = 0; rank < classes.length; rank += 1) {
@@ -102,14 +105,14 @@ export class SpanClasses {
       if (number !== lastNumber || classes[rank] !== lastClass) {
         lastClass = classes[rank] as number;
         lastNumber = number;
-        extendedClass = this.#extend(lastClass, column, firstValue, number);
+        extendedClass = this.#extend(lastClass, column, firstValueNumber, number);
       }
       classes[rank] = extendedClass;
     }
   }
 
-  #extend(spanClass: number, column: PackColumn, firstValue: number, valueNumber: number): number {
-    const pair = this.#pairs.add(spanClass, firstValue + valueNumber);
+  #extend(spanClass: number, column: PackColumn, firstValueNumber: number, valueNumber: number): number {
+    const pair = this.#pairs.add(spanClass, firstValueNumber + valueNumber);
     if (pair === this.#pairColumns.length) {
       this.#pairColumns.push(column);
       this.#pairValueNumbers.push(valueNumber);
@@ -129,6 +132,7 @@ export class SpanClasses {
       const column = this.#pairColumns[pair] as PackColumn;
       column.writePartialSpan(this.#pairValueNumbers[pair] as number, samples);
       if (column.level !== scopeLevel) continue;
+      // The scope is always the first step. Read its number, and remove it from the sample.
       scopeNumber = samples.view.getUint32(start, true);
       samples.length = start;
     }

@@ -74,7 +74,7 @@ test(
   withMachine(async (machine) => {
     const store = await createStore(machine);
     const failure = new Error('stop the node');
-    store.onLogWriteFailure = () => failure;
+    store.onWriteFailure = () => failure;
     machine.disk.failWrites(packStoreName, 'full');
     await expect(install(store, createCandidate(1, 8))).rejects.toBe(failure);
   }),

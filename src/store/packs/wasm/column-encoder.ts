@@ -91,13 +91,13 @@ export function encodeColumn(id: u32): void {
   dictionarySize = 0;
   numbers.length = 0;
   for (let run = changetype<Run>(column.firstRun); changetype<usize>(run) !== 0; run = changetype<Run>(run.next))
-    if (isConstant(run)) run.constant = 1 + getNumber(getValueId(shapes.at<Shape>(run.shape).firstSlot, run), isString);
+    if (isConstant(run)) run.constant = 1 + addToDictionary(getValueId(shapes.at<Shape>(run.shape).firstSlot, run), isString);
   const constantCount = dictionarySize;
   for (let run = changetype<Run>(column.firstRun); changetype<usize>(run) !== 0; run = changetype<Run>(run.next)) {
     if (run.constant !== 0) continue;
     const shape = shapes.at<Shape>(run.shape);
     for (let slot = shape.firstSlot; slot < shape.firstSlot + shape.rowCount; slot += 1)
-      numbers.push<u32>(getNumber(getValueId(slot, run), isString));
+      numbers.push<u32>(addToDictionary(getValueId(slot, run), isString));
   }
   const codeCount = <u32>(numbers.length >> 2);
   writeCodes(codeCount, constantCount);
@@ -115,7 +115,7 @@ export function encodeColumn(id: u32): void {
 
 /** Returns the position of a value in the dictionary, appending it if it is new. */
 @inline
-function getNumber(valueId: u32, isString: bool): u32 {
+function addToDictionary(valueId: u32, isString: bool): u32 {
   const value = values.at<Value>(valueId);
   if (value.number === 0) {
     writeValue(value.contentStart, value.contentEnd, isString);

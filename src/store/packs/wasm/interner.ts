@@ -40,7 +40,7 @@ export class Interner {
     return changetype<T>(this.items.start + (<usize>id << itemShift));
   }
 
-  /** Returns the ID of the bytes. They are new if it equals the previous `size`. */
+  /** Returns the ID of the bytes. A new ID equals the value of `size` before the call. */
   add(owner: u32, start: usize, end: usize): u32 {
     const hash = <u32>hashBytes(start, end, <u64>owner << 32);
     const length = <u32>(end - start);

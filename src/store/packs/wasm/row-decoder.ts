@@ -139,6 +139,7 @@ function decodeTraces(): void {
   let address = getStreamStart(rowTracesStream);
   let trace: u32 = 0;
   let nextNewTrace: u32 = 0;
+  // A row that returns to an earlier trace is encoded relative to the previous such trace.
   let lastRevisited: u32 = 0;
   for (let row: u32 = 0; row < rowCount; row += 1) {
     const code = readVarint(address);
@@ -213,6 +214,7 @@ function decodeTimes(): void {
     setU32(firstEventTime, row, eventTime);
     let startNs: i64 = 0;
     let endNs: i64 = 0;
+    // Only verbatim rows have no span ID step. Their times are not stored.
     if ((info.stepMask & (1 << spanIdStep)) !== 0) {
       const previousStart = previousStarts + (<usize>getU32(rowTrace, row) << 3);
       const isFirst = load<i64>(previousStart) === 0;

@@ -13,14 +13,16 @@ import { allocateZeroed, getU32, increment, setU32, toZigzag } from './vector';
 @unmanaged
 class SpanId extends Interned {
   /** The one-based number of the span's row within its trace, or 0 if no row has this ID. */
-  position: u32;
+  positionPlusOne: u32;
 }
 
+/** Writes the shape and the trace of each row. */
 export function encodeTraces(): void {
   const traceIds = getStream(traceIdsStream);
   const rowTraces = getStream(rowTracesStream);
   let traceCount: u32 = 0;
   let previousTrace = u32.MAX_VALUE;
+  // A row that returns to an earlier trace is encoded relative to the previous such trace.
   let lastRevisited: u32 = 0;
   for (let index: u32 = 0; index < rowCount; index += 1) {
     const row = getRow(index);
@@ -49,20 +51,20 @@ export function encodeSpanIds(): void {
     const row = getRow(index);
     const position = increment(traceSizes, row.trace);
     setU32(positions, index, position);
-    spanIds.push<u64>(row.spanId === 0 ? 0 : load<u64>(row.spanId));
-    if (row.spanId !== 0) knownIds.at<SpanId>(knownIds.add(row.trace, row.spanId, row.spanId + 8)).position = position + 1;
+    spanIds.push<u64>(row.spanIdAddress === 0 ? 0 : load<u64>(row.spanIdAddress));
+    if (row.spanIdAddress !== 0) knownIds.at<SpanId>(knownIds.add(row.trace, row.spanIdAddress, row.spanIdAddress + 8)).positionPlusOne = position + 1;
   }
   const previousParents = allocateZeroed(<usize>traces.size << 2);
   for (let index: u32 = 0; index < rowCount; index += 1) {
     const row = getRow(index);
-    if (row.parentId === 0) continue;
-    const parent = knownIds.add(row.trace, row.parentId, row.parentId + 8);
-    const position = knownIds.at<SpanId>(parent).position;
+    if (row.parentIdAddress === 0) continue;
+    const parent = knownIds.add(row.trace, row.parentIdAddress, row.parentIdAddress + 8);
+    const positionPlusOne = knownIds.at<SpanId>(parent).positionPlusOne;
     if (getU32(previousParents, row.trace) === parent + 1) rowParents.pushVarint(sameParentCode);
-    else if (position === 0) {
+    else if (positionPlusOne === 0) {
       rowParents.pushVarint(externalParentCode);
-      spanIds.push<u64>(load<u64>(row.parentId));
-    } else rowParents.pushVarint(firstParentDistanceCode + <u32>toZigzag(<i64>position - 1 - <i64>getU32(positions, index)));
+      spanIds.push<u64>(load<u64>(row.parentIdAddress));
+    } else rowParents.pushVarint(firstParentDistanceCode + <u32>toZigzag(<i64>positionPlusOne - 1 - <i64>getU32(positions, index)));
     setU32(previousParents, row.trace, parent + 1);
   }
 }
@@ -114,7 +116,7 @@ export function encodeTimes(): void {
   let previousFirstStartNs: i64 = 0;
   for (let index: u32 = 0; index < rowCount; index += 1) {
     const row = getRow(index);
-    if (row.spanId === 0) continue;
+    if (row.spanIdAddress === 0) continue;
     const units = shapes.at<Shape>(row.shape).units;
     const previousStart = previousStarts + (<usize>row.trace << 3);
     let referenceNs = load<i64>(previousStart);

@@ -1,7 +1,7 @@
 /**
  * Splits spans into rows, shapes and column values. A span is split only if writing its fields again gives the same
- * bytes: tags and lengths must be in their shortest form, and IDs and times must occur at most once. Any other span
- * becomes one value of the verbatim column.
+ * bytes: tags, and the lengths of IDs and events, must be in their shortest form, and each ID, the start time and the
+ * end time must occur at most once. Any other span becomes one value of the verbatim column.
  */
 import {
   attributesTag, endTimeTag, eventAttributesTag, eventsTag, eventTimeTag, keyTag, nameTag, parentSpanIdTag, spanIdTag,
@@ -51,9 +51,10 @@ export class Row {
   endNs: u64;
   shape: u32;
   trace: u32;
-  /** The addresses of the IDs. Both are 0 in a verbatim row, and `parentId` is 0 in a row without a parent. */
-  spanId: usize;
-  parentId: usize;
+  /** 0 in a verbatim row. */
+  spanIdAddress: usize;
+  /** 0 in a verbatim row, and in a row without a parent. */
+  parentIdAddress: usize;
   /** The row's position in `cells`, and its range in `eventTimes`. */
   firstCell: u32;
   firstEventTime: u32;
@@ -84,8 +85,9 @@ let scopeNumbers: usize = 0;
 // The state of the span that is being split.
 const steps: usize = memory.data(4 * (4_096 + 4), 16);
 let stepCount: u32 = 0;
+/** The value ID of the span's name plus one, or 0 if it has none. */
 let name: u32 = 0;
-let traceId: usize = 0;
+let traceIdAddress: usize = 0;
 const zeroTraceId: usize = memory.data(16, 16);
 
 @inline
@@ -115,30 +117,30 @@ export function beginBlock(numbers: usize): void {
 export function addFrame(start: usize, end: usize): u32 {
   const firstRow = rowCount;
   for (let record = start; record < end; ) {
-    const scopeNumber = scopeNumbers + (<usize>readVarint(record) << 2);
+    const scopeNumberAddress = scopeNumbers + (<usize>readVarint(record) << 2);
     const length = <usize>readVarint(cursor);
     record = cursor + length;
-    addSpan(cursor, record, scopeNumber);
+    addSpan(cursor, record, scopeNumberAddress);
   }
   return rowCount - firstRow;
 }
 
-function addSpan(start: usize, end: usize, scopeNumber: usize): void {
+function addSpan(start: usize, end: usize, scopeNumberAddress: usize): void {
   const row = changetype<Row>(rows.extend(rowBytes));
   rowCount += 1;
   row.firstCell = <u32>(cells.length >> 2);
   row.firstEventTime = <u32>(eventTimes.length >> 3);
-  beginRow(row, scopeNumber);
+  beginRow(row, scopeNumberAddress);
   if (splitSpan(row, start, end)) {
     minStartNs = min(minStartNs, row.startNs);
     maxEndNs = max(maxEndNs, row.endNs);
   } else {
-    beginRow(row, scopeNumber);
+    beginRow(row, scopeNumberAddress);
     addValue(verbatimLevel, start, end);
-    traceId = findTraceId(start, end);
+    traceIdAddress = findTraceId(start, end);
   }
   row.eventTimeEnd = <u32>(eventTimes.length >> 3);
-  row.trace = traces.add(0, traceId, traceId + 16);
+  row.trace = traces.add(0, traceIdAddress, traceIdAddress + 16);
   const shapeCount = shapes.size;
   const stepBytes = <usize>stepCount << 2;
   row.shape = shapes.add(shapeCount < maxNamedShapes ? name : 0, steps, steps + stepBytes);
@@ -150,16 +152,16 @@ function addSpan(start: usize, end: usize, scopeNumber: usize): void {
   shape.rowCount += 1;
 }
 
-function beginRow(row: Row, scopeNumber: usize): void {
+function beginRow(row: Row, scopeNumberAddress: usize): void {
   cells.length = <usize>row.firstCell << 2;
   eventTimes.length = <usize>row.firstEventTime << 3;
   row.startNs = 0;
   row.endNs = 0;
-  row.spanId = 0;
-  row.parentId = 0;
+  row.spanIdAddress = 0;
+  row.parentIdAddress = 0;
   stepCount = 0;
   name = 0;
-  addValue(scopeLevel, scopeNumber, scopeNumber + 4);
+  addValue(scopeLevel, scopeNumberAddress, scopeNumberAddress + 4);
 }
 
 @inline
@@ -168,7 +170,7 @@ function addStep(step: u32): void {
   stepCount += 1;
 }
 
-/** Whether the varint in [start, end) has no padding. */
+/** Whether the varint in [start, end) has no padding, and is at most four bytes long. */
 @inline
 function isShortest(start: usize, end: usize): bool {
   return end - start === 1 || (end - start <= 4 && load<u8>(end - 1) !== 0);
@@ -193,14 +195,14 @@ function splitSpan(row: Row, start: usize, end: usize): bool {
     if (tag === traceIdTag) {
       if (field - value !== 17) return false;
       step = traceIdStep;
-      traceId = value + 1;
+      traceIdAddress = value + 1;
     } else if (tag === spanIdTag) {
       if (field - value !== 9 || load<u8>(value) !== 8) return false;
       step = spanIdStep;
-      row.spanId = value + 1;
+      row.spanIdAddress = value + 1;
     } else if (tag === parentSpanIdTag) {
       step = parentIdStep;
-      if (field - value === 9 && load<u8>(value) === 8) row.parentId = value + 1;
+      if (field - value === 9 && load<u8>(value) === 8) row.parentIdAddress = value + 1;
       else if (field - value !== 1) return false;
     } else if (tag === startTimeTag) {
       step = startTimeStep;
@@ -221,10 +223,10 @@ function splitSpan(row: Row, start: usize, end: usize): bool {
     if ((seenSteps & (1 << step)) !== 0) return false;
     seenSteps |= 1 << step;
     // Some SDKs write an empty parent ID in root spans.
-    if (step === parentIdStep && row.parentId === 0) addValue(spanLevel, fieldStart, field);
+    if (step === parentIdStep && row.parentIdAddress === 0) addValue(spanLevel, fieldStart, field);
     else addStep(step);
   }
-  return (seenSteps & (1 << traceIdStep)) !== 0 && row.spanId !== 0 && load<u8>(traceId - 1) === 16;
+  return (seenSteps & (1 << traceIdStep)) !== 0 && row.spanIdAddress !== 0 && load<u8>(traceIdAddress - 1) === 16;
 }
 
 function splitEvent(start: usize, end: usize): bool {

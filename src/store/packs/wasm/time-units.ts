@@ -1,7 +1,7 @@
 /**
  * A shape stores its start times, durations and event times in the coarsest unit that is exact for all of its rows:
- * nanoseconds (0), microseconds (1) or milliseconds (2). The three units take two bits each. `toUnit` branches to keep
- * each divisor constant, so that the compiler can replace the division with a multiplication.
+ * nanoseconds (0), microseconds (1) or milliseconds (2). Each kind of time has its own two-bit unit. `toUnit` branches
+ * to keep each divisor constant, so that the compiler can replace the division with a multiplication.
  */
 export const startShift: u32 = 0;
 export const durationShift: u32 = 2;

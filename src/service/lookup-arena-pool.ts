@@ -11,7 +11,7 @@ type OpenPack = (index: LogIndex, arena?: Arena) => Promise<Pack | null>;
 
 const arenaCount = 4;
 
-export class LookupPacks {
+export class LookupArenaPool {
   readonly #idleArenas = Array.from({ length: arenaCount }, () => new Arena());
 
   /** Runs one lookup, which must open its blocks in log order. Its packs are valid until `lookUp` settles. */
@@ -30,7 +30,7 @@ export class LookupPacks {
     try {
       return await lookUp((index) => (lastOpened = lastOpened.then((previous) => openNext(index, previous))));
     } finally {
-      // A failed lookup can leave reads in progress, which still reset their arenas.
+      // A failed lookup can leave reads in progress that still use their arenas, so wait for those reads.
       const release = (): void => void this.#idleArenas.push(...borrowedArenas);
       void lastOpened.then(release, release);
     }
