@@ -56,6 +56,8 @@ export class DiskView {
   /** The durable entries of the log store, or null if they must be reloaded. */
   #entries: Map<LogIndex, EntryOnDisk> | null = null;
   #base: BaseRecord | null = null;
+  /** The index of every base that has been durable. */
+  readonly #baseIndexes = new Set<number>();
   #indexWrittenBelowBase: LogIndex | null = null;
   #log: KeyValueState | null = null;
   #packStore: KeyValueState | undefined;
@@ -248,7 +250,7 @@ export class DiskView {
     }
     const base = this.#base?.position.index ?? 0;
     for (const { key, value } of batch.writes) {
-      if (key === baseByteKey) this.#base = tryDecodeBase(value);
+      if (key === baseByteKey) this.#loadBase(value);
       const index = parseIndex(key);
       if (index === null) continue;
       const previous = this.#packChange?.previousEntries.get(index);
@@ -264,10 +266,16 @@ export class DiskView {
     if (this.#packChange !== null) this.#onPacksChanged();
   }
 
+  #loadBase(record: Uint8Array | undefined): void {
+    this.#base = tryDecodeBase(record);
+    if (this.#base !== null) this.#baseIndexes.add(this.#base.position.index);
+  }
+
   /**
    * Returns whether the current batch writes entry `index` by unpacking a pack that is corrupt on disk. A node can do
    * so if it cached the pack before the damage. Such a batch writes every entry from `index` to the end of the pack. A
-   * batch that writes only the last entry of a longer pack is indistinguishable from a repair, so it does not count.
+   * batch that writes only the last entry of a longer pack looks like a repair, so it counts only if the log was once
+   * trimmed up to the previous entry: that trim unpacks just this entry, and a later trim can overtake it.
    */
   #isUnpackedFromCache(index: LogIndex): boolean {
     const change = this.#packChange;
@@ -276,6 +284,7 @@ export class DiskView {
       ({ state, first, last }) => state === 'dropped' && first <= index && index <= last,
     );
     if (range === undefined) return false;
+    if (index === range.last && this.#baseIndexes.has(index - 1)) return true;
     const first = asIndex(Math.max(range.first, Math.min(index, range.last - 1)));
     return listIndexes({ ...range, first }).every((packed) => change.writtenIndexes.has(packed));
   }
@@ -293,7 +302,7 @@ export class DiskView {
     if (this.#inPlaceChanges !== log.inPlaceChanges) this.#decoded.clear();
     this.#inPlaceChanges = log.inPlaceChanges;
     const entries = new Map<LogIndex, EntryOnDisk>();
-    this.#base = tryDecodeBase(log.contents.get(baseByteKey));
+    this.#loadBase(log.contents.get(baseByteKey));
     for (const key of log.contents.keys(toByteKey(entryKey(0)), toByteKey(entriesEndKey))) {
       const index = parseIndex(key);
       const value = log.contents.get(key);
