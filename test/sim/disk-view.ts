@@ -56,7 +56,7 @@ export class DiskView {
   /** The durable entries of the log store, or null if they must be reloaded. */
   #entries: Map<LogIndex, EntryOnDisk> | null = null;
   #base: BaseRecord | null = null;
-  /** The index of every base that has been durable. */
+  /** The index of every base that has been durable in the current log store. */
   readonly #baseIndexes = new Set<number>();
   #indexWrittenBelowBase: LogIndex | null = null;
   #log: KeyValueState | null = null;
@@ -197,6 +197,7 @@ export class DiskView {
       this.#version += 1;
       this.#entries = null;
       this.#packs = null;
+      this.#baseIndexes.clear();
       log.onBeforeBatch = (batch) => this.#onBeforeBatch(batch, true);
       log.onChange = (batch) => this.#onLogChanged(batch);
     }
@@ -276,6 +277,9 @@ export class DiskView {
    * so if it cached the pack before the damage. Such a batch writes every entry from `index` to the end of the pack. A
    * batch that writes only the last entry of a longer pack looks like a repair, so it counts only if the log was once
    * trimmed up to the previous entry: that trim unpacks just this entry, and a later trim can overtake it.
+   *
+   * The disk alone cannot settle every case. A repair of that same entry goes unnoticed, and the unpacking is wrongly
+   * reported if the earlier base was pinned by a reader but never became durable.
    */
   #isUnpackedFromCache(index: LogIndex): boolean {
     const change = this.#packChange;
