@@ -4,9 +4,10 @@
  */
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
+import { getContentType } from '../../otlp/responses.ts';
 
 const timeoutMs = 5_000;
-const contentType = 'application/x-protobuf';
+const contentType = getContentType('protobuf');
 /**
  * The trace flags `00` mark the request as not sampled. Otherwise a receiver that also traces itself could produce
  * spans about spans indefinitely.
@@ -40,6 +41,7 @@ async function send(url: string, request: Uint8Array): Promise<string> {
     // A redirect can turn the request into a GET, for example of a sign-in page, which also succeeds.
     const isAcknowledged =
       !response.redirected || response.headers.get('content-type')?.startsWith(contentType) === true;
+    // Omit the query, which can hold a secret, or a nonce that would make every warning look new.
     return isAcknowledged ? '' : `redirected to ${response.url.replace(/[?#].*/, '')}`;
   } catch (error) {
     const { cause, message } = toError(error);
