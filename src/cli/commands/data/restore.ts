@@ -58,13 +58,13 @@ export const restoreCommand = defineCommand({
       process.stdout.write(
         `${takeOverInstructions}\nHolds and deletions made after the last backup do not apply until then. The take-over applies those that the previous cluster recorded in the archive.\n`,
       );
-    // A list from an unrelated cluster, such as another cell, says nothing about this cluster's later deletions.
     const unrelatedList =
       providedDeletions === null || isSameLineage(providedDeletions.clusterId, clusterId) ? null : providedDeletions;
     if (unrelatedList !== null)
       process.stderr.write(
         `Warning: ${deletionsPath} was exported from the unrelated cluster ${sanitizeForTerminal(unrelatedList.clusterId)}, and its deletions were applied. If this is the wrong file, delete ${dataDir} and restore again with the right one.\n`,
       );
+    // The export time of an unrelated list, such as another cell's, does not apply to this cluster's deletions.
     const listTimesMs = deletionLists.filter((list) => list !== unrelatedList).map(({ atMs }) => atMs);
     const deletionsEnd = new Date(listTimesMs.length > 0 ? Math.max(...listTimesMs) : endTimeMs).toISOString();
     process.stdout.write(
