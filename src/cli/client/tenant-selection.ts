@@ -14,13 +14,20 @@ export async function assertServerHonorsTenant(url: string): Promise<void> {
   if (tenants === null || tenants.every((tenant) => tenant === defaultTenant)) return;
   const selected = await fetchSelectedTenants(url);
   if (selected === null) enableStrictTenants();
+  else if (selected.length === 0)
+    throw new CommandError(
+      `this client has different service restrictions in the tenants ${formatTenantHeader(tenants)}: pass a single tenant to --tenant, and run the command once for each`,
+    );
   else if (new Set(selected).symmetricDifference(new Set(tenants)).size > 0)
     throw new CommandError(
       `the server at ${url} ignores --tenant ${formatTenantHeader(tenants)} for this client, and would use the tenant "${defaultTenant}": add "tenants" to the client's entry in the --auth file, or omit --tenant`,
     );
 }
 
-/** Returns the tenants that the server selects for this client's reads, or null if the client lacks the `read` role. */
+/**
+ * Returns the tenants that the server selects for this client's reads, or null if the client lacks the `read` role. The
+ * list is empty if the client's service restrictions differ between those tenants.
+ */
 export async function fetchSelectedTenants(url: string): Promise<readonly string[] | null> {
   try {
     return ((await fetchJson(url, '/api/v1/tenants')) as TenantList).selected;
