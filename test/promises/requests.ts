@@ -54,6 +54,7 @@ export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
     `${rangeParams}&by=call`,
     `${rangeParams}&by=version`,
   ],
+  '/api/v1/services/red': ['operation', 'call', 'version'].map((by) => `${rangeParams}&service=payment&by=${by}`),
   '/api/v1/services/:service/operations': [rangeParams],
   '/api/v1/attributes': [rangeParams, `${rangeParams}&service=payment`],
   '/api/v1/attributes/:key/values': [`${rangeParams}&service=payment&prefix=&limit=9`],

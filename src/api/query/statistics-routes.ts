@@ -58,15 +58,12 @@ export async function statisticsRoutes(
   );
   serveStatistics(
     routes.getServiceRates,
-    (statistics, { params, query, nowMs }) => {
-      const grouping = {
-        operation: createOperationGrouping,
-        call: createCallGrouping,
-        service: createSingleServiceGrouping,
-        version: createVersionGrouping,
-      }[query.by](params.service);
-      return statistics.computeCallRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
-    },
+    (statistics, input) => readServiceRates(statistics, input.params.service, input),
+    formatSeries,
+  );
+  serveStatistics(
+    routes.getServiceRatesByQuery,
+    (statistics, input) => readServiceRates(statistics, input.query.service, input),
     formatSeries,
   );
   serveStatistics(routes.listOperations, (statistics, { params, query, nowMs }) =>
@@ -116,6 +113,20 @@ export async function statisticsRoutes(
     const counted = await computeSampleAccuracy(statistics, { traces, steps, spanCount }, consistency);
     return { fromMs, stepMs, ...histogram, counted, searchedTo: null, sample: { traces: sample.traces } };
   });
+}
+
+function readServiceRates(
+  statistics: TraceReadApi['statistics'],
+  service: string,
+  { query, nowMs }: Pick<RouteInput<typeof routes.getServiceRates>, 'query' | 'nowMs'>,
+): Promise<AggregationResult<object>> {
+  const grouping = {
+    operation: createOperationGrouping,
+    call: createCallGrouping,
+    service: createSingleServiceGrouping,
+    version: createVersionGrouping,
+  }[query.by](service);
+  return statistics.computeCallRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
 }
 
 /** Converts a list element to its form in the response. */

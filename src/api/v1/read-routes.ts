@@ -37,6 +37,7 @@ import {
   traceId,
   trueOnlyField,
   ignoredField,
+  validate,
 } from './fields.ts';
 import type { Route } from './route.ts';
 
@@ -56,6 +57,14 @@ const listLimit = positiveIntegerField(100, 1_000, 'The maximum number of result
 const eventCursor = stringField(
   'Resume after the event with this ID, or start at the oldest retained entry with `0`. By default, only new spans are reported. The `Last-Event-ID` header takes precedence.',
 );
+
+const serviceRatesQuery = {
+  by: enumField(
+    ['operation', 'call', 'service', 'version'],
+    'Return a series for each operation, for each operation and called address (`call`), for the whole service, or for each version.',
+  ),
+  ...timeSeries,
+};
 
 const traceLookupQuery = {
   after: field(optionalString, 'The page cursor from the `Link` header of the previous page.', parseTraceCursor),
@@ -283,12 +292,25 @@ export const readRoutes = {
     path: '/api/v1/services/:service/red',
     summary: 'Get the rate, errors and duration (RED metrics) of a service',
     params: { service },
+    query: serviceRatesQuery,
+    response: { description: 'The time series of the service.', json: 'callRates', headers: readHeaders },
+  },
+  getServiceRatesByQuery: {
+    ...readDefaults,
+    path: '/api/v1/services/red',
+    summary: 'Get the RED metrics of a service whose name cannot be a path segment',
     query: {
-      by: enumField(
-        ['operation', 'call', 'service', 'version'],
-        'Return a series for each operation, for each operation and called address (`call`), for the whole service, or for each version.',
+      service: field(
+        z.string(),
+        'The name of the service. An empty value selects spans without a service name.',
+        (value) =>
+          validate(
+            z.string(),
+            value,
+            'service must be specified exactly once; leave it empty to select spans without a service name',
+          ),
       ),
-      ...timeSeries,
+      ...serviceRatesQuery,
     },
     response: { description: 'The time series of the service.', json: 'callRates', headers: readHeaders },
   },

@@ -1,6 +1,7 @@
 /** Listings and statistics across cells. Each cell counts its own spans, and the gateway merges the counts. */
 import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { canBePathParameter } from '../../common/path-parameters.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import {
   type AttributeNameList,
@@ -187,12 +188,15 @@ async function fetchRates(
     const rates = await fetchForSteps<CallRatesResult>(fanOut, '/api/v1/services', steps, {}, newParameters);
     return { fromMs, stepMs, ...mergeRates(rates) };
   }
-  const path = `/api/v1/services/${encodeURIComponent(service)}/red`;
+  // Nodes up to version 1.0.0-rc.2 accept the service only in the path.
+  const [path, parameters]: [string, CellParameters] = canBePathParameter(service)
+    ? [`/api/v1/services/${encodeURIComponent(service)}/red`, {}]
+    : ['/api/v1/services/red', { service }];
   const grouping = kinds === undefined ? by : 'operation';
   const results =
     grouping === 'call'
-      ? await fetchForSteps<CallRatesResult>(fanOut, path, steps, {}, { by: grouping })
-      : await fetchForSteps<CallRatesResult>(fanOut, path, steps, { by: grouping });
+      ? await fetchForSteps<CallRatesResult>(fanOut, path, steps, parameters, { by: grouping })
+      : await fetchForSteps<CallRatesResult>(fanOut, path, steps, { ...parameters, by: grouping });
   return { fromMs, stepMs, ...mergeRates(kinds === undefined ? results : results.map(filterByKind)) };
 
   /** Only per-operation series carry a span kind, which is why they are requested even when grouping by service. */

@@ -108,6 +108,7 @@ test('every route and gRPC method declares the expected role', () => {
     'GET /api/v1/prices': 'read',
     'any /mcp': 'read',
     'GET /api/v1/services': 'read',
+    'GET /api/v1/services/red': 'read',
     'GET /api/v1/services/:service/red': 'read',
     'GET /api/v1/services/:service/operations': 'read',
     'GET /api/v1/attributes': 'read',

@@ -226,6 +226,7 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
     (text) => `text=${text}&${timeRangeParams}`,
   ),
   'GET /api/v1/services': [timeRangeParams, `by=address&${timeRangeParams}`],
+  'GET /api/v1/services/red': ['shop', hiddenService, ''].map((name) => `service=${name}&${timeRangeParams}`),
   'GET /api/v1/services/:service/red': ['shop', hiddenService].flatMap((name) => [
     `${name}?by=service&${timeRangeParams}`,
     `${name}?${timeRangeParams}`,

@@ -65,6 +65,7 @@ const extraRequests: Readonly<Record<string, readonly string[]>> = {
   'GET /api/v1/traces/histogram': extraQueries,
   'GET /api/v1/groups': [`by=note&${timeRangeParams}`, ...extraQueries.map((query) => `by=service&${query}`)],
   'GET /api/v1/traces/:traceId/logs': allTraces.map(toHexTraceId),
+  'GET /api/v1/services/red': longServices.map((name) => `service=${name}&${timeRangeParams}`),
   'GET /api/v1/services/:service/red': longServices.map((name) => `${name}?${timeRangeParams}`),
   'GET /api/v1/services/:service/operations': longServices.map((name) => `${name}?${timeRangeParams}`),
   'GET /api/v1/attributes': longServices.map((name) => `service=${name}&${timeRangeParams}`),

@@ -9,6 +9,7 @@ import {
   computeQuantileNs,
 } from '../../../common/duration-histogram.ts';
 import type { CountAccuracy } from '../../../common/api-types.ts';
+import { canBePathParameter } from '../../../common/path-parameters.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
@@ -66,14 +67,13 @@ export const servicesCommand = defineCommand({
       from: new Date(nowMs - lookbackMs).toISOString(),
       to: new Date(nowMs).toISOString(),
     });
-    const path = name === null ? '/api/v1/services' : `/api/v1/services/${encodeURIComponent(name)}/red`;
     const {
       stepMs,
       series,
       more: hasMoreNames,
       counted: countAccuracy = 'all',
       summarisedFrom: countedFromMs = null,
-    } = (await fetchJson(url, path + parameters)) as RedMetricsResponse;
+    } = (await fetchJson(url, buildRequestPath(name, parameters))) as RedMetricsResponse;
     const rows = series.map((item) => summarizeSeries(item, lookbackMs)).toSorted((a, b) => b.calls - a.calls);
     if (json) {
       const rowsKey = name === null ? 'services' : 'operations';
@@ -161,4 +161,13 @@ function renderRows(rows: readonly SeriesSummary[], title: string): string {
 function formatRate(perSecond: number): string {
   if (perSecond > 0 && perSecond < 0.01) return perSecond < 0.0001 ? '<0.0001' : perSecond.toPrecision(1);
   return perSecond.toFixed(perSecond >= 100 ? 0 : perSecond >= 10 ? 1 : 2);
+}
+
+/** A null `service` selects all services. `queryString` must start with `?`. */
+function buildRequestPath(service: string | null, queryString: string): string {
+  if (service === null) return `/api/v1/services${queryString}`;
+  // Prefer the route that older servers have too. `fetch` would resolve the segments `.` and `..`, even if encoded.
+  return canBePathParameter(service) && service !== '.' && service !== '..'
+    ? `/api/v1/services/${encodeURIComponent(service)}/red${queryString}`
+    : `/api/v1/services/red${queryString}&service=${encodeURIComponent(service)}`;
 }

@@ -1,0 +1,5 @@
+/** Which names a client can put into the path of an API request. */
+import { limits } from './limits.ts';
+
+/** The server's router ignores empty segments, and limits the length of a parameter after decoding it. */
+export const canBePathParameter = (name: string): boolean => name !== '' && name.length <= limits.keyBytesMax;
