@@ -1,6 +1,6 @@
 /** Lists of services, operations and dependencies, with the names and fields that all of Jaeger's APIs use. */
 import { ListingService } from '../query/listings.ts';
-import { fromJaegerServiceName, toJaegerServiceName } from './service-names.ts';
+import { listStoredServiceNames, toJaegerServiceName } from './service-names.ts';
 
 export class JaegerListings {
   readonly #listings: ListingService;
@@ -15,8 +15,7 @@ export class JaegerListings {
 
   /** A null `spanKind` selects all kinds. */
   async listOperations(service: string, spanKind: string | null): Promise<{ name: string; spanKind: string }[]> {
-    // Spans that were relayed by Jaeger are stored under its placeholder name, and other unnamed spans under ''.
-    const storedNames = [...new Set([fromJaegerServiceName(service), service])];
+    const storedNames = listStoredServiceNames(service);
     const operations = await Promise.all(storedNames.map((name) => this.#listings.listOperations(name)));
     const distinctOperations = new Map(
       operations.flat().map((operation) => [`${operation.kind} ${operation.name}`, operation]),

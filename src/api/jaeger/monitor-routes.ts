@@ -8,9 +8,10 @@ import { badRequest } from '../../common/errors.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import { getMaxDuplicates } from '../../query/aggregate/resent-spans.ts';
-import type { CallSeries, Grouping } from '../../query/aggregate/call-rates.ts';
+import { type CallRatesResult, type CallSeries, type Grouping, mergeRates } from '../../query/aggregate/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { getStepsEndMs, createStepsBetween } from '../../query/scan/time-steps.ts';
+import type { AggregationResult } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { publicRoute, readRoute } from '../auth/authorizer.ts';
 import { buildFreshnessHeaders, buildResentSpansHeader } from '../query/freshness.ts';
@@ -24,7 +25,7 @@ import {
 } from '../query/parameters.ts';
 import { findPartialReasons, markPartial } from '../query/partial-list.ts';
 import { parseStep } from '../query/time-range.ts';
-import { fromJaegerServiceName } from './service-names.ts';
+import { listStoredServiceNames } from './service-names.ts';
 import { buildV1Body } from './v1-response.ts';
 
 /** Totals over one sliding window. */
@@ -59,9 +60,14 @@ export async function jaegerMonitorRoutes(
       const windowMs = Math.min(getIntegerParameter(query, 'ratePer') ?? 10 * minuteMs, toMs - fromMs);
       const stepsPerWindow = Math.max(1, Math.round(windowMs / stepMs));
       const steps = createStepsBetween(fromMs - (stepsPerWindow - 1) * stepMs, toMs, stepMs);
-      const grouping = createGrouping(fromJaegerServiceName(service), parseSpanKinds(query), isByOperation);
+      const kinds = parseSpanKinds(query);
       const { statistics } = store.getScopedReadApi(principal);
-      const { result, ...freshness } = await statistics.computeCallRates(null, steps, grouping);
+      const ratesByService = await Promise.all(
+        listStoredServiceNames(service).map((storedName) =>
+          statistics.computeCallRates(null, steps, createGrouping(storedName, kinds, isByOperation)),
+        ),
+      );
+      const { result, ...freshness } = ratesByService.reduce((a, b) => mergeServiceRates(a, b, isByOperation));
       void reply.headers({
         ...buildFreshnessHeaders(store.id, freshness),
         ...buildResentSpansHeader(getMaxDuplicates(result)),
@@ -114,6 +120,22 @@ const createGrouping = (service: string, kinds: ReadonlySet<number>, isByOperati
   getSeries: ({ service: spanService, operation, kind }) =>
     spanService === service && kinds.has(kind) ? { name: isByOperation ? operation : service, isCall: true } : null,
 });
+
+type ServiceRates = AggregationResult<CallRatesResult>;
+
+/** Merges the rates of two services as if they were one. The result is only as fresh as the less fresh of the two. */
+function mergeServiceRates(a: ServiceRates, b: ServiceRates, isByOperation: boolean): ServiceRates {
+  // Series are merged by name, so the names of the services must be removed.
+  const results = [a.result, b.result].map((result) =>
+    isByOperation ? result : { ...result, series: result.series.map((series) => ({ ...series, name: '' })) },
+  );
+  return {
+    ...(a.consistency === 'stale' ? a : b),
+    applied: a.applied < b.applied ? a.applied : b.applied,
+    undrainedMembers: [...new Set([...a.undrainedMembers, ...b.undrainedMembers])],
+    result: { ...a.result, ...mergeRates(results) },
+  };
+}
 
 /** Sums every run of `stepsPerWindow` consecutive steps. The first window ends at step `stepsPerWindow - 1`. */
 function sumSlidingWindows(

@@ -16,6 +16,12 @@ export const toJaegerServiceName = (name: string): string => (name === '' ? miss
 /** The inverse of `toJaegerServiceName`. */
 export const fromJaegerServiceName = (name: string): string => (name === missingServiceName ? '' : name);
 
+/**
+ * Returns the stored service names that Jaeger displays as `name`. Unnamed spans that were relayed by Jaeger are stored
+ * under its placeholder, and other unnamed spans under ''.
+ */
+export const listStoredServiceNames = (name: string): string[] => (name === missingServiceName ? ['', name] : [name]);
+
 /** Adds the placeholder `service.name` if the resource has none, because clients group spans by that attribute. */
 export function withServiceName(scope: Scope): Scope {
   if (readServiceName(scope.resourceBytes).length > 0) return scope;
