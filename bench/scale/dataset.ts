@@ -53,6 +53,11 @@ export class Dataset {
     return this.#checkpoint.state.nextExport * spansPerBatch + 1;
   }
 
+  /** The size up to which an interrupted process may have loaded spans without recording them. */
+  get uncertainSpanCount(): number {
+    return this.#uncertainEnd * spansPerBatch;
+  }
+
   /** Picks a stored span. Traces do not cross rounds, and only those of odd rounds are ever deleted. */
   pickSpan(random: SeededRandom, kind: 'kept' | 'deletable'): { traceId: string; spanId: Buffer } {
     for (;;) {
@@ -70,6 +75,8 @@ export class Dataset {
     let reportedAtMs = performance.now();
     if (state.nextExport === 0) await this.#store(cluster, 0, this.#encodeNeedle(), needle.traceId, needleSpanId);
     while (state.nextExport < countExports(spans)) {
+      // Save before each round rather than after it, so that a resumed step always has a round left to measure.
+      this.#checkpoint.save();
       const end = Math.min(countExports(spans), state.nextExport + exportsPerRound);
       const indexes = Array.from({ length: end - state.nextExport }, (_, n) => state.nextExport + n);
       await runWorkers(exportsInFlight, indexes.values(), (index) => {
@@ -78,8 +85,6 @@ export class Dataset {
       });
       peakMiB = Math.max(peakMiB, readPeakMiB());
       state.nextExport = end;
-      // The step's result is saved together with its last round, so that a resumed step always has work to measure.
-      if (end < countExports(spans)) this.#checkpoint.save();
       await eventually('packing', async () => (await cluster.fetchPendingBytes()) <= maxPendingBytes, longWait);
       if (performance.now() - reportedAtMs < progressIntervalMs) continue;
       reportedAtMs = performance.now();

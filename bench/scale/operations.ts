@@ -25,10 +25,11 @@ import {
 import { percentile, sum } from '../harness/statistics.ts';
 import { needle } from './dataset.ts';
 import type { Figures } from './figures.ts';
-import { lookUpSpan, measureStatistics } from './queries.ts';
+import { lookUpSpan, measureLookups, measureSearches, measureStatistics } from './queries.ts';
 import { longWait, packAfterMs } from './scale-cluster.ts';
 import type { StepContext } from './step.ts';
 
+const loadShareBeforeQueries = 0.9;
 const idleMs = 5_000;
 const deletedTraceCount = 20;
 const probePauseMs = 50;
@@ -41,10 +42,24 @@ async function runCommand(...args: string[]): Promise<void> {
   assert.equal(exitCode, 0, `quorate ${args.join(' ')} failed`);
 }
 
-export async function loadSpans({ cluster, dataset, stage }: StepContext): Promise<Figures> {
-  const ingestMemoryMiB = await dataset.load(cluster, stage.spans);
+/**
+ * A node's memory depends on what it has done since it started: queries fill its caches, and the allocator retains
+ * freed memory. To make the peaks comparable, each load starts with new processes, and runs the queries near its end.
+ */
+export async function loadSpans(context: StepContext): Promise<Figures> {
+  const { cluster, dataset, stage } = context;
+  await cluster.restart();
+  // The queries check the number of spans, so a round that was interrupted must be completed first.
+  const spansBeforeQueries = Math.min(
+    stage.spans,
+    Math.max(loadShareBeforeQueries * stage.spans, dataset.uncertainSpanCount),
+  );
+  const coldPeakMiB = await dataset.load(cluster, spansBeforeQueries);
+  await cluster.settle();
+  for (const runQueries of [measureLookups, measureSearches, measureStatistics]) await runQueries(context);
+  const warmPeakMiB = await dataset.load(cluster, stage.spans);
   await delay(packAfterMs);
-  return { ingestMemoryMiB };
+  return { ingestMemoryMiB: Math.max(coldPeakMiB, warmPeakMiB) };
 }
 
 /** Restarts every node, so that, for each data set size, the later steps start with empty caches. */

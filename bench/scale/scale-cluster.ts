@@ -90,6 +90,15 @@ export class ScaleCluster {
     await eventually('the cluster to settle', isSettled, { ...longWait, intervalMs: 250 });
   }
 
+  /** Restarts the nodes one at a time, and waits for the cluster to settle. */
+  async restart(): Promise<void> {
+    for (const node of this.nodes) {
+      await node.stop();
+      await node.start();
+    }
+    await this.settle();
+  }
+
   async stop(): Promise<void> {
     for (const { api, http } of this.#clients.values()) for (const client of [api, http]) client.close();
     await this.local.stop();
