@@ -125,7 +125,7 @@ type ServiceRates = AggregationResult<CallRatesResult>;
 
 /** Merges the rates of two services as if they were one. The result is only as fresh as the less fresh of the two. */
 function mergeServiceRates(a: ServiceRates, b: ServiceRates, isByOperation: boolean): ServiceRates {
-  // Series are merged by name, so the names of the services must be removed.
+  // Series are merged by name, so give the totals of both services the same name.
   const results = [a.result, b.result].map((result) =>
     isByOperation ? result : { ...result, series: result.series.map((series) => ({ ...series, name: '' })) },
   );

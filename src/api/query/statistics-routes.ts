@@ -62,7 +62,7 @@ export async function statisticsRoutes(
     formatSeries,
   );
   serveStatistics(
-    routes.getServiceRatesByQuery,
+    routes.getServiceRatesByQueryParameter,
     (statistics, input) => readServiceRates(statistics, input.query.service, input),
     formatSeries,
   );

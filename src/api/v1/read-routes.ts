@@ -295,7 +295,7 @@ export const readRoutes = {
     query: serviceRatesQuery,
     response: { description: 'The time series of the service.', json: 'callRates', headers: readHeaders },
   },
-  getServiceRatesByQuery: {
+  getServiceRatesByQueryParameter: {
     ...readDefaults,
     path: '/api/v1/services/red',
     summary: 'Get the RED metrics of a service whose name cannot be a path segment',

@@ -1,4 +1,4 @@
-/** A gateway forwards service and attribute names to its cells, including names that cannot be a URL path segment. */
+/** A gateway forwards unusual names to its cells, including service names that cannot be a URL path segment. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -84,6 +84,6 @@ test.each(cases.filter(({ name }) => isAttributeName(name)))(
   },
 );
 
-test('rejects a request without a service, which is what clients make of /services/./red', async () => {
+test('rejects a request without a service, as sent by a client that normalizes /services/./red', async () => {
   expect((await fetch(`${gateway.url}/api/v1/services/./red`)).status).toBe(400);
 });
