@@ -8,7 +8,8 @@ import { deepTest, isDeep } from '../support/depth.ts';
 import { testSeed } from '../support/seeded-random.ts';
 import { findRareMarks, describeTotals, formatFailures, runCampaign } from './campaign.ts';
 import { plantedBugs } from './plants.ts';
-import { readPlantSeeds, runPlantedBug } from './run-planted-bug.ts';
+import { runPlantedBug } from './run-planted-bug.ts';
+import { requireCatchingSeed } from './seed-search.ts';
 import { type CoverageMark, coverageMarks } from './simulation.ts';
 
 const seedCount = Number(process.env['SIM_SEEDS'] ?? (isDeep ? 150 : 4));
@@ -47,7 +48,7 @@ test('groups failures by invariant, the most frequent first', () => {
 deepTest('--keep-going runs the remaining seeds after a failure, and still fails', async () => {
   const bug = plantedBugs.find(({ id }) => id === 'ack-before-sync');
   if (bug === undefined) throw new Error('this bug is no longer planted');
-  const from = String(readPlantSeeds()[bug.id]);
+  const from = String(await requireCatchingSeed(bug));
   const { caught, output } = await runPlantedBug(bug, {
     options: ['--from', from, '--seeds', '3', '--keep-going', '--jobs', '1'],
   });

@@ -1,6 +1,6 @@
 /**
- * Known bugs that are patched into the source one at a time (rule I5 in docs/protocol.md). The seed recorded for each
- * in plant-seeds.json must catch it.
+ * Known bugs that are patched into the source one at a time (rule I5 in docs/protocol.md). The simulator must catch
+ * each of them with some seed (see seed-search.ts).
  *
  * IDs are stable, and some abbreviate the terms in `name`: `own` and `lone` refer to the local log of AP mode, `rows`
  * to rollups, `clean` to a purge, `promise` to the durable tail, `ballot` to the term and vote, and `founding` to

@@ -6,6 +6,7 @@ import { expect, test } from 'vitest';
 import { deepTest, isDeep } from '../support/depth.ts';
 import { plantedBugs } from './plants.ts';
 import { runPlantedBug } from './run-planted-bug.ts';
+import { requireCatchingSeed } from './seed-search.ts';
 import { simulate } from './simulation.ts';
 
 test('a seed produces the same trace hash in a different process and environment', async () => {
@@ -26,7 +27,8 @@ test('a seed produces the same trace hash in a different process and environment
 deepTest('shrinks a failing seed, and prints a command that violates the same invariant', async () => {
   const bug = plantedBugs.find(({ id }) => id === 'read-before-apply');
   if (bug === undefined) throw new Error('this bug is no longer planted');
-  const { verdict, output } = await runPlantedBug(bug, { shouldShrink: true });
+  const seedOptions = ['--seed', String(await requireCatchingSeed(bug))];
+  const { verdict, output } = await runPlantedBug(bug, { options: seedOptions, shouldShrink: true });
   // The result has a shorter fault phase, fewer faults, or both.
   const [, seed, faultMs, only] = /make sim SEED=(\d+)(?: FAULT_MS=(\d+))?(?: ONLY=(\S+))?/.exec(output) ?? [];
   const violation = /^seed \d+: [A-Z]\d+:/.exec(verdict)?.[0] ?? 'no rule';

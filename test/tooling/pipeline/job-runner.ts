@@ -16,7 +16,17 @@ export const countsFileVariable = 'TEST_COUNTS_FILE';
 /**
  * If a job inherited these variables from the caller's shell or `make`, they would change which tests it runs, or how.
  */
-const clearedVariables = ['MAKEFLAGS', 'ONLY', 'JOBS', 'DEEP', 'SIM_SEEDS', 'PROGRAM', 'UPDATE', 'CHANGED_FILES'];
+const clearedVariables = [
+  'MAKEFLAGS',
+  'ONLY',
+  'JOBS',
+  'DEEP',
+  'SIM_SEEDS',
+  'PROGRAM',
+  'UPDATE',
+  'CHANGED_FILES',
+  'PLANT_SEARCH_SECONDS',
+];
 /** The exit code of timeout(1) when the limit is reached. */
 const timedOutCode = 124;
 

@@ -20,6 +20,8 @@ const budgetSeconds = 23 * 60;
 const softDeadlineSeconds = 30 * 60;
 /** A job that is still running at this time fails, so that the summary appears before CI's limit of 90 minutes. */
 const hardDeadlineSeconds = 80 * 60;
+/** The planted bugs stop searching for new seeds this long after their job starts. */
+const plantSearchSeconds = 15 * 60;
 
 const { values } = parseArgs({ options: { 'dry-run': { type: 'boolean' }, base: { type: 'string' } } });
 const seed = deriveSeed('.');
@@ -52,7 +54,11 @@ else await runPlan();
 async function runPlan(): Promise<void> {
   // If no input of the planted bugs changed, their jobs can only have been selected by the rotation. CHANGED_FILES then
   // stays unset, so that all planted bugs run.
-  const env = { SEED: String(seed), ...(plantInputs.length > 0 && { CHANGED_FILES: plantInputs.join('\n') }) };
+  const env = {
+    SEED: String(seed),
+    PLANT_SEARCH_SECONDS: String(plantSearchSeconds),
+    ...(plantInputs.length > 0 && { CHANGED_FILES: plantInputs.join('\n') }),
+  };
   const results: JobResult[] = [];
   for (const job of plan) {
     const elapsedSeconds = process.uptime();
