@@ -73,7 +73,7 @@ export const limits = {
   searchesAtOnce: 4,
   /** Number of extra search slots per node, reserved for tenants that have no search running. */
   reservedSearchesAtOnce: 2,
-  /** Burst allowance for searches on a node that is busy with exports or lookups. Searches get half of the node's time until it is spent, and a twelfth afterward. */
+  /** Burst allowance for searches on a node that is busy with exports or lookups. Searches get about half of the node's time until it is spent. Afterward, their share depends on the load, and is at least a twelfth. */
   searchBurstMs: 60,
   /** Maximum number of traces in one page of search results. */
   searchResultsMax: 1_000,

@@ -1,6 +1,7 @@
 import type { Clock } from './clock.ts';
 import type { Codec } from './codec.ts';
 import type { DiskSpace } from './disk-space.ts';
+import type { EventLoopMeter } from './event-loop-meter.ts';
 import type { Executor } from './executor.ts';
 import type { KeyValueStore } from './key-value.ts';
 import type { Random } from './random.ts';
@@ -18,6 +19,8 @@ export interface Platform {
   readonly disk: Disk;
   /** Whether this process has recently had to wait for a CPU. Absent on a platform where that cannot happen. */
   readonly isCpuContended?: () => boolean;
+  /** Absent on a platform where computation takes no time. */
+  readonly eventLoopMeter?: EventLoopMeter;
 }
 
 /** The node's data directory: named key-value stores and slot files. */

@@ -1,6 +1,9 @@
 /** Polling, timeouts and interruptible sleep on top of `Clock`. */
 import type { Clock } from './clock.ts';
 
+export const sleep = (clock: Clock, delayMs: number): Promise<void> =>
+  new Promise((resolve) => void clock.after(delayMs, resolve));
+
 /** Polls `isDone`. Resolves with true once it holds, or with false at the monotonic time `deadlineMs`. */
 export async function waitUntil(
   clock: Pick<Clock, 'after' | 'monotonicMs'>,

@@ -42,8 +42,7 @@ export class ReadResources {
     readonly rebuiltWindows: RebuiltWindowCache;
   };
 
-  /** `countLookups` returns the number of lookups that the node has started. */
-  constructor(node: RaftNode, countLookups: () => number) {
+  constructor(node: RaftNode) {
     const { platform, filteredLog } = node.context;
     const { clock } = platform;
     this.lookupReadSemaphore = new DiskReadSemaphore(clock, node.context.limits.concurrentLookupReadsMax);
@@ -59,10 +58,7 @@ export class ReadResources {
       permits: 1,
       timeoutMessage: 'another archive search is running on this node: retry later or try another node',
     });
-    this.throttle = new QueryThrottle({
-      ...platform,
-      countOtherWork: () => (node.group?.replica.status.applied ?? 0) + countLookups(),
-    });
+    this.throttle = new QueryThrottle(platform);
     this.getCaches = filteredLog.memoizeUntilDeletion(() => ({
       calleeResolver: new CalleeResolver(clock),
       callGraphSampler: new CallGraphSampler(),
@@ -147,7 +143,7 @@ export class ReadViewFactory {
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
-        executor: isAggregation ? platform.executor : resources.throttle.forClient(visibility),
+        executor: isAggregation ? resources.throttle.exempt : resources.throttle.forClient(visibility),
         deadlineMs: Math.min(platform.clock.monotonicMs() + timeBudgetMs, context.deadlineMs),
         visibility,
         logs: snapshot === undefined ? [localLog, raftLog].filter((log) => log !== null) : restrictLogs(logs, snapshot),

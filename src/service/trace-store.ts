@@ -127,8 +127,6 @@ export class TraceStore {
   readonly #lookupArenas = new LookupArenaPool();
   readonly #resources: ReadResources;
   readonly #eventReader: EventReader;
-  /** The number of lookups started. */
-  #lookupCount = 0;
   #unrestrictedReadApi: NodeReadApi | null = null;
 
   private constructor(
@@ -165,7 +163,7 @@ export class TraceStore {
       getCompleteFromMs: () => this.archive.completeFromMs,
       reader: archiveReader,
     };
-    this.#resources = new ReadResources(node, () => this.#lookupCount);
+    this.#resources = new ReadResources(node);
     this.#largeLookupSemaphore = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
     const { throttle } = this.#resources;
     this.#eventReader = new EventReader(node, throttle);
@@ -319,7 +317,6 @@ export class TraceStore {
     /** Returns null if the trace is deleted in all of the client's tenants. */
     const getVisibility = (): Visibility | null =>
       permissions.select(contents).withoutTenants(filteredLog.listDeletingTenants(traceId));
-    this.#lookupCount += 1;
     const lookUp = async ({ group, consistency, deadlineMs }: ReadContext): Promise<TraceLookupPage> => {
       if (maxIndex !== null && maxIndex > group.index.applied) throw createNodeBehindError();
       const visibility = getVisibility();

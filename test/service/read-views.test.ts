@@ -73,7 +73,7 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
     deadlineMs: Infinity,
   } as unknown as ReadContext;
   const node = { context } as RaftNode;
-  const views = new ReadViewFactory(node, new ReadResources(node, () => 0), Visibility.all);
+  const views = new ReadViewFactory(node, new ReadResources(node), Visibility.all);
   const { view, release } = await views.open(readContext, { kind: 'aggregation' });
   const windows = await view.rollupWindows(range);
   let isRead = false;

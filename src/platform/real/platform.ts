@@ -7,6 +7,7 @@ import { realClock } from './clock.ts';
 import { realCodec } from './codec.ts';
 import { createContentionDetector } from './cpu-contention.ts';
 import { RealDisk } from './disk.ts';
+import { realEventLoopMeter } from './event-loop-meter.ts';
 import { openRealExecutor } from './executor.ts';
 import { realRandom } from './random.ts';
 import { toDiskError } from './system-error.ts';
@@ -27,6 +28,7 @@ export async function openRealPlatform(options: { readonly dataDir: string }): P
     executor: openRealExecutor(),
     disk,
     isCpuContended: createContentionDetector(realClock),
+    eventLoopMeter: realEventLoopMeter,
   };
 }
 

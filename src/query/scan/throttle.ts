@@ -2,145 +2,151 @@
  * Throttles queries so that they do not delay exports and lookups (rule F4 in docs/protocol.md). An export needs many
  * event loop iterations, so short time slices alone are not enough.
  *
- * Under heavy load, all queries share a token bucket that refills at about a twelfth of real time. While the bucket has
- * credit, as it does for an occasional query, queries get half of the CPU time. Under light load (a few exports per
- * second), queries get a third regardless of the bucket. On an idle node, they are not throttled.
+ * Under light load, queries are not throttled. Above it, they share a token bucket whose refill rate falls linearly as
+ * the measured load rises, to about a twelfth of real time. While the bucket has credit, as it does for an occasional
+ * query, queries get about half of the time even on a saturated node.
  *
  * One tenant's scans must not starve the others. While the shared bucket is empty, a tenant whose own queries have
- * used less than the bucket's refill rate draws on a reserve bucket. There is only one reserve, so the CPU share of
- * queries at most doubles, however many tenants there are.
+ * used less than the minimum share draws on a reserve bucket. There is only one reserve, so the CPU share of queries at
+ * most doubles, however many tenants there are.
  */
 import { limits } from '../../common/limits.ts';
 import { formatTenantHeader, maxTenants } from '../../common/tenants.ts';
-import type { Clock } from '../../platform/clock.ts';
 import { type Executor, runQuantum } from '../../platform/executor.ts';
+import type { Platform } from '../../platform/platform.ts';
+import { sleep } from '../../platform/timers.ts';
 import type { Visibility } from '../visibility.ts';
+import { LoadEstimator, maxLightLoad } from './load-estimator.ts';
 
-export interface QueryThrottleOptions {
-  readonly clock: Clock;
-  readonly executor: Executor;
-  /** Returns a counter of the node's work other than queries. */
-  readonly countOtherWork: () => number;
-}
+export type QueryThrottleOptions = Pick<Platform, 'clock' | 'executor' | 'eventLoopMeter'>;
 
 /** How long a query runs between checks of the load. */
 const quantumMs = 1;
-/** The fraction of time that queries get on a busy node. */
-const heavyLoadQueryShare = 0.08;
+/** The fraction of time that queries get under heavy load. */
+const minQueryShare = 0.08;
+/** The lowest load that counts as heavy. Even saturating ingest leaves the event loop waiting for disks and peers. */
+const minHeavyLoad = 0.5;
+/** The fraction of time that queries get under heavy load while they have credit. */
+const burstQueryShare = 0.5;
 /**
  * Maximum delay after a quantum. Quanta are measured in elapsed time, and on an overloaded machine a 1 ms quantum can
  * take 50 ms. Without this cap, queries would be charged for other processes and never finish.
  */
 const maxDelayMs = 100;
-/** The delay after each quantum under light load. */
-const lightLoadDelayMs = 2;
-/** The node is considered idle after this long without other work. */
-const idleAfterMs = 250;
-/** The interval over which other work is counted. */
-const loadIntervalMs = 500;
-/**
- * The highest load that counts as light, in units of other work per interval. It is equivalent to 20 exports or lookups
- * per second.
- */
-const maxLightLoad = 10;
 
-/** A token bucket of CPU time. */
+/** A token bucket of CPU time. It refills at `share` times real time. */
 class TimeBucket {
   /** The balance at the last charge. Queries must wait while it is negative. */
-  creditMs: number = limits.searchBurstMs;
+  #creditMs: number = limits.searchBurstMs;
   #lastRefillMs = 0;
 
-  getCreditMs(nowMs: number): number {
-    return Math.min(limits.searchBurstMs, this.creditMs + (nowMs - this.#lastRefillMs) * heavyLoadQueryShare);
+  getCreditMs(nowMs: number, share: number): number {
+    return Math.min(limits.searchBurstMs, this.#creditMs + (nowMs - this.#lastRefillMs) * share);
   }
 
-  charge(runTimeMs: number, nowMs: number): void {
-    this.creditMs = Math.max(this.getCreditMs(nowMs) - runTimeMs, -maxDelayMs * heavyLoadQueryShare);
+  /** Returns the time until the bucket is out of debt. */
+  charge(runTimeMs: number, nowMs: number, share: number): number {
+    this.#creditMs = Math.max(this.getCreditMs(nowMs, share) - runTimeMs, -maxDelayMs * share);
     this.#lastRefillMs = nowMs;
-  }
-
-  cancelDebt(): void {
-    this.creditMs = Math.max(0, this.creditMs);
+    return Math.max(0, -this.#creditMs / share);
   }
 }
 
+/** The state of one query. A quantum extends across jobs, so a query that consists of short jobs is throttled too. */
+interface QueryAccount {
+  readonly tenantBucket: TimeBucket | null;
+  unchargedMs: number;
+  resumeAtMs: number;
+}
+
+const createAccount = (tenantBucket: TimeBucket | null): QueryAccount => ({
+  tenantBucket,
+  unchargedMs: 0,
+  resumeAtMs: -Infinity,
+});
+
 export class QueryThrottle {
+  /** Runs jobs without delays, but does not count them as load. For queries that are always cheap. */
+  readonly exempt: Pick<Executor, 'run'> = { run: (job) => this.#runExempt(job) };
   readonly #options: QueryThrottleOptions;
+  readonly #estimator: LoadEstimator | null;
   readonly #sharedBucket = new TimeBucket();
   readonly #reserveBucket = new TimeBucket();
   /** Keyed by the set of tenants that a request selected. */
   readonly #tenantBuckets = new Map<string, TimeBucket>();
-  #lastActivity = { workCount: 0, atMs: -Infinity };
-  /** The work counter and time at the start of the current interval, and the amount of work in the previous one. */
-  #interval = { workCount: 0, atMs: -Infinity, previousWorkCount: 0 };
+  readonly #nodeAccount = createAccount(null);
 
   constructor(options: QueryThrottleOptions) {
+    const { clock, eventLoopMeter } = options;
     this.#options = options;
+    this.#estimator = eventLoopMeter === undefined ? null : new LoadEstimator(clock, eventLoopMeter);
   }
 
   /** Runs a query job to completion, with delays according to the load. */
   run<Result>(job: Iterator<void, Result, void>): Promise<Result> {
-    return this.#run(job, null);
+    return this.#run(job, this.#nodeAccount);
   }
 
-  /** Returns an executor that also charges the client's tenants, and may use the reserve. */
-  forClient({ hasSelectedTenants, tenants }: Visibility): Pick<Executor, 'run'> {
-    if (!hasSelectedTenants || tenants === null) return this;
+  /** Returns an executor for one query. It also charges the client's tenants, and may use the reserve. */
+  forClient(visibility: Visibility): Pick<Executor, 'run'> {
+    const account = createAccount(this.#getTenantBucket(visibility));
+    return { run: (job) => this.#run(job, account) };
+  }
+
+  #getTenantBucket({ hasSelectedTenants, tenants }: Visibility): TimeBucket | null {
+    if (!hasSelectedTenants || tenants === null) return null;
     const key = formatTenantHeader(tenants);
     const bucket = this.#tenantBuckets.get(key) ?? new TimeBucket();
     // Clients choose their selections, so the map must be bounded. Losing a bucket affects only who gets the reserve.
     if (this.#tenantBuckets.size > maxTenants) this.#tenantBuckets.clear();
     this.#tenantBuckets.set(key, bucket);
-    return { run: (job) => this.#run(job, bucket) };
+    return bucket;
   }
 
-  async #run<Result>(job: Iterator<void, Result, void>, tenantBucket: TimeBucket | null): Promise<Result> {
-    const { clock, executor } = this.#options;
+  async #run<Result>(job: Iterator<void, Result, void>, account: QueryAccount): Promise<Result> {
+    const { clock, executor, eventLoopMeter } = this.#options;
     for (;;) {
+      // The delay precedes the next quantum, so that a query that has finished does not wait.
+      const delayMs = account.resumeAtMs - clock.monotonicMs();
+      if (delayMs > 0) await sleep(clock, delayMs);
+      if (this.#estimator?.probe) await this.#estimator.probe;
       const { step, runTimeMs } = await executor.run(runQuantum(job, clock, quantumMs), { sliceMs: quantumMs });
-      const creditMs = this.#chargeTime(runTimeMs, tenantBucket);
+      eventLoopMeter?.exclude(runTimeMs);
+      account.unchargedMs += runTimeMs;
+      if (account.unchargedMs >= quantumMs) this.#settle(account);
       if (step.done === true) return step.value;
-      const load = this.#load;
-      // Leave half of the time to other work even while there is credit.
-      if (load === 'heavy') await this.#sleep(Math.max(quantumMs, -creditMs / heavyLoadQueryShare));
-      else {
-        // The time was not needed for other work, so cancel any debt.
-        for (const bucket of [this.#sharedBucket, this.#reserveBucket, tenantBucket]) bucket?.cancelDebt();
-        if (load === 'light') await this.#sleep(lightLoadDelayMs);
-      }
     }
   }
 
-  /** Returns the credit that the query has left. */
-  #chargeTime(runTimeMs: number, tenantBucket: TimeBucket | null): number {
-    const nowMs = this.#options.clock.monotonicMs();
-    const isSharedEmpty = this.#sharedBucket.getCreditMs(nowMs) < runTimeMs;
-    this.#sharedBucket.charge(runTimeMs, nowMs);
-    if (tenantBucket === null) return this.#sharedBucket.creditMs;
-    tenantBucket.charge(runTimeMs, nowMs);
-    if (!isSharedEmpty || tenantBucket.creditMs < 0) return this.#sharedBucket.creditMs;
-    this.#reserveBucket.charge(runTimeMs, nowMs);
-    return Math.max(this.#sharedBucket.creditMs, this.#reserveBucket.creditMs);
+  async #runExempt<Result>(job: Iterator<void, Result, void>): Promise<Result> {
+    const { clock, executor, eventLoopMeter } = this.#options;
+    for (;;) {
+      const { step, runTimeMs } = await executor.run(runQuantum(job, clock, quantumMs));
+      eventLoopMeter?.exclude(runTimeMs);
+      if (step.done === true) return step.value;
+    }
   }
 
-  get #load(): 'none' | 'light' | 'heavy' {
+  /** Charges a query for its last quantum, and sets the time of its next one. */
+  #settle(account: QueryAccount): void {
+    const { unchargedMs, tenantBucket } = account;
+    account.unchargedMs = 0;
     const nowMs = this.#options.clock.monotonicMs();
-    const workCount = this.#options.countOtherWork();
-    if (workCount !== this.#lastActivity.workCount) this.#lastActivity = { workCount, atMs: nowMs };
-    const elapsedMs = nowMs - this.#interval.atMs;
-    if (elapsedMs >= loadIntervalMs)
-      this.#interval = {
-        workCount,
-        atMs: nowMs,
-        previousWorkCount: ((workCount - this.#interval.workCount) * loadIntervalMs) / elapsedMs,
-      };
-    if (nowMs - this.#lastActivity.atMs >= idleAfterMs) return 'none';
-    return Math.max(workCount - this.#interval.workCount, this.#interval.previousWorkCount) > maxLightLoad
-      ? 'heavy'
-      : 'light';
+    const load = this.#estimator?.estimate(nowMs) ?? 0;
+    if (load <= maxLightLoad) return;
+    const contention = Math.min(1, (load - maxLightLoad) / (minHeavyLoad - maxLightLoad));
+    const share = 1 - contention * (1 - minQueryShare);
+    const delayMs = this.#charge(unchargedMs, tenantBucket, nowMs, share);
+    account.resumeAtMs = nowMs + Math.max(delayMs, share < burstQueryShare ? quantumMs : 0);
   }
 
-  #sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => this.#options.clock.after(delayMs, resolve));
+  /** Returns the time until the query is out of debt. */
+  #charge(runTimeMs: number, tenantBucket: TimeBucket | null, nowMs: number, share: number): number {
+    const isSharedEmpty = this.#sharedBucket.getCreditMs(nowMs, share) < runTimeMs;
+    const sharedDelayMs = this.#sharedBucket.charge(runTimeMs, nowMs, share);
+    if (tenantBucket === null) return sharedDelayMs;
+    const isTenantInDebt = tenantBucket.charge(runTimeMs, nowMs, minQueryShare) > 0;
+    if (!isSharedEmpty || isTenantInDebt) return sharedDelayMs;
+    return Math.min(sharedDelayMs, this.#reserveBucket.charge(runTimeMs, nowMs, minQueryShare));
   }
 }

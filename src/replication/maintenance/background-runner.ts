@@ -11,7 +11,7 @@ import type { Platform } from '../../platform/platform.ts';
 import { Sleeper } from '../../platform/timers.ts';
 
 export interface BackgroundRunnerOptions {
-  readonly platform: Pick<Platform, 'clock' | 'executor'>;
+  readonly platform: Pick<Platform, 'clock' | 'executor' | 'eventLoopMeter'>;
   readonly getLastLogIndex: () => number;
   /** Whether to leave the CPUs to other processes while entries are being written. */
   readonly isCpuContended: () => boolean;
@@ -53,6 +53,7 @@ export class BackgroundRunner {
       if (this.#isStopped) throw new StoppedError('the node is stopping');
       const startMs = clock.monotonicMs();
       const { step, runTimeMs } = await executor.run(runQuantum(job, clock, quantumMs), { sliceMs: quantumMs });
+      platform.eventLoopMeter?.exclude(runTimeMs);
       if (step.done === true) return step.value;
       const otherWorkMs = clock.monotonicMs() - startMs - runTimeMs;
       if (isUrgent() || this.#isStopped) continue;

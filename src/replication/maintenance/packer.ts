@@ -31,7 +31,7 @@ import { packRange, type PackRoundDeps, PackWriterError } from './pack-round.ts'
 import { ReceivedPacks } from './received-packs.ts';
 
 export interface PackerOptions extends Pick<PackRoundDeps, 'logReader' | 'isUnpurged'> {
-  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'isCpuContended'>;
+  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'isCpuContended' | 'eventLoopMeter'>;
   readonly logger: Logger;
   readonly limits: Limits;
   /** The age at which entries are packed, or null if packing is off. */
