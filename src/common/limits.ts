@@ -141,6 +141,8 @@ export const limits = {
   sampleTracesMax: 200,
   /** Maximum number of traces on each side of a trace comparison. */
   comparedTracesMax: 60,
+  /** Maximum number of non-empty data points that a TraceQL metric accumulates before filters such as `topk` and the limits of a response apply. Each series counts as about 10 points, and more if it has many steps or long labels. */
+  metricPointsMax: 1_000_000,
   /** Maximum number of spans that the TraceQL `compare()` function examines in each of the two groups being compared. */
   comparedSpansMax: 2_000,
   /** Maximum total size of the log blocks that the service map reads for exact counts. Packed blocks count as a sixth of their original size. */
@@ -590,6 +592,7 @@ export const documentedLimits = [
 
   'tempoTraceBytesMax',
   'countedBytesMax',
+  'metricPointsMax',
   'comparedSpansMax',
   'serviceGraphSeriesMax',
 

@@ -8,6 +8,7 @@
  */
 import { Packr } from 'msgpackr';
 import { badRequest } from '../../common/errors.ts';
+import type { Executor } from '../../platform/executor.ts';
 import { listBaseMetrics } from '../../query/traceql/metrics.ts';
 import type { SeriesCounts } from '../../query/traceql/series.ts';
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
@@ -24,9 +25,10 @@ export interface CellCounts extends Pick<
 export const cellCountsContentType = 'application/msgpack';
 const packr = new Packr({ useRecords: false });
 
-export function encodeCellCounts(spanCounts: SpanCounts): Buffer {
+export async function encodeCellCounts(spanCounts: SpanCounts, executor: Executor): Promise<Buffer> {
   const { series, searchedToNs, isByMinute, wholeFromNs, isSample = false, repeated = 0 } = spanCounts;
-  const cellCounts: CellCounts = { counts: series.counts, searchedToNs, isByMinute, wholeFromNs, isSample, repeated };
+  const counts = await executor.run(series.encodeCounts());
+  const cellCounts: CellCounts = { counts, searchedToNs, isByMinute, wholeFromNs, isSample, repeated };
   return packr.pack(cellCounts);
 }
 

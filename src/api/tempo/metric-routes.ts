@@ -1,13 +1,14 @@
 /** Tempo's TraceQL metrics routes: range queries return series of samples, and instant queries one value per series. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { badRequest } from '../../common/errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerHour, nsPerMinute, nsPerMs, nsPerSecond } from '../../common/units.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
 import { calculateSeries } from '../../query/traceql/calculate-series.ts';
 import { compareSpans } from '../../query/traceql/compare.ts';
 import type { SearchProgress } from '../../query/traceql/find-traces.ts';
-import { isSameGrid, type SampleGrid, type TimeSeries } from '../../query/traceql/series.ts';
+import { collectSeries, type SeriesJob, type SeriesTable, type TimeSeries } from '../../query/traceql/series-table.ts';
+import { isSameGrid, type SampleGrid, type SeriesWarning } from '../../query/traceql/series.ts';
 import type { MetricOperand } from '../../query/traceql/ast.ts';
 import type { Freshness } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
@@ -33,7 +34,7 @@ const stepUnitsNs = [3_600_000n, 300_000n, 60_000n, 15_000n, 5_000n, 1_000n].map
 /** The rounding unit for ranges shorter than a minute. */
 const shortRangeStepUnitNs = 50n * nsPerMs;
 
-export interface MetricRouteOptions extends Pick<ApiOptions, 'clock'>, QueryDeps {
+export interface MetricRouteOptions extends Pick<ApiOptions, 'clock' | 'executor'>, QueryDeps {
   /** Creates the function that counts spans for a request. */
   readonly createCounter: (request: FastifyRequest<CompatibilityRequest>, metricRequest: MetricRequest) => CountSpans;
   /** True on a gateway, which must choose the step before it knows whether its cells will use per-minute rollups. */
@@ -42,7 +43,7 @@ export interface MetricRouteOptions extends Pick<ApiOptions, 'clock'>, QueryDeps
 
 export async function tempoMetricRoutes(
   server: FastifyInstance,
-  { clock, store, createCounter, isGateway }: MetricRouteOptions,
+  { clock, executor, store, createCounter, isGateway }: MetricRouteOptions,
 ): Promise<void> {
   const parseMetricRequest = (
     query: RawParameters,
@@ -55,31 +56,57 @@ export async function tempoMetricRoutes(
     const time = parseMetricTimeRange(query, clock.nowMs());
     return { spans, metric, time, getGrid: (isByMinute) => buildGrid(time, isByMinute) };
   };
+  /** Filters and arithmetic take time for every series and step, and a query can chain hundreds of them. */
+  const runJob: RunJob = (job) => {
+    const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
+    return executor.run({
+      next: () => {
+        if (clock.monotonicMs() < deadlineMs) return job.next();
+        throw new QuorateError(
+          'unavailable',
+          'query timed out while computing series: use a longer step, or group by fewer values',
+        );
+      },
+    });
+  };
+  const computeResult = async (
+    { principal }: FastifyRequest<CompatibilityRequest>,
+    { spans, metric, getGrid }: MetricRequest,
+    countSpans: CountSpans,
+  ): Promise<MetricResult> => {
+    if (metric.kind === 'compare') {
+      const { hasMore, ...result } = await store
+        .getScopedReadApi(principal)
+        .searches.withSearchView(limits.searchStreamMs, null, (view) =>
+          compareSpans(spans, metric, getGrid(false), view),
+        );
+      if (result.isSample && result.series.length === 0) throw createSearchTimeoutError();
+      return { ...result, searchedToNs: null, warnings: hasMore ? ['dropped-values'] : [] };
+    }
+    const { table, ...result } = await evaluateMetric({ countSpans, runJob }, { spans, metric }, getGrid);
+    const { series, isTruncated } = await runJob(collectSeries(table));
+    // Grafana would show an empty result as the absence of matching spans.
+    if (result.searchedToNs === null ? result.isSample === true && table.rows.length === 0 : series.length === 0)
+      throw createSearchTimeoutError();
+    return { ...result, series, warnings: isTruncated ? [...result.warnings, 'dropped-series'] : result.warnings };
+  };
   const respond = async (
     request: FastifyRequest<CompatibilityRequest>,
     reply: FastifyReply,
     metricRequest: MetricRequest,
     formatSeries: (series: TimeSeries) => object,
   ): Promise<unknown> => {
-    const { spans, metric, time, getGrid } = metricRequest;
     const countSpans = createCounter(request, metricRequest);
     const countsRequest = parseCellCountsRequest(request.query);
     if (countsRequest !== null) {
       const counts = await computeCellCounts(countsRequest, metricRequest, countSpans);
       void reply.headers(buildFreshnessHeaders(store.id, counts)).type(cellCountsContentType);
-      return encodeCellCounts(counts);
+      return encodeCellCounts(counts, executor);
     }
-    const result =
-      metric.kind === 'compare'
-        ? await store
-            .getScopedReadApi(request.principal)
-            .searches.withSearchView(limits.searchStreamMs, null, (view) =>
-              compareSpans(spans, metric, getGrid(false), view),
-            )
-        : await evaluateMetric(countSpans, { spans, metric }, getGrid);
+    const result = await computeResult(request, metricRequest, countSpans);
     return {
       series: result.series.map(formatSeries),
-      metrics: reportCompleteness(reply, store.id, { searchedToNs: null, ...result, time }),
+      ...reportCompleteness(reply, store.id, result, metricRequest.time),
     };
   };
 
@@ -105,41 +132,52 @@ export async function tempoMetricRoutes(
   });
 }
 
-interface MetricResult extends Freshness, SearchProgress, Pick<SpanCounts, 'isByMinute' | 'isSample' | 'repeated'> {
+type RunJob = <Result>(job: SeriesJob<Result>) => Promise<Result>;
+type MetricWarning = SeriesWarning | 'dropped-series' | 'dropped-values';
+
+interface Completeness extends Freshness, SearchProgress, Pick<SpanCounts, 'isSample' | 'repeated'> {
+  readonly warnings: readonly MetricWarning[];
+}
+
+interface MetricResult extends Completeness {
   readonly series: readonly TimeSeries[];
-  /** True if some series were omitted. */
-  readonly hasMore: boolean;
+}
+
+/** A metric to which the limits of a response have not been applied yet. */
+interface EvaluatedMetric extends Completeness, Pick<SpanCounts, 'isByMinute'> {
+  readonly table: SeriesTable;
 }
 
 /** Evaluates a metric, or an arithmetic expression over metrics. */
 async function evaluateMetric(
-  countSpans: CountSpans,
+  evaluator: { readonly countSpans: CountSpans; readonly runJob: RunJob },
   { spans, metric }: MetricOperand,
   getGrid: (isByMinute: boolean) => SampleGrid,
-): Promise<MetricResult> {
+): Promise<EvaluatedMetric> {
+  const { countSpans, runJob } = evaluator;
   if (metric.kind !== 'calculation') {
-    const result = await countSpans({ spans, metric }, getGrid);
-    const series = result.series.toTimeSeries(result.wholeFromNs);
-    return { ...result, series, hasMore: result.series.hasMore };
+    const { series, ...result } = await countSpans({ spans, metric }, getGrid);
+    return { ...result, table: await runJob(series.toTable(result.wholeFromNs)), warnings: [...series.warnings] };
   }
   const { left: leftOperand, right: rightOperand } = metric;
   if (typeof leftOperand !== 'object' || typeof rightOperand !== 'object') {
     // One operand is a constant.
     const metricOperand = (typeof leftOperand === 'object' ? leftOperand : rightOperand) as MetricOperand;
-    const result = await evaluateMetric(countSpans, metricOperand, getGrid);
-    const resolveOperand = (operand: typeof leftOperand) => (typeof operand === 'object' ? result.series : operand);
-    return { ...result, series: calculateSeries(metric, resolveOperand(leftOperand), resolveOperand(rightOperand)) };
+    const result = await evaluateMetric(evaluator, metricOperand, getGrid);
+    const resolveOperand = (operand: typeof leftOperand) => (typeof operand === 'object' ? result.table : operand);
+    const table = await runJob(calculateSeries(metric, resolveOperand(leftOperand), resolveOperand(rightOperand)));
+    return { ...result, table };
   }
   // Evaluate the operands sequentially, since each can cost as much as a search.
-  let left = await evaluateMetric(countSpans, leftOperand, getGrid);
+  let left = await evaluateMetric(evaluator, leftOperand, getGrid);
   const getMinuteGrid = (): SampleGrid => getGrid(true);
-  const right = await evaluateMetric(countSpans, rightOperand, left.isByMinute ? getMinuteGrid : getGrid);
+  const right = await evaluateMetric(evaluator, rightOperand, left.isByMinute ? getMinuteGrid : getGrid);
   if (right.isByMinute && !left.isByMinute && !isSameGrid(getGrid(false), getGrid(true)))
-    left = await evaluateMetric(countSpans, leftOperand, getMinuteGrid);
+    left = await evaluateMetric(evaluator, leftOperand, getMinuteGrid);
   return {
     ...right,
-    series: calculateSeries(metric, left.series, right.series),
-    hasMore: left.hasMore || right.hasMore,
+    table: await runJob(calculateSeries(metric, left.table, right.table)),
+    warnings: [...new Set([...left.warnings, ...right.warnings])],
     searchedToNs: mergeProgress([left.searchedToNs, right.searchedToNs]),
     isByMinute: left.isByMinute || right.isByMinute,
     isSample: left.isSample === true || right.isSample === true,
@@ -186,19 +224,34 @@ const formatInstantSeries = (series: TimeSeries): object => ({
   ...formatValue(series.samples[0]?.value ?? 0),
 });
 
+const warningMessages: Readonly<Record<MetricWarning, string>> = {
+  'dropped-series': 'The result has too many series, so only the largest are shown: use topk(), or a longer step.',
+  'dropped-spans':
+    'The query produced too many series to count all spans, so values and rankings may be wrong: add a filter, or group by fewer values.',
+  'dropped-values': 'The spans have too many distinct values, so some were not counted: use a longer step.',
+  'unbucketed-values': 'A cell runs an older version that counts all values below 1 as 1: upgrade it.',
+  'missing-cell': 'A cell is unavailable, so its spans were not counted.',
+};
+
 /**
- * Sets the freshness and partial-result headers, and returns the `metrics` field of the response. Throws if an
- * incomplete result is empty.
+ * Sets the freshness and partial-result headers, and returns the same information as fields of the response. Grafana
+ * ignores the headers, and shows `message` if `status` is `PARTIAL`.
  */
 function reportCompleteness(
   reply: FastifyReply,
   nodeId: ApiOptions['store']['id'],
-  result: Omit<MetricResult, 'isByMinute'> & { readonly time: TempoTimeRange },
+  result: Completeness,
+  time: TempoTimeRange,
 ): object {
-  const { time, series, searchedToNs, hasMore, isSample = false, repeated: resentSpanCount = 0 } = result;
-  if ((searchedToNs !== null || isSample) && series.length === 0) throw createSearchTimeoutError();
+  const { searchedToNs, warnings, isSample = false, repeated: resentSpanCount = 0 } = result;
   void reply.headers({ ...buildFreshnessHeaders(nodeId, result), ...buildResentSpansHeader(resentSpanCount) });
-  if (hasMore) void reply.header('quorate-more', 'series');
+  if (warnings.some((warning) => warning.startsWith('dropped-'))) void reply.header('quorate-more', 'series');
   if (isSample) void reply.header('quorate-partial', 'sample');
-  return reportSearchProgress(reply, result, { fromNs: time.startNs, toNs: time.endNs });
+  const metrics = reportSearchProgress(reply, result, { fromNs: time.startNs, toNs: time.endNs });
+  const messages = warnings.map((warning) => warningMessages[warning]);
+  if (searchedToNs !== null)
+    messages.push('The query timed out, so the earliest spans were not counted: narrow the time range.');
+  if (isSample) messages.push('The values are estimated from a sample of the spans.');
+  if (resentSpanCount > 0) messages.push(`Resent spans may have been counted twice (up to ${resentSpanCount}).`);
+  return { metrics, ...(messages.length > 0 && { status: 'PARTIAL', message: messages.join(' ') }) };
 }

@@ -52,7 +52,8 @@ export async function federatedMetricRoutes(
         if (hasSubMinuteGrid && isByMinute && !responses.every((response) => response.isByMinute))
           responses = await fetchCounts(true);
         const series = new MetricSeries(metric, getGrid(isByMinute));
-        for (const { counts } of responses) series.mergeCounts(counts);
+        for (const { counts } of responses) await options.executor.run(series.mergeCounts(counts));
+        if (responses.length < fanOut.cellNames.length) series.warnings.add('missing-cell');
         return {
           ...fanOut.freshness,
           series,

@@ -1,75 +1,86 @@
 /** Arithmetic on metrics, such as an error ratio: `({ status = error } | rate()) / ({} | rate())`. */
 import { applyArithmetic } from './arithmetic.ts';
+import type { Calculation } from './ast.ts';
 import type { TypedAttribute } from './pipeline.ts';
-import { applySeriesFilter, type TimeSeries } from './series.ts';
-import { type ArithmeticOperator, type Calculation, toValueKey } from './ast.ts';
+import {
+  applySeriesFilters,
+  createColumn,
+  type Labels,
+  nameLabel,
+  rowsPerYield,
+  type SeriesJob,
+  type SeriesTable,
+  toLabelsKey,
+} from './series-table.ts';
 
-const nameLabel = '__name__';
-
-type SeriesOperand = readonly TimeSeries[] | bigint | number;
+type SeriesOperand = SeriesTable | bigint | number;
 
 /**
  * Joins series that have equal labels. A series without labels pairs with every series of the other side, and a number
- * with every sample. Samples that are missing on either side, or that divide by zero, are dropped.
+ * with every sample. Samples that are missing on either side, or that divide by zero, are dropped. At least one operand
+ * must be a table, and two tables must have the same steps.
  */
-export function calculateSeries(
+export function* calculateSeries(
   { operator, seriesFilters }: Pick<Calculation, 'operator' | 'seriesFilters'>,
-  left: SeriesOperand,
-  right: SeriesOperand,
-): TimeSeries[] {
-  let series =
-    typeof left === 'object' && typeof right === 'object'
-      ? joinSeries(left, operator, right)
-      : typeof left === 'object'
-        ? mapSamples(left, (value) => applyArithmetic(value, operator, right as number))
-        : mapSamples(right as readonly TimeSeries[], (value) => applyArithmetic(left, operator, value));
-  for (const filter of seriesFilters) series = applySeriesFilter(series, filter);
-  return series.filter(({ samples }) => samples.length > 0);
-}
-
-const mapSamples = (
-  series: readonly TimeSeries[],
-  transform: (value: number) => bigint | number | undefined,
-): TimeSeries[] =>
-  series.map(({ labels, samples }) => ({
-    labels,
-    samples: samples
-      .map(({ atNs, value }) => ({ atNs, value: Number(transform(value)) }))
-      .filter(({ value }) => Number.isFinite(value)),
-  }));
-
-function joinSeries(
-  left: readonly TimeSeries[],
-  operator: ArithmeticOperator,
-  right: readonly TimeSeries[],
-): TimeSeries[] {
-  const [leftByLabels, rightByLabels] = [indexByLabels(left), indexByLabels(right)];
-  const series: TimeSeries[] = [];
+  leftOperand: SeriesOperand,
+  rightOperand: SeriesOperand,
+): SeriesJob<SeriesTable> {
+  const { timesNs } = (typeof leftOperand === 'object' ? leftOperand : rightOperand) as SeriesTable;
+  const [left, right] = [toTable(leftOperand, timesNs), toTable(rightOperand, timesNs)];
+  const [leftByLabels, rightByLabels] = [yield* indexByLabels(left), yield* indexByLabels(right)];
+  const rows: Labels[] = [];
+  const leftRows: number[] = [];
+  const rightRows: number[] = [];
   for (const key of (rightByLabels.has('') ? leftByLabels : rightByLabels).keys()) {
-    const leftSeries = leftByLabels.get(key) ?? leftByLabels.get('');
-    const rightSeries = rightByLabels.get(key) ?? rightByLabels.get('');
-    if (leftSeries === undefined || rightSeries === undefined) continue;
-    const rightValuesByTime = new Map(rightSeries.samples.map(({ atNs, value }) => [atNs, value]));
-    const samples = leftSeries.samples.flatMap(({ atNs, value }) => {
-      const result = Number(applyArithmetic(value, operator, rightValuesByTime.get(atNs) ?? Number.NaN));
-      return Number.isFinite(result) ? [{ atNs, value: result }] : [];
-    });
-    if (samples.length > 0)
-      series.push({ labels: mergeLabels(leftSeries.labels, operator, rightSeries.labels), samples });
+    const leftRow = leftByLabels.get(key) ?? leftByLabels.get('');
+    const rightRow = rightByLabels.get(key) ?? rightByLabels.get('');
+    if (leftRow === undefined || rightRow === undefined) continue;
+    if (rows.length % rowsPerYield === 0) yield;
+    const [leftLabels, rightLabels] = [left.rows[leftRow] as Labels, right.rows[rightRow] as Labels];
+    if (typeof leftOperand !== 'object') rows.push(rightLabels);
+    else rows.push(typeof rightOperand === 'object' ? mergeLabels(leftLabels, operator, rightLabels) : leftLabels);
+    leftRows.push(leftRow);
+    rightRows.push(rightRow);
   }
-  return series;
+  const readStep: SeriesTable['readStep'] = function* (stepIndex) {
+    const [leftColumn, rightColumn] = [yield* left.readStep(stepIndex), yield* right.readStep(stepIndex)];
+    yield;
+    const column = createColumn(rows.length);
+    for (let row = 0; row < rows.length; row += 1) {
+      const leftRow = leftRows[row] as number;
+      const rightRow = rightRows[row] as number;
+      const rightValue = rightColumn.values[rightRow] as number;
+      if (leftColumn.isPresent[leftRow] === 0 || rightColumn.isPresent[rightRow] === 0) continue;
+      if (operator === '/' && rightValue === 0) continue;
+      column.values[row] = Number(applyArithmetic(leftColumn.values[leftRow] as number, operator, rightValue));
+      column.isPresent[row] = 1;
+    }
+    return column;
+  };
+  return applySeriesFilters({ rows, timesNs, readStep }, seriesFilters);
 }
 
-const indexByLabels = (series: readonly TimeSeries[]): ReadonlyMap<string, TimeSeries> =>
-  new Map(
-    series.map((item) => [
-      item.labels
-        .filter(({ name }) => name !== nameLabel)
-        .map(({ name, value }) => `${name} ${toValueKey(value)}`)
-        .join('\0'),
-      item,
-    ]),
-  );
+/** A number becomes a constant series without labels. */
+function toTable(operand: SeriesOperand, timesNs: readonly bigint[]): SeriesTable {
+  if (typeof operand === 'object') return operand;
+  return {
+    rows: [[]],
+    timesNs,
+    *readStep() {
+      yield;
+      return { values: Float64Array.of(Number(operand)), isPresent: Uint8Array.of(1) };
+    },
+  };
+}
+
+function* indexByLabels({ rows }: SeriesTable): SeriesJob<ReadonlyMap<string, number>> {
+  const rowsByKey = new Map<string, number>();
+  for (const [row, labels] of rows.entries()) {
+    if (row % rowsPerYield === 0) yield;
+    rowsByKey.set(toLabelsKey(labels, [nameLabel]), row);
+  }
+  return rowsByKey;
+}
 
 /** The name label of the result describes the calculation. */
 function mergeLabels(

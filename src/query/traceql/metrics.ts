@@ -20,9 +20,10 @@ import { estimateBatchScanBytes, scanSpans } from '../scan/span-scan.ts';
 import type { TimeSteps } from '../scan/time-steps.ts';
 import { type SearchOptions, drainSearch } from '../search/search.ts';
 import { clampProgress, type TimeRangeNs, withLookback } from '../time-range.ts';
-import { compileValueReader, type EvalContext, createContext } from './evaluate.ts';
+import { type EvalContext, createContext, evaluateExpression } from './evaluate.ts';
 import { buildLogRecordCondition, toProjection } from './field-projection.ts';
 import { type SearchProgress, searchTraces } from './find-traces.ts';
+import { compileMatchSelector } from './matched-events.ts';
 import type { TypedAttribute } from './pipeline.ts';
 import { type SampleGrid, getLastSampleNs, MetricSeries } from './series.ts';
 import {
@@ -32,6 +33,7 @@ import {
   type Stage,
   type TraceqlQuery,
   formatField,
+  allSpansStage,
 } from './ast.ts';
 import { toCandidateCondition, toExactCondition } from './translate.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
@@ -106,7 +108,7 @@ const maxSampledSpansPerBlock = 256;
 
 /**
  * Estimates a metric from an evenly spread sample, as large as the deadline allows. `sampled` is null if the deadline
- * passed before any block was read.
+ * passed before any block was read. The metric must not read events or links.
  */
 export async function sampleMetric(
   condition: SpanCondition,
@@ -115,7 +117,7 @@ export async function sampleMetric(
   view: ReadView,
 ): Promise<{ readonly sampled: { readonly series: MetricSeries; readonly isSample: boolean } | null }> {
   const series = new MetricSeries(metric, grid);
-  const add = createSpanAdder(metric, series);
+  const add = createSpanAdder(allSpansStage, metric, series);
   const time = getGridTimeRange(grid);
   const request = { condition, time, maxSpans: Infinity, maxSpansPerBlock: maxSampledSpansPerBlock };
   let isSample = false;
@@ -162,19 +164,20 @@ interface Measurement {
 }
 
 /** Returns a function that measures a span. Its result is null if the measured field is not a number. */
-function createSpanMeasurer(metric: Metric): (context: EvalContext) => Measurement | null {
+function createSpanMeasurer(stage: Stage, metric: Metric): (context: EvalContext) => Measurement | null {
   const { measuredField, groupByFields, isExtrapolated } = metric;
-  const fields = groupByFields.map((field) => ({ field, name: formatField(field), read: compileValueReader(field) }));
-  const readMeasured = measuredField === null ? null : compileValueReader(measuredField);
-  return (context) => {
+  const fields = groupByFields.map((field) => ({ field, name: formatField(field) }));
+  const selectMatch = compileMatchSelector([stage], [measuredField ?? [], groupByFields].flat());
+  return (spanContext) => {
+    const context = selectMatch(spanContext);
     let value = 0;
-    if (readMeasured !== null) {
-      const fieldValue = readMeasured(context);
+    if (measuredField !== null) {
+      const fieldValue = evaluateExpression(measuredField, context);
       if (typeof fieldValue !== 'bigint' && typeof fieldValue !== 'number') return null;
       value = Number(fieldValue);
     }
-    const labels = fields.map(({ field, name, read }): TypedAttribute => {
-      const fieldValue = read(context);
+    const labels = fields.map(({ field, name }): TypedAttribute => {
+      const fieldValue = evaluateExpression(field, context);
       const labelValue = typeof fieldValue === 'object' ? fieldValue.map(normalizeZero) : normalizeZero(fieldValue);
       return { name, value: labelValue, type: field.type };
     });
@@ -185,8 +188,12 @@ function createSpanMeasurer(metric: Metric): (context: EvalContext) => Measureme
 /** 0 and -0 share a series, whose label must not depend on which of them is scanned first. */
 const normalizeZero = <Value>(value: Value): Value | 0 => (value === 0 ? 0 : value);
 
-function createSpanAdder(metric: Metric, series: MetricSeries): (context: EvalContext, sampleWeight?: number) => void {
-  const measure = createSpanMeasurer(metric);
+function createSpanAdder(
+  stage: Stage,
+  metric: Metric,
+  series: MetricSeries,
+): (context: EvalContext, sampleWeight?: number) => void {
+  const measure = createSpanMeasurer(stage, metric);
   return (context, sampleWeight = 1) => {
     const measurement = measure(context);
     if (measurement === null) return;
@@ -215,8 +222,8 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     const { kind, measuredField, groupByFields, isExtrapolated } = metric;
     this.#metric = metric;
     this.#series = new MetricSeries(metric, grid);
-    this.addDecodedSpan = createSpanAdder(metric, this.#series);
-    this.batchVisitor = this.#createBatchVisitor();
+    this.addDecodedSpan = createSpanAdder(stage, metric, this.#series);
+    this.batchVisitor = this.#createBatchVisitor(stage);
     this.#needsOnlyTimes =
       !isExtrapolated && groupByFields.length === 0 && (measuredField === null || isDuration(measuredField));
     this.#labelReaders = groupByFields.map((field) => ({ field, read: createLabelReader(field) }));
@@ -232,13 +239,16 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   }
 
   /** Returns null if the metric reads a field that a batch of packed spans lacks, such as an ID or an event. */
-  #createBatchVisitor(): BatchVisitor | null {
+  #createBatchVisitor(stage: Stage): BatchVisitor | null {
     const { measuredField, groupByFields, isExtrapolated } = this.#metric;
     const measuresDuration = measuredField !== null && isDuration(measuredField);
     const fields = measuredField === null || measuresDuration ? groupByFields : [measuredField, ...groupByFields];
     const projection = toProjection(fields, { readsTraceState: isExtrapolated });
     if (projection === null) return null;
-    const measure = createSpanMeasurer(measuresDuration ? { ...this.#metric, measuredField: null } : this.#metric);
+    const measure = createSpanMeasurer(
+      stage,
+      measuresDuration ? { ...this.#metric, measuredField: null } : this.#metric,
+    );
     return {
       projection,
       addBatch: (scope, bytes, { start, end }, times) => {
@@ -261,8 +271,9 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     const verdict = this.#pruner?.evaluate(labels) ?? null;
     if (verdict === false) return true;
     if (verdict === null || (labels === null && groupByFields.length > 0)) return false;
-    // The overflow series can have any operation name.
-    if (labels?.isOverflow === true && groupByFields.some(({ name }) => name === 'name')) return false;
+    // A truncated name can stand for several names, and the overflow series for any.
+    const hasInexactName = labels !== null && (labels.isTruncated || labels.isOverflow);
+    if (hasInexactName && groupByFields.some(({ name }) => name === 'name')) return false;
     const seriesLabels = this.#labelReaders.map(({ field, read }): TypedAttribute => ({
       name: formatField(field),
       value: labels === null ? undefined : read?.(labels),

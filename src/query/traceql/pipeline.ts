@@ -1,8 +1,10 @@
 /** Runs the stages of a TraceQL query over the spans of one trace. */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
-import { applyArithmetic, compareScalars } from './arithmetic.ts';
+import { compareScalars } from './arithmetic.ts';
 import { compileExpressionPredicate, compileValueReader, createContext } from './evaluate.ts';
+import { FloatSum } from './float-sum.ts';
+import { compileMatchNarrower } from './matched-events.ts';
 import { applyRelation } from './relations.ts';
 import type { TreeSpan } from './span-tree.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
@@ -14,6 +16,7 @@ import {
   type TraceqlValue,
   type ValueType,
   formatField,
+  listFields,
 } from './ast.ts';
 import { translateTraceqlExpression } from './translate.ts';
 
@@ -33,21 +36,25 @@ export interface SpanSet {
 type Job<Result> = Generator<void, Result, void>;
 /** A stage never returns an empty spanset. */
 type CompiledStage = (sets: readonly SpanSet[]) => Job<readonly SpanSet[]>;
+type SpanReader = (treeSpan: TreeSpan) => TraceqlValue;
 
 const spansPerYield = 32;
 
 /** Throws a PatternError if the query has an invalid or oversized pattern. */
 export function compileStages(stage: Stage): (trace: readonly TreeSpan[]) => Job<readonly SpanSet[]> {
-  const run = compileStage(stage);
+  const run = compileStage(stage, []);
   return (trace) => run([{ spans: trace, attributes: [] }]);
 }
 
-function compileStage(stage: Stage): CompiledStage {
+/** `upstream` holds the earlier stages of the enclosing pipelines. */
+function compileStage(stage: Stage, upstream: readonly Stage[]): CompiledStage {
   switch (stage.kind) {
     case 'filter':
       return compileFilter(stage.expression);
     case 'pipeline': {
-      const compiledStages = stage.stages.map(compileStage);
+      const compiledStages = stage.stages.map((child, index) =>
+        compileStage(child, [...upstream, ...stage.stages.slice(0, index)]),
+      );
       return function* (sets) {
         let current = sets;
         for (const run of compiledStages) current = yield* run(current);
@@ -57,11 +64,15 @@ function compileStage(stage: Stage): CompiledStage {
     case 'both':
     case 'either':
     case 'related':
-      return compileJoin(stage);
-    case 'by':
-      return (sets) => groupSets(sets, stage.expression);
-    case 'aggregate':
-      return (sets) => filterByAggregate(sets, stage);
+      return compileJoin(stage, upstream);
+    case 'by': {
+      const read = compileSpanReader(stage.expression, upstream);
+      return (sets) => groupSets(sets, stage.expression, read);
+    }
+    case 'aggregate': {
+      const read = stage.expression && compileSpanReader(stage.expression, upstream);
+      return (sets) => filterByAggregate(sets, stage, read);
+    }
     case 'coalesce':
       return function* (sets) {
         yield;
@@ -106,8 +117,11 @@ function compileFilter(expression: Expression): CompiledStage {
   };
 }
 
-function compileJoin(stage: Extract<Stage, { kind: 'both' | 'either' | 'related' }>): CompiledStage {
-  const [left, right] = [compileStage(stage.left), compileStage(stage.right)];
+function compileJoin(
+  stage: Extract<Stage, { kind: 'both' | 'either' | 'related' }>,
+  upstream: readonly Stage[],
+): CompiledStage {
+  const [left, right] = [compileStage(stage.left, upstream), compileStage(stage.right, upstream)];
   return function* (sets) {
     const joined: SpanSet[] = [];
     for (const set of sets) {
@@ -124,29 +138,34 @@ function compileJoin(stage: Extract<Stage, { kind: 'both' | 'either' | 'related'
   };
 }
 
-function* groupSets(sets: readonly SpanSet[], expression: Expression): Job<SpanSet[]> {
+function* groupSets(sets: readonly SpanSet[], expression: Expression, read: SpanReader): Job<SpanSet[]> {
   const groups: SpanSet[] = [];
-  const read = compileSpanReader(expression);
   const name = `by(${formatExpression(expression)})`;
   for (const { spans, attributes } of sets) {
     const byValue = new Map<string, { readonly value: TraceqlValue; readonly spans: TreeSpan[] }>();
     for (const [index, span] of spans.entries()) {
       if (index % spansPerYield === 0) yield;
-      const value = read(span) ?? 'nil';
+      const value = read(span);
       const key = toValueKey(value);
       const group = byValue.get(key);
       if (group === undefined) byValue.set(key, { value, spans: [span] });
       else group.spans.push(span);
     }
     for (const { value, spans: groupSpans } of byValue.values())
-      groups.push({ spans: groupSpans, attributes: [...attributes, { name, value, type: expression.type }] });
+      groups.push({
+        spans: groupSpans,
+        attributes: [...attributes, { name, value: value ?? 'nil', type: expression.type }],
+      });
   }
   return groups;
 }
 
-function* filterByAggregate(sets: readonly SpanSet[], stage: Extract<Stage, { kind: 'aggregate' }>): Job<SpanSet[]> {
+function* filterByAggregate(
+  sets: readonly SpanSet[],
+  stage: Extract<Stage, { kind: 'aggregate' }>,
+  read: SpanReader | null,
+): Job<SpanSet[]> {
   const { fn, expression, operator, value: threshold } = stage;
-  const read = expression && compileSpanReader(expression);
   const matchingSets: SpanSet[] = [];
   for (const set of sets) {
     const accumulator = new NumberAccumulator();
@@ -162,33 +181,42 @@ function* filterByAggregate(sets: readonly SpanSet[], stage: Extract<Stage, { ki
   return matchingSets;
 }
 
-/** Aggregates numbers and ignores all other values. */
+/** Aggregates numbers and ignores all other values. NaN is the minimum or maximum only if there is no other number. */
 class NumberAccumulator {
   #count = 0;
-  #sum: bigint | number = 0n;
-  #min: bigint | number | undefined;
-  #max: bigint | number | undefined;
+  /** Exact, and null once a double has been added. */
+  #integerSum: bigint | null = 0n;
+  readonly #sum = new FloatSum();
+  #min: bigint | number = Number.NaN;
+  #max: bigint | number = Number.NaN;
 
   add(value: TraceqlValue): void {
     if (typeof value !== 'bigint' && typeof value !== 'number') return;
     this.#count += 1;
-    this.#sum = applyArithmetic(this.#sum, '+', value) ?? this.#sum;
-    if (this.#min === undefined || value < this.#min) this.#min = value;
-    if (this.#max === undefined || value > this.#max) this.#max = value;
+    this.#integerSum = this.#integerSum !== null && typeof value === 'bigint' ? this.#integerSum + value : null;
+    this.#sum.add(Number(value));
+    if (value < this.#min || Number.isNaN(this.#min)) this.#min = value;
+    if (value > this.#max || Number.isNaN(this.#max)) this.#max = value;
   }
 
-  /** Returns undefined if no number was added. The mean of durations is truncated to whole nanoseconds. */
+  /**
+   * Returns undefined if no number was added. The mean of durations is truncated to whole nanoseconds, and a sum of
+   * integers that exceeds 64 bits becomes a double.
+   */
   result(fn: 'avg' | 'min' | 'max' | 'sum', isDuration: boolean): Scalar | undefined {
-    const [sum, count] = [this.#sum, this.#count];
+    const [sum, count] = [this.#integerSum, this.#count];
     if (count === 0) return undefined;
-    const avg = isDuration && typeof sum === 'bigint' ? sum / BigInt(count) : Number(sum) / count;
-    return { avg, min: this.#min, max: this.#max, sum }[fn];
+    if (fn === 'min' || fn === 'max') return fn === 'min' ? this.#min : this.#max;
+    if (sum === null) return fn === 'sum' ? this.#sum.total : this.#sum.getMean(count);
+    if (fn === 'avg') return isDuration ? sum / BigInt(count) : Number(sum) / count;
+    return isDuration || BigInt.asIntN(64, sum) === sum ? sum : Number(sum);
   }
 }
 
-function compileSpanReader(expression: Expression): (treeSpan: TreeSpan) => TraceqlValue {
+function compileSpanReader(expression: Expression, upstream: readonly Stage[]): SpanReader {
+  const narrow = compileMatchNarrower(upstream, listFields(expression));
   const read = compileValueReader(expression);
-  return (treeSpan) => read(createContext(treeSpan.slice, treeSpan));
+  return (treeSpan) => read(narrow(createContext(treeSpan.slice, treeSpan)));
 }
 
 /** Formats an expression for the name of an attribute in the response. */

@@ -10,6 +10,7 @@ import {
   type EvalContext,
   createContext,
 } from './evaluate.ts';
+import { compileMatchNarrower } from './matched-events.ts';
 import type { SpanSet, TypedAttribute } from './pipeline.ts';
 import type { TreeSpan } from './span-tree.ts';
 import {
@@ -62,8 +63,12 @@ export function compileProjection(
     comparison,
     expand: createContextExpander(comparison === null ? [field] : listFields(comparison)),
   }));
+  const narrow = compileMatchNarrower(
+    [stage],
+    references.map(({ field }) => field),
+  );
   const projectSpan = (treeSpan: TreeSpan): ProjectedSpan => {
-    const context = createContext(treeSpan.slice, treeSpan);
+    const context = narrow(createContext(treeSpan.slice, treeSpan));
     const { span } = context;
     const attributes = new Map<string, TypedAttribute>();
     for (const { field, comparison, expand } of projectedFields)

@@ -1,15 +1,43 @@
 /**
- * The time series of a TraceQL metric. The sample at time t covers the spans that start in (t - step, t]. Durations are
- * reported in seconds, and counted in buckets whose bounds are powers of two in nanoseconds.
+ * Accumulates the time series of a TraceQL metric. The sample at time t covers the spans that start in (t - step, t].
+ * Durations are reported in seconds, and counted in buckets whose bounds are powers of two in nanoseconds.
+ *
+ * All series are kept, up to `metricPointsMax`. The much lower limits of a response apply last, in `collectSeries`,
+ * because merging, arithmetic and filters such as `topk` are correct only if they see every series.
  */
+import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
-import { toCoarseBucket, type Rollup } from '../../store/blocks/rollups.ts';
-import { getDurationBucket } from '../../store/blocks/summarizer.ts';
-import { computeMaxSeries } from '../counts.ts';
+import { runSync } from '../../platform/executor.ts';
+import type { Rollup } from '../../store/blocks/rollups.ts';
+import { sumCounts } from '../counts.ts';
 import type { SpanBatchTimes } from '../scan/span-times.ts';
-import { compareScalars } from './arithmetic.ts';
-import type { TypedAttribute } from './pipeline.ts';
-import { type SeriesFilter, type Metric, toValueKey } from './ast.ts';
+import { type Metric, toValueKey } from './ast.ts';
+import {
+  applySeriesFilters,
+  bucketLabel,
+  collectSeries,
+  createColumn,
+  joinKeys,
+  type Labels,
+  nameLabel,
+  quantileLabel,
+  rowsPerYield,
+  type SeriesJob,
+  type SeriesTable,
+  type TimeSeries,
+} from './series-table.ts';
+import {
+  createStepAccumulator,
+  type DurationStats,
+  type EncodedStep,
+  type ExtremesAccumulator,
+  hasUnbucketedValues,
+  type HistogramAccumulator,
+  measuresDuration,
+  type StepAccumulator,
+  type SumAccumulator,
+} from './step-accumulators.ts';
+import { estimateQuantile, getValueBucketBound } from './value-buckets.ts';
 
 /** The timestamps of the samples. */
 export interface SampleGrid {
@@ -41,25 +69,16 @@ function findSampleRangeMs(grid: SampleGrid, startNs: bigint): [firstMs: number,
   return [Number(afterNs / nsPerMs) + 1, Number(endNs / nsPerMs) - 1];
 }
 
-export interface TimeSeries {
-  readonly labels: readonly TypedAttribute[];
-  readonly samples: readonly { readonly atNs: bigint; readonly value: number }[];
+/** The `by()` values of a series. Create it once, and reuse it for all spans that have these values. */
+export interface SeriesKey {
+  readonly id: string;
+  readonly labels: Labels;
 }
 
-/** The spans of one series in one step. */
-interface StepAccumulator {
-  count: number;
-  sum: number;
-  min: number;
-  max: number;
-  /** Bucket k counts the values in (2^(k-1), 2^k]. */
-  readonly buckets: number[];
-}
-
-interface SeriesAccumulator {
-  readonly labels: readonly TypedAttribute[];
-  readonly steps: (StepAccumulator | undefined)[];
-}
+export const toSeriesKey = (labels: Labels): SeriesKey => ({
+  id: joinKeys(labels.map(({ value }) => toValueKey(value))),
+  labels,
+});
 
 /**
  * A partial aggregate, which a gateway merges with those of other clusters for the same metric and grid. Its keys are
@@ -67,272 +86,240 @@ interface SeriesAccumulator {
  */
 export interface SeriesCounts {
   readonly series: readonly {
-    readonly labels: readonly TypedAttribute[];
-    /** One array per non-empty step: [index, count, sum, min, max], followed by pairs of a bucket and its count. */
-    readonly cells: readonly (readonly number[])[];
+    readonly labels: Labels;
+    /** One element per non-empty step. */
+    readonly cells: readonly EncodedStep[];
+    /** The result of `encodeDetails` for each element of `cells`. Nodes up to 1.0.0-rc.2 omit it. */
+    readonly details?: readonly (readonly number[])[];
   }[];
   readonly hasMore: boolean;
 }
 
+/** A reason why the accumulated series are incomplete or imprecise. */
+export type SeriesWarning = 'dropped-spans' | 'unbucketed-values' | 'missing-cell';
+
+interface Series extends SeriesKey {
+  readonly steps: Map<number, StepAccumulator>;
+}
+
+/** The rows of the table that one series fills, such as its quantiles. */
+interface SeriesRows {
+  readonly rows: readonly Labels[];
+  /** Writes the values of a step, starting at `firstRow`. */
+  readonly write: (step: StepAccumulator, values: Float64Array, firstRow: number) => void;
+}
+
 const nsPerSecond = 1e9;
 
-const createStepAccumulator = (): StepAccumulator => ({ count: 0, sum: 0, min: Infinity, max: -Infinity, buckets: [] });
-
-function addToStep(step: StepAccumulator, bucket: number, value: number, weight: number): void {
-  step.count += weight;
-  step.sum += value * weight;
-  step.min = Math.min(step.min, value);
-  step.max = Math.max(step.max, value);
-  step.buckets[bucket] = (step.buckets[bucket] ?? 0) + weight;
-}
-
-function mergeStep(
-  step: StepAccumulator,
-  [, count = 0, sum = 0, min = 0, max = 0, ...buckets]: readonly number[],
-): void {
-  step.count += count;
-  step.sum += sum;
-  step.min = Math.min(step.min, min);
-  step.max = Math.max(step.max, max);
-  for (let i = 0; i < buckets.length; i += 2) {
-    const bucket = buckets[i] as number;
-    step.buckets[bucket] = (step.buckets[bucket] ?? 0) + (buckets[i + 1] as number);
-  }
-}
+/** Approximate costs in memory or in filtering time, relative to one non-empty step of one series. */
+const costs = { series: 8, labelCharacter: 1 / 32, emptyStep: 1 / 32, bucket: 1 / 4 } as const;
 
 export class MetricSeries {
   readonly #metric: Metric;
   readonly #grid: SampleGrid;
-  readonly #series = new Map<string, SeriesAccumulator>();
-  readonly #maxSeries: number;
-  /** Whether some series were dropped. */
-  hasMore = false;
+  readonly #series = new Map<string, Series>();
+  #cost = 0;
+  readonly warnings = new Set<SeriesWarning>();
 
   constructor(metric: Metric, grid: SampleGrid) {
     this.#metric = metric;
     this.#grid = grid;
-    this.#maxSeries = computeMaxSeries(grid.count);
   }
 
-  /** Adds a span that counts `weight` times. `value` is the measured value, in ns for a duration. */
-  add(startNs: bigint, value: number, labels: readonly TypedAttribute[], weight = 1): void {
-    const step = this.#getStep(startNs, labels);
-    if (step !== undefined) addToStep(step, getDurationBucket(Math.ceil(value)), value, weight);
+  /** Adds a measured value, in ns for a duration, that counts `weight` times. A count or rate ignores the value. */
+  addValue(key: SeriesKey, stepIndex: number, value: number, weight: number): void {
+    const step = this.#getStep(key, stepIndex);
+    if (step === undefined) return;
+    const { bucketCount } = step;
+    step.addValue(value, weight);
+    this.#cost += (step.bucketCount - bucketCount) * costs.bucket;
+  }
+
+  /** Adds spans that count `weight` times each. The metric must measure `duration`, or be a count or rate. */
+  addDurations(key: SeriesKey, stepIndex: number, stats: DurationStats, weight: number): void {
+    const step = stats.count === 0 ? undefined : this.#getStep(key, stepIndex);
+    if (step === undefined) return;
+    const { bucketCount } = step;
+    step.addDurations(stats, weight);
+    this.#cost += (step.bucketCount - bucketCount) * costs.bucket;
+  }
+
+  /** Like `addValue`, for the step that covers `startNs`. */
+  add(startNs: bigint, value: number, labels: Labels, weight = 1): void {
+    const stepIndex = findSampleIndex(this.#grid, startNs);
+    if (stepIndex !== null) this.addValue(toSeriesKey(labels), stepIndex, value, weight);
   }
 
   /** Like `add`, for spans with the same labels. If `value` is null, each span's duration is measured. */
-  addBatch(times: SpanBatchTimes, value: number | null, labels: readonly TypedAttribute[], weight: number): void {
-    let step: StepAccumulator | undefined;
-    // The milliseconds that lie entirely within `step`. Consecutive spans usually start in the same step.
+  addBatch(times: SpanBatchTimes, value: number | null, labels: Labels, weight: number): void {
+    const key = toSeriesKey(labels);
+    let stepIndex: number | null = null;
+    // The milliseconds that lie entirely within the step. Consecutive spans usually start in the same step.
     let [firstMs, lastMs] = [Infinity, -Infinity];
     for (let position = 0; position < times.length; position += 1) {
       const startMs = times.getStartMs(position);
       if (startMs < firstMs || startMs > lastMs) {
         const startNs = times.getStartNs(position);
-        step = this.#getStep(startNs, labels);
+        stepIndex = findSampleIndex(this.#grid, startNs);
         [firstMs, lastMs] = findSampleRangeMs(this.#grid, startNs);
       }
-      const measured = value ?? times.getDurationNs(position);
-      if (step !== undefined) addToStep(step, getDurationBucket(Math.ceil(measured)), measured, weight);
+      if (stepIndex !== null) this.addValue(key, stepIndex, value ?? times.getDurationNs(position), weight);
     }
+  }
+
+  /** Adds the spans of a rollup row as if all of them started at `startNs`. Rollups have no sums or extremes. */
+  addRollup(startNs: bigint, { buckets, counts }: Pick<Rollup, 'buckets' | 'counts'>, labels: Labels): void {
+    const stepIndex = findSampleIndex(this.#grid, startNs);
+    if (stepIndex === null) return;
+    const stats = { count: sumCounts(counts), sumNs: 0, shortestNs: 0, longestNs: 0, buckets, counts };
+    this.addDurations(toSeriesKey(labels), stepIndex, stats, 1);
   }
 
   /** Scales the counts up from a sample that covers `sampledFraction` of the spans, and rounds them. */
   scaleFromSample(sampledFraction: number): void {
     for (const { steps } of this.#series.values())
-      for (const step of steps) {
+      for (const step of steps.values()) step.scaleFromSample(sampledFraction);
+  }
+
+  *encodeCounts(): SeriesJob<SeriesCounts> {
+    const series: SeriesCounts['series'][number][] = [];
+    for (const { labels, steps } of this.#series.values()) {
+      yield;
+      const cells = [...steps].map(([stepIndex, step]) => step.encode(stepIndex));
+      const details = [...steps.values()].map((step) => step.encodeDetails()).filter((item) => item !== null);
+      series.push({ labels, cells, ...(details.some(({ length }) => length > 0) && { details }) });
+    }
+    return { series, hasMore: this.warnings.has('dropped-spans') };
+  }
+
+  *mergeCounts({ series, hasMore }: SeriesCounts): SeriesJob<void> {
+    if (hasMore) this.warnings.add('dropped-spans');
+    for (const { labels, cells, details } of series) {
+      yield;
+      const key = toSeriesKey(labels);
+      for (const [position, encoded] of cells.entries()) {
+        const step = this.#getStep(key, encoded[0] as number);
         if (step === undefined) continue;
-        const scaledCount = Math.max(1, Math.round(step.count / sampledFraction));
-        step.sum *= scaledCount / step.count;
-        step.count = scaledCount;
-        for (const bucket of Object.keys(step.buckets).map(Number))
-          step.buckets[bucket] = Math.round((step.buckets[bucket] ?? 0) / sampledFraction);
+        if (hasUnbucketedValues(encoded) && !measuresDuration(this.#metric)) this.warnings.add('unbucketed-values');
+        const { bucketCount } = step;
+        step.merge(encoded, details?.[position]);
+        this.#cost += (step.bucketCount - bucketCount) * costs.bucket;
       }
-  }
-
-  /** Adds the spans of a rollup row as if all of them started at `startNs`. */
-  addRollup(
-    startNs: bigint,
-    { buckets, counts }: Pick<Rollup, 'buckets' | 'counts'>,
-    labels: readonly TypedAttribute[],
-  ): void {
-    const step = this.#getStep(startNs, labels);
-    if (step === undefined) return;
-    // An indexed loop, because `entries` would allocate for each of the millions of buckets in a week.
-    for (let i = 0; i < buckets.length; i += 1) {
-      const bucket = toCoarseBucket(buckets[i] as number);
-      addToStep(step, bucket, 2 ** bucket, counts[i] as number);
     }
   }
 
-  get counts(): SeriesCounts {
-    const needsBuckets = ['histogram_over_time', 'quantile_over_time'].includes(this.#metric.kind);
-    const series = [...this.#series.values()].map(({ labels, steps }) => ({
-      labels,
-      cells: steps.flatMap((step, index) => {
-        if (step === undefined) return [];
-        const { count, sum, min, max, buckets } = step;
-        const pairs = needsBuckets
-          ? Object.entries(buckets).flatMap(([bucket, weight]) => [Number(bucket), weight])
-          : [];
-        return [[index, count, sum, min, max, ...pairs]];
-      }),
-    }));
-    return { series, hasMore: this.hasMore };
-  }
-
-  mergeCounts({ series, hasMore }: SeriesCounts): void {
-    this.hasMore ||= hasMore;
-    for (const { labels, cells } of series) {
-      const steps = this.#getSeries(labels)?.steps;
-      if (steps !== undefined)
-        for (const step of cells) mergeStep((steps[step[0] as number] ??= createStepAccumulator()), step);
+  /** Returns undefined if the step is empty so far, and there is no room for it. */
+  #getStep(key: SeriesKey, stepIndex: number): StepAccumulator | undefined {
+    let series = this.#series.get(key.id);
+    let step = series?.steps.get(stepIndex);
+    if (step !== undefined) return step;
+    if (this.#cost >= limits.metricPointsMax) {
+      this.warnings.add('dropped-spans');
+      return undefined;
     }
-  }
-
-  #getStep(startNs: bigint, labels: readonly TypedAttribute[]): StepAccumulator | undefined {
-    const index = findSampleIndex(this.#grid, startNs);
-    if (index === null) return undefined;
-    const { steps } = this.#getSeries(labels) ?? {};
-    return steps && (steps[index] ??= createStepAccumulator());
-  }
-
-  #getSeries(labels: readonly TypedAttribute[]): SeriesAccumulator | undefined {
-    const key = labels.map(({ value }) => toValueKey(value)).join('\0');
-    let series = this.#series.get(key);
     if (series === undefined) {
-      if (this.#series.size >= this.#maxSeries) {
-        this.hasMore = true;
-        return undefined;
-      }
-      this.#series.set(key, (series = { labels, steps: [] }));
+      this.#series.set(key.id, (series = { id: key.id, labels: key.labels, steps: new Map() }));
+      const rowCost = costs.series + this.#grid.count * costs.emptyStep + key.id.length * costs.labelCharacter;
+      this.#cost += rowCost * Math.max(1, this.#metric.quantiles.length);
     }
-    return series;
+    series.steps.set(stepIndex, (step = createStepAccumulator(this.#metric)));
+    this.#cost += 1;
+    return step;
   }
 
-  /** Returns the final series. Omits the steps that start before `fromNs`, because their counts are incomplete. */
+  /** Returns the series of a response that consists of this metric alone, without yielding. See `toTable`. */
   toTimeSeries(fromNs: bigint | null): TimeSeries[] {
-    const { kind, groupByFields: groupLabels, seriesFilters } = this.#metric;
-    // Report zeros rather than no series if nothing matched.
-    if (this.#series.size === 0 && groupLabels.length === 0 && (kind === 'rate' || kind === 'count_over_time'))
-      this.#series.set('', { labels: [], steps: [] });
-    // Sort by key, because the order of insertion depends on which entries a node has packed.
-    let series = [...this.#series]
-      .toSorted(([a], [b]) => (a < b ? -1 : 1))
-      .flatMap(([, accumulator]) => this.#finalize(accumulator));
-    if (fromNs !== null)
-      series = series.map(({ labels, samples }) => ({
-        labels,
-        samples: samples.filter(({ atNs }) => atNs - this.#grid.stepNs >= fromNs),
-      }));
-    for (const filter of seriesFilters) series = applySeriesFilter(series, filter);
-    return series.filter(({ samples }) => samples.length > 0);
+    return runSync(collectSeries(runSync(this.toTable(fromNs)))).series;
   }
 
-  #finalize({ labels, steps }: SeriesAccumulator): TimeSeries[] {
-    const { kind, measuredField, quantiles } = this.#metric;
-    const unitDivisor = measuredField?.type === 'duration' ? nsPerSecond : 1;
-    const stepSeconds = Number(this.#grid.stepNs) / nsPerSecond;
+  /** Returns the filtered series. Omits the steps that start before `fromNs`, because their counts are incomplete. */
+  *toTable(fromNs: bigint | null): SeriesJob<SeriesTable> {
+    const { kind, groupByFields, seriesFilters } = this.#metric;
+    const { firstNs, stepNs, count } = this.#grid;
+    const isCount = kind === 'rate' || kind === 'count_over_time';
+    // Sort by key, because the order of insertion depends on which entries a node has packed.
+    const allSeries = [...this.#series.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+    // Report zeros rather than no series if nothing matched.
+    if (allSeries.length === 0 && groupByFields.length === 0 && isCount)
+      allSeries.push({ ...toSeriesKey([]), steps: new Map() });
+    const rows: Labels[] = [];
+    const timesNs = Array.from({ length: count }, (_, stepIndex) => firstNs + stepNs * BigInt(stepIndex));
+    /** For each step, the series that have spans in it. */
+    const entriesByStep = timesNs.map(
+      (): { readonly steps: Series['steps']; readonly write: SeriesRows['write']; readonly firstRow: number }[] => [],
+    );
+    for (const [index, series] of allSeries.entries()) {
+      if (index % rowsPerYield === 0 || series.steps.size > rowsPerYield) yield;
+      const { rows: seriesRows, write } = this.#getRows(series);
+      const entry = { steps: series.steps, write, firstRow: rows.length };
+      for (const stepIndex of series.steps.keys()) entriesByStep[stepIndex]?.push(entry);
+      rows.push(...seriesRows);
+    }
+    const isZeroIfEmpty = isCount || kind === 'histogram_over_time' || kind === 'quantile_over_time';
+    const readStep: SeriesTable['readStep'] = function* (stepIndex) {
+      const column = createColumn(rows.length);
+      if (fromNs !== null && (timesNs[stepIndex] as bigint) - stepNs < fromNs) return column;
+      if (isZeroIfEmpty) column.isPresent.fill(1);
+      for (const [index, { steps, write, firstRow }] of (entriesByStep[stepIndex] ?? []).entries()) {
+        if (index % rowsPerYield === 0) yield;
+        write(steps.get(stepIndex) as StepAccumulator, column.values, firstRow);
+        if (!isZeroIfEmpty) column.isPresent[firstRow] = 1;
+      }
+      return column;
+    };
+    return applySeriesFilters({ rows, timesNs, readStep }, seriesFilters);
+  }
+
+  #getRows({ labels, steps }: Series): SeriesRows {
+    const { kind, quantiles } = this.#metric;
+    const isDuration = measuresDuration(this.#metric);
+    const unitDivisor = isDuration ? nsPerSecond : 1;
+    const withLabel = (name: string, value: number): Labels => [...labels, { name, value, type: 'float' }];
     switch (kind) {
-      case 'rate':
-        return [this.#buildSeries(withDefaultName(labels, kind), steps, ({ count }) => count / stepSeconds, 0)];
-      case 'count_over_time':
-        return [this.#buildSeries(withDefaultName(labels, kind), steps, ({ count }) => count, 0)];
       case 'histogram_over_time': {
-        const buckets = new Set(
-          steps.flatMap((step) => (step === undefined ? [] : Object.keys(step.buckets).map(Number))),
-        );
-        buckets.delete(0);
-        return [...buckets]
-          .toSorted((a, b) => a - b)
-          .map((bucket) => {
-            const bucketLabel: TypedAttribute = { name: '__bucket', value: 2 ** bucket / unitDivisor, type: 'float' };
-            return this.#buildSeries([...labels, bucketLabel], steps, (step) => step.buckets[bucket] ?? 0, 0);
-          });
+        const histograms = [...steps.values()] as HistogramAccumulator[];
+        const allBuckets = [...new Set(histograms.flatMap(({ buckets }) => buckets))].sort((a, b) => a - b);
+        return {
+          rows: allBuckets.map((bucket) => withLabel(bucketLabel, getValueBucketBound(bucket) / unitDivisor)),
+          write: (step, values, firstRow) => {
+            const { buckets, counts } = step as HistogramAccumulator;
+            let offset = 0;
+            for (const [position, bucket] of buckets.entries()) {
+              offset = allBuckets.indexOf(bucket, offset);
+              values[firstRow + offset] = counts[position] as number;
+            }
+          },
+        };
       }
       case 'quantile_over_time':
-        return quantiles.map((quantile) => {
-          const label: TypedAttribute = { name: 'p', value: quantile, type: 'float' };
-          const measure = ({ buckets }: StepAccumulator): number => estimateQuantile(buckets, quantile) / unitDivisor;
-          return this.#buildSeries([...labels, label], steps, measure, 0);
-        });
+        return {
+          rows: quantiles.map((quantile) => withLabel(quantileLabel, quantile)),
+          write: (step, values, firstRow) => {
+            const { buckets, counts } = step as HistogramAccumulator;
+            for (const [offset, quantile] of quantiles.entries())
+              values[firstRow + offset] = estimateQuantile(buckets, counts, quantile, !isDuration) / unitDivisor;
+          },
+        };
       default: {
-        const measure = {
-          min_over_time: ({ min }: StepAccumulator) => min / unitDivisor,
-          max_over_time: ({ max }: StepAccumulator) => max / unitDivisor,
-          sum_over_time: ({ sum }: StepAccumulator) => sum / unitDivisor,
-          avg_over_time: ({ sum, count }: StepAccumulator) => sum / count / unitDivisor,
-        }[kind];
-        return [this.#buildSeries(withDefaultName(labels, kind), steps, measure, null)];
+        const measure = measurers[kind];
+        const divisor = kind === 'rate' ? Number(this.#grid.stepNs) / nsPerSecond : unitDivisor;
+        return {
+          rows: [labels.length === 0 ? [{ name: nameLabel, value: kind, type: 'string' }] : labels],
+          write: (step, values, row) => {
+            values[row] = measure(step) / divisor;
+          },
+        };
       }
     }
   }
-
-  /** Steps without spans get `emptyValue`, or no sample if it is null. */
-  #buildSeries(
-    labels: readonly TypedAttribute[],
-    steps: SeriesAccumulator['steps'],
-    measure: (step: StepAccumulator) => number,
-    emptyValue: number | null,
-  ): TimeSeries {
-    const { firstNs, stepNs, count } = this.#grid;
-    const samples: { atNs: bigint; value: number }[] = [];
-    for (let index = 0; index < count; index += 1) {
-      const step = steps[index];
-      const value = step === undefined ? emptyValue : measure(step);
-      if (value !== null) samples.push({ atNs: firstNs + stepNs * BigInt(index), value });
-    }
-    return { labels, samples };
-  }
 }
 
-const withDefaultName = (labels: readonly TypedAttribute[], name: string): readonly TypedAttribute[] =>
-  labels.length === 0 ? [{ name: '__name__', value: name, type: 'string' }] : labels;
-
-/**
- * Rounds the rank up to a whole span, and interpolates logarithmically from the upper bound of the previous non-empty
- * bucket. Ignores bucket 0.
- */
-function estimateQuantile(buckets: readonly number[], quantile: number): number {
-  const nonEmptyBuckets = Object.keys(buckets)
-    .map(Number)
-    .filter((bucket) => bucket > 0);
-  const [lowest] = nonEmptyBuckets;
-  if (lowest === undefined) return 0;
-  const getCount = (bucket: number): number => buckets[bucket] ?? 0;
-  let remainingRank = Math.max(
-    1,
-    Math.ceil(quantile * nonEmptyBuckets.reduce((sum, bucket) => sum + getCount(bucket), 0)),
-  );
-  let previousBucket = lowest - 1;
-  for (const bucket of nonEmptyBuckets) {
-    if (remainingRank <= getCount(bucket))
-      return 2 ** (previousBucket + (bucket - previousBucket) * (remainingRank / getCount(bucket)));
-    remainingRank -= getCount(bucket);
-    previousBucket = bucket;
-  }
-  return 2 ** previousBucket;
-}
-
-/** Filters each step independently, so the resulting series can have gaps. */
-export function applySeriesFilter(series: readonly TimeSeries[], filter: SeriesFilter): TimeSeries[] {
-  if (filter.kind === 'compare')
-    return series.map(({ labels, samples }) => ({
-      labels,
-      samples: samples.filter(({ value }) => compareScalars(value, filter.operator, filter.value)),
-    }));
-  const sign = filter.kind === 'topk' ? -1 : 1;
-  const allSamples = series.flatMap((item) => {
-    const title = item.labels.map(({ name, value }) => `${name}="${String(value)}"`).join(',');
-    return item.samples.map(({ atNs, value }) => ({ item, title, atNs, value }));
-  });
-  const retainedSeriesByTime = new Map<bigint, ReadonlySet<TimeSeries>>();
-  for (const [atNs, entries] of Map.groupBy(allSamples, (sample) => sample.atNs)) {
-    const rankedEntries = entries.toSorted((a, b) => sign * (a.value - b.value) || (a.title < b.title ? sign : -sign));
-    retainedSeriesByTime.set(atNs, new Set(rankedEntries.slice(0, filter.count).map(({ item }) => item)));
-  }
-  return series.map((item) => ({
-    labels: item.labels,
-    samples: item.samples.filter(({ atNs }) => retainedSeriesByTime.get(atNs)?.has(item)),
-  }));
-}
+/** `createStepAccumulator` determines the type of the accumulator for each metric function. */
+const measurers = {
+  rate: ({ count }) => count,
+  count_over_time: ({ count }) => count,
+  min_over_time: (step) => (step as ExtremesAccumulator).min,
+  max_over_time: (step) => (step as ExtremesAccumulator).max,
+  sum_over_time: (step) => (step as SumAccumulator).sum.total,
+  avg_over_time: (step) => (step as SumAccumulator).sum.getMean(step.count),
+} satisfies Record<string, (step: StepAccumulator) => number>;

@@ -18,13 +18,14 @@ import {
   allSpansStage,
 } from './ast.ts';
 import { buildLogRecordCondition } from './field-projection.ts';
+import { compileMatchNarrower } from './matched-events.ts';
 import { buildExistenceConditions } from './translate.ts';
 
 export interface TagValuesRequest {
   readonly field: TraceqlField;
   /** Only values on spans that meet this condition are listed. */
   readonly condition: SpanCondition;
-  /** The filter from which `condition` was translated, if any. Trace-level fields evaluate it on whole traces. */
+  /** The filter from which `condition` was translated, if any. It also selects the events and links that are read. */
   readonly filter?: Expression | null;
   readonly time: TimeRangeNs;
   /** Maximum number of values. */
@@ -46,25 +47,53 @@ const unlistedIntrinsics: readonly string[] = [
 ];
 /** Maximum number of batches of blocks to scan. */
 const maxBatches = 25;
+/** Maximum number of truncated span names to complete, because the scan tests each span against all of them. */
+const maxCompletedPrefixes = 200;
 
 /** The result is unordered. If it is incomplete, it has the values of the newest spans. */
 export async function listTagValues(request: TagValuesRequest, options: SearchOptions): Promise<Scalar[]> {
-  const { field, condition, time, limit, onPartial } = request;
+  const { field, limit, onPartial } = request;
   if (field.name === 'status' && field.kind === 'intrinsic') return [...statuses];
   if (field.name === 'kind' && field.kind === 'intrinsic') return [...spanKinds];
   if (field.kind === 'intrinsic' && unlistedIntrinsics.includes(field.name)) return [];
-  const names = await listValuesFromLabels(request, options);
-  if ((names?.length ?? 0) > limit) onPartial?.('limit');
-  if (names !== null) return names.slice(0, limit);
+  const labels = await listValuesFromLabels(request, options);
+  if (labels === null) return scanValues(request, options);
+  const names = new Set<Scalar>([...labels.names, ...(await completeNames(labels.prefixes, request, options))]);
+  if (names.size > limit) onPartial?.('limit');
+  return [...names].slice(0, limit);
+}
+
+/** Finds the span names that the summaries truncate. Returns the prefix instead if the scan misses its spans. */
+async function completeNames(
+  prefixes: ReadonlySet<string>,
+  request: TagValuesRequest,
+  options: SearchOptions,
+): Promise<Scalar[]> {
+  if (prefixes.size === 0) return [];
+  if (prefixes.size > maxCompletedPrefixes) {
+    request.onPartial?.('limit');
+    return [...prefixes];
+  }
+  // Truncation can split a character, which then decodes as U+FFFD.
+  const texts = [...prefixes].map((prefix) => prefix.replace(/\uFFFD$/, ''));
+  const operands = texts.map((text): SpanCondition => ({ kind: 'operation', test: { kind: 'prefix', text } }));
+  const condition: SpanCondition = { kind: 'and', operands: [request.condition, { kind: 'or', operands }] };
+  const names = await scanValues({ ...request, condition }, options);
+  return [...names, ...texts.filter((text) => !names.some((name) => String(name).startsWith(text)))];
+}
+
+async function scanValues(request: TagValuesRequest, options: SearchOptions): Promise<Scalar[]> {
+  const { field, condition, time, limit, onPartial } = request;
+  const stage = { ...allSpansStage, expression: request.filter ?? allSpansStage.expression };
+  const narrow = compileMatchNarrower([stage], [field]);
   const values = new Map<string, Scalar>();
   const expand = createContextExpander([field]);
   const add = (context: EvalContext): void => {
-    for (const expanded of expand(context))
+    for (const expanded of expand(narrow(context)))
       for (const element of toElements(evaluateExpression(field, expanded)))
         if (values.size < limit) values.set(toValueKey(element), element);
   };
   if (isTraceLevelField(field)) {
-    const stage = { ...allSpansStage, expression: request.filter ?? allSpansStage.expression };
     const traces = searchTraces(stage, { time, limit: Infinity }, options, function* (_, sets) {
       for (const { spans } of sets)
         for (const treeSpan of spans) {
@@ -99,30 +128,33 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
   return [...values.values()];
 }
 
-/** Reads service or span names from the window summaries. Returns null if the summaries cannot provide the result. */
+/**
+ * Reads service or span names from the window summaries, which hold only `prefixes` of long span names. Returns null if
+ * the summaries cannot provide the result.
+ */
 async function listValuesFromLabels(
   { field, condition, time, onPartial }: TagValuesRequest,
   options: SearchOptions,
-): Promise<string[] | null> {
+): Promise<{ readonly names: ReadonlySet<string>; readonly prefixes: ReadonlySet<string> } | null> {
   const readName = createLabelReader(field);
   if (readName === null) return null;
   const { evaluate: evaluateLabels } = compilePruner(condition);
-  const names = new Set<string>();
+  const [names, prefixes] = [new Set<string>(), new Set<string>()];
   for (const window of options.windows(time).toReversed()) {
     if (await window.hasDeletedSpans()) return null;
     if (options.clock.monotonicMs() >= options.deadlineMs) {
       onPartial?.('time');
-      return [...names];
+      return { names, prefixes };
     }
     for (const labels of await readLabels(options, window)) {
       const isMet = evaluateLabels(labels);
       if (isMet === null) return null;
       const name = isMet ? readName(labels) : null;
-      if (name !== null) names.add(name);
+      if (name !== null) (labels.isTruncated && field.kind === 'intrinsic' ? prefixes : names).add(name);
       else if (isMet) onPartial?.('limit');
     }
   }
-  return [...names];
+  return { names, prefixes };
 }
 
 /**

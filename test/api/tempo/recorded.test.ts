@@ -327,6 +327,22 @@ function correctComparison({ series }: MetricBody): MetricBody {
   };
 }
 
+/** Tempo's quantiles ignore values of 1 or less. These are the last values of the first series if they are counted. */
+const correctedQuantiles: Readonly<Record<string, number>> = {
+  // The median of 0 to 11 is the first of the four values in (4, 8].
+  'range/22': 2 ** 2.25,
+  // The shortest span has a duration of zero.
+  'range/23': 0,
+};
+
+function correctQuantile({ id, body }: Exchange): MetricBody {
+  const { series = [] } = body as Partial<MetricBody>;
+  const [value, first] = [correctedQuantiles[id], series[0]];
+  const last = first?.samples?.at(-1);
+  if (value === undefined || first?.samples === undefined || last === undefined) return { series };
+  return { series: series.with(0, { ...first, samples: [...first.samples.slice(0, -1), { ...last, value }] }) };
+}
+
 describe('a metrics query', () => {
   test.each(selectExchanges('/api/metrics'))('matches the recorded response $id: $about', async (exchange) => {
     const response = await replay(exchange);
@@ -334,7 +350,7 @@ describe('a metrics query', () => {
     expect(response.status, text).toBe(acceptedOnlyByQuorate.has(exchange.id) ? 200 : exchange.status);
     if (exchange.status !== 200) expect(text).not.toBe('');
     else if (exchange.odd === undefined)
-      expect(normalizeSeries(JSON.parse(text) as MetricBody)).toEqual(normalizeSeries(exchange.body as MetricBody));
+      expect(normalizeSeries(JSON.parse(text) as MetricBody)).toEqual(normalizeSeries(correctQuantile(exchange)));
   });
 
   /** Returns the last value of each series, keyed by its labels. */
