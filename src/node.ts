@@ -7,6 +7,8 @@ import type { NodeConfig } from './config/node-config.ts';
 import type { Logger } from './common/logger.ts';
 import { Redactor } from './otlp/redaction/redactor.ts';
 import { type Address, formatAddress } from './platform/pipe.ts';
+import { readAvailableMemoryBytes } from './platform/real/memory.ts';
+import { computeColumnCacheBytes } from './store/segments/segment-cache.ts';
 import { RealPipeNetwork } from './platform/real/pipe.ts';
 import type { Platform } from './platform/platform.ts';
 import { openRealPlatform } from './platform/real/platform.ts';
@@ -135,6 +137,7 @@ async function startOnPlatform(
     limits: config.limits,
     retention: config.retention,
     packAfterMs: config.packAfterMs,
+    columnCacheBytes: config.columnCacheBytes ?? computeColumnCacheBytes(readAvailableMemoryBytes()),
     freeSpaceMin: config.freeSpaceMin,
     archive: config.archive && { ...createArchiveOptions(config.archive, config.data, logger), hasTenants },
     archiveReader: config.archive && createArchiveReader(config.archive, config.data, logger),

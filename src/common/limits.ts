@@ -87,7 +87,7 @@ export const limits = {
   tempoTraceBytesMax: 32 * MiB,
   /** Maximum number of spans in a Grafana search response: the trace limit multiplied by the spans per trace. */
   tempoSpansMax: 100_000,
-  /** Maximum total size of the span blocks that a Grafana metrics query scans to compute an exact result; queries that would scan more use per-minute rollups where possible. A query with a step shorter than a minute scans up to four times as much before it uses a sample. */
+  /** Total size of the span blocks in a time range above which a Grafana metrics query with a step of a minute or more uses per-minute rollups where possible. */
   countedBytesMax: 8 * MiB,
   /** Maximum number of `--service-graph` series, applied separately to operations and to service-to-service edges. Additional operations are combined under `other`. */
   serviceGraphSeriesMax: 2_000,
@@ -123,12 +123,8 @@ export const limits = {
   listedSeriesMax: 10_000,
   /** Maximum number of data points (series multiplied by steps) in one statistics response. */
   statisticsPointsMax: 100_000,
-  /** Maximum number of spans that a node scans to count a query's matches exactly. If more spans may match, it samples them. */
-  countedSpansMax: 2_000_000,
-  /** Maximum number of spans scanned for a sampled count. */
-  sampledSpansMax: 500_000,
-  /** Maximum number of matching spans that are tracked for deduplication, so that a resent span counts once. */
-  deduplicatedSpansMax: 100_000,
+  /** Size of the unpacked blocks up to which a count scans newest first. Spans in segments count as a sixteenth. A larger scan is ordered so that it yields an even sample if it times out. */
+  orderedScanBytesMax: 16 * MiB,
   /** Maximum memory used to hold log records while joining them to their spans for a count, chart or trace lookup. A query that needs more is rejected. */
   joinedRecordBytesMax: 128 * MiB,
   /** Maximum number of blocks that a query reads when it samples spans. */
@@ -145,8 +141,8 @@ export const limits = {
   metricPointsMax: 1_000_000,
   /** Maximum number of spans that the TraceQL `compare()` function examines in each of the two groups being compared. */
   comparedSpansMax: 2_000,
-  /** Maximum total size of the log blocks that the service map reads for exact counts. Packed blocks count as a sixth of their original size. */
-  exactMapBytesMax: 24 * MiB,
+  /** Maximum number of visible spans for which the service map attempts exact counts. */
+  exactMapSpansMax: 4_000_000,
   /** Size of the run of adjacent blocks in which the service map searches for a span's parent. */
   sampleRunBytes: 2 * MiB,
   /** Maximum size of JSON that is converted on the main thread. Larger documents go to a worker thread. */
@@ -346,6 +342,18 @@ export const limits = {
   receivedPackBytesMax: 48 * MiB,
   /** Interval at which a node checks for entries to pack. */
   packPollMs: 1_000,
+  /** The default size of the column cache is this share of the memory available to the process, within the two bounds below. */
+  columnCachePercent: 10,
+  /** Lower bound on the default size of the column cache. */
+  columnCacheBytesMin: 32 * MiB,
+  /** Upper bound on the default size of the column cache. */
+  columnCacheBytesMax: 2_048 * MiB,
+  /** Number of recent spans whose copies are found without the trace index. Their keys take 32 bytes each (rule S7). */
+  recentSpanKeysMin: 524_288,
+  /** Size of the entries without duplicate marks above which marking no longer yields to writes. */
+  unmarkedBytesMax: 128 * MiB,
+  /** Maximum time that a count waits for duplicates to be marked. It then reports bounds. */
+  duplicateWaitMs: 1_500,
   /** Memory for open packs. */
   packCacheBytesMax: 24 * MiB,
   /** Maximum number of packs that are unpacked at once to purge deleted traces. */
@@ -465,9 +473,9 @@ export const limits = {
   searchSummaryBytesMax: 16 * MiB,
   /** Capacity of the cache of per-minute rollups. */
   rollupCacheBytesMax: 8 * MiB,
-  /** An export that arrives again within this time is counted as a possible duplicate. */
+  /** A gateway flags an export that arrives again within this time as possibly stored in two cells. */
   resendWindowMs: 600_000,
-  /** Maximum number of recent exports that are tracked for duplicate detection. */
+  /** Maximum number of recent exports that a gateway tracks to detect resends. */
   recentExportsMax: 131_072,
   /** Capacity of the cache of hourly rollups, which serve statistics over long time ranges. */
   hourlyRollupCacheBytesMax: 8 * MiB,
@@ -630,6 +638,7 @@ export type Tuning = Pick<
   | 'packRawBytesTarget'
   | 'packRoundBytes'
   | 'packSavingsPercentMin'
+  | 'recentSpanKeysMin'
   | 'retentionWindowBytesMin'
   | 'scrubRestMs'
   | 'trimEveryMs'

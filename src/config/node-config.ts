@@ -82,6 +82,8 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   readonly retention: RetentionLimits;
   /** Null if packing is off. */
   readonly packAfterMs: number | null;
+  /** Null selects the default, which depends on the machine. */
+  readonly columnCacheBytes: number | null;
   /** Null if this node was started without `--archive`. */
   readonly archive: ArchiveConfig | null;
   readonly freeSpaceMin: FreeSpaceThreshold;
@@ -199,6 +201,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     logLevel: values['log-level'] ?? nodeSettings['log-level'].default,
     retention: { ageMs: values.retention ?? null, bytes: values['retention-bytes'] ?? null },
     packAfterMs: values['pack-after'] === 'off' ? null : (values['pack-after'] ?? limits.packAfterMs),
+    columnCacheBytes: values['column-cache'] ?? null,
     archive: resolveArchiveConfig(values),
     freeSpaceMin: values['free-space-min'] ?? defaultFreeSpaceThreshold,
     limits: resolveLimits(values),

@@ -209,6 +209,13 @@ const storageSettings = {
     parse: parsePackAfter,
     default: '5m',
   },
+  'column-cache': {
+    placeholder: 'BYTES',
+    description:
+      "Memory for the columns that queries read, including those of recent spans, for example 512MiB. A million spans need about 25 MiB, and 30 MiB more until they are packed. The default is 10% of the machine's memory or of the container's limit, from 32MiB to 2GiB.",
+    parse: parseStorageSize,
+    default: '<10% of memory>',
+  },
   archive: {
     placeholder: 'DIR|s3://BUCKET/PREFIX',
     description:

@@ -232,7 +232,7 @@ function* deduplicateIgnoringAttributeOrder(
   return rows.filter((row) => retainedRows.has(row));
 }
 
-function sortScopeAttributes({ resourceBytes, scopeBytes }: Scope): Scope {
+export function sortScopeAttributes({ resourceBytes, scopeBytes }: Scope): Scope {
   return {
     resourceBytes: sortAttributes(resourceSpans, withoutWriter(resourceBytes)),
     scopeBytes: sortAttributes(scopeSpans, scopeBytes),

@@ -1,17 +1,5 @@
-/** Arithmetic on span counts and rollup rows. */
-import { getBucketUpperBoundNs } from '../common/duration-buckets.ts';
-import type { DurationHistogram } from '../common/duration-histogram.ts';
+/** Arithmetic on span counts. */
 import { limits } from '../common/limits.ts';
-import { nsPerUsNumber } from '../common/units.ts';
-import type { Rollup } from '../store/blocks/rollups.ts';
-
-export function toDurationHistogram({ longestUs, buckets, counts }: Rollup): DurationHistogram {
-  // Below 16 µs, the bucket's upper bound is more precise than a whole number of microseconds.
-  const longestNs = Math.min(longestUs * nsPerUsNumber, getBucketUpperBoundNs(buckets.at(-1) ?? 0));
-  return { longestNs, buckets, counts };
-}
-
-export const countRollupSpans = ({ counts }: Rollup): number => sumCounts(counts);
 
 /** Adds `count` to a bucket, extending the array with zeros if necessary. */
 export function addToBucket(buckets: number[], bucket: number, count: number): void {

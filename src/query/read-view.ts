@@ -2,13 +2,14 @@
  * The data that one read can access: a set of pinned logs, restricted to what one client may see, with a deadline.
  * src/service opens a view once the node meets the requested consistency level, and releases the logs afterward.
  *
- * Tombstones: blocks are read without deleted traces. The index still describes those traces until their blocks are
- * purged, so `windows` is only for pruning, and `rollupWindows` rebuilds the affected summaries and rollups.
+ * Tombstones: blocks are read without deleted traces, and scans hide them in segments. The index still describes those
+ * traces until their blocks are purged, so `windows` is only for pruning, and `rollupWindows` flags the affected ones.
  *
  * Permissions: windows and blocks hold the spans of all clients. Only the functions in scan/ read their contents, and
  * they apply `visibility`.
  */
 import { QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
 import { BoundedCache } from '../platform/bounded-cache.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
@@ -20,7 +21,8 @@ import type { Rollups } from '../store/blocks/rollups.ts';
 import { Summarizer } from '../store/blocks/summarizer.ts';
 import { loadBlockAggregates } from '../store/index/rollup-source.ts';
 import type { SpanTimes } from '../store/blocks/block-summary.ts';
-import type { ResentSpans } from '../store/index/recent-exports.ts';
+import type { BlockMarks, DuplicateCounts } from '../store/index/duplicate-marks.ts';
+import type { ReroutedSpans } from '../store/index/rerouted-spans.ts';
 import { RollupAccumulator } from '../store/index/rollup-accumulator.ts';
 import type { SearchableWindow } from '../store/index/searchable-window.ts';
 import type { WindowRollups } from '../store/index/window-rollups.ts';
@@ -28,6 +30,8 @@ import { WindowSummary } from '../store/index/window-summary.ts';
 import type { Arena } from '../store/packs/arena.ts';
 import type { EntryRange } from '../store/packs/pack-format.ts';
 import type { Pack } from '../store/packs/pack.ts';
+import { SegmentCache } from '../store/segments/segment-cache.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
 import { hasIndexInRange } from '../store/log/sorted-indexes.ts';
 import type { SpanCondition } from './language/query.ts';
 import { getStartUpperBound, type TimeRangeNs } from './time-range.ts';
@@ -58,6 +62,8 @@ export interface ReadView extends ScanPlatform {
    * any of them did after the view was opened, because the result may then include deleted spans.
    */
   readonly isDeleted: (traceId: string) => boolean;
+  /** Returns the traces that are deleted now, or null if there are none. */
+  readonly getTombstones: () => TombstoneSet | null;
 }
 
 /** Access to traces that are stored in other clusters. One trace can have spans in several of them. */
@@ -99,6 +105,8 @@ export interface PackSource {
    * traces. Pass `arena` if the pack is needed only once: an uncached pack is then decoded into it.
    */
   readonly open: (index: LogIndex, arena?: Arena) => Promise<Pack | null>;
+  /** Opens the pack of a result of `find`, including any deleted traces. Null if it is gone or unreadable. */
+  readonly openWithDeleted: (range: EntryRange, arena?: Arena) => Promise<Pack | null>;
 }
 
 export interface LogBlockSource {
@@ -123,11 +131,26 @@ export interface ViewWindow extends LogBlockSource {
   readonly bytes: number;
   /** The range of start times of the window's spans. */
   readonly times: SpanTimes;
-  /** Spans that may be duplicates because their export was resent. The rollups include them. */
-  readonly resentSpans: readonly ResentSpans[];
+  readonly segments: SegmentCache;
+  readonly reroutedSpans: readonly ReroutedSpans[];
+  /** May wait for the window's duplicates to be marked. The rollups include duplicates. */
+  readDuplicates(): Promise<ViewDuplicates>;
   summary(): Promise<WindowSummary | null>;
   /** Reads one shard of the value filters of all blocks in the window. */
   filterShard(shard: number): Promise<Uint8Array | null>;
+}
+
+/** What is known about the duplicate spans in a window. */
+export interface ViewDuplicates {
+  /** Any span in a later entry may be a duplicate. */
+  readonly markedThrough: number;
+  readonly counts: readonly DuplicateCounts[];
+  /** A span whose original is at or before this entry is no longer a duplicate. */
+  readonly expiredThrough: number;
+  /** The marks of a block are equal in all views in which this is. */
+  readonly version: string;
+  /** Resolves with null if the window has expired. */
+  readonly readMarks: () => Promise<readonly BlockMarks[] | null>;
 }
 
 export interface ScanWindow extends ViewWindow {
@@ -146,6 +169,11 @@ export interface RollupWindow extends ViewWindow {
   readonly readRollups: () => Promise<Rollups | null>;
   /** The hourly rollups that include this window, if there are any. */
   readonly hour: HourlyRollups | null;
+  /**
+   * Present if the window still has deleted traces. This is the window as the index stores it, which serves only for
+   * pruning. Reading the outer window's summary or rollups rebuilds them, which is slow.
+   */
+  readonly unpurged?: RollupWindow;
 }
 
 /** The rollups of an hour. One object is shared by all windows that they include. */
@@ -164,7 +192,11 @@ export interface PinnedLog {
   /** Reads an entry without its deleted traces. Resolves with null if it has expired. */
   readonly read: (index: LogIndex) => Promise<Entry | null>;
   readonly packs?: PackSource | undefined;
-  readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
+  /** The node's cache. Absent if `read` omits entries, in which case the view has a cache of its own. */
+  readonly segments?: SegmentCache | undefined;
+  /** If `ranges` is given, the result may lack entries outside them. */
+  readonly lookup: (fingerprint: Fingerprint, ranges?: readonly EntryRange[]) => Promise<readonly LogIndex[]>;
+  readonly readDuplicates: (window: SearchableWindow) => Promise<ViewDuplicates>;
   /** Lists the blocks that still hold deleted traces on disk, in ascending order. */
   readonly listUnpurgedBlocks?: () => Promise<readonly LogIndex[]>;
 }
@@ -176,11 +208,16 @@ export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'exe
   readonly limiter?: Limiter;
   readonly rebuiltWindows?: RebuiltWindowCache;
   readonly isDeleted?: ReadView['isDeleted'];
+  readonly getTombstones?: ReadView['getTombstones'];
 }
 
 export function createReadView(options: ReadViewOptions): ReadView {
-  const { clock, codec, executor, deadlineMs, visibility, remote, logs } = options;
-  const { limiter = unlimited, isDeleted = () => false } = options;
+  const { clock, codec, executor, deadlineMs, visibility, remote } = options;
+  const { limiter = unlimited, isDeleted = () => false, getTombstones = () => null } = options;
+  const logs = options.logs.map((log): ViewLog => ({
+    ...log,
+    segments: log.segments ?? new SegmentCache(limits.columnCacheBytesMin),
+  }));
   return {
     clock,
     codec,
@@ -189,6 +226,7 @@ export function createReadView(options: ReadViewOptions): ReadView {
     visibility,
     ...(remote && { remote }),
     isDeleted,
+    getTombstones,
     windows(time, contents) {
       const windows: ScanWindow[] = [];
       for (const log of logs)
@@ -212,6 +250,8 @@ export function createReadView(options: ReadViewOptions): ReadView {
   };
 }
 
+type ViewLog = PinnedLog & Pick<ViewWindow, 'segments'>;
+
 const isCovered = ({ first, last }: EntryRange, { afterIndex, lastIndex }: PinnedLog): boolean =>
   first <= lastIndex && last > afterIndex;
 
@@ -227,13 +267,14 @@ class PruningWindow implements ScanWindow {
   readonly last: LogIndex;
   readonly bytes: number;
   readonly times: SpanTimes;
-  readonly resentSpans: readonly ResentSpans[];
+  readonly segments: SegmentCache;
+  readonly reroutedSpans: readonly ReroutedSpans[];
   readonly boundNs: bigint;
   readonly #pinnedLog: PinnedLog;
   readonly #window: SearchableWindow;
   readonly #limiter: Limiter;
 
-  constructor(log: PinnedLog, window: SearchableWindow, boundNs: bigint, limiter: Limiter) {
+  constructor(log: ViewLog, window: SearchableWindow, boundNs: bigint, limiter: Limiter) {
     this.log = log.name;
     this.read = log.read;
     this.packs = log.packs;
@@ -241,7 +282,8 @@ class PruningWindow implements ScanWindow {
     this.last = asIndex(Math.min(window.last, log.lastIndex));
     this.bytes = window.stats.bytes;
     this.times = window.times;
-    this.resentSpans = window.resentSpans;
+    this.segments = log.segments;
+    this.reroutedSpans = window.reroutedSpans;
     this.boundNs = boundNs;
     this.#pinnedLog = log;
     this.#window = window;
@@ -256,6 +298,10 @@ class PruningWindow implements ScanWindow {
     return this.#window.filterShard(shard, this.#limiter);
   }
 
+  readDuplicates(): Promise<ViewDuplicates> {
+    return this.#pinnedLog.readDuplicates(this.#window);
+  }
+
   readRollups(): Promise<Rollups | null> {
     return this.#window.rollups(this.#limiter);
   }
@@ -265,7 +311,7 @@ class PruningWindow implements ScanWindow {
   }
 }
 
-async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: ReadViewOptions): Promise<RollupWindow[]> {
+async function listRollupWindows(log: ViewLog, time: TimeRangeNs, options: ReadViewOptions): Promise<RollupWindow[]> {
   const { clock, deadlineMs, limiter = unlimited, rebuiltWindows = new RebuiltWindowCache(options) } = options;
   const unpurgedBlocks = (await log.listUnpurgedBlocks?.()) ?? [];
   // After the deadline the client has already received an error, so further reads would only waste work.
@@ -299,7 +345,9 @@ async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: Rea
         bytes: indexWindow.stats.bytes,
         timeMs: indexWindow.stats.timeMs,
         times: indexWindow.times,
-        resentSpans: indexWindow.resentSpans,
+        segments: log.segments,
+        reroutedSpans: indexWindow.reroutedSpans,
+        readDuplicates: () => log.readDuplicates(indexWindow),
         hour: findHour(indexWindow),
         readRollups: () => readBeforeDeadline(() => indexWindow.rollups(limiter)),
         summary: () => readBeforeDeadline(() => indexWindow.summary(limiter)),
@@ -334,6 +382,7 @@ export class RebuiltWindowCache {
     return {
       ...window,
       hour: null,
+      unpurged: window,
       summary: async () => (await this.#get(window)).summary,
       readRollups: async () => (await this.#get(window)).rollups,
       filterShard: async (shard) => (await this.#get(window)).summary.getFilterShard(shard),

@@ -21,6 +21,12 @@ export const toTimeRangeNs = ({ fromMs, toMs }: TimeRangeMs): TimeRangeNs => ({
   toNs: BigInt(Math.floor(toMs)) * nsPerMs - 1n,
 });
 
+/** The result is empty if its start is after its end. */
+export const intersectTimeRanges = (a: TimeRangeNs, b: TimeRangeNs): TimeRangeNs => ({
+  fromNs: a.fromNs > b.fromNs ? a.fromNs : b.fromNs,
+  toNs: a.toNs < b.toNs ? a.toNs : b.toNs,
+});
+
 /**
  * Returns an upper bound in ns on the start times that lie within `time`, or null if none can. Spans from clients whose
  * clocks are far ahead are tracked separately (`far`), so they raise the bound only if `time` includes them.

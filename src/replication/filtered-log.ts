@@ -11,6 +11,7 @@ import type { Limiter } from '../platform/semaphore.ts';
 import { withPurgedPayload } from '../store/log/entry.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
 import { mayHaveDeletedSpans } from '../store/packs/deleted-spans.ts';
+import type { EntryRange } from '../store/packs/pack-format.ts';
 import type { Pack } from '../store/packs/pack.ts';
 import type { OpenPackOptions } from '../store/packs/pack-store.ts';
 import type { PackedLogStore } from '../store/packs/packed-log-store.ts';
@@ -19,7 +20,7 @@ import type { Platform } from '../platform/platform.ts';
 export interface FilteredLogOptions {
   readonly platform: Pick<Platform, 'codec' | 'executor'>;
   readonly logReader: Pick<LogReader, 'read' | 'readRange'>;
-  readonly packs: Pick<PackedLogStore, 'openPack'>;
+  readonly packs: Pick<PackedLogStore, 'catalog' | 'openPack'>;
   /** Returns the deleted traces, or null if this node has no log yet. */
   readonly getTombstones: () => TombstoneSet | null;
 }
@@ -59,6 +60,18 @@ export class FilteredLog {
     if (mayHaveDeletedSpans(pack, tombstones)) return null;
     this.#checkedIndexByPack.set(pack, tombstones.newestIndex);
     return pack;
+  }
+
+  /**
+   * Opens a pack from the catalog for a scan, which must hide the traces in `tombstones`. Resolves with null if the
+   * pack has been dropped or is unreadable.
+   */
+  async openPackWithDeleted(range: EntryRange, options?: OpenPackOptions): Promise<Pack | null> {
+    const { packs } = this.#options;
+    const isListed = (): boolean => packs.catalog.find(range.first) === range;
+    const pack = isListed() ? await packs.openPack(range.first, options) : null;
+    // A pack that replaces it can have the same key.
+    return isListed() ? pack : null;
   }
 
   /** Removes deleted traces from an entry of the Raft log or a local log. */

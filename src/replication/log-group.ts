@@ -47,10 +47,13 @@ import { type TombstoneJournal, findNewestTombstone } from '../store/log/tombsto
 import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
 import type { PackedLogStore } from '../store/packs/packed-log-store.ts';
+import type { SegmentCache } from '../store/segments/segment-cache.ts';
 import type { PeerLink } from './transport/peer-link.ts';
 import type { BootstrapRecord, Hello, Transport } from './transport/transport.ts';
 import { ExpiryCoordinator } from './maintenance/expiry.ts';
 import { computeWindowBounds } from './maintenance/retention.ts';
+import { DuplicateMarker } from './maintenance/duplicate-marker.ts';
+import { SegmentBuilder } from './maintenance/segment-builder.ts';
 import { Packer } from './maintenance/packer.ts';
 import { Scrubber } from './maintenance/scrub.ts';
 import type { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
@@ -77,6 +80,8 @@ export interface NodeContext {
   readonly log: BlockLog;
   /** The store under `log`. Like `logReader`, its packs may contain deleted traces. */
   readonly packs: PackedLogStore;
+  /** May also contain deleted traces, which scans hide. */
+  readonly segments: SegmentCache;
   readonly hardState: HardStateFile;
   /** The log as stored, which may contain deleted traces. Code that serves clients must read `filteredLog` instead. */
   readonly logReader: LogReader;
@@ -118,6 +123,7 @@ export class LogGroup {
   readonly expiry: ExpiryCoordinator;
   readonly scrubber: Scrubber;
   readonly packer: Packer;
+  readonly duplicateMarker: DuplicateMarker;
   readonly localWrites: LocalWriteService;
   readonly metadata: LogMetadataTracker;
   readonly tombstoneTracker: TombstoneTracker;
@@ -132,6 +138,7 @@ export class LogGroup {
   readonly #context: NodeContext;
   readonly #consumers: readonly LogConsumer[];
   readonly #appendReceiver: AppendReceiver;
+  readonly #segmentBuilder: SegmentBuilder;
   /** The commit index in the hard state when this group started. */
   readonly #initialCommitIndex: LogIndex;
   #isShuttingDown = false;
@@ -168,17 +175,21 @@ export class LogGroup {
     this.stopCoordinator = new StopCoordinator({ ...sharedDeps, leadership, isReady, broadcastReport });
     this.leaderHealth = new LeaderHealthMonitor({ ...sharedDeps, leadership, expiry });
     const isBusy = (): boolean => exportQueue.isOverloaded || log.stagedBytes > limits.scrubYieldBytes;
+    const isUnpurged = (block: LogIndex): boolean => unpurgedBlocks.has(block);
     this.packer = new Packer({
       ...context,
       index,
       isBusy,
-      isUnpurged: (block) => unpurgedBlocks.has(block),
+      isUnpurged,
       isLearner: () => !isVoter(replica.configuration.configuration, self),
       // A node that is catching up reaches the entry that raised the format level only after all older entries.
       getClusterFormatLevel: () =>
         Math.max(replica.status.formatLevel, ...context.peers.connected.map(({ formatLevel }) => formatLevel ?? 0)),
       recordCommitAndFormatLevel: (level) => replica.recordCommitAndFormatLevel(level),
     });
+    const isPacking = (): boolean => this.packer.status.state === 'on';
+    this.#segmentBuilder = new SegmentBuilder({ ...context, index, isBusy, isUnpurged, isPacking });
+    this.duplicateMarker = new DuplicateMarker({ ...context, index, isBusy });
     this.scrubber = Scrubber.start({
       ...context,
       index,
@@ -427,6 +438,8 @@ export class LogGroup {
       for (const consumer of this.#consumers) void consumer.maybeFlush?.();
       if (!this.tombstoneTracker.isRebuilding) this.purger.poll();
     }
+    this.duplicateMarker.poll();
+    this.#segmentBuilder.poll();
     this.packer.poll();
     this.localWrites.poll();
     this.leaderHealth.poll();
@@ -494,6 +507,8 @@ export class LogGroup {
     this.scrubber.stop();
     this.purger.stop();
     this.packer.stop();
+    this.#segmentBuilder.stop();
+    this.duplicateMarker.stop();
     this.expiry.stop();
     this.requestRouter.close();
   }
@@ -505,6 +520,8 @@ export class LogGroup {
     await this.scrubber.idle();
     await this.purger.idle();
     await this.packer.idle();
+    await this.#segmentBuilder.idle();
+    await this.duplicateMarker.idle();
     await this.expiry.idle();
     for (const consumer of this.#consumers) await consumer.close?.();
   }

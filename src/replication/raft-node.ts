@@ -33,6 +33,7 @@ import {
   type NodeStats,
 } from './transport/transport.ts';
 import { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
+import { SegmentCache } from '../store/segments/segment-cache.ts';
 import { version } from '../common/version.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { LogGroupStarter, type LogGroupStarterOptions } from './log-group-starter.ts';
@@ -56,6 +57,8 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly hasArchive?: boolean;
   /** The age at which entries are packed, or null to turn packing off. Defaults to the value in `limits`. */
   readonly packAfterMs?: number | null;
+  /** The memory for columns and for packs in memory. Defaults to the minimum in `limits`. */
+  readonly columnCacheBytes?: number;
   /** The free disk space below which the node accepts no data. Defaults to the values in `limits`. */
   readonly freeSpaceMin?: FreeSpaceThreshold;
   readonly tuning?: Partial<Tuning>;
@@ -127,6 +130,7 @@ export class RaftNode {
       diskMonitor,
       log,
       packs,
+      segments: new SegmentCache(options.columnCacheBytes ?? limits.columnCacheBytesMin),
       hardState,
       logReader,
       filteredLog: new FilteredLog({ platform, logReader, packs, getTombstones: () => this.#tombstones }),

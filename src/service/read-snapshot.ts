@@ -47,8 +47,9 @@ export function restrictLogs({ localLog, raftLog }: PinnedLogs, { lastIndex, loc
 
 const restrictToLocalBlocks = (log: PinnedLog, localEnds: readonly LocalBlockId[]): PinnedLog => ({
   ...log,
-  // Reading a pack directly would bypass the filter.
+  // Packs and shared segments would bypass the filter.
   packs: undefined,
+  segments: undefined,
   read: async (index) => {
     const entry = await log.read(index);
     return entry !== null && isCoveredLocalBlock(entry, localEnds) ? entry : null;

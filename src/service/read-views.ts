@@ -8,7 +8,13 @@ import { waitUntil } from '../platform/timers.ts';
 import { CalleeResolver } from '../query/analysis/callee-resolver.ts';
 import { CallGraphSampler } from '../query/analysis/call-graph-sampler.ts';
 import { CallGraphScanner } from '../query/analysis/call-graph-scan.ts';
-import { createReadView, type PinnedLog, type ReadView, RebuiltWindowCache } from '../query/read-view.ts';
+import {
+  createReadView,
+  type PinnedLog,
+  type ReadView,
+  RebuiltWindowCache,
+  type ViewDuplicates,
+} from '../query/read-view.ts';
 import { QueryThrottle } from '../query/scan/throttle.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { emptyLog, type LogIndex } from '../raft/types.ts';
@@ -18,8 +24,10 @@ import type { LocalBlockId } from '../store/blocks/block-format.ts';
 import { CorruptEntryError } from '../store/storage-errors.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
+import { raftLogName } from '../store/segments/segment-cache.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
 import { isWithinEnds, type PinnedLogs, type ReadSnapshot, restrictLogs } from './read-snapshot.ts';
+import { createMarkDeadline, LocalDuplicateResolver, readRaftDuplicates } from './view-duplicates.ts';
 
 /** How long a later page waits for the local blocks of another node, which normally arrive within 100 ms. */
 const replicationWaitMs = 1_000;
@@ -40,6 +48,7 @@ export class ReadResources {
     readonly calleeResolver: CalleeResolver;
     readonly callGraphSampler: CallGraphSampler;
     readonly rebuiltWindows: RebuiltWindowCache;
+    readonly localDuplicates: LocalDuplicateResolver;
   };
 
   constructor(node: RaftNode) {
@@ -63,6 +72,7 @@ export class ReadResources {
       calleeResolver: new CalleeResolver(clock),
       callGraphSampler: new CallGraphSampler(),
       rebuiltWindows: new RebuiltWindowCache(platform),
+      localDuplicates: new LocalDuplicateResolver(),
     }));
   }
 }
@@ -137,7 +147,7 @@ export class ReadViewFactory {
       // List the unpurged blocks before pinning. Otherwise a purge in between would make a stale index window
       // appear to be purged.
       const unpurgedBlocks = isAggregation ? await listUnpurgedBlocks(context.group) : null;
-      const logs = pinLogs(nodeContext, context, { limiter, unpurgedBlocks, releaseCallbacks });
+      const logs = pinLogs(nodeContext, context, { limiter, unpurgedBlocks, releaseCallbacks, resources });
       const { localLog, raftLog } = logs;
       if (snapshot !== undefined && snapshot.lastIndex > raftLog.lastIndex) throw createNodeBehindError();
       const view = createReadView({
@@ -150,6 +160,7 @@ export class ReadViewFactory {
         limiter,
         rebuiltWindows: resources.getCaches().rebuiltWindows,
         isDeleted: createDeletionCheck(filteredLog, visibility, context.group.tombstones.newestIndex),
+        getTombstones: () => filteredLog.tombstones,
       });
       return {
         view,
@@ -233,6 +244,7 @@ async function listUnpurgedBlocks({ unpurgedBlocks, unpurgedLocalBlocks }: LogGr
 }
 
 interface PinOptions {
+  readonly resources: ReadResources;
   readonly limiter: Limiter;
   /** If null, the blocks are listed on demand. */
   readonly unpurgedBlocks: UnpurgedBlocks | null;
@@ -247,18 +259,38 @@ interface PinOptions {
  */
 function pinLogs(nodeContext: NodeContext, context: ReadContext, options: PinOptions): PinnedLogs {
   const localLog = context.consistency === 'linearizable' ? null : pinLocalLog(nodeContext, context, options);
-  return { localLog, raftLog: pinRaftLog(nodeContext, context, options) };
+  const raftLog = pinRaftLog(nodeContext, context, options);
+  const { limiter, resources } = options;
+  const { clock, codec } = nodeContext.platform;
+  const getDeadlineMs = createMarkDeadline(clock, context.deadlineMs);
+  const markOptions = { baseIndex: raftLog.afterIndex, limiter, getDeadlineMs };
+  const platform = { clock, codec, executor: resources.throttle.exempt };
+  let localDuplicates: Promise<ViewDuplicates> | null = null;
+  return {
+    localLog: localLog && {
+      ...localLog,
+      readDuplicates: () =>
+        (localDuplicates ??= resources
+          .getCaches()
+          .localDuplicates.resolve(raftLog, localLog, platform, getDeadlineMs())),
+    },
+    raftLog: {
+      ...raftLog,
+      readDuplicates: (window) => readRaftDuplicates(window, context.group.duplicateMarker, markOptions),
+    },
+  };
 }
 
 function pinRaftLog(
-  { log, packs, filteredLog }: NodeContext,
+  { log, packs, segments, filteredLog }: NodeContext,
   { group, deadlineMs }: ReadContext,
   { limiter, unpurgedBlocks, releaseCallbacks }: PinOptions,
-): PinnedLog {
+): Omit<PinnedLog, 'readDuplicates'> {
   const pin = log.pin();
   releaseCallbacks.push(() => pin.release());
   return {
-    name: '',
+    name: raftLogName,
+    segments,
     windows: group.index.getSearchableWindowsAfter(pin.base),
     afterIndex: pin.base,
     lastIndex: group.index.applied,
@@ -275,33 +307,28 @@ function pinRaftLog(
     packs: {
       find: (index) => packs.catalog.find(index),
       open: (index, arena) => filteredLog.openPack(index, { limiter, arena }),
+      openWithDeleted: (range, arena) => filteredLog.openPackWithDeleted(range, { limiter, arena }),
     },
-    lookup: (fingerprint) => group.index.lookup(fingerprint, limiter),
+    lookup: (fingerprint, ranges) => group.index.lookup(fingerprint, limiter, ranges),
     listUnpurgedBlocks: async () => unpurgedBlocks?.raft ?? group.unpurgedBlocks.listBlocksForReads(),
   };
 }
 
 function pinLocalLog(
-  { filteredLog }: NodeContext,
+  { segments, filteredLog }: NodeContext,
   { group }: ReadContext,
   { limiter, unpurgedBlocks, releaseCallbacks }: PinOptions,
-): PinnedLog | null {
+): Omit<PinnedLog, 'readDuplicates'> | null {
   const { readSource } = group.localWrites;
   if (readSource === null) return null;
   const { localLog, replicatedThrough, origin } = readSource;
   const pin = localLog.pin();
   releaseCallbacks.push(() => pin.release());
-  const duplicatedExports = localLog.exports.findDuplicatesIn(group.index.exports, replicatedThrough);
-  const windows = localLog.getSearchableWindowsAfter(replicatedThrough).map((window) => ({
-    ...window,
-    resentSpans: [
-      ...window.resentSpans,
-      ...duplicatedExports.filter(({ block }) => block >= window.first && block <= window.last),
-    ],
-  }));
+  segments.discardThrough(origin, replicatedThrough);
   return {
     name: origin,
-    windows,
+    segments,
+    windows: localLog.getSearchableWindowsAfter(replicatedThrough),
     afterIndex: replicatedThrough,
     lastIndex: localLog.end.index,
     // A corrupt block of this log has no replica, so it is lost. The node reported the loss at startup.

@@ -11,11 +11,14 @@ import { badRequest, QuorateError } from '../common/errors.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { limits } from '../common/limits.ts';
 import { nsPerMsNumber } from '../common/units.ts';
-import { type HistogramCounts, TraceSpanFeeder, HistogramAggregator } from '../query/aggregate/span-histogram.ts';
+import { AggregatorSink } from '../query/aggregate/aggregator-sink.ts';
+import { histogramAggregation, type HistogramCounts } from '../query/aggregate/span-histogram.ts';
+import { TraceSpanFeeder } from '../query/aggregate/trace-span-feeder.ts';
 import { type AgentUsage, computeAgentUsage, type UsageRequest } from '../query/analysis/agent-usage.ts';
 import { type TraceComparison, type TraceComparisonRequest, compareTraces } from '../query/analysis/compare-traces.ts';
 import type { Query, TraceCondition } from '../query/language/query.ts';
 import type { ReadView, TraceFinder } from '../query/read-view.ts';
+import { toStepGrid } from '../query/scan/step-grid.ts';
 import type { TimeSteps } from '../query/scan/time-steps.ts';
 import { type RankedSummary, search, type SearchOptions, type SearchResults } from '../query/search/search.ts';
 import { sampleSliceCount, sampleTraces, type TraceSample } from '../query/search/trace-sample.ts';
@@ -369,8 +372,8 @@ export async function sampleHistogram(
 ): Promise<SampledHistogram> {
   const stepsPerSlice = Math.ceil(count / sampleSliceCount);
   const steps = { fromMs, stepMs: stepMs * stepsPerSlice, count: Math.ceil(count / stepsPerSlice), time };
-  const aggregator = new HistogramAggregator(steps);
-  const feeder = new TraceSpanFeeder(query, time, aggregator);
+  const aggregator = histogramAggregation.create(steps);
+  const feeder = new TraceSpanFeeder(query, time, new AggregatorSink(aggregator, toStepGrid(steps)));
   const sample = await sampleTraces(
     { traces: query, time, maxTraces: limits.sampleTracesMax, visit: (spans) => feeder.add(spans) },
     options,

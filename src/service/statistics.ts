@@ -1,10 +1,8 @@
 /** The aggregations and listings of one node, for one client. Each runs on its own read view. */
-import { addRollups, type Aggregator } from '../query/aggregate/aggregate.ts';
+import { type AttributeNameList, listAttributeNames } from '../query/aggregate/attribute-names.ts';
 import {
-  type AttributeNameList,
   type AttributeValueList,
   type AttributeValueRequest,
-  listAttributeNames,
   listAttributeValues,
 } from '../query/aggregate/attribute-values.ts';
 import {
@@ -20,7 +18,7 @@ import { type HistogramResult, computeSpanHistogram, type SpanHistogram } from '
 import { computeBaselines, type BaselinesResult } from '../query/aggregate/baselines.ts';
 import type { SampledCallGraph } from '../query/analysis/call-graph-sampler.ts';
 import type { Neighborhood, ServiceMapResult } from '../query/analysis/service-map-builder.ts';
-import { everySpan, type TraceCondition } from '../query/language/query.ts';
+import type { TraceCondition } from '../query/language/query.ts';
 import type { ReadView } from '../query/read-view.ts';
 import { computeCompleteFromMs } from '../query/scan/rollups.ts';
 import { createSingleStep, type TimeSteps } from '../query/scan/time-steps.ts';
@@ -131,11 +129,12 @@ export class StatisticsService {
     const { node, resources } = this.#views;
     return this.#read(consistency, async (view) => {
       const { readDeadlineMs } = node.context.limits;
-      // Half of the time is reserved for weighting the sample, and a tenth for reading it.
-      const scanView = { ...this.#withThrottle(view), deadlineMs: view.deadlineMs - 0.6 * readDeadlineMs };
+      // A scan that cannot finish usually gives up early. The rest of the time is for reading and weighting a sample.
+      const scanView = { ...this.#withThrottle(view), deadlineMs: view.deadlineMs - 0.4 * readDeadlineMs };
       const exactGraph = await resources.callGraphScanner.scan(scanView, time);
       if (exactGraph !== null) return exactGraph;
-      const shouldStopSampling = (): boolean => view.clock.monotonicMs() >= view.deadlineMs - readDeadlineMs / 2;
+      const stopAtMs = Math.max(view.deadlineMs - readDeadlineMs / 2, view.clock.monotonicMs() + readDeadlineMs / 10);
+      const shouldStopSampling = (): boolean => view.clock.monotonicMs() >= stopAtMs;
       return resources.getCaches().callGraphSampler.sample(view, time, shouldStopSampling);
     });
   }
@@ -173,20 +172,12 @@ export class StatisticsService {
     });
   }
 
-  /**
-   * Adds all rollups in `steps`, which must be whole minutes, to the aggregator. `isDecided` is false if the rollups
-   * cannot produce the result.
-   */
-  aggregateRollups(
+  /** Runs `read` on a view that is meant for rollups: it needs no permit, and is not throttled. */
+  withRollupView<Result extends object>(
     consistency: Consistency | null,
-    steps: TimeSteps,
-    aggregator: Aggregator<unknown>,
-  ): Promise<{ readonly isDecided: boolean; readonly summarisedFrom: number | null } & Freshness> {
-    return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => {
-      const request = { condition: everySpan, time: steps.time, steps };
-      const uncountedWindows = await addRollups(view, await view.rollupWindows(steps.time), request, aggregator);
-      return { isDecided: uncountedWindows !== null, summarisedFrom: computeCompleteFromMs(uncountedWindows ?? []) };
-    });
+    read: (view: ReadView) => Promise<Result>,
+  ): Promise<Result & Freshness> {
+    return this.#views.withView(consistency, { kind: 'aggregation' }, read);
   }
 
   #read<Result extends object>(

@@ -75,7 +75,7 @@ export type TraceReadResult = TraceLookupPage & Freshness;
 /** The read operations behind the trace APIs. A gateway implements them across several clusters. */
 export interface TraceReadApi extends Pick<TraceStore, 'read' | 'executor'> {
   readonly searches: Omit<SearchService, 'startTail' | 'withContinuationView' | 'needsArchive'>;
-  readonly statistics: Omit<StatisticsService, 'aggregateRollups'>;
+  readonly statistics: Omit<StatisticsService, 'withRollupView'>;
 }
 
 /** All read operations of a node. */

@@ -95,9 +95,10 @@ const rules: Readonly<Record<string, ImportRule>> = {
     packages: [],
   },
   'src/store': createStoreRule(),
-  'src/store/blocks': createStoreRule('src/store/log', 'src/store/packs', 'src/store/index'),
-  'src/store/log': createStoreRule('src/store/packs', 'src/store/index'),
-  'src/store/packs': createStoreRule('src/store/index'),
+  'src/store/blocks': createStoreRule('src/store/log', 'src/store/packs', 'src/store/segments', 'src/store/index'),
+  'src/store/log': createStoreRule('src/store/packs', 'src/store/segments', 'src/store/index'),
+  'src/store/packs': createStoreRule('src/store/segments', 'src/store/index'),
+  'src/store/segments': createStoreRule('src/store/index'),
   'src/replication': createSimulatedRule('replication', [], ['src/otlp']),
   ...Object.fromEntries(
     replicationLayers.map((layer, index) => [

@@ -7,7 +7,7 @@ import { type DurationHistogram, mergeDurations, computeQuantileNs } from '../..
 import { badRequest } from '../../common/errors.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
-import { getMaxDuplicates } from '../../query/aggregate/resent-spans.ts';
+import { getMaxDuplicates } from '../../query/aggregate/count-bounds.ts';
 import { type CallRatesResult, type CallSeries, type Grouping, mergeRates } from '../../query/aggregate/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { getStepsEndMs, createStepsBetween } from '../../query/scan/time-steps.ts';

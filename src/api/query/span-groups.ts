@@ -17,12 +17,14 @@ import {
 } from '../../query/language/group-key.ts';
 import {
   type GroupRequest,
-  GroupAggregator,
+  groupAggregation,
   type SpanGroupsResult,
   type SpanSeries,
 } from '../../query/aggregate/grouped-spans.ts';
 import { type SpanCondition, type TraceCondition, listConjuncts } from '../../query/language/query.ts';
-import { TraceSpanFeeder } from '../../query/aggregate/span-histogram.ts';
+import { AggregatorSink } from '../../query/aggregate/aggregator-sink.ts';
+import { TraceSpanFeeder } from '../../query/aggregate/trace-span-feeder.ts';
+import { toStepGrid } from '../../query/scan/step-grid.ts';
 import { sampleTraces } from '../../query/search/trace-sample.ts';
 import type { Consistency, AggregationResult } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
@@ -79,8 +81,8 @@ async function groupSampledTraces(
   consistency: Consistency | null,
 ): Promise<AggregationResult<SpanGroupsResult>> {
   const { steps } = groupRequest;
-  const aggregator = new GroupAggregator(groupRequest);
-  const feeder = new TraceSpanFeeder(traces, steps.time, aggregator);
+  const aggregator = groupAggregation.create(groupRequest);
+  const feeder = new TraceSpanFeeder(traces, steps.time, new AggregatorSink(aggregator, toStepGrid(steps)));
   const { sample, ...freshness } = await searches.withSearchView(limits.sampleMs, consistency, async (options) => ({
     sample: await sampleTraces(
       { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => feeder.add(trace) },

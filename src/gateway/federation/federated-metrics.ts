@@ -10,7 +10,7 @@ import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerSecond } from '../../common/units.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
-import { measureSpans, listBaseMetrics, getMetricSpanCondition } from '../../query/traceql/metrics.ts';
+import { measureTraces, listBaseMetrics, getMetricSpanCondition } from '../../query/traceql/metrics.ts';
 import { isSameGrid, MetricSeries } from '../../query/traceql/series.ts';
 import { CellFanOut, type FanOutOptions, type CellResponse, type CellParameters } from './fan-out.ts';
 
@@ -27,7 +27,7 @@ export async function federatedMetricRoutes(
       if (getMetricSpanCondition(spans, metric) === null) {
         const { searches } = options.store.getScopedReadApi(principal);
         const result = await searches.withSearchView(limits.searchStreamMs, null, (searchOptions) =>
-          measureSpans(spans, metric, getGrid(false), searchOptions),
+          measureTraces({ spans, metric }, getGrid(false), searchOptions),
         );
         return { ...result, isByMinute: false, wholeFromNs: result.searchedToNs };
       }

@@ -3,22 +3,18 @@ import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { canBePathParameter } from '../../common/path-parameters.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
-import {
-  type AttributeNameList,
-  type AttributeValueList,
-  mergeAttributeNames,
-  mergeAttributeValues,
-} from '../../query/aggregate/attribute-values.ts';
+import { type AttributeNameList, mergeAttributeNames } from '../../query/aggregate/attribute-names.ts';
+import { attributeValueAggregation, type AttributeValueList } from '../../query/aggregate/attribute-values.ts';
 import {
   createOperationGrouping,
   type CallRatesResult,
   type Grouping,
-  mergeRates,
+  callRateAggregation,
 } from '../../query/aggregate/call-rates.ts';
-import { mergeGroups, type SpanGroupsResult } from '../../query/aggregate/grouped-spans.ts';
+import { groupAggregation, type SpanGroupsResult } from '../../query/aggregate/grouped-spans.ts';
 import { type ConditionList, mergeConditions } from '../../query/aggregate/suggestions.ts';
-import { type HistogramResult, mergeSpanHistograms } from '../../query/aggregate/span-histogram.ts';
-import { mergeBaselines, type BaselinesResult } from '../../query/aggregate/baselines.ts';
+import { histogramAggregation, type HistogramResult } from '../../query/aggregate/span-histogram.ts';
+import { baselineAggregation, type BaselinesResult } from '../../query/aggregate/baselines.ts';
 import type { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
 import {
   type SampledCallGraph,
@@ -82,14 +78,9 @@ export function createFederatedStatistics(
       }),
     computeBaselines: (consistency, time, query) =>
       runAggregation(consistency, async (fanOut) => {
-        const { fromMs, toMs } = time;
         const q = formatQuery({ traces: query, lastMs: null });
         const responses = await fanOut.fetchJson<BaselinesResult>('/api/v1/usual', { ...toRangeParameters(time), q });
-        return {
-          fromMs: responses[0]?.fromMs ?? fromMs,
-          toMs: responses[0]?.toMs ?? toMs,
-          ...mergeBaselines(responses),
-        };
+        return baselineAggregation.merge(responses, { time, query });
       }),
     listAttributeNames: (consistency, time, service) =>
       runAggregation(consistency, async (fanOut) =>
@@ -97,12 +88,13 @@ export function createFederatedStatistics(
           await fanOut.fetchJson<AttributeNameList>('/api/v1/attributes', { ...toRangeParameters(time), service }),
         ),
       ),
-    listAttributeValues: (consistency, time, { key, ...filter }) =>
+    listAttributeValues: (consistency, time, request) =>
       runAggregation(consistency, async (fanOut) => {
+        const { key, ...filter } = request;
         const path = `/api/v1/attributes/${encodeURIComponent(key)}/values`;
-        return mergeAttributeValues(
+        return attributeValueAggregation.merge(
           await fanOut.fetchJson<AttributeValueList>(path, { ...toRangeParameters(time), ...filter }),
-          filter.limit,
+          request,
         );
       }),
     suggestConditions: (consistency, time, text, limit) =>
@@ -112,11 +104,13 @@ export function createFederatedStatistics(
           limit,
         ),
       ),
-    groupSpans: (consistency, { key, steps, limit }, query) =>
+    groupSpans: (consistency, request, query) =>
       runAggregation(consistency, async (fanOut) => {
+        const { key, steps } = request;
         const q = formatQuery({ traces: query, lastMs: null });
         const parameters = { q, by: formatGroupKey(key), limit: limits.statisticsSeriesMax };
-        return mergeGroups(await fetchForSteps<SpanGroupsResult>(fanOut, '/api/v1/groups', steps, parameters), limit);
+        const results = await fetchForSteps<SpanGroupsResult>(fanOut, '/api/v1/groups', steps, parameters);
+        return groupAggregation.merge(results, request);
       }),
     findUnaddressedCalls: (consistency, time) =>
       runAggregation(consistency, (fanOut) => fetchCallGraph(fanOut, consistency, time)),
@@ -139,8 +133,7 @@ export function createFederatedStatistics(
         const q = formatQuery({ traces: query, lastMs: null });
         const results = await fetchForSteps<HistogramResult>(fanOut, '/api/v1/traces/histogram', steps, { q });
         if (results.length === 0) throw createBugError('the gateway has no cells');
-        const { fromMs, stepMs } = steps;
-        return { fromMs, stepMs, ...mergeSpanHistograms(results) };
+        return histogramAggregation.merge(results, steps);
       }),
   };
 
@@ -177,27 +170,23 @@ export function createFederatedStatistics(
 const countSpans = (responses: readonly SampledCallGraph[]): number =>
   sumCounts(responses.map(({ sample }) => sample.of));
 
-async function fetchRates(
-  fanOut: CellFanOut,
-  steps: TimeSteps,
-  { by, service, kinds }: Grouping,
-): Promise<CallRatesResult> {
-  const { fromMs, stepMs } = steps;
+async function fetchRates(fanOut: CellFanOut, steps: TimeSteps, grouping: Grouping): Promise<CallRatesResult> {
+  const { by, service, kinds } = grouping;
   if (service === null) {
     const newParameters = by === 'address' ? { by } : {};
     const rates = await fetchForSteps<CallRatesResult>(fanOut, '/api/v1/services', steps, {}, newParameters);
-    return { fromMs, stepMs, ...mergeRates(rates) };
+    return callRateAggregation.merge(rates, { steps, grouping });
   }
   // Nodes up to version 1.0.0-rc.2 accept the service only in the path.
   const [path, parameters]: [string, CellParameters] = canBePathParameter(service)
     ? [`/api/v1/services/${encodeURIComponent(service)}/red`, {}]
     : ['/api/v1/services/red', { service }];
-  const grouping = kinds === undefined ? by : 'operation';
+  const cellBy = kinds === undefined ? by : 'operation';
   const results =
-    grouping === 'call'
-      ? await fetchForSteps<CallRatesResult>(fanOut, path, steps, parameters, { by: grouping })
-      : await fetchForSteps<CallRatesResult>(fanOut, path, steps, { ...parameters, by: grouping });
-  return { fromMs, stepMs, ...mergeRates(kinds === undefined ? results : results.map(filterByKind)) };
+    cellBy === 'call'
+      ? await fetchForSteps<CallRatesResult>(fanOut, path, steps, parameters, { by: cellBy })
+      : await fetchForSteps<CallRatesResult>(fanOut, path, steps, { ...parameters, by: cellBy });
+  return callRateAggregation.merge(kinds === undefined ? results : results.map(filterByKind), { steps, grouping });
 
   /** Only per-operation series carry a span kind, which is why they are requested even when grouping by service. */
   function filterByKind({ series, ...rest }: CallRatesResult): CallRatesResult {

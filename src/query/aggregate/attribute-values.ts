@@ -1,30 +1,28 @@
-/** Lists the names and values of attributes. Names come from the index where possible, and values from a sample. */
+/** Lists the values of an attribute, for autocompletion. The counts cover a sample if there are many spans. */
 import { limits } from '../../common/limits.ts';
 import { type AttributeRanges, getResourceAttributes, getScopeAttributes } from '../../otlp/span-fields.ts';
-import { keyTag } from '../../otlp/span-tags.ts';
-import { WireReader } from '../../otlp/wire.ts';
-import { highCardinalityFlag } from '../../store/blocks/block-summary.ts';
 import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import type { WindowSummary } from '../../store/index/window-summary.ts';
-import { toDataView } from '../../store/record.ts';
-import { hasBytesAt, decodeUtf8Range, decodeUtf8 } from '../filter/string-predicates.ts';
-import type { ReadView, RollupWindow } from '../read-view.ts';
-import type { StoredSpan } from '../scan/block-spans.ts';
-import { computeCompleteFromMs } from '../scan/rollups.ts';
-import type { BlockSpans } from '../scan/sample.ts';
-import { createAttributeNameReader, sampleSpansForListing } from '../scan/summaries.ts';
-import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
+import { sumCounts } from '../counts.ts';
+import { hasBytesAt } from '../filter/string-predicates.ts';
+import { everySpan } from '../language/query.ts';
+import type { ReadView } from '../read-view.ts';
+import { groupBlocks } from '../scan/candidate-blocks.ts';
+import { listInSpreadOrder, minSampledBlocks } from '../scan/sample.ts';
+import { toSingleStepGrid } from '../scan/step-grid.ts';
+import { findListingBlocks } from '../scan/summaries.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { AggregateScan } from './aggregate-scan.ts';
 import {
-  compareStrings,
-  mergeByKey,
-  mergeMoreFlags,
-  mergeSamples,
-  mergeSummarisedFrom,
-  toMoreFlag,
-  type SampleCoverage,
-  type RollupCoverage,
-} from './merge.ts';
+  type Aggregation,
+  type Aggregator,
+  type Group,
+  needsSpans,
+  type SpanClass,
+  type SpanSummary,
+} from './aggregator.ts';
+import { formatCanonicalValue } from './attribute-names.ts';
+import { compareStrings, mergeByKey, mergeMoreFlags, mergeSamples, toMoreFlag, type SampleCoverage } from './merge.ts';
 
 /** Longer values are useless for autocompletion. */
 export const maxListedValueBytes = 256;
@@ -39,14 +37,6 @@ export interface ValueCount {
   readonly lastMs: number;
 }
 
-/** The values of the attribute on a resource and scope, and the number of spans that inherit them. */
-interface ScopeValues {
-  readonly values: ReadonlySet<string>;
-  spanCount: number;
-}
-
-const noValues: readonly string[] = [];
-
 export interface AttributeValueRequest {
   readonly key: string;
   /** Null selects all services. */
@@ -60,258 +50,150 @@ export interface AttributeValueList extends SampleCoverage {
   readonly values: readonly ValueCount[];
 }
 
+type TopValues = Omit<AttributeValueList, 'sample'>;
+
+export const attributeValueAggregation = {
+  create: (request) => new AttributeValueAggregator(request),
+  merge(results, { limit }) {
+    const values = mergeByKey(
+      results.flatMap((result) => result.values),
+      ({ value }) => value,
+      (a, b) => ({
+        value: a.value,
+        count: a.count + b.count,
+        firstMs: Math.min(a.firstMs, b.firstMs),
+        lastMs: Math.max(a.lastMs, b.lastMs),
+      }),
+    ).toSorted(byFrequency);
+    return {
+      values: values.slice(0, limit),
+      sample: mergeSamples(results),
+      ...mergeMoreFlags(results, values.length > limit),
+    };
+  },
+} satisfies Aggregation<AttributeValueRequest, TopValues, AttributeValueList>;
+
+/** Reads all spans if that is quick, and otherwise as even a sample as `limits.sampleWorkMs` allows. */
 export async function listAttributeValues(
   view: ReadView,
   time: TimeRangeNs,
-  { key, service, prefix, limit }: AttributeValueRequest,
+  request: AttributeValueRequest,
 ): Promise<AttributeValueList> {
-  const counter = new AttributeValueCounter(key, prefix);
-  const sample = await sampleSpansForListing(view, { time, service, key }, (spans, timeMs) =>
-    counter.add(spans, timeMs),
+  const { clock } = view;
+  const { key, service } = request;
+  const blocks = await findListingBlocks(view, { time, service, key });
+  const aggregator = attributeValueAggregation.create(request);
+  const startMs = clock.monotonicMs();
+  const scan = new AggregateScan(
+    { ...view, visibility: view.visibility.narrow(service === null ? null : [service]) },
+    { condition: everySpan, contents: 'spans', grid: toSingleStepGrid(time), deadlineMs: startMs + limits.sampleMs },
+    aggregator,
   );
-  const { values, hasMore } = counter.getTopValues(limit);
-  return { values, sample, ...toMoreFlag(hasMore) };
-}
-
-export function mergeAttributeValues(results: readonly AttributeValueList[], limit: number): AttributeValueList {
-  const values = mergeByKey(
-    results.flatMap((result) => result.values),
-    ({ value }) => value,
-    (a, b) => ({
-      value: a.value,
-      count: a.count + b.count,
-      firstMs: Math.min(a.firstMs, b.firstMs),
-      lastMs: Math.max(a.lastMs, b.lastMs),
-    }),
-  ).toSorted(byFrequency);
-  return {
-    values: values.slice(0, limit),
-    sample: mergeSamples(results),
-    ...mergeMoreFlags(results, values.length > limit),
-  };
+  for (const window of new Set(blocks.map((block) => block.window))) await scan.duplicates.load(window);
+  const groups = listInSpreadOrder(groupBlocks(blocks, 'sample'));
+  const isQuick = scan.estimateCost(groups) <= limits.countedBytesMax;
+  const countBlocks = (groupCount: number): number =>
+    sumCounts(groups.slice(0, groupCount).map(({ length }) => length));
+  const scannedCount = await scan.scanGroups(
+    groups,
+    (groupCount) =>
+      (!isQuick || aggregator.isFull) &&
+      clock.monotonicMs() >= startMs + limits.sampleWorkMs &&
+      countBlocks(groupCount) >= minSampledBlocks,
+  );
+  return { ...aggregator.result(), sample: { blocks: countBlocks(scannedCount), of: blocks.length } };
 }
 
 const byFrequency = (a: ValueCount, b: ValueCount): number => b.count - a.count || compareStrings(a.value, b.value);
 
-class AttributeValueCounter {
+interface ValueGroup extends Group {
+  /** Distinct, and all with the prefix. */
+  readonly values: readonly string[];
+  /** Whether the spans have a value that is not listed: a long string, a map or bytes. */
+  readonly hasUnlistedValues: boolean;
+}
+
+type FoundValues = { readonly values: string[]; hasUnlistedValues: boolean };
+
+class AttributeValueAggregator implements Aggregator<TopValues, ValueGroup> {
+  readonly projection;
+  readonly measure = 'entry-times';
+  spanCount = 0;
+  readonly #request: AttributeValueRequest;
   readonly #key: Uint8Array;
-  readonly #prefix: string;
   readonly #counts = new Map<string, { count: number; firstMs: number; lastMs: number }>();
-  /** Whether a span has a value that is not listed: a long string, a map or bytes. */
+  readonly #valuesByScope = new WeakMap<BlockScope, FoundValues>();
   #hasUnlistedValues = false;
 
-  constructor(key: string, prefix: string) {
-    this.#key = Buffer.from(key);
-    this.#prefix = prefix;
+  constructor(request: AttributeValueRequest) {
+    this.projection = { attributeKeys: [request.key] };
+    this.#request = request;
+    this.#key = Buffer.from(request.key);
   }
 
-  /** `timeMs` is the timestamp of the block's entry. */
-  *add(blockSpans: BlockSpans, timeMs: number): Generator<void, void, void> {
-    const scopes = new Map<BlockScope, ScopeValues>();
-    const visit = ({ bytes, fields, scope }: StoredSpan): void => {
-      let scopeValues = scopes.get(scope);
-      if (scopeValues === undefined) scopes.set(scope, (scopeValues = this.#readScopeValues(scope)));
-      scopeValues.spanCount += 1;
-      const spanValues = this.#readValues(bytes, fields.attributes);
-      for (const value of spanValues.length < 2 ? spanValues : new Set(spanValues))
-        if (!scopeValues.values.has(value)) this.#addValue(value, 1, timeMs);
-    };
-    yield* blockSpans(visit);
-    for (const { values, spanCount } of scopes.values())
-      for (const value of values) this.#addValue(value, spanCount, timeMs);
+  /** Whether further values are ignored. */
+  get isFull(): boolean {
+    return this.#counts.size >= maxDistinctValues;
   }
 
-  #readScopeValues({ resourceBytes, scopeBytes }: BlockScope): ScopeValues {
-    const values = new Set([
-      ...this.#readValues(resourceBytes, getResourceAttributes(resourceBytes)),
-      ...this.#readValues(scopeBytes, getScopeAttributes(scopeBytes)),
-    ]);
-    return { values, spanCount: 0 };
+  classify(spans: SpanClass): ValueGroup | null | typeof needsSpans {
+    if (spans.kind === 'series') return needsSpans;
+    const inherited = this.#getScopeValues(spans.scope);
+    const found = { values: [...inherited.values], hasUnlistedValues: inherited.hasUnlistedValues };
+    this.#collectValues(spans.bytes, spans.fields.attributes, found);
+    const { hasUnlistedValues } = found;
+    const values = [...new Set(found.values)].filter((value) => value.startsWith(this.#request.prefix));
+    if (values.length === 0 && !hasUnlistedValues) return null;
+    return { key: JSON.stringify([hasUnlistedValues, values]), values, hasUnlistedValues };
   }
 
-  #readValues(bytes: Uint8Array, { length, start, end }: AttributeRanges): readonly string[] {
-    let values: string[] | null = null;
-    const key = this.#key;
+  #getScopeValues(scope: BlockScope): FoundValues {
+    let found = this.#valuesByScope.get(scope);
+    if (found !== undefined) return found;
+    const { resourceBytes, scopeBytes } = scope;
+    this.#valuesByScope.set(scope, (found = { values: [], hasUnlistedValues: false }));
+    this.#collectValues(resourceBytes, getResourceAttributes(resourceBytes), found);
+    this.#collectValues(scopeBytes, getScopeAttributes(scopeBytes), found);
+    return found;
+  }
+
+  #collectValues(bytes: Uint8Array, { length, start, end }: AttributeRanges, found: FoundValues): void {
+    const [key, { prefix }] = [this.#key, this.#request];
     for (let index = 0; index < length; index += 1) {
       const [attributeStart, attributeEnd] = [start[index] as number, end[index] as number];
-      // The key length alone rules out nearly all other attributes.
-      if (bytes[attributeStart] === keyTag && bytes[attributeStart + 1] !== key.length && key.length < 0x80) continue;
       const type = getCanonicalType(bytes, attributeStart, attributeEnd);
       if (type !== 0) {
         if (bytes[attributeStart + 1] === key.length && hasBytesAt(key, bytes, attributeStart + 2))
-          (values ??= []).push(formatCanonicalValue(type, bytes.subarray(attributeStart, attributeEnd)));
+          found.values.push(formatCanonicalValue(type, bytes.subarray(attributeStart, attributeEnd)));
         continue;
       }
       const { key: decodedKey, messages, types } = canonicalizeAttribute(bytes, attributeStart, attributeEnd);
       if (Buffer.compare(decodedKey, key) !== 0) continue;
-      this.#hasUnlistedValues ||= (types & valueTypes.other) !== 0;
+      found.hasUnlistedValues ||= (types & valueTypes.other) !== 0;
       for (const { type: valueType, message } of messages)
         if (message.length - key.length <= maxListedValueBytes)
-          (values ??= []).push(formatCanonicalValue(valueType, message));
-        else
-          this.#hasUnlistedValues ||=
-            this.#prefix === '' || formatCanonicalValue(valueType, message).startsWith(this.#prefix);
+          found.values.push(formatCanonicalValue(valueType, message));
+        else found.hasUnlistedValues ||= prefix === '' || formatCanonicalValue(valueType, message).startsWith(prefix);
     }
-    return values ?? noValues;
   }
 
-  #addValue(value: string, spanCount: number, timeMs: number): void {
-    const existing = this.#counts.get(value);
-    if (existing !== undefined) {
-      existing.count += spanCount;
-      existing.firstMs = Math.min(existing.firstMs, timeMs);
-      existing.lastMs = Math.max(existing.lastMs, timeMs);
-    } else if (value.startsWith(this.#prefix) && this.#counts.size < maxDistinctValues)
-      this.#counts.set(value, { count: spanCount, firstMs: timeMs, lastMs: timeMs });
+  add({ values, hasUnlistedValues }: ValueGroup, _step: number, { count, firstMs, lastMs }: SpanSummary): void {
+    this.spanCount += count;
+    this.#hasUnlistedValues ||= hasUnlistedValues;
+    for (const value of values) {
+      const existing = this.#counts.get(value);
+      if (existing !== undefined) {
+        existing.count += count;
+        existing.firstMs = Math.min(existing.firstMs, firstMs);
+        existing.lastMs = Math.max(existing.lastMs, lastMs);
+      } else if (!this.isFull) this.#counts.set(value, { count, firstMs, lastMs });
+    }
   }
 
-  /** Returns the most frequent values in descending order. */
-  getTopValues(limit: number): { readonly values: readonly ValueCount[]; readonly hasMore: boolean } {
+  /** Returns the most frequent values. The counts of a sample are not scaled. */
+  result(): TopValues {
+    const { limit } = this.#request;
     const values = [...this.#counts].map(([value, counts]) => ({ value, ...counts })).toSorted(byFrequency);
-    return { values: values.slice(0, limit), hasMore: this.#hasUnlistedValues || values.length > limit };
-  }
-}
-
-export interface AttributeInfo {
-  readonly name: string;
-  /** A subset of `text`, `integer`, `double`, `bool` and `other`. */
-  readonly types: readonly string[];
-}
-
-/** Collects attribute names and the types of their values. */
-class AttributeNameCollector {
-  readonly #typesByName = new Map<string, number>();
-  /** Whether some names may be missing. */
-  hasMore = false;
-
-  /** Adds the names in the blocks that overlap `time`. */
-  *addSummary(
-    { names, blocks, isComplete }: Pick<WindowSummary, 'names' | 'blocks' | 'isComplete'>,
-    time: TimeRangeNs,
-  ): Generator<void, void, void> {
-    const flagsByNameId = new Map<number, number>();
-    for (const block of blocks) {
-      yield;
-      if (getStartUpperBound(block, time) === null) continue;
-      for (const [index, nameId] of block.names.entries())
-        flagsByNameId.set(nameId, (flagsByNameId.get(nameId) ?? 0) | (block.nameFlags[index] as number));
-      if (isComplete && block.hasMoreNames) this.hasMore = true;
-    }
-    for (const [nameId, types] of flagsByNameId) this.add(names[nameId] as string, types & ~highCardinalityFlag);
-  }
-
-  /** `types` is a bitmask of `valueTypes`. */
-  add(name: string, types: number): void {
-    const existing = this.#typesByName.get(name);
-    if (existing === undefined && this.#typesByName.size >= limits.statisticsSeriesMax) this.hasMore = true;
-    else this.#typesByName.set(name, (existing ?? 0) | types);
-  }
-
-  get attributes(): AttributeInfo[] {
-    return [...this.#typesByName].map(([name, types]) => ({ name, types: toTypeNames(types) })).toSorted(byName);
-  }
-}
-
-function toTypeNames(types: number): string[] {
-  return Object.entries(valueTypes).flatMap(([name, bit]) => ((types & bit) === 0 ? [] : [name]));
-}
-
-export type AttributeNameList = (RollupCoverage | SampleCoverage) & { readonly attributes: readonly AttributeInfo[] };
-
-/** The index does not record which service has an attribute, so the names of specific services come from a sample. */
-export async function listAttributeNames(
-  view: ReadView,
-  time: TimeRangeNs,
-  service: string | null,
-): Promise<AttributeNameList> {
-  const collector = new AttributeNameCollector();
-  const readAttributeNames = service === null ? createAttributeNameReader(view) : null;
-  if (readAttributeNames === null) {
-    const sample = await sampleSpansForListing(view, { time, service }, (spans) =>
-      visitAttributes(spans, (bytes, attributes) => collectNames(bytes, attributes, collector)),
-    );
-    return { attributes: collector.attributes, sample, ...toMoreFlag(collector.hasMore) };
-  }
-  const incompleteWindows: RollupWindow[] = [];
-  for (const window of await view.rollupWindows(time)) {
-    const summary = await readAttributeNames(window);
-    if (summary === null) continue;
-    if (!summary.isComplete) incompleteWindows.push(window);
-    await view.executor.run(collector.addSummary(summary, time));
-  }
-  return {
-    attributes: collector.attributes,
-    summarisedFrom: computeCompleteFromMs(incompleteWindows),
-    ...toMoreFlag(collector.hasMore),
-  };
-}
-
-export function mergeAttributeNames(results: readonly AttributeNameList[]): AttributeNameList {
-  const attributes = mergeByKey(
-    results.flatMap((result) => result.attributes),
-    ({ name }) => name,
-    (a, b) => ({ ...a, types: Object.keys(valueTypes).filter((type) => [...a.types, ...b.types].includes(type)) }),
-  ).toSorted(byName);
-  const sampledResults = results.filter((result) => 'sample' in result);
-  const summarizedResults = results.filter((result) => 'summarisedFrom' in result);
-  return sampledResults.length > 0
-    ? { attributes, sample: mergeSamples(sampledResults), ...mergeMoreFlags(results) }
-    : { attributes, summarisedFrom: mergeSummarisedFrom(summarizedResults), ...mergeMoreFlags(results) };
-}
-
-const byName = (a: AttributeInfo, b: AttributeInfo): number => compareStrings(a.name, b.name);
-
-/** Visits the attributes of each span, and those of each resource and scope once. */
-export function visitAttributes(
-  spans: BlockSpans,
-  visit: (bytes: Uint8Array, attributes: AttributeRanges) => void,
-): Generator<void, void, void> {
-  const scopes = new Set<BlockScope>();
-  return spans(({ bytes, fields, scope }) => {
-    visit(bytes, fields.attributes);
-    if (scopes.has(scope)) return;
-    scopes.add(scope);
-    visit(scope.resourceBytes, getResourceAttributes(scope.resourceBytes));
-    visit(scope.scopeBytes, getScopeAttributes(scope.scopeBytes));
-  });
-}
-
-function collectNames(
-  bytes: Uint8Array,
-  { length, start, end }: AttributeRanges,
-  collector: AttributeNameCollector,
-): void {
-  for (let index = 0; index < length; index += 1) {
-    const [attributeStart, attributeEnd] = [start[index] as number, end[index] as number];
-    const type = getCanonicalType(bytes, attributeStart, attributeEnd);
-    if (type === 0) {
-      const { key, types } = canonicalizeAttribute(bytes, attributeStart, attributeEnd);
-      collector.add(decodeUtf8(key), types);
-    } else collector.add(readCanonicalKey(bytes, attributeStart), type);
-  }
-}
-
-/** Returns the key of the canonical KeyValue message at `start`, which begins with one tag byte and one length byte. */
-export const readCanonicalKey = (bytes: Uint8Array, start: number): string =>
-  decodeUtf8Range(bytes, start + 2, start + 2 + (bytes[start + 1] as number));
-
-/** Returns the value in a canonical KeyValue message as the string that a query would use for it. */
-export function formatCanonicalValue(type: number, message: Uint8Array): string {
-  const reader = new WireReader(message);
-  reader.skip(reader.readTag());
-  reader.readTag();
-  reader.readLength();
-  reader.readTag();
-  switch (type) {
-    case valueTypes.text: {
-      const length = reader.readLength();
-      return decodeUtf8Range(message, reader.offset, reader.offset + length);
-    }
-    case valueTypes.double:
-      return String(toDataView(message).getFloat64(reader.offset, true));
-    default:
-      reader.readVarint64();
-      if (type === valueTypes.bool) return String(reader.low === 1);
-      return String((BigInt(reader.high | 0) << 32n) + BigInt(reader.low));
+    return { values: values.slice(0, limit), ...toMoreFlag(this.#hasUnlistedValues || values.length > limit) };
   }
 }

@@ -12,8 +12,7 @@ import type { CountAccuracy, OperationBaseline } from '../../common/api-types.ts
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
 import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
-import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
-import { toDurationHistogram, sumCounts } from '../counts.ts';
+import { sumCounts } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import { formatSpanQuery } from '../language/format-query.ts';
@@ -21,10 +20,13 @@ import { spanKinds } from '../language/keywords.ts';
 import { everySpan, type SpanCondition, type TraceCondition, matchName } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { computeCompleteFromMs } from '../scan/rollups.ts';
+import { toSingleStepGrid } from '../scan/step-grid.ts';
 import { type TimeRangeMs, toTimeRangeNs } from '../time-range.ts';
-import { aggregate, type Aggregator } from './aggregate.ts';
+import { aggregate } from './aggregate.ts';
+import type { Aggregation, Aggregator, Group, SpanClass, SpanSummary } from './aggregator.ts';
 import { mergeByKey, mergeMoreFlags, mergeSummarisedFrom, toMoreFlag, type RollupCoverage } from './merge.ts';
-import { toCountBounds, getMaxDuplicates } from './resent-spans.ts';
+import { toCountBounds, getMaxDuplicates } from './count-bounds.ts';
+import { getClassLabels, labelProjection, roundLikeRollups } from './span-labels.ts';
 
 const maxListedOperations = 200;
 
@@ -44,6 +46,18 @@ export interface BaselinesResult extends RollupCoverage, TimeRangeMs, Omit<Basel
   readonly counted: CountAccuracy;
 }
 
+export const baselineAggregation: Aggregation<
+  { readonly time: TimeRangeMs; readonly query: TraceCondition },
+  Baselines,
+  BaselinesResult
+> = {
+  create: ({ query }) => new BaselineAggregator(query),
+  merge(results, { time }) {
+    const { fromMs, toMs } = results[0] ?? time;
+    return { fromMs, toMs, ...mergeBaselines(results) };
+  },
+};
+
 /** Covers every minute that `time` touches. Throws a PatternError if the query has an invalid or oversized pattern. */
 export async function computeBaselines(
   view: ReadView,
@@ -54,15 +68,15 @@ export async function computeBaselines(
     fromMs: Math.floor(time.fromMs / minuteMs) * minuteMs,
     toMs: Math.ceil(time.toMs / minuteMs) * minuteMs,
   };
-  const request = { condition: everySpan, time: toTimeRangeNs(range) };
-  const result = await aggregate(view, request, () => new BaselineAggregator(query));
+  const request = { condition: everySpan, grid: toSingleStepGrid(toTimeRangeNs(range)) };
+  const result = await aggregate(view, request, () => baselineAggregation.create({ time, query }));
   const { operations, all, hasMore, counted } = result;
   const summarisedFrom = computeCompleteFromMs(result.uncountedWindows);
   return { ...range, operations, all, counted, summarisedFrom, ...toMoreFlag(hasMore) };
 }
 
 /** Merges the baselines of several cells. All results must cover the same time range. */
-export function mergeBaselines(results: readonly BaselinesResult[]): Omit<BaselinesResult, 'fromMs' | 'toMs'> {
+function mergeBaselines(results: readonly BaselinesResult[]): Omit<BaselinesResult, 'fromMs' | 'toMs'> {
   const mergedOperations = mergeByKey(
     results.flatMap(({ operations }) => operations),
     toOperationKey,
@@ -79,65 +93,50 @@ export function mergeBaselines(results: readonly BaselinesResult[]): Omit<Baseli
   };
 }
 
-class BaselineAggregator implements Aggregator<Baselines> {
+interface OperationGroup extends Group {
+  /** Null if the operation cannot be listed. */
+  readonly operation: Omit<OperationBaseline, 'calls' | 'fineDurations'> | null;
+}
+
+class BaselineAggregator implements Aggregator<Baselines, OperationGroup> {
+  readonly projection = labelProjection;
+  readonly measure = 'durations';
+  spanCount = 0;
   readonly #pruner: Pruner;
   readonly #operations = new Map<string, BaselineAccumulator>();
   readonly #allDurations = new HistogramAccumulator();
-  /** The result of `#getAccumulator` for each series number in the current batch. */
-  #batchAccumulators: (BaselineAccumulator | null | undefined)[] = [];
   #hasUnlistedOperations = false;
 
   constructor(query: TraceCondition) {
     this.#pruner = compilePruner(getPrimarySpanCondition(query));
   }
 
-  get spanCount(): number {
-    return sumCounts(this.#allDurations.counts);
+  classify(spans: SpanClass): OperationGroup | null {
+    const labels = getClassLabels(spans);
+    if (labels !== null && this.#pruner.evaluate(labels) === false) return null;
+    if (labels === null || labels.isOverflow || labels.isTruncated) return { key: '', operation: null };
+    const { service, operation: name, to } = labels;
+    const operation = { service, name, kind: spanKinds[labels.kind] ?? 'unknown', to };
+    return { key: toOperationKey(operation), operation };
   }
 
-  matchesLabels(labels: RollupLabels | null): boolean {
-    return labels === null || this.#pruner.evaluate(labels) !== false;
-  }
-
-  beginRollups({ labels }: Rollups): Iterable<void> {
-    this.#batchAccumulators = labels.map((series) => this.#getAccumulator(series));
-    return [];
-  }
-
-  addRollup(_: RollupLabels | null, row: Rollup): void {
-    const accumulator = this.#batchAccumulators[row.series];
-    if (accumulator === undefined) return;
-    const durations = toDurationHistogram(row);
+  add({ key, operation }: OperationGroup, _step: number, spans: SpanSummary): void {
+    const durations = roundLikeRollups(spans);
+    this.spanCount += spans.count;
     this.#allDurations.add(durations);
-    if (accumulator === null) this.#hasUnlistedOperations = true;
+    let accumulator = this.#operations.get(key);
+    if (accumulator === undefined && operation !== null && this.#operations.size < limits.statisticsSeriesMax)
+      this.#operations.set(key, (accumulator = { ...operation, calls: 0, fineDurations: new HistogramAccumulator() }));
+    if (accumulator === undefined) this.#hasUnlistedOperations = true;
     else {
-      accumulator.calls += sumCounts(row.counts);
+      accumulator.calls += spans.count;
       accumulator.fineDurations.add(durations);
     }
-  }
-
-  addUnlabeled(row: Rollup): void {
-    this.addRollup(null, row);
   }
 
   result(): Baselines {
     const hasMore = this.#hasUnlistedOperations || this.#operations.size > maxListedOperations;
     return { operations: selectBusiest([...this.#operations.values()]), all: this.#allDurations, hasMore };
-  }
-
-  /** Returns undefined if spans with these labels do not count, and null if their operation cannot be listed. */
-  #getAccumulator(labels: RollupLabels | null): BaselineAccumulator | null | undefined {
-    if (!this.matchesLabels(labels)) return undefined;
-    if (labels === null || labels.isOverflow || labels.isTruncated) return null;
-    const { service, operation: name, to } = labels;
-    const kind = spanKinds[labels.kind] ?? 'unknown';
-    const key = toOperationKey({ service, name, kind, to });
-    const existing = this.#operations.get(key);
-    if (existing !== undefined) return existing;
-    if (this.#operations.size >= limits.statisticsSeriesMax) return null;
-    const accumulator = { service, name, kind, to, calls: 0, fineDurations: new HistogramAccumulator() };
-    this.#operations.set(key, accumulator);
-    return accumulator;
   }
 }
 

@@ -1,4 +1,4 @@
-/** Call rates: the calls, errors and durations of services and operations over time. A resent span counts twice. */
+/** Call rates: the calls, errors and durations of services and operations over time. */
 import { toCoarseBucket } from '../../common/duration-buckets.ts';
 import {
   type DurationHistogram,
@@ -8,19 +8,27 @@ import {
 } from '../../common/duration-histogram.ts';
 import type { CountAccuracy } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import { minuteMs } from '../../common/units.ts';
 import { canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
 import { statusCode, spanKind } from '../../otlp/constants.ts';
 import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
-import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
-import { addToBucket, toDurationHistogram, countRollupSpans, sumCounts, computeMaxSeries } from '../counts.ts';
+import type { RollupLabels } from '../../store/blocks/rollups.ts';
+import { addToBucket, sumCounts, computeMaxSeries } from '../counts.ts';
 import { isLongService } from '../language/long-service.ts';
 import { spanKinds } from '../language/keywords.ts';
 import { everySpan, matchName } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
-import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
+import { toStepGrid } from '../scan/step-grid.ts';
+import type { TimeSteps } from '../scan/time-steps.ts';
+import { aggregate, type Aggregated } from './aggregate.ts';
+import {
+  type Aggregation,
+  type Aggregator,
+  type Group,
+  needsSpans,
+  type SpanClass,
+  type SpanSummary,
+} from './aggregator.ts';
 import {
   addHistogramsByStep,
   addCounts,
@@ -30,9 +38,8 @@ import {
   mergeSummarisedFrom,
   type RollupCoverage,
 } from './merge.ts';
-import { toCountBounds, getMaxDuplicates } from './resent-spans.ts';
-
-const rowsPerYield = 256;
+import { toCountBounds, getMaxDuplicates } from './count-bounds.ts';
+import { getClassLabels, labelProjection, roundLikeRollups } from './span-labels.ts';
 
 const formatKind = (kind: number): string => spanKinds[kind] ?? 'unknown';
 
@@ -130,13 +137,14 @@ interface SeriesAccumulator extends Omit<CallSeries, 'durations'> {
   readonly fineDurations: (HistogramAccumulator | null)[];
 }
 
-/** A series within the current batch of rollups. */
-interface BatchSeries {
-  readonly identity: SeriesIdentity;
-  callCount: number;
-  /** Null if the series limit was reached. */
-  accumulator: SeriesAccumulator | null;
+interface SeriesGroup extends Group {
+  /** Null if the labels lack the name of the series. */
+  readonly identity: SeriesIdentity | null;
+  readonly seriesKey: string;
+  readonly isError: boolean;
 }
+
+const unnamedSpans: SeriesGroup = { key: '', identity: null, seriesKey: '', isError: false };
 
 export interface CallRatesResult extends RollupCoverage {
   readonly fromMs: number;
@@ -152,68 +160,64 @@ interface CallSeriesList {
   readonly hasMore: boolean;
 }
 
+export const callRateAggregation: Aggregation<
+  { readonly steps: TimeSteps; readonly grouping: Grouping },
+  CallSeriesList,
+  CallRatesResult
+> = {
+  create: ({ steps, grouping }) => new CallRateAggregator(steps, grouping),
+  merge: (results, { steps: { fromMs, stepMs } }) => ({ fromMs, stepMs, ...mergeRates(results) }),
+};
+
 export function countCalls(view: ReadView, steps: TimeSteps, grouping: Grouping): Promise<Aggregated<CallSeriesList>> {
   const { service } = grouping;
   const condition = service === null ? everySpan : matchName('service', service);
-  return aggregate(view, { condition, time: steps.time, steps }, () => new CallRateAggregator(steps, grouping));
+  const request = { condition, grid: toStepGrid(steps), steps };
+  return aggregate(view, request, () => callRateAggregation.create({ steps, grouping }));
 }
 
-class CallRateAggregator implements Aggregator<CallSeriesList> {
+class CallRateAggregator implements Aggregator<CallSeriesList, SeriesGroup> {
+  readonly projection = labelProjection;
+  readonly measure = 'durations';
+  spanCount = 0;
   readonly #steps: TimeSteps;
   readonly #grouping: Grouping;
   readonly #maxSeries: number;
   readonly #series = new Map<string, SeriesAccumulator>();
-  /** Indexed by series number in the current batch. Null for spans that do not count. */
-  #batchSeries: (BatchSeries | null | undefined)[] = [];
-  spanCount = 0;
-  hasMore = false;
-  readonly addUnlabeled?: () => void;
+  #hasMore = false;
 
   constructor(steps: TimeSteps, grouping: Grouping) {
     this.#steps = steps;
     this.#grouping = grouping;
     this.#maxSeries = steps.count === 1 ? limits.listedSeriesMax : computeMaxSeries(steps.count);
-    // Rollups lack labels only for services whose names are too long for the index. The selected service is not one of
-    // them, so ignore those rows. Without `addUnlabeled`, their spans would be scanned.
-    if (grouping.service !== null && !isLongService(grouping.service)) this.addUnlabeled = () => undefined;
   }
 
-  matchesLabels(labels: RollupLabels | null): boolean {
-    return labels !== null && !this.#hasUnknownName(labels) && this.#grouping.getSeries(labels)?.isCall === true;
+  classify(spans: SpanClass): SeriesGroup | null | typeof needsSpans {
+    const { by, service, getSeries } = this.#grouping;
+    const labels = getClassLabels(spans);
+    // Rollups lack labels only for services whose names are too long for the index.
+    if (labels === null) return service === null || isLongService(service) ? needsSpans : null;
+    const identity = getSeries(labels);
+    if (identity === null) return null;
+    // An overflow series keeps the service, but not the operation, version or address.
+    if (labels.isOverflow && by !== 'service') return unnamedSpans;
+    const [seriesKey, isError] = [toSeriesKey(identity), labels.status === statusCode.error];
+    return { key: `${Number(isError)}${Number(identity.isCall)}${seriesKey}`, identity, seriesKey, isError };
   }
 
-  /**
-   * Creates the series of a batch, busiest first. Batches arrive newest first, so the series limit keeps the series
-   * that are busy now.
-   */
-  *beginRollups({ labels, rows }: Rollups, isCounted: (minute: number) => boolean): Generator<void, void, void> {
-    const seriesByKey = new Map<string, BatchSeries>();
-    const batch: (BatchSeries | null | undefined)[] = [];
-    let visitedRowCount = 0;
-    for (const row of rows) {
-      visitedRowCount += 1;
-      if (visitedRowCount % rowsPerYield === 0) yield;
-      const rowLabels = labels[row.series] ?? null;
-      if (rowLabels === null || !isCounted(row.minute)) continue;
-      let entry = batch[row.series];
-      if (entry === undefined) batch[row.series] = entry = this.#getBatchSeries(rowLabels, seriesByKey);
-      if (entry !== null) entry.callCount += countRollupSpans(row);
-    }
-    for (const [key, entry] of [...seriesByKey].toSorted(([, a], [, b]) => b.callCount - a.callCount))
-      entry.accumulator = this.#getAccumulator(key, entry.identity);
-    this.#batchSeries = batch;
+  /** Batches arrive newest first, so the series limit keeps the series that are busy now. */
+  reserve(groups: readonly SeriesGroup[]): void {
+    for (const group of groups) this.#getAccumulator(group);
   }
 
-  addRollup({ status }: RollupLabels, row: Rollup): void {
-    const series = this.#batchSeries[row.series]?.accumulator ?? null;
-    if (series === null) return;
+  add(group: SeriesGroup, step: number, spans: SpanSummary): void {
+    const series = this.#getAccumulator(group);
+    if (series === null || group.identity?.isCall !== true) return;
     const { calls, errors, fineDurations } = series;
-    const step = findStepIndex(this.#steps, row.minute * minuteMs);
-    const spanCount = countRollupSpans(row);
-    this.spanCount += spanCount;
-    calls[step] = (calls[step] as number) + spanCount;
-    if (status === statusCode.error) errors[step] = (errors[step] as number) + spanCount;
-    (fineDurations[step] ??= new HistogramAccumulator()).add(toDurationHistogram(row));
+    this.spanCount += spans.count;
+    calls[step] = (calls[step] as number) + spans.count;
+    if (group.isError) errors[step] = (errors[step] as number) + spans.count;
+    (fineDurations[step] ??= new HistogramAccumulator()).add(roundLikeRollups(spans));
   }
 
   result(): CallSeriesList {
@@ -222,38 +226,18 @@ class CallRateAggregator implements Aggregator<CallSeriesList> {
       durations: fineDurations.map(toPowerOfTwoBuckets),
       fineDurations,
     }));
-    return { series, hasMore: this.hasMore };
+    return { series, hasMore: this.#hasMore };
   }
 
-  /** Returns null if spans with these labels do not count. */
-  #getBatchSeries(labels: RollupLabels, seriesByKey: Map<string, BatchSeries>): BatchSeries | null {
-    const identity = this.#grouping.getSeries(labels);
-    if (identity === null) return null;
-    if (this.#hasUnknownName(labels)) {
-      this.hasMore = true;
-      return null;
-    }
-    const key = toSeriesKey(identity);
-    const entry = seriesByKey.get(key) ?? { identity, callCount: 0, accumulator: null };
-    seriesByKey.set(key, entry);
-    return identity.isCall ? entry : null;
-  }
-
-  /**
-   * Spans beyond a block's series limit go to an overflow series, which keeps the service but not the operation,
-   * version or address.
-   */
-  #hasUnknownName({ isOverflow }: RollupLabels): boolean {
-    return isOverflow && this.#grouping.by !== 'service';
-  }
-
-  #getAccumulator(key: string, { isCall: _isCall, ...names }: SeriesIdentity): SeriesAccumulator | null {
-    const existing = this.#series.get(key);
+  /** Returns null if the series cannot be listed. */
+  #getAccumulator({ identity, seriesKey: key }: SeriesGroup): SeriesAccumulator | null {
+    const existing = identity === null ? undefined : this.#series.get(key);
     if (existing !== undefined) return existing;
-    if (this.#series.size >= this.#maxSeries) {
-      this.hasMore = true;
+    if (identity === null || this.#series.size >= this.#maxSeries) {
+      this.#hasMore = true;
       return null;
     }
+    const { isCall: _isCall, ...names } = identity;
     const fillSteps = <Value>(value: Value): Value[] => Array.from({ length: this.#steps.count }, () => value);
     const series = { ...names, calls: fillSteps(0), errors: fillSteps(0), fineDurations: fillSteps(null) };
     this.#series.set(key, series);

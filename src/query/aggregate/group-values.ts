@@ -1,13 +1,23 @@
 /** Reads the values of a group-by key from spans and from rollup labels. */
-import { getResourceAttributes, getScopeAttributes, type SpanFields } from '../../otlp/span-fields.ts';
+import { addressKeys } from '../../otlp/address-keys.ts';
+import { readPeerAddress } from '../../otlp/peer-address.ts';
+import {
+  getResourceAttributes,
+  getScopeAttributes,
+  kindTag,
+  nameTag,
+  readServiceVersion,
+  type SpanFields,
+  statusTag,
+} from '../../otlp/span-fields.ts';
+import type { SpanProjection } from '../../store/segments/class-column.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import { AttributeMatcher } from '../filter/attribute-matcher.ts';
-import type { GroupField, GroupKey } from '../language/group-key.ts';
+import { type GroupField, type GroupKey, maxGroupValueCharacters } from '../language/group-key.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
-import { ScannedRollups } from './scanned-rollups.ts';
 import { replacementCharacter } from '../filter/summary-predicates.ts';
-import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { decodeServiceName, decodeSpanName, decodeUtf8, decodeUtf8Range } from '../filter/string-predicates.ts';
 import { joinInt64 } from '../filter/value-predicates.ts';
 
 /**
@@ -17,18 +27,22 @@ import { joinInt64 } from '../filter/value-predicates.ts';
 export type SpanGroupValues = readonly string[] | null;
 
 export interface GroupValueReader {
+  /** The fields that `read` needs. */
+  readonly projection: SpanProjection;
   /** `fields` must already have been read from the span in `bytes`. */
   read(scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanGroupValues;
 }
 
-/** A longer value could not be used in a query. */
-export const maxGroupValueCharacters = 1_024;
 const noValues: readonly string[] = [];
 /** A block with too many series puts the excess into an overflow series, which does not record these fields. */
-export const fieldsLostInOverflow: ReadonlySet<GroupField> = new Set(['operation', 'version', 'to']);
+const fieldsLostInOverflow: ReadonlySet<GroupField> = new Set(['operation', 'version', 'to']);
 
 export const createGroupValueReader = (key: GroupKey): GroupValueReader =>
-  'field' in key ? new FieldValueReader(key.field) : new AttributeValueReader(key.attribute);
+  'field' in key ? createFieldReader(key.field) : new AttributeValueReader(key.attribute);
+
+/** Whether the labels lack the field, or hold only the start of it. */
+export const isLabelIncomplete = (field: GroupField, { isOverflow, isTruncated }: RollupLabels): boolean =>
+  isOverflow ? fieldsLostInOverflow.has(field) : isTruncated && field === 'operation';
 
 /** Returns the group of the spans with these labels, or null if the labels do not determine one. */
 export function getLabelValue(field: GroupField, labels: RollupLabels): string | null {
@@ -48,30 +62,53 @@ export function getLabelValue(field: GroupField, labels: RollupLabels): string |
   return value?.includes(replacementCharacter) === true ? null : value;
 }
 
-class FieldValueReader implements GroupValueReader {
-  readonly #field: GroupField;
-  readonly #rollups = new ScannedRollups();
-  readonly #valuesBySeries: (readonly string[])[] = [];
+type FieldReader = (...span: Parameters<GroupValueReader['read']>) => string | undefined;
 
-  constructor(field: GroupField) {
-    this.#field = field;
-  }
+const omitIfLong = (text: string): string | undefined => (text.length > maxGroupValueCharacters ? undefined : text);
 
-  read(scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanGroupValues {
-    const seriesIndex = this.#rollups.getSeriesIndex(scope, bytes, fields);
-    const labels = this.#rollups.labels[seriesIndex] ?? null;
-    const value = labels === null ? null : getLabelValue(this.#field, labels);
-    return (this.#valuesBySeries[seriesIndex] ??= value === null ? noValues : [value]);
-  }
+const fieldReaders: Readonly<Record<GroupField, readonly [SpanProjection, FieldReader]>> = {
+  service: [{}, decodeServiceName],
+  version: [
+    {},
+    ({ resourceBytes }) =>
+      omitIfLong(decodeUtf8(readServiceVersion(resourceBytes, getResourceAttributes(resourceBytes)))),
+  ],
+  // The group of a very long name is that of its prefix, which must not end in half a surrogate pair.
+  operation: [
+    { fieldTags: [nameTag] },
+    (_, bytes, fields) =>
+      decodeSpanName(bytes, fields)
+        .slice(0, maxGroupValueCharacters)
+        .replace(/[\ud800-\udbff]$/, ''),
+  ],
+  to: [
+    { fieldTags: [kindTag], attributeKeys: addressKeys },
+    (_, bytes, fields) => omitIfLong(decodeUtf8(readPeerAddress(bytes, fields))),
+  ],
+  kind: [{ fieldTags: [kindTag] }, (_, __, { kind }) => spanKinds[kind]],
+  status: [{ fieldTags: [statusTag] }, (_, __, { statusCode }) => statuses[statusCode]],
+};
+
+function createFieldReader(field: GroupField): GroupValueReader {
+  const [projection, readField] = fieldReaders[field];
+  return {
+    projection,
+    read(scope, bytes, fields) {
+      const value = readField(scope, bytes, fields);
+      return value === undefined || value.includes(replacementCharacter) ? noValues : [value];
+    },
+  };
 }
 
 class AttributeValueReader implements GroupValueReader {
+  readonly projection: SpanProjection;
   readonly #collectedValues = new Set<string>();
   readonly #collectingMatcher: AttributeMatcher;
   readonly #existenceMatcher: AttributeMatcher;
   readonly #valuesByScope = new WeakMap<BlockScope, SpanGroupValues>();
 
   constructor(key: string) {
+    this.projection = { attributeKeys: [key] };
     const collect = (text: string): boolean => {
       if (text.length <= maxGroupValueCharacters && !text.includes(replacementCharacter))
         this.#collectedValues.add(text);

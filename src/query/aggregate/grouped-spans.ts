@@ -2,36 +2,39 @@
  * Groups the spans that match a query by a field or an attribute, and reports the counts, errors and durations of each
  * group.
  */
-import { fineBucketCount, toFineBucket } from '../../common/duration-buckets.ts';
 import {
   type DurationHistogram,
   HistogramAccumulator,
   mergeDurations,
   scaleHistogram,
-  toSingleValueHistogram,
 } from '../../common/duration-histogram.ts';
 import type { CountAccuracy } from '../../common/api-types.ts';
-import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
-import { type SpanFields, statusTag } from '../../otlp/span-fields.ts';
-import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
-import { toDurationHistogram, countRollupSpans, sumCounts, computeMaxSeries, addToCount } from '../counts.ts';
+import { statusTag } from '../../otlp/span-fields.ts';
+import { mergeProjections } from '../../store/segments/class-column.ts';
+import { sumCounts, computeMaxSeries, addToCount } from '../counts.ts';
 import { replacementCharacter } from '../filter/summary-predicates.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { GroupKey } from '../language/group-key.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import type { BatchVisitor } from '../scan/pack-scan.ts';
-import type { SpanBatchTimes } from '../scan/span-times.ts';
-import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
-import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
+import { toStepGrid } from '../scan/step-grid.ts';
+import type { TimeSteps } from '../scan/time-steps.ts';
+import { aggregate, type Aggregated, type AggregateRequest } from './aggregate.ts';
+import {
+  type Aggregation,
+  type Aggregator,
+  type Group,
+  needsSpans,
+  type SpanClass,
+  type SpanSummary,
+} from './aggregator.ts';
 import {
   type SpanGroupValues,
   createGroupValueReader,
   type GroupValueReader,
-  fieldsLostInOverflow,
   getLabelValue,
+  isLabelIncomplete,
 } from './group-values.ts';
 import {
   addCounts,
@@ -42,7 +45,6 @@ import {
   mergeSummarisedFrom,
   type RollupCoverage,
 } from './merge.ts';
-import { labelProjection } from './scanned-rollups.ts';
 import { hasAttribute } from '../language/record-condition.ts';
 
 export interface SpanSeries {
@@ -75,12 +77,19 @@ export interface GroupRequest {
   readonly limit: number;
 }
 
-/** Beyond this many distinct values, the smallest groups are folded into `others`. */
-const maxDistinctValues = 20_000;
+/** Beyond this many distinct values, a first scan only finds the largest groups, and a second one summarizes them. */
+const maxSummarizedValues = 20_000;
+/** Beyond this many distinct values, the smallest groups are no longer counted. */
+const maxCountedValues = 1_000_000;
 
 export interface SpanGroupsResult extends RollupCoverage, Omit<SpanGroups, 'hasMore'> {
   readonly counted: CountAccuracy;
 }
+
+export const groupAggregation: Aggregation<GroupRequest, SpanGroups, SpanGroupsResult> = {
+  create: (request) => new GroupAggregator(request),
+  merge: (results, { limit }) => mergeGroups(results, limit),
+};
 
 export function groupSpans(
   view: ReadView,
@@ -88,187 +97,167 @@ export function groupSpans(
   groupRequest: GroupRequest,
 ): Promise<Aggregated<SpanGroups>> {
   const { key, steps } = groupRequest;
-  const request = {
+  const request: AggregateRequest = {
     condition: getPrimarySpanCondition(query),
-    time: steps.time,
+    grid: toStepGrid(steps),
     steps,
-    ...('attribute' in key && { needsSpans: true, visitedRecords: hasAttribute(key.attribute) }),
+    allowsSample: true,
+    ...('attribute' in key && { source: 'spans', visitedRecords: hasAttribute(key.attribute) }),
   };
-  return aggregate(view, request, () => new GroupAggregator(groupRequest));
-}
-
-interface StepSpans {
-  readonly step: number;
-  readonly durations: DurationHistogram;
-  readonly isError: boolean;
-  readonly spanCount: number;
-}
-
-/** All zeros, except between a counter's first `add` and its `finish`. */
-const bucketCounts = new Uint32Array(fineBucketCount);
-
-/**
- * Builds the histogram of many durations by counting them in a dense array, which is faster than merging each one.
- * Counters share that array, so a counter must be finished before another is used.
- */
-class DurationCounter {
-  #firstBucket = fineBucketCount;
-  #lastBucket = -1;
-  #longestNs = 0;
-
-  add(durationNs: number): void {
-    const bucket = toFineBucket(durationNs);
-    bucketCounts[bucket] = (bucketCounts[bucket] as number) + 1;
-    this.#firstBucket = Math.min(this.#firstBucket, bucket);
-    this.#lastBucket = Math.max(this.#lastBucket, bucket);
-    if (durationNs > this.#longestNs) this.#longestNs = durationNs;
-  }
-
-  finish(): DurationHistogram {
-    const buckets: number[] = [];
-    const counts: number[] = [];
-    for (let bucket = this.#firstBucket; bucket <= this.#lastBucket; bucket += 1) {
-      if (bucketCounts[bucket] === 0) continue;
-      buckets.push(bucket);
-      counts.push(bucketCounts[bucket] as number);
-      bucketCounts[bucket] = 0;
-    }
-    return { longestNs: this.#longestNs, buckets, counts };
-  }
+  return aggregate(view, request, () => groupAggregation.create(groupRequest));
 }
 
 /** Accumulates the counts of one group. The steps are stored sparsely, because most groups have few spans. */
 class SeriesAccumulator {
   spanCount = 0;
   readonly #calls = new Map<number, number>();
-  readonly #errors = new Map<number, number>();
+  #errors: Map<number, number> | null = null;
   readonly #durations = new HistogramAccumulator();
 
-  add({ step, durations, isError, spanCount }: StepSpans): void {
-    this.#addToStep(step, spanCount, isError);
-    this.#durations.add(durations);
-  }
-
-  #addToStep(step: number, spanCount: number, isError: boolean): void {
-    this.spanCount += spanCount;
-    addToCount(this.#calls, step, spanCount);
-    if (isError) addToCount(this.#errors, step, spanCount);
-  }
-
-  /** Adds the spans that start in one of the steps, and returns their number. */
-  addTimes(times: SpanBatchTimes, steps: TimeSteps, isError: boolean): number {
-    const countBefore = this.spanCount;
-    const durations = new DurationCounter();
-    // Consecutive spans usually start in the same step.
-    let [runStep, runLength] = [-1, 0];
-    for (let spanIndex = 0; spanIndex < times.length; spanIndex += 1) {
-      const step = findStepIndex(steps, times.getStartMs(spanIndex));
-      if (step < 0) continue;
-      if (step !== runStep) {
-        if (runLength > 0) this.#addToStep(runStep, runLength, isError);
-        runStep = step;
-        runLength = 0;
-      }
-      runLength += 1;
-      durations.add(times.getDurationNs(spanIndex));
-    }
-    if (runLength > 0) this.#addToStep(runStep, runLength, isError);
-    this.#durations.add(durations.finish());
-    return this.spanCount - countBefore;
+  add(step: number, spans: SpanSummary, isError: boolean): void {
+    this.spanCount += spans.count;
+    addToCount(this.#calls, step, spans.count);
+    if (isError) addToCount((this.#errors ??= new Map()), step, spans.count);
+    this.#durations.add(spans);
   }
 
   merge(other: SeriesAccumulator): void {
     this.spanCount += other.spanCount;
     this.#durations.add(other.#durations);
     for (const [step, spanCount] of other.#calls) addToCount(this.#calls, step, spanCount);
-    for (const [step, spanCount] of other.#errors) addToCount(this.#errors, step, spanCount);
+    for (const [step, spanCount] of other.#errors ?? []) addToCount((this.#errors ??= new Map()), step, spanCount);
   }
 
   toSeries(stepCount: number, scale: number): SpanSeries {
     const applyScale = (spanCount = 0): number => Math.round(spanCount * scale);
-    const toStepCounts = (counts: ReadonlyMap<number, number>): number[] =>
-      Array.from({ length: stepCount }, (_, step) => applyScale(counts.get(step)));
+    const toStepCounts = (counts: ReadonlyMap<number, number> | null): number[] =>
+      Array.from({ length: stepCount }, (_, step) => applyScale(counts?.get(step)));
     const fineDurations = scaleHistogram(this.#durations, scale);
     return { calls: toStepCounts(this.#calls), errors: toStepCounts(this.#errors), fineDurations };
   }
 }
 
-function hasSpanInSteps(times: SpanBatchTimes, steps: TimeSteps): boolean {
-  for (let span = 0; span < times.length; span += 1) if (findStepIndex(steps, times.getStartMs(span)) >= 0) return true;
-  return false;
+interface ValueGroup extends Group {
+  readonly values: SpanGroupValues;
+  /** Identifies the set of values. */
+  readonly valueKey: string;
+  readonly isError: boolean;
+  /** Whether the values come from a label that lacks them, or has only their start. */
+  readonly isIncomplete: boolean;
 }
 
-export class GroupAggregator implements Aggregator<SpanGroups> {
+/** The outcome of a first scan that met too many values. */
+interface LargestValues {
+  readonly values: ReadonlySet<string>;
+  /** Whether even the counts by which they were chosen may have been too low. */
+  readonly isApproximate: boolean;
+}
+
+const byDescendingSize = ([a, countA]: [string, number], [b, countB]: [string, number]): number =>
+  countB - countA || compareStrings(a, b);
+
+/** Returns the `limit` largest groups, largest first, without sorting all groups. */
+function selectLargest(counts: ReadonlyMap<string, number>, limit: number): [string, number][] {
+  let largest: [string, number][] = [];
+  let smallestKept: [string, number] | undefined;
+  for (const entry of counts) {
+    if (smallestKept !== undefined && byDescendingSize(entry, smallestKept) > 0) continue;
+    if (largest.push(entry) < 2 * limit) continue;
+    largest = largest.toSorted(byDescendingSize).slice(0, limit);
+    smallestKept = largest.at(-1);
+  }
+  return largest.toSorted(byDescendingSize).slice(0, limit);
+}
+
+class GroupAggregator implements Aggregator<SpanGroups, ValueGroup> {
+  readonly projection;
+  readonly measure = 'durations';
+  spanCount = 0;
   readonly #request: GroupRequest;
   readonly #reader: GroupValueReader;
+  /** If present, all other values count as `others`. */
+  readonly #listed: LargestValues | null;
   /** One entry per distinct set of values. A span usually has one value, but an array can give it several. */
   readonly #valueSets = new Map<string, { readonly values: readonly string[]; readonly sum: SeriesAccumulator }>();
   readonly #otherSpans = new SeriesAccumulator();
   readonly #spansWithoutAttribute = new SeriesAccumulator();
-  readonly batchVisitor: BatchVisitor;
-  hasMore = false;
-  spanCount = 0;
+  /** The number of spans per value. Null as long as `#valueSets` has all of them. */
+  #spanCounts: Map<string, number> | null = null;
+  #hasDroppedCounts = false;
+  #hasIncompleteLabels = false;
 
-  constructor(request: GroupRequest) {
+  constructor(request: GroupRequest, listed: LargestValues | null = null) {
     this.#request = request;
+    this.#listed = listed;
     this.#reader = createGroupValueReader(request.key);
-    const { key, steps } = request;
-    this.batchVisitor = {
-      projection: 'field' in key ? labelProjection : { fieldTags: [statusTag], attributeKeys: [key.attribute] },
-      addBatch: (scope, bytes, fields, times) => {
-        if (!hasSpanInSteps(times, steps)) return;
-        const accumulator = this.#getAccumulator(this.#reader.read(scope, bytes, fields));
-        this.spanCount += accumulator.addTimes(times, steps, fields.statusCode === statusCodes.error);
-      },
-    };
+    this.projection = mergeProjections([this.#reader.projection, { fieldTags: [statusTag] }]);
   }
 
-  addRollup(labels: RollupLabels, row: Rollup): void {
-    const { key, steps } = this.#request;
-    if (!('field' in key)) return;
-    if (labels.isOverflow && fieldsLostInOverflow.has(key.field)) this.hasMore = true;
+  classify(spans: SpanClass): ValueGroup | typeof needsSpans {
+    if (spans.kind === 'span') {
+      const { scope, bytes, fields } = spans;
+      return this.#createGroup(this.#reader.read(scope, bytes, fields), fields.statusCode, false);
+    }
+    const [{ key }, { labels }] = [this.#request, spans];
+    if (labels === null || !('field' in key)) return needsSpans;
     const value = getLabelValue(key.field, labels);
-    this.#add(value === null ? [] : [value], {
-      step: findStepIndex(steps, row.minute * minuteMs),
-      durations: toDurationHistogram(row),
-      isError: labels.status === statusCodes.error,
-      spanCount: countRollupSpans(row),
-    });
+    return this.#createGroup(value === null ? [] : [value], labels.status, isLabelIncomplete(key.field, labels));
   }
 
-  addSpan(scope: BlockScope, bytes: Buffer, fields: SpanFields): void {
-    const { startNs, durationNs, statusCode } = fields;
-    this.#add(this.#reader.read(scope, bytes, fields), {
-      step: findStepIndex(this.#request.steps, Number(startNs / nsPerMs)),
-      durations: toSingleValueHistogram(durationNs),
-      isError: statusCode === statusCodes.error,
-      spanCount: 1,
-    });
-  }
-
-  #add(values: SpanGroupValues, batch: StepSpans): void {
-    if (batch.step < 0) return;
-    this.spanCount += batch.spanCount;
-    this.#getAccumulator(values).add(batch);
-  }
-
-  #getAccumulator(values: SpanGroupValues): SeriesAccumulator {
-    if (values === null) return this.#spansWithoutAttribute;
-    const [value] = values;
-    if (value === undefined) return this.#otherSpans;
-    if (this.#valueSets.size >= maxDistinctValues) this.#evictSmallGroups();
+  #createGroup(spanValues: SpanGroupValues, statusCode: number, isIncomplete: boolean): ValueGroup {
+    const listed = this.#listed?.values;
+    const values = listed === undefined ? spanValues : (spanValues?.filter((value) => listed.has(value)) ?? null);
     // No value contains the replacement character (see group-values.ts), so it can separate them.
-    const key = values.length === 1 ? value : values.toSorted().join(replacementCharacter);
-    let entry = this.#valueSets.get(key);
-    if (entry === undefined) this.#valueSets.set(key, (entry = { values, sum: new SeriesAccumulator() }));
+    const valueKey =
+      values?.length === 1 ? (values[0] as string) : (values?.toSorted().join(replacementCharacter) ?? '');
+    const isError = statusCode === statusCodes.error;
+    const flags = (values === null ? 0 : values.length === 0 ? 1 : 2) + (isError ? 3 : 0);
+    return { key: `${flags}${isIncomplete ? '?' : ' '}${valueKey}`, values, valueKey, isError, isIncomplete };
+  }
+
+  add(group: ValueGroup, step: number, spans: SpanSummary): void {
+    this.spanCount += spans.count;
+    this.#hasIncompleteLabels ||= group.isIncomplete;
+    this.#getAccumulator(group).add(step, spans, group.isError);
+    if (this.#spanCounts !== null) this.#countValues(this.#spanCounts, group.values ?? [], spans.count);
+  }
+
+  #getAccumulator({ values, valueKey }: ValueGroup): SeriesAccumulator {
+    if (values === null) return this.#spansWithoutAttribute;
+    if (values.length === 0) return this.#otherSpans;
+    let entry = this.#valueSets.get(valueKey);
+    if (entry !== undefined) return entry.sum;
+    if (this.#valueSets.size >= maxSummarizedValues) this.#evictSmallGroups();
+    this.#valueSets.set(valueKey, (entry = { values, sum: new SeriesAccumulator() }));
     return entry.sum;
+  }
+
+  #countValues(counts: Map<string, number>, values: readonly string[], spanCount: number): void {
+    for (const value of values) addToCount(counts, value, spanCount);
+    if (counts.size <= maxCountedValues) return;
+    this.#hasDroppedCounts = true;
+    this.#spanCounts = new Map(selectLargest(counts, maxSummarizedValues));
+  }
+
+  #sumValueSets(): Map<string, number> {
+    const spanCounts = new Map<string, number>();
+    for (const { values, sum } of this.#valueSets.values())
+      for (const value of values) addToCount(spanCounts, value, sum.spanCount);
+    return spanCounts;
+  }
+
+  refine(): GroupAggregator | null {
+    if (this.#hasIncompleteLabels) return new GroupAggregator(this.#request);
+    if (this.#spanCounts === null || this.#listed !== null) return null;
+    const values = new Set(selectLargest(this.#spanCounts, this.#request.limit).map(([value]) => value));
+    return new GroupAggregator(this.#request, { values, isApproximate: this.#hasDroppedCounts });
   }
 
   /** Folds the smaller half of the groups into `others`. */
   #evictSmallGroups(): void {
-    this.hasMore = true;
+    this.#spanCounts ??= this.#sumValueSets();
     const entries = [...this.#valueSets].toSorted(([, a], [, b]) => a.sum.spanCount - b.sum.spanCount);
-    for (const [key, { sum }] of entries.slice(0, maxDistinctValues / 2)) {
+    for (const [key, { sum }] of entries.slice(0, maxSummarizedValues / 2)) {
       this.#otherSpans.merge(sum);
       this.#valueSets.delete(key);
     }
@@ -277,13 +266,9 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
   /** A span with several values counts toward each of them, and toward `others` only if none of them is listed. */
   result(scale: number): SpanGroups {
     const { steps, limit } = this.#request;
-    const spanCounts = new Map<string, number>();
-    for (const { values, sum } of this.#valueSets.values())
-      for (const value of values) addToCount(spanCounts, value, sum.spanCount);
-    const valuesBySize = [...spanCounts].toSorted(
-      ([a, countA], [b, countB]) => countB - countA || compareStrings(a, b),
+    const listedGroups = new Map(
+      selectLargest(this.#sumValueSets(), limit).map(([value]) => [value, new SeriesAccumulator()]),
     );
-    const listedGroups = new Map(valuesBySize.slice(0, limit).map(([value]) => [value, new SeriesAccumulator()]));
     const others = new SeriesAccumulator();
     others.merge(this.#otherSpans);
     for (const { values, sum } of this.#valueSets.values()) {
@@ -296,7 +281,7 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
       groups: Array.from(listedGroups, ([value, sum]) => ({ value, ...sum.toSeries(steps.count, scale) })),
       others: toOptionalSeries(others),
       without: toOptionalSeries(this.#spansWithoutAttribute),
-      hasMore: this.hasMore,
+      hasMore: this.#hasIncompleteLabels || this.#spanCounts !== null || this.#listed?.isApproximate === true,
     };
   }
 }
@@ -318,7 +303,7 @@ const sumSeries = (list: readonly SpanSeries[]): SpanSeries | null =>
  * Merges the groups of several cells. Each result should list as many groups as its cell allows. A span with several
  * values counts in `others` once for each value that `limit` cuts off.
  */
-export function mergeGroups(results: readonly SpanGroupsResult[], limit: number): SpanGroupsResult {
+function mergeGroups(results: readonly SpanGroupsResult[], limit: number): SpanGroupsResult {
   const cellGroups = results.flatMap(({ groups }) =>
     groups.map((group) => ({ value: group.value, ...pickCounts(group) })),
   );

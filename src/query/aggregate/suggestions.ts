@@ -9,9 +9,9 @@ import { formatSpanQuery } from '../language/format-query.ts';
 import { type SpanCondition, matchName, matchAttribute } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import type { BlockSpans, Sample } from '../scan/sample.ts';
-import { readLabels, sampleSpansForListing } from '../scan/summaries.ts';
+import { readLabels, sampleSpansForListing, visitListedWindows } from '../scan/summaries.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { formatCanonicalValue, readCanonicalKey, visitAttributes } from './attribute-values.ts';
+import { formatCanonicalValue, readCanonicalKey, visitAttributes } from './attribute-names.ts';
 import { mergeByKey, mergeMoreFlags, mergeOptionalSamples, type MoreFlag, toMoreFlag } from './merge.ts';
 
 export interface SuggestedCondition {
@@ -47,15 +47,16 @@ export async function suggestConditions(
   limit: number,
 ): Promise<ConditionList> {
   const collector = new SuggestionCollector(text);
-  for (const window of await view.rollupWindows(time))
-    await view.executor.run(collector.addNames(await readLabels(view, window)));
+  const skippedWindows = await visitListedWindows(view, time, async (window) =>
+    view.executor.run(collector.addNames(await readLabels(view, window))),
+  );
   const sample = collector.canSearchValues
     ? await sampleSpansForListing(view, { time, service: null }, (spans) => collector.addValues(spans))
     : null;
   return {
     conditions: collector.getTopSuggestions(limit),
     ...(sample && { sample }),
-    ...toMoreFlag(collector.hasMore(limit)),
+    ...toMoreFlag(skippedWindows.length > 0 || collector.hasMore(limit)),
   };
 }
 

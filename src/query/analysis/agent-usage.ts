@@ -3,13 +3,11 @@
  * Model calls are counted trace by trace, newest first, because only a whole trace shows which spans report the same
  * tokens.
  */
-import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { overlapsInTime, type ReportingSpan } from '../../otlp/agents/model-calls.ts';
 import { isRecordScope, withoutRecordMarker } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { SpanDeduplicator } from '../aggregate/span-deduplicator.ts';
-import { TraceSpanFeeder } from '../aggregate/span-histogram.ts';
+import { TraceSpanFeeder } from '../aggregate/trace-span-feeder.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
@@ -81,6 +79,7 @@ export interface UsageRequest {
 }
 
 const maxDeferredTraces = 10_000;
+const maxResponseIds = 100_000;
 
 export async function computeAgentUsage(request: UsageRequest, options: SearchOptions): Promise<AgentUsage> {
   if (request.by === 'tool') return countToolCalls(request, options);
@@ -161,7 +160,7 @@ export class ModelCallCounter {
     const previousSpan = this.#spansByResponseId.get(responseId);
     if (previousSpan !== undefined && previousSpan.name !== name && overlapsInTime(previousSpan, { startNs, endNs }))
       return true;
-    if (this.#spansByResponseId.size < limits.deduplicatedSpansMax)
+    if (this.#spansByResponseId.size < maxResponseIds)
       this.#spansByResponseId.set(responseId, { name, startNs, endNs });
     return false;
   }
@@ -173,20 +172,20 @@ async function countToolCalls(
 ): Promise<AgentUsage> {
   const { time } = steps;
   const accumulator = new UsageAccumulator(steps.count);
-  const deduplicator = new SpanDeduplicator(limits.deduplicatedSpansMax);
   const addSpan: SpanVisitor = (scope, bytes, fields) => {
-    if (!deduplicator.isNew(scope, bytes, fields)) return;
     const span = toCallSpan(decodeShortFields({ scope, bytes, start: fields.start, end: fields.end }), null);
     if (span.metadata?.kind !== 'tool') return;
     const usage = toUsage({ ...span.metadata, isTotal: false, spans: [span] }, span.metadata.toolName, estimateCost);
     accumulator.addCall(usage, findStepIndex(steps, Number(span.startNs / nsPerMs)));
   };
   const condition: SpanCondition = { kind: 'and', operands: [calls.condition, buildCallCondition('tool')] };
+  if (calls.traces === null) {
+    const end = await scanSpans({ condition, time, isDistinct: true }, options, addSpan);
+    if (end.hasUnresolvedCopies) accumulator.markIncomplete();
+    return { ...accumulator.result(), searchedToNs: end.searchedToNs };
+  }
   const feeder = new TraceSpanFeeder({ kind: 'some', spans: condition }, time, { addSpan });
-  const searchedToNs =
-    calls.traces === null
-      ? (await scanSpans({ condition, time }, options, addSpan)).searchedToNs
-      : await visitTraces(calls.traces, time, { ...options, visit: (_, traceSpans) => feeder.add(traceSpans) });
+  const searchedToNs = await visitTraces(calls.traces, time, { ...options, visit: (_, spans) => feeder.add(spans) });
   return { ...accumulator.result(), searchedToNs };
 }
 

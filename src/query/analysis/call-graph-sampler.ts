@@ -7,10 +7,9 @@ import { fromPowerOfTwoBuckets, mergeDurations } from '../../common/duration-his
 import { QuorateError } from '../../common/errors.ts';
 import type { MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import { nsPerMinute } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { OpenBlock } from '../scan/block-cache.ts';
-import { addRollups } from '../aggregate/aggregate.ts';
+import { addRollups } from '../aggregate/aggregate-rollups.ts';
 import { mergeByKey } from '../aggregate/merge.ts';
 import { sumCounts } from '../counts.ts';
 import { everySpan } from '../language/query.ts';
@@ -55,13 +54,8 @@ export class CallGraphSampler {
     const blocks = selectBlockRuns(windows, this.#runBytes);
     const applyWeights = async (builder: CallGraphBuilder, sampledSpans: SampledSpans): Promise<SampledCallGraph> => {
       const weights = new SpanWeights(sampledSpans, time);
-      // Extend the range to whole minutes. The weights prorate the partial minutes, so their spans need not be scanned.
-      const wholeMinutes = {
-        fromNs: time.fromNs - (time.fromNs % nsPerMinute),
-        toNs: time.toNs - (time.toNs % nsPerMinute) + nsPerMinute - 1n,
-      };
-      const request = { condition: everySpan, time: wholeMinutes, steps: createDefaultSteps(time) };
-      await addRollups(view, windows, request, weights);
+      const request = { condition: everySpan, grid: weights.grid, steps: createDefaultSteps(time) };
+      await addRollups(view, windows, { ...request, deadlineMs: view.deadlineMs - limits.sampleMs }, weights);
       const totalSpanCount = Math.round(weights.spanCount);
       return {
         ...builder.result(weights),

@@ -18,23 +18,25 @@ import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { spanIdBytes, spanKind, statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
 import { type AttributeRanges, kindTag, SpanFields, statusTag } from '../../otlp/span-fields.ts';
-import { asIndex } from '../../raft/types.ts';
+import type { WaitingJob } from '../../platform/waiting-job.ts';
 import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import { computeFingerprintAt, type Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
-import { FieldBuffer } from '../../store/packs/field-buffer.ts';
-import type { EntryRange } from '../../store/packs/pack-format.ts';
 import type { Pack } from '../../store/packs/pack.ts';
 import { PackedBlock, type RowRange } from '../../store/packs/packed-block.ts';
-import { noClass, SpanClasses, type SpanProjection } from '../../store/packs/span-classes.ts';
 import { toDataView } from '../../store/record.ts';
+import { type ClassColumn, defineClassColumn } from '../../store/segments/class-column.ts';
+import { scopeColumn } from '../../store/segments/columns.ts';
 import { addCounts } from '../aggregate/merge.ts';
 import { addToBucket } from '../counts.ts';
+import { ClassEvaluator } from '../filter/class-evaluator.ts';
+import { no } from '../filter/slot-verdicts.ts';
 import { hasBytesAt, decodeUtf8Range, decodeUtf8, decodeServiceName } from '../filter/string-predicates.ts';
 import { spanKinds } from '../language/keywords.ts';
 import type { OpenBlock } from '../scan/block-cache.ts';
 import type { BlockRole } from '../scan/block-runs.ts';
 import { type StoredSpan, visitSelectedTraces } from '../scan/block-spans.ts';
+import type { Selection } from '../scan/segment-scan.ts';
 import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
@@ -122,13 +124,18 @@ export const systemKeys = {
   database: [Buffer.from('db.system.name'), Buffer.from('db.system')],
   messaging: [Buffer.from('messaging.system')],
 } as const;
-const roleProjection: SpanProjection = {
+const roleColumn = defineClassColumn({
   fieldTags: [kindTag, statusTag],
   attributeKeys: [...addressKeys, ...Object.values(systemKeys).flat().map(String)],
-};
+});
+
+interface SelectedColumns extends Pick<Selection, 'verdicts'> {
+  readonly scopes: readonly BlockScope[];
+  readonly classes: ClassColumn;
+}
 
 export interface CallGraphOptions {
-  /** Records the spans of a sample, which `SpanWeights` needs. Packs must then be added block by block. */
+  /** Records the spans of a sample, which `SpanWeights` needs. They must then be added block by block. */
   readonly sampledSpans?: SampledSpans;
   /** Returns the last segment of the scan that has spans of a trace. By default, every trace counts as complete. */
   readonly getLastSegment?: (trace: Fingerprint) => number;
@@ -149,6 +156,7 @@ export class CallGraphBuilder {
   readonly #roles: SpanRole[] = [];
   readonly #rolesByKey = new Map<string, SpanRole>();
   readonly #join = new SpanJoin(this.#roles);
+  readonly #roleEvaluator = new ClassEvaluator((scope, bytes, fields) => this.#getRole({ scope, bytes, fields }));
   /** A view of the buffer of the previous span, which the next span usually shares. */
   #spanView: { readonly bytes: Buffer; readonly view: DataView } | null = null;
 
@@ -195,10 +203,13 @@ export class CallGraphBuilder {
     return isCounted;
   }
 
-  /** Adds a range of blocks from the columns of their pack. Only spans that the pack stores verbatim are assembled. */
-  *addPack(pack: Pack, { first, last }: EntryRange): Generator<void, void, void> {
-    const addRows = this.#createRowAdder(pack);
-    for (let index = first, rowCount = 0; index <= last; index = asIndex(index + 1)) {
+  /** Adds the selected spans of a segment, without assembling them. `selection` must hide the invisible ones. */
+  *addSelection({ reader, blocks, verdicts }: Selection): WaitingJob<void> {
+    const pack = yield* reader.openPack();
+    const [{ scopes }, classes] = [yield* reader.read(scopeColumn), yield* reader.read(roleColumn)];
+    const addRows = this.#createRowAdder(pack, { scopes, classes, verdicts });
+    let rowCount = 0;
+    for (const { index } of blocks) {
       const block = PackedBlock.open(pack, index);
       if (block === null) continue;
       const rows = block.getRows();
@@ -211,43 +222,32 @@ export class CallGraphBuilder {
   }
 
   /** The returned function reports whether any of the rows is counted. */
-  #createRowAdder(pack: Pack): (rows: RowRange) => boolean {
-    const { rowSlot, rowTrace, rowParent, startTimes, endTimes } = pack.rows;
-    const classes = new SpanClasses(pack, roleProjection, true);
-    const { slotClasses } = classes;
+  #createRowAdder(pack: Pack, { scopes, classes, verdicts }: SelectedColumns): (rows: RowRange) => boolean {
+    const { rowShape, rowSlot, rowTrace, rowParent, startTimes, endTimes } = pack.rows;
+    const { codes, scopeNumbers, spans, offsets } = classes;
     const traceIds = Buffer.from(pack.traceIds.buffer, pack.traceIds.byteOffset, pack.traceIds.length);
     const spanIds = toDataView(pack.spanIds);
-    const { fingerprints } = pack;
+    const { fingerprints, hasVerbatimSpans } = pack;
     const [fromHigh, fromLow] = toWords(this.#time.fromNs);
     const [toHigh, toLow] = toWords(this.#time.toNs);
-    const fields = new SpanFields();
-    /** Null for a class that is hidden from the client. */
-    const classRoles = Array.from<SpanRole | null | undefined>({ length: classes.classCount });
-    const readClassRole = (spanClass: number): SpanRole | null => {
-      const { scopeNumber, bytes, start, end } = classes.createSample(spanClass);
-      const scope = getScope(pack.scopes, scopeNumber);
-      fields.read(bytes, start, end);
-      return this.#visibility.allowsScope(scope) ? this.#getRole({ scope, bytes, fields }) : null;
-    };
-    const addVerbatimRow = (row: number): boolean => {
-      const scope = getScope(pack.scopes, pack.assembler.getScopeNumber(row));
-      const buffer = new FieldBuffer(256);
-      pack.assembler.writeSpan(row, buffer);
-      fields.read(buffer.bytes, 0, buffer.length);
-      return this.#visibility.allowsScope(scope) && this.#addSpan({ scope, bytes: buffer.bytes, fields }, true);
+    const classRoles = Array.from<SpanRole | undefined>({ length: classes.classCount });
+    const addVerbatimSpan = (spanClass: number): boolean => {
+      const fields = new SpanFields();
+      fields.read(spans, offsets[spanClass] as number, offsets[spanClass + 1] as number);
+      return this.#addSpan({ scope: getScope(scopes, scopeNumbers[spanClass] as number), bytes: spans, fields }, true);
     };
     return ({ start, end }) => {
       let hasCounted = false;
       for (let row = start, trace = -1; row < end; row += 1) {
-        const spanClass = slotClasses[rowSlot[row] as number] as number;
-        if (spanClass === noClass) {
-          hasCounted = addVerbatimRow(row) || hasCounted;
+        const slot = rowSlot[row] as number;
+        if (typeof verdicts !== 'number' && verdicts[slot] === no) continue;
+        const spanClass = codes[slot] as number;
+        if (hasVerbatimSpans && pack.isVerbatim(rowShape[row] as number)) {
+          hasCounted = addVerbatimSpan(spanClass) || hasCounted;
           trace = -1;
           continue;
         }
-        let role = classRoles[spanClass];
-        if (role === undefined) role = classRoles[spanClass] = readClassRole(spanClass);
-        if (role === null) continue;
+        const role = (classRoles[spanClass] ??= this.#roleEvaluator.evaluate(scopes, classes, spanClass));
         if (rowTrace[row] !== trace) {
           trace = rowTrace[row] as number;
           this.#join.setTrace(traceIds, traceIdBytes * trace, this.#getLastSegment(fingerprints[trace] as Fingerprint));

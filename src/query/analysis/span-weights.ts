@@ -4,12 +4,14 @@
  */
 import { nsPerMinute } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
-import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
+import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
-import type { Aggregator } from '../aggregate/aggregate.ts';
-import { countRollupSpans, addToCount } from '../counts.ts';
+import type { Aggregator, Group, SpanClass, SpanSummary } from '../aggregate/aggregator.ts';
+import { getClassLabels, labelProjection } from '../aggregate/span-labels.ts';
+import { addToCount } from '../counts.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { isLongService } from '../language/long-service.ts';
+import type { StepGrid } from '../scan/step-grid.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 
 /** The sampled spans that have the same service, kind and operation. */
@@ -62,7 +64,15 @@ export class SampledSpans {
   }
 }
 
-export class SpanWeights implements Aggregator<SpanWeights> {
+interface LabelGroup extends Group {
+  readonly labels: RollupLabels | null;
+}
+
+export class SpanWeights implements Aggregator<SpanWeights, LabelGroup> {
+  readonly projection = labelProjection;
+  readonly measure = 'count';
+  /** The time range, extended to whole minutes, in steps of a minute. Partial minutes are prorated instead of scanned. */
+  readonly grid: StepGrid;
   readonly #sampledSpans: SampledSpans;
   /** The fraction of each minute that lies in the time range. */
   readonly #minuteFractions = new Map<number, number>();
@@ -77,12 +87,21 @@ export class SpanWeights implements Aggregator<SpanWeights> {
   constructor(sampledSpans: SampledSpans, time: TimeRangeNs) {
     this.#sampledSpans = sampledSpans;
     this.#time = time;
+    const fromNs = time.fromNs - (time.fromNs % nsPerMinute);
+    const endNs = time.toNs - (time.toNs % nsPerMinute) + nsPerMinute;
+    const count = Number((endNs - fromNs) / nsPerMinute);
+    this.grid = { originNs: fromNs, stepNs: nsPerMinute, count, time: { fromNs, toNs: endNs - 1n } };
   }
 
-  addRollup(labels: RollupLabels | null, row: Rollup): void {
-    const fraction = this.#minuteFractions.get(row.minute) ?? this.#computeMinuteFraction(row.minute);
-    this.#minuteFractions.set(row.minute, fraction);
-    const spanCount = fraction * countRollupSpans(row);
+  classify(spans: SpanClass): LabelGroup {
+    const labels = getClassLabels(spans);
+    return { key: labels === null ? '' : `${toGroupKey(labels.service, labels.kind)}\0${labels.operation}`, labels };
+  }
+
+  add({ labels }: LabelGroup, step: number, { count }: SpanSummary): void {
+    const fraction = this.#minuteFractions.get(step) ?? this.#computeMinuteFraction(step);
+    this.#minuteFractions.set(step, fraction);
+    const spanCount = fraction * count;
     this.spanCount += spanCount;
     const group = labels === null ? undefined : this.#sampledSpans.findGroup(labels);
     const series = group?.series.get(labels?.operation ?? '');
@@ -90,16 +109,12 @@ export class SpanWeights implements Aggregator<SpanWeights> {
     else if (group !== undefined) addToCount(this.#unsampledCounts, group, spanCount);
   }
 
-  addUnlabeled(row: Rollup): void {
-    this.addRollup(null, row);
-  }
-
   result(): this {
     return this;
   }
 
-  #computeMinuteFraction(minute: number): number {
-    const startNs = BigInt(minute) * nsPerMinute;
+  #computeMinuteFraction(step: number): number {
+    const startNs = this.grid.originNs + BigInt(step) * nsPerMinute;
     const { fromNs, toNs } = this.#time;
     const overlapStartNs = fromNs > startNs ? fromNs : startNs;
     const overlapEndNs = toNs + 1n < startNs + nsPerMinute ? toNs + 1n : startNs + nsPerMinute;

@@ -1,6 +1,6 @@
 /** Accumulates AI agent usage by group value, model and time step. Also merges the totals of several cells. */
 import type { ModelUsage, UsageTotals, UsageSeries } from '../../common/api-types.ts';
-import { maxGroupValueCharacters } from '../aggregate/group-values.ts';
+import { maxGroupValueCharacters } from '../language/group-key.ts';
 
 export interface AccumulatedUsage {
   /** Sorted by descending token count. */

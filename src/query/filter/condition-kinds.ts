@@ -1,6 +1,6 @@
 /**
  * Implements each kind of leaf condition in one place: how it is formatted, how it prunes blocks by their summaries,
- * and how it matches a stored span or the columns of a pack. format-query.ts, pruning.ts and span-matcher.ts handle the
+ * and how it matches a stored span or the columns of a segment. format-query.ts, pruning.ts and span-matcher.ts handle the
  * boolean operators.
  */
 import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
@@ -17,7 +17,7 @@ import {
   statusTag,
 } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import type { SpanProjection } from '../../store/packs/span-classes.ts';
+import type { SpanProjection } from '../../store/segments/class-column.ts';
 import { AttributeMatcher } from './attribute-matcher.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
 import { compilePattern } from '../language/pattern.ts';
@@ -47,23 +47,13 @@ interface ConditionHandler {
   /** Also adds to `shards` the shards of the attribute value Bloom filter that the predicate needs. */
   readonly compileForSummary: (shards: Set<number>) => SummaryPredicate;
   readonly compileForSpan: () => ScopePredicate;
-  readonly columnAccess: ColumnAccess;
+  /** The fields that decide the condition together with the scope. Null if segment-selector.ts needs other columns. */
+  readonly projection: SpanProjection | null;
   /** The relative cost of testing a span: 0 compares a number, 1 a string, and 2 iterates over the attributes. */
   readonly cost: 0 | 1 | 2;
   /** Bytes that every matching span contains, either itself or in its resource or scope, if any are known. */
   readonly requiredSubstring?: Buffer | null;
 }
-
-/** The data that pack-selector.ts must read from a pack to test a condition, in addition to the scope. */
-export type ColumnAccess =
-  | { readonly kind: 'scope' }
-  | { readonly kind: 'row'; readonly field: 'times' | 'parent' | 'trace' }
-  /** The result depends on the combination of the projection's fields. */
-  | { readonly kind: 'projection'; readonly projection: SpanProjection }
-  /** A span matches if one of its attributes with this key does. A null key selects all attributes. */
-  | { readonly kind: 'attribute'; readonly key: string | null }
-  /** A span can match only if one of its fields does. */
-  | { readonly kind: 'any-field' };
 
 /** Partially evaluates a condition for a scope. Returns a boolean if the scope decides it for all of its spans. */
 export type ScopePredicate = (scope: ScopeFields) => boolean | ResidualPredicate;
@@ -101,7 +91,7 @@ export const conditionKinds: {
       const predicate = compileStringTest(test);
       return ({ service }) => predicate(service, 0, service.length);
     },
-    columnAccess: { kind: 'scope' },
+    projection: {},
     cost: 0,
   }),
   operation: ({ test }) => ({
@@ -118,7 +108,7 @@ export const conditionKinds: {
         predicate(bytes, nameOffset, nameOffset + nameLength),
       );
     },
-    columnAccess: { kind: 'projection', projection: { fieldTags: [nameTag] } },
+    projection: { fieldTags: [nameTag] },
     cost: 1,
   }),
   version: ({ test }) => ({
@@ -133,7 +123,7 @@ export const conditionKinds: {
         return predicate(version, 0, version.length);
       };
     },
-    columnAccess: { kind: 'scope' },
+    projection: {},
     cost: 0,
   }),
   tenant: ({ test }) => ({
@@ -143,14 +133,14 @@ export const conditionKinds: {
       return toSummaryPredicate(({ labels }) => (labels === null ? maybe : predicate(labels.tenant ?? defaultTenant)));
     },
     compileForSpan: () => compileProvenanceTest(test, readTenant),
-    columnAccess: { kind: 'scope' },
+    projection: {},
     cost: 0,
   }),
   writer: ({ test }) => ({
     format: () => `quorate.writer:${formatStringTest(test)}`,
     compileForSummary: () => toSummaryPredicate(() => maybe),
     compileForSpan: () => compileProvenanceTest(test, (scope) => readWriter(scope) ?? ''),
-    columnAccess: { kind: 'scope' },
+    projection: {},
     cost: 0,
   }),
   to: ({ test }) => ({
@@ -165,7 +155,7 @@ export const conditionKinds: {
         return predicate(address, 0, address.length);
       });
     },
-    columnAccess: { kind: 'projection', projection: { fieldTags: [kindTag], attributeKeys: addressKeys } },
+    projection: { fieldTags: [kindTag], attributeKeys: addressKeys },
     cost: 2,
   }),
   'span-kind': ({ value }) => ({
@@ -173,7 +163,7 @@ export const conditionKinds: {
     compileForSummary: () =>
       toSummaryPredicate(({ labels }) => (labels === null ? maybe : compareCode(labels.kind, value, 7))),
     compileForSpan: () => toScopePredicate((_, { kind }) => kind === value),
-    columnAccess: { kind: 'projection', projection: { fieldTags: [kindTag] } },
+    projection: { fieldTags: [kindTag] },
     cost: 0,
   }),
   status: ({ value }) => ({
@@ -181,7 +171,7 @@ export const conditionKinds: {
     compileForSummary: () =>
       toSummaryPredicate(({ labels }) => (labels === null ? maybe : compareCode(labels.status, value, 3))),
     compileForSpan: () => toScopePredicate((_, { statusCode }) => statusCode === value),
-    columnAccess: { kind: 'projection', projection: { fieldTags: [statusTag] } },
+    projection: { fieldTags: [statusTag] },
     cost: 0,
   }),
   'trace-id': ({ id }) => ({
@@ -192,7 +182,7 @@ export const conditionKinds: {
       const idBytes = Buffer.from(id, 'hex');
       return toScopePredicate((bytes, { traceIdOffset }) => hasBytesAt(idBytes, bytes, traceIdOffset));
     },
-    columnAccess: { kind: 'row', field: 'trace' },
+    projection: null,
     cost: 0,
   }),
   text: ({ text, speaker }) => {
@@ -216,7 +206,7 @@ export const conditionKinds: {
             (fullTextMatcher.matches(resourceSpans, resourceBytes, 0, resourceBytes.length) ||
               fullTextMatcher.matches(scopeSpans, scopeBytes, 0, scopeBytes.length))) ||
           residualPredicate,
-      columnAccess: { kind: 'any-field' },
+      projection: null,
       cost: 2,
       requiredSubstring,
     };
@@ -225,7 +215,7 @@ export const conditionKinds: {
     format: () => 'root',
     compileForSummary: () => toSummaryPredicate(({ labels }) => (labels === null ? maybe : labels.isRoot ? yes : no)),
     compileForSpan: () => toScopePredicate((bytes, fields) => fields.isRoot(bytes)),
-    columnAccess: { kind: 'row', field: 'parent' },
+    projection: { readsRoot: true },
     cost: 0,
   }),
   duration: ({ operator, ns }) => ({
@@ -248,7 +238,7 @@ export const conditionKinds: {
       const low = Number(ns & 0xffff_ffffn);
       return toScopePredicate((_, fields) => applyComparison(compareDuration(fields, high, low), operator, 0));
     },
-    columnAccess: { kind: 'row', field: 'times' },
+    projection: null,
     cost: 0,
   }),
   attribute: ({ key, test }) => ({
@@ -264,7 +254,7 @@ export const conditionKinds: {
       return ({ resourceBytes, resource, scopeBytes, scope }) =>
         predicate.matches(resourceBytes, resource) || predicate.matches(scopeBytes, scope) || residualPredicate;
     },
-    columnAccess: { kind: 'attribute', key },
+    projection: key === null ? null : { attributeKeys: [key] },
     cost: 2,
     // A getter, so that formatting a condition does not compile its pattern.
     get requiredSubstring() {
@@ -285,7 +275,7 @@ const createTenantSetHandler = (tenants: ReadonlySet<string>): ConditionHandler 
       return tenants.has(labels.tenant ?? defaultTenant) ? yes : no;
     }),
   compileForSpan: () => (scope) => tenants.has(readTenant(scope)),
-  columnAccess: { kind: 'scope' },
+  projection: {},
   cost: 0,
 });
 

@@ -29,11 +29,21 @@ export class RollupFilter {
     this.#labels = labels;
   }
 
+  /** Returns false if the labels rule out all spans of the row. */
+  mayMatch({ series }: Rollup): boolean {
+    return this.#getSeriesVerdict(series) !== false;
+  }
+
+  #getSeriesVerdict(series: number): Verdict {
+    let verdict = this.#seriesVerdicts[series];
+    if (verdict === undefined) this.#seriesVerdicts[series] = verdict = this.#evaluate(series);
+    return verdict;
+  }
+
   /** Returns null if no span of the row can match. */
   match(row: Rollup): RollupMatch | null {
     const { series, buckets, counts } = row;
-    let seriesVerdict = this.#seriesVerdicts[series];
-    if (seriesVerdict === undefined) this.#seriesVerdicts[series] = seriesVerdict = this.#evaluate(series);
+    const seriesVerdict = this.#getSeriesVerdict(series);
     if (seriesVerdict !== null) return seriesVerdict ? { row, isDecided: true } : null;
     const verdicts = Array.from(buckets, (bucket) => this.#evaluateBucket(series, bucket));
     const mayMatch = (_: number, index: number): boolean => verdicts[index] !== false;

@@ -1,7 +1,8 @@
-/** Three-valued logic (Kleene's) on all spans of a pack at once. */
+/** Three-valued logic (Kleene's) on all spans of a segment at once. */
 import type { PackColumn } from '../../store/packs/pack-column.ts';
 import { firstColumnStep } from '../../store/packs/pack-constants.ts';
 import type { Pack } from '../../store/packs/pack.ts';
+import type { ClassColumn } from '../../store/segments/class-column.ts';
 
 // In this order, `and` is the minimum and `or` is the maximum.
 export const no = 0;
@@ -64,10 +65,15 @@ export function expandValueVerdicts(pack: Pack, valueVerdicts: readonly (Uint8Ar
   return slotVerdicts;
 }
 
-/** Sets the verdict of the spans that are stored verbatim to `maybe`. */
-export function withVerbatimUndecided(pack: Pack, verdicts: Uint8Array): Uint8Array {
-  const { shapeCount, shapeFirstSlot } = pack.shapes;
-  for (let shape = 0; shape < shapeCount; shape += 1)
-    if (pack.isVerbatim(shape)) verdicts.fill(maybe, shapeFirstSlot[shape], shapeFirstSlot[shape + 1]);
+/** Gives each span the verdict of its class, which is `yes` or `no`. */
+export function expandClassVerdicts({ codes }: ClassColumn, classVerdicts: Uint8Array): SlotVerdicts {
+  if (!classVerdicts.includes(yes)) return no;
+  if (!classVerdicts.includes(no)) return yes;
+  const verdicts = new Uint8Array(codes.length);
+  for (let slot = 0; slot < verdicts.length; slot += 1) verdicts[slot] = classVerdicts[codes[slot] as number] as number;
   return verdicts;
 }
+
+/** Returns a new array with one verdict per slot. */
+export const toVerdictArray = (verdicts: SlotVerdicts, slotCount: number): Uint8Array =>
+  typeof verdicts === 'number' ? new Uint8Array(slotCount).fill(verdicts) : verdicts.slice();

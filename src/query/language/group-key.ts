@@ -8,9 +8,11 @@ import { escapes, quoteQueryString, spanKinds, statuses } from './keywords.ts';
 import { parseCanonicalInteger, parseDecimal } from '../filter/value-predicates.ts';
 import { hasAttribute } from './record-condition.ts';
 
+/** A longer value could not be used in a query. */
+export const maxGroupValueCharacters = 1_024;
+
 const fieldConditions = {
   service: (text) => matchName('service', text),
-  // The index stores only a prefix of a long name.
   operation: (text) => ({ kind: 'operation', test: { kind: mayBeTruncated(text) ? 'prefix' : 'equals', text } }),
   version: (text) => matchName('version', text),
   to: (text) => matchName('to', text),
@@ -55,8 +57,14 @@ export function buildOtherGroupsCondition(key: GroupKey, values: readonly string
   return { kind: 'and', operands: 'field' in key ? exclusions : [hasAttribute(key.attribute), ...exclusions] };
 }
 
-/** Truncation does not split a character, so a truncated name can be a few bytes shorter than the limit. */
-const mayBeTruncated = (text: string): boolean => Buffer.byteLength(text) > maxNameBytes - 4;
+/**
+ * The index truncates a name at one length, and a scan at a much greater one. Truncation does not split a character, so
+ * a truncated name can be slightly shorter than the limit.
+ */
+function mayBeTruncated(text: string): boolean {
+  const bytes = Buffer.byteLength(text);
+  return (bytes > maxNameBytes - 4 && bytes <= maxNameBytes) || text.length >= maxGroupValueCharacters - 1;
+}
 
 /**
  * Whether `text` is the canonical form of a number or boolean. A query cannot distinguish such a value from the

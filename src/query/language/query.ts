@@ -8,7 +8,7 @@
 import type { Speaker } from '../../otlp/agents/message-search.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import type { SpanProjection } from '../../store/packs/span-classes.ts';
+import type { SpanProjection } from '../../store/segments/class-column.ts';
 
 export interface Query {
   readonly traces: TraceCondition;

@@ -60,6 +60,15 @@ export async function openBlock(
 ): Promise<OpenBlock | null> {
   const pack = packs?.find(index) == null ? null : await packs.open(index);
   if (pack !== null) return PackedBlock.open(pack, index);
+  return openEntryBlock({ read }, index, codec);
+}
+
+/** Like `openBlock`, but rebuilds the entry if it is packed. */
+export async function openEntryBlock(
+  { read }: Pick<LogBlockSource, 'read'>,
+  index: LogIndex,
+  codec: Codec,
+): Promise<EntryBlock | null> {
   const entry = await read(index);
   return entry?.kind === 'block' ? new EntryBlock(entry, codec) : null;
 }
@@ -75,9 +84,22 @@ export class OpenBlockCache {
   }
 
   /** Resolves with null if the entry has expired or is not a block. */
-  async open(source: LogBlockSource, index: LogIndex): Promise<OpenBlock | null> {
+  open(source: LogBlockSource, index: LogIndex): Promise<OpenBlock | null> {
+    return this.#open(source, index, openBlock);
+  }
+
+  /** Like `open`, but rebuilds the entry if it is packed. */
+  openEntry(source: LogBlockSource, index: LogIndex): Promise<EntryBlock | null> {
+    return this.#open(source, index, openEntryBlock);
+  }
+
+  async #open<Block extends OpenBlock>(
+    source: LogBlockSource,
+    index: LogIndex,
+    open: (source: LogBlockSource, index: LogIndex, codec: Codec) => Promise<Block | null>,
+  ): Promise<Block | EntryBlock | null> {
     const key = `${source.log} ${index}`;
-    const block = this.#blocks.get(key) ?? (await openBlock(source, index, this.#codec));
+    const block = this.#blocks.get(key) ?? (await open(source, index, this.#codec));
     if (!(block instanceof EntryBlock)) return block;
     this.#blocks.delete(key);
     this.#blocks.set(key, block);

@@ -1,91 +1,48 @@
-/** Scans a block for the visible spans, or log records, that meet a condition and start in a time range. */
+/** Scans an unpacked block row by row for the spans, or log records, that match and start in a time range. */
 import { limits } from '../../common/limits.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import type { Executor } from '../../platform/executor.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
-import { PackedBlock } from '../../store/packs/packed-block.ts';
 import { allFrames } from '../filter/pruning.ts';
 import { SubstringFinder } from '../filter/substring-finder.ts';
-import { compileSpanCondition, noMatch, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
-import type { SpanCondition } from '../language/query.ts';
+import type { ScopeMatcher, SpanMatcher } from '../filter/span-matcher.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import type { EntryBlock, Frame, OpenBlock } from './block-cache.ts';
-import { type CandidateBlock, findPack } from './candidate-blocks.ts';
-import { PackScan } from './pack-scan.ts';
+import type { EntryBlock, Frame } from './block-cache.ts';
+import type { CandidateBlock } from './candidate-blocks.ts';
 import type { SpanVisitor } from './span-slice.ts';
-import type { Visibility } from '../visibility.ts';
 
 const spansPerYield = 32;
 
-export interface BlockScanOptions {
-  /** Whether each block caches its decompressed frames that have a match, for a later read of the matching traces. */
-  readonly retainsFrames?: boolean;
-  readonly contents?: 'spans' | 'records';
-  readonly visibility: Visibility;
-}
-
 /** Reuses its buffers, so its jobs must not overlap. */
 export class BlockScan {
-  readonly #condition: SpanCondition;
-  readonly #allowsScope: Visibility['allowsScope'];
   readonly #matcher: SpanMatcher;
   readonly #time: TimeRangeNs;
   readonly #retainsFrames: boolean;
   readonly #fields = new SpanFields();
-  readonly #scratch = new Uint8Array(limits.frameRawBytesTarget + 1);
-  #packScan: PackScan | null = null;
+  #scratch: Uint8Array | null = null;
 
-  /** Throws a PatternError if the condition has an invalid or oversized pattern. */
-  constructor(
-    condition: SpanCondition,
-    time: TimeRangeNs,
-    { retainsFrames = false, contents = 'spans', visibility }: BlockScanOptions,
-  ) {
-    const matcher = compileSpanCondition(condition);
-    this.#condition = condition;
-    this.#allowsScope = visibility.select(contents).allowsScope;
-    this.#matcher = {
-      ...matcher,
-      forScope: (scope) => (this.#allowsScope(scope) ? matcher.forScope(scope) : noMatch),
-    };
+  /** With `retainsFrames`, each block caches its decompressed frames that have a match. */
+  constructor(matcher: SpanMatcher, time: TimeRangeNs, { retainsFrames }: { readonly retainsFrames: boolean }) {
+    this.#matcher = matcher;
     this.#time = time;
     this.#retainsFrames = retainsFrames;
   }
 
-  get packScan(): PackScan {
-    return (this.#packScan ??= new PackScan(this.#condition, this.#matcher, this.#time, this.#allowsScope));
-  }
-
-  /** Returns `blocks` without those that belong to a pack in which no span matches. */
-  async dropUnmatchedPacks(
-    blocks: readonly CandidateBlock[],
-    executor: Pick<Executor, 'run'>,
-  ): Promise<CandidateBlock[]> {
-    const remainingBlocks: CandidateBlock[] = [];
-    for (const block of blocks)
-      if (findPack(block) === null || (await this.packScan.mayMatch(block, executor))) remainingBlocks.push(block);
-    return remainingBlocks;
-  }
-
   /** `block` must be the opened `candidate`. */
-  scan(block: OpenBlock, candidate: CandidateBlock, visit: SpanVisitor): Generator<void, void, void> {
-    if (block instanceof PackedBlock) return this.packScan.scan(block.pack, [candidate], visit);
+  *scan(block: EntryBlock, candidate: CandidateBlock, visit: SpanVisitor): Generator<void, void, void> {
     // The mask of a summary that was read before a block was rewritten does not apply to the new frames.
-    return this.#scanEntry(block, block.isRewritten ? (candidate.sampleMask ?? allFrames) : candidate.frameMask, visit);
-  }
-
-  *#scanEntry(block: EntryBlock, frameMask: number, visit: SpanVisitor): Generator<void, void, void> {
+    const frameMask = block.isRewritten ? allFrames : candidate.frameMask;
+    const scratch = (this.#scratch ??= new Uint8Array(limits.frameRawBytesTarget + 1));
     const matchers: ScopeMatcher[] = [];
     let { requiredSubstring } = this.#matcher;
     if (requiredSubstring !== null) {
       // The last frame ends with the resources and scopes, which can supply the substring for any span.
-      const { raw, end } = block.frame(block.frameCount - 1, this.#scratch);
+      const { raw, end } = block.frame(block.frameCount - 1, scratch);
       if (toBuffer(raw).includes(requiredSubstring, end)) requiredSubstring = null;
     }
     for (let frameNumber = 0; frameNumber < block.frameCount; frameNumber += 1) {
       if ((frameMask & (1 << (frameNumber & 7))) === 0) continue;
-      const frame = block.frame(frameNumber, this.#scratch);
+      const frame = block.frame(frameNumber, scratch);
       if (requiredSubstring === null || toBuffer(frame.raw).includes(requiredSubstring)) {
         const hasMatch = yield* this.#scanFrame(frame, block.scopes, matchers, visit);
         if (hasMatch && this.#retainsFrames) block.retainCopy(frameNumber, frame);

@@ -100,19 +100,10 @@ export function computeSpanKey(bytes: Uint8Array, traceIdOffset: number, spanIdO
   const fingerprint = computeFingerprint(bytes, traceIdOffset);
   const idHigh = readWord(bytes, spanIdOffset);
   const idLow = readWord(bytes, spanIdOffset + 4);
-  return computeKeyHigh(fingerprint, idHigh, idLow) * 2 ** 32 + (computeKeyLow(fingerprint, idHigh, idLow) >>> 0);
+  // IDs can be counters, so all their bits must affect the key.
+  const high = ((fingerprint / 2 ** 32) ^ idHigh ^ mix32(idLow)) & 0x1f_ffff;
+  return high * 2 ** 32 + ((fingerprint ^ idLow ^ mix32(idHigh)) >>> 0);
 }
-
-/**
- * The high 21 bits of a span key, from the trace's fingerprint and the big-endian words of the span ID. IDs can be
- * counters, so all their bits must affect the key.
- */
-export const computeKeyHigh = (fingerprint: number, idHigh: number, idLow: number): number =>
-  ((fingerprint / 2 ** 32) ^ idHigh ^ mix32(idLow)) & 0x1f_ffff;
-
-/** The low 32 bits of a span key. */
-export const computeKeyLow = (fingerprint: number, idHigh: number, idLow: number): number =>
-  fingerprint ^ idLow ^ mix32(idHigh);
 
 function readWord(bytes: Uint8Array, offset: number): number {
   return (

@@ -1,8 +1,9 @@
 /** Finds the blocks of an index window that survive pruning, and groups them for reading. */
+import { KiB } from '../../common/units.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { filterShardCount } from '../../store/blocks/value-filter.ts';
-import type { EntryRange } from '../../store/packs/pack-format.ts';
+import type { Segment } from '../../store/segments/segment.ts';
 import type { Pruner } from '../filter/pruning.ts';
 import type { ViewWindow } from '../read-view.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
@@ -12,8 +13,6 @@ export interface CandidateBlock {
   readonly index: LogIndex;
   /** Bit n is set if a frame whose number modulo 8 is n may contain a match. */
   readonly frameMask: number;
-  /** The frames that a sample covers, whether or not they are candidates. Absent in a full scan. */
-  readonly sampleMask?: number;
   /** An upper bound on the start times of the block's spans within the requested range. */
   readonly boundNs: bigint;
 }
@@ -51,23 +50,52 @@ export async function findCandidateBlocks(
 /** The number of blocks that are read concurrently. */
 export const scanConcurrency = 4;
 
-/** Returns the pack that holds a block, or null. */
-export const findPack = ({ window, index }: CandidateBlock): EntryRange | null => window.packs?.find(index) ?? null;
+/** Returns the segment that holds a block, or null if the block is neither packed nor in a segment in memory. */
+export function findSegment({ window: { packs, segments, log }, index }: CandidateBlock): Segment | null {
+  const range = packs?.find(index) ?? null;
+  if (range !== null) return segments.getPackedSegment(range);
+  const segment = segments.findNextInMemory(log, index);
+  return segment !== null && segment.first <= index ? segment : null;
+}
+
+/** Estimates the size of a block in the log, from the average of its window. */
+export const estimateBlockBytes = ({ window: { first, last, bytes } }: Pick<CandidateBlock, 'window'>): number =>
+  bytes / (last - first + 1);
+
+export const findHighestBound = (blocks: readonly CandidateBlock[]): bigint =>
+  blocks.reduce((highest, { boundNs }) => (boundNs > highest ? boundNs : highest), 0n);
 
 /**
- * Splits blocks into the groups that a scan reads at once: all blocks of one pack, or `scanConcurrency` unpacked blocks
- * that are adjacent in the list. Groups are in the order of their first blocks.
+ * The size of a group of blocks without a segment that is converted at once. The first is about one pack. A sample uses
+ * smaller groups, so that it can spread them more evenly.
  */
-export function groupBlocks(blocks: readonly CandidateBlock[]): CandidateBlock[][] {
+const convertedBytes = { convert: 512 * KiB, sample: 128 * KiB };
+
+/**
+ * Splits blocks into the groups that a scan visits at once: the blocks of one segment, or a run of blocks without one,
+ * which the scan will read, convert or sample. Groups are in the order of their first blocks.
+ */
+export function groupBlocks(
+  blocks: readonly CandidateBlock[],
+  purpose: 'read' | keyof typeof convertedBytes,
+): CandidateBlock[][] {
   const groups: CandidateBlock[][] = [];
-  const groupsByPack = new Map<EntryRange | null, CandidateBlock[]>();
+  const groupsBySource = new Map<object, CandidateBlock[]>();
+  let [group, segment]: [CandidateBlock[], Segment | null] = [[], null];
   for (const block of blocks) {
-    const pack = findPack(block);
-    let group = groupsByPack.get(pack);
-    if (group === undefined || (pack === null && (group.length === scanConcurrency || group !== groups.at(-1)))) {
-      group = [];
-      groups.push(group);
-      groupsByPack.set(pack, group);
+    const { window, index } = block;
+    const isSameLog = group[0]?.window.log === window.log;
+    if (segment === null || !isSameLog || index < segment.first || index > segment.last) {
+      const canExtend =
+        segment === null &&
+        isSameLog &&
+        (purpose === 'read'
+          ? group.length < scanConcurrency
+          : group.length * estimateBlockBytes(block) < convertedBytes[purpose]);
+      segment = findSegment(block);
+      if (segment !== null) groupsBySource.set(segment.source, (group = groupsBySource.get(segment.source) ?? []));
+      else if (!canExtend) group = [];
+      if (group.length === 0) groups.push(group);
     }
     group.push(block);
   }

@@ -1,10 +1,8 @@
 /** Reads the rollups of index windows: span counts and durations per series and minute, or per hour where possible. */
 import { minuteMs } from '../../common/units.ts';
 import type { Rollups } from '../../store/blocks/rollups.ts';
-import type { Summarizer } from '../../store/blocks/summarizer.ts';
-import { loadBlockAggregates } from '../../store/index/rollup-source.ts';
 import type { SpanTimes } from '../../store/blocks/block-summary.ts';
-import type { BlockAddress, HourlyRollups, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
+import type { HourlyRollups, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
 import type { WholeHours } from './whole-hours.ts';
 
 /** Returns an identity key for the rollups that cover a window. Windows that share hourly rollups have the same key. */
@@ -53,26 +51,18 @@ export async function visitRollups(
   return uncountedWindows;
 }
 
-/** Computes the visible rollups of a single block. Resolves with null if it has expired. */
-export async function readBlockRollups(
-  view: ReadView,
-  { source, index }: BlockAddress,
-  summarizer: Summarizer,
-): Promise<Rollups | null> {
-  const entry = await source.read(index);
-  if (entry?.kind !== 'block') return null;
-  return view.visibility.filterRollups((await loadBlockAggregates(entry, summarizer, view)).rollups);
-}
-
 /**
  * Given the windows that a result omits, returns the time in ms from which the result counts as complete: the start of
- * the minute after the newest missing span, ignoring outliers. Returns null if nothing is missing.
+ * the minute, or other unit, after the newest missing span, ignoring outliers. Returns null if nothing is missing.
  */
-export function computeCompleteFromMs(uncountedWindows: readonly Pick<ViewWindow, 'times'>[]): number | null {
+export function computeCompleteFromMs(
+  uncountedWindows: readonly Pick<ViewWindow, 'times'>[],
+  unitMs = minuteMs,
+): number | null {
   // Ignore outlying start times (`far`) unless the window has no others: one clock that runs ahead would make the whole
   // result look incomplete.
   const getNewestStartMs = ({ near, far }: SpanTimes): number => (near.min <= near.max ? near.max : far.max);
   // Spreading the windows into Math.max could exceed the argument limit.
   const newestMs = uncountedWindows.reduce((latest, { times }) => Math.max(latest, getNewestStartMs(times)), 0);
-  return uncountedWindows.length === 0 ? null : minuteMs * (Math.floor(newestMs / minuteMs) + 1);
+  return uncountedWindows.length === 0 ? null : unitMs * (Math.floor(newestMs / unitMs) + 1);
 }

@@ -3,7 +3,7 @@
  * spread evenly. A sample that is truncated by the deadline is therefore smaller, but not biased.
  */
 import { limits } from '../../common/limits.ts';
-import type { BlockAddress, ReadView } from '../read-view.ts';
+import type { ReadView } from '../read-view.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { type OpenBlock, openBlock } from './block-cache.ts';
 import { type StoredSpan, visitBlockSpans } from './block-spans.ts';
@@ -30,6 +30,10 @@ export function computeBitReversedOrder(count: number, maxCount: number): number
   return [...order];
 }
 
+/** Returns all items, in an order in which every prefix is spread evenly. */
+export const listInSpreadOrder = <Item>(items: readonly Item[]): Item[] =>
+  computeBitReversedOrder(items.length, items.length).map((index) => items[index] as Item);
+
 /**
  * Visits up to `maxCount` items in bit-reversed order, until `shouldStop` returns true. Resolves with the number of
  * items visited.
@@ -53,17 +57,17 @@ async function visitSpread<Item>(
 export type BlockSpans = (visit: (span: StoredSpan) => void) => Generator<void, void, void>;
 
 /** The CPU budget does not apply to the first blocks, so that the result for a small store is complete. */
-const minSampledBlocks = 8;
+export const minSampledBlocks = 8;
 
 /**
  * Samples whole blocks for a listing, within a small CPU budget. `visit` receives the spans of each block that start in
- * `time`, and the timestamp of the block's entry.
+ * `time`.
  */
 export async function sampleBlocks(
   { clock, codec, executor, visibility }: ReadView,
-  blocks: readonly BlockAddress[],
+  blocks: readonly CandidateBlock[],
   { fromNs, toNs }: TimeRangeNs,
-  visit: (spans: BlockSpans, timeMs: number) => Iterator<void, void, void>,
+  visit: (spans: BlockSpans) => Iterator<void, void, void>,
 ): Promise<Sample> {
   const deadlineMs = clock.monotonicMs() + limits.sampleMs;
   let cpuTimeMs = 0;
@@ -76,15 +80,15 @@ export async function sampleBlocks(
         if (startNs >= fromNs && startNs <= toNs) visitSpan(span);
       });
     // Each step is timed separately, so that other jobs do not use up the budget.
-    for (const job = visit(spans, block.timeMs); ; yield) {
+    for (const job = visit(spans); ; yield) {
       const startMs = clock.monotonicMs();
       const { done } = job.next();
       cpuTimeMs += clock.monotonicMs() - startMs;
       if (done === true) return;
     }
   };
-  const visitedCount = await visitSpread(blocks, limits.sampleBlocksMax, shouldStop, async ({ source, index }) => {
-    const block = await openBlock(source, index, codec);
+  const visitedCount = await visitSpread(blocks, limits.sampleBlocksMax, shouldStop, async ({ window, index }) => {
+    const block = await openBlock(window, index, codec);
     if (block !== null) await executor.run(visitBlock(block));
   });
   return { blocks: visitedCount, of: blocks.length };
@@ -106,7 +110,7 @@ export async function sampleSpans(
   visit: (span: SpanSlice, weight: number) => void,
 ): Promise<number> {
   const { condition, time, maxSpans, maxSpansPerBlock = 32 } = request;
-  const scan = new SpanScan(view, condition, time);
+  const scan = new SpanScan(view, condition, time, { isDistinct: true });
   const isPastDeadline = (): boolean => view.clock.monotonicMs() >= view.deadlineMs;
   const windows = view.windows(time);
   const blocks: CandidateBlock[] = [];
@@ -126,49 +130,4 @@ export async function sampleSpans(
   return (
     (visitedWindowCount / Math.max(1, windows.length)) * (blocks.length === 0 ? 1 : visitedBlockCount / blocks.length)
   );
-}
-
-export interface SampleRound {
-  readonly blocks: readonly CandidateBlock[];
-  /** The fraction of all spans that has been sampled after this round. */
-  readonly sampledFraction: number;
-}
-
-/** The multiples of this number modulo 1 form a low-discrepancy sequence. */
-const goldenRatio = 0.618_033_988_749_894_9;
-/** Bit n selects the frames whose number modulo 8 is n. */
-const quarterFrameMask = 0b1_0001;
-const frameFraction = 1 / 4;
-/** The factor by which each round enlarges the sample. */
-const growthFactor = 4;
-
-/**
- * Plans the sample for an aggregation over blocks with about `spanCount` spans. Blocks are selected by their log index,
- * so all nodes compute the same estimate, and it stays stable while the log grows.
- */
-export function planSample(blocks: readonly CandidateBlock[], spanCount: number): SampleRound[] {
-  let blockFraction = 1;
-  while (spanCount * frameFraction * blockFraction > limits.sampledSpansMax) blockFraction /= 2;
-  const totalFrameCount = countFrames(blocks);
-  const thinnedBlocks = blocks.map((block) => {
-    const sampleMask = quarterFrameMask << (block.index % growthFactor);
-    return { ...block, frameMask: block.frameMask & sampleMask, sampleMask };
-  });
-  const roundFractions = [blockFraction / growthFactor ** 2, blockFraction / growthFactor, blockFraction];
-  const byRound = Map.groupBy(thinnedBlocks, ({ index }) =>
-    roundFractions.findIndex((bound) => (index * goldenRatio) % 1 < bound),
-  );
-  let sampledFrameCount = 0;
-  return roundFractions.map((_, round) => {
-    const selectedBlocks = (byRound.get(round) ?? []).filter(({ frameMask }) => frameMask !== 0);
-    sampledFrameCount += countFrames(selectedBlocks);
-    return { blocks: selectedBlocks, sampledFraction: totalFrameCount === 0 ? 1 : sampledFrameCount / totalFrameCount };
-  });
-}
-
-function countFrames(blocks: readonly CandidateBlock[]): number {
-  let count = 0;
-  for (const { frameMask } of blocks)
-    for (let remainingMask = frameMask; remainingMask !== 0; remainingMask &= remainingMask - 1) count += 1;
-  return count;
 }

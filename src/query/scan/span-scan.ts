@@ -1,45 +1,36 @@
 /**
- * Scans blocks for the visible spans that meet a condition and start in a time range. A resent span appears twice. A
- * span includes those of its log records on which the condition or the visitor depends.
+ * Scans blocks for the visible spans that meet a condition and start in a time range. A span includes those of its log
+ * records on which the condition or the visitor depends.
+ *
+ * A *distinct* scan reads only segments, and converts other blocks first. It hides the marked copies of resent spans.
+ * Any other scan visits those copies too, and reads an unpacked block row by row unless its segment rules it out.
  */
-import { limits } from '../../common/limits.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { asIndex } from '../../raft/types.ts';
-import type { Pack } from '../../store/packs/pack.ts';
-import { sumCounts } from '../counts.ts';
-import { isDecidedByColumns } from '../filter/pack-selector.ts';
+import { runWaitingJob, type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
-import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
+import { isDecidedByColumns } from '../filter/segment-selector.ts';
+import { maybe } from '../filter/slot-verdicts.ts';
+import { compileSpanCondition, noMatch, type SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { toRecordCondition, withoutRecordTests } from '../language/record-condition.ts';
-import type { ReadView, RollupWindow, ScanWindow, ViewWindow } from '../read-view.ts';
+import type { ReadView, ScanWindow, ViewWindow } from '../read-view.ts';
 import { type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
+import { AssemblyScan } from './assembly-scan.ts';
 import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
+import { type OpenBlockCache, openEntryBlock } from './block-cache.ts';
 import { BlockScan } from './block-scan.ts';
 import {
   type CandidateBlock,
   findCandidateBlocks,
-  findPack,
+  findHighestBound,
   groupBlocks,
   scanConcurrency,
 } from './candidate-blocks.ts';
-import { openBlock } from './block-cache.ts';
-import type { BatchOptions } from './pack-scan.ts';
+import { DuplicateFilter } from './duplicate-filter.ts';
 import { loadRecordOverlay, type RecordOverlay } from './record-overlay.ts';
+import { listSelectedBlocks, SegmentScan, type Selection, type SelectionVisitor } from './segment-scan.ts';
 import type { SpanVisitor } from './span-slice.ts';
 import { joinSpan } from './trace-spans.ts';
-
-/** The size of a small span in a block, which gives an upper bound on the number of spans in a window. */
-const minBytesPerSpan = 50;
-/** How many times faster packed spans are scanned if neither the condition nor the visitor needs whole spans. */
-const batchSpeedup = 12;
-
-export interface ScanPlan {
-  readonly blocks: CandidateBlock[];
-  readonly estimatedSpanCount: number;
-  /** The cost of a scan with a batch visitor, as a number of unpacked spans. */
-  readonly batchCost: number;
-}
 
 export interface SpanScanOptions {
   /**
@@ -49,6 +40,19 @@ export interface SpanScanOptions {
   readonly contents?: 'joined' | 'spans' | 'records';
   /** Selects further records that the visitor needs, for example those with the attribute by which it groups. */
   readonly visitedRecords?: SpanCondition | undefined;
+  readonly isDistinct?: boolean;
+  /** Retains the unpacked blocks and their frames that have a match, for a later read of the matching traces. */
+  readonly blockCache?: OpenBlockCache;
+}
+
+/** Receives the spans of a scan, as columns where possible. */
+export interface SpanSink {
+  readonly addSpan: SpanVisitor;
+  /**
+   * Reads the columns that the sink needs, and returns a job that adds the spans whose verdict is `yes`. Null if the
+   * sink needs whole spans.
+   */
+  readonly readSelection: ((selection: Selection) => WaitingJob<Iterable<void>>) | null;
 }
 
 /** Scans the blocks that log records affect. */
@@ -58,25 +62,47 @@ interface JoinedScan extends RecordOverlay {
   readonly matcher: SpanMatcher;
 }
 
+/** Reuses its buffers, so calls other than `findCandidates` must not overlap. */
 export class SpanScan {
+  /** Null unless the scan is distinct. */
+  readonly duplicates: DuplicateFilter | null;
+  /** Whether the condition is decided without assembling spans. */
+  readonly isDecidedByColumns: boolean;
   readonly #view: ReadView;
   readonly #time: TimeRangeNs;
   readonly #pruner: Pruner;
+  readonly #segmentScan: SegmentScan;
+  readonly #assemblyScan: AssemblyScan;
   readonly #blockScan: BlockScan;
-  readonly #isDecidedByColumns: boolean;
+  readonly #blockCache: OpenBlockCache | null;
   /** Null if no record can affect the result. The records are loaded on first use. */
   readonly #getJoinedScan: (() => Promise<JoinedScan | null>) | null = null;
 
   /** Throws a PatternError if the condition has an invalid or oversized pattern. */
-  constructor(view: ReadView, condition: SpanCondition, time: TimeRangeNs, options: SpanScanOptions = {}) {
-    const { contents = 'joined', visitedRecords } = options;
-    const visibleCondition = view.visibility.restrictSpans(condition);
+  constructor(
+    view: ReadView,
+    condition: SpanCondition,
+    time: TimeRangeNs,
+    options: SpanScanOptions = {},
+    duplicates = options.isDistinct === true ? new DuplicateFilter(condition) : null,
+  ) {
+    const { contents = 'joined', visitedRecords, blockCache = null } = options;
     const scannedContents = contents === 'records' ? 'records' : 'spans';
+    const { allowsScope } = view.visibility.select(scannedContents);
+    const matcher = compileSpanCondition(condition);
+    const visibleMatcher: SpanMatcher = {
+      ...matcher,
+      forScope: (scope) => (allowsScope(scope) ? matcher.forScope(scope) : noMatch),
+    };
+    this.duplicates = duplicates;
+    this.isDecidedByColumns = isDecidedByColumns(condition);
     this.#view = view;
     this.#time = time;
-    this.#pruner = compilePruner(visibleCondition, scannedContents);
-    this.#blockScan = new BlockScan(visibleCondition, time, { contents: scannedContents, visibility: view.visibility });
-    this.#isDecidedByColumns = isDecidedByColumns(visibleCondition);
+    this.#pruner = compilePruner(view.visibility.restrictSpans(condition), scannedContents);
+    this.#segmentScan = new SegmentScan(view, condition, allowsScope);
+    this.#assemblyScan = new AssemblyScan(visibleMatcher, time);
+    this.#blockScan = new BlockScan(visibleMatcher, time, { retainsFrames: blockCache !== null });
+    this.#blockCache = blockCache;
     const operands = visitedRecords === undefined ? [condition] : [condition, visitedRecords];
     const recordCondition =
       contents === 'joined' ? toRecordCondition({ kind: 'or', operands }, { includesNegated: true }) : null;
@@ -90,13 +116,14 @@ export class SpanScan {
     const recordScan = new SpanScan(view, recordCondition, recordTime, { contents: 'records' });
     const overlay = await loadRecordOverlay(view, recordScan, { condition: recordCondition, time: recordTime });
     if (overlay === null) return null;
-    const scan = new SpanScan(view, withoutRecordTests(condition), this.#time, { contents: 'spans' });
+    const scan = new SpanScan(view, withoutRecordTests(condition), this.#time, { contents: 'spans' }, this.duplicates);
     return { ...overlay, scan, matcher: compileSpanCondition(condition) };
   }
 
   /** Returns the blocks of a window that the index cannot rule out. */
   async findCandidates(window: ViewWindow): Promise<CandidateBlock[]> {
     const candidates = await findCandidateBlocks(window, this.#pruner, this.#time, this.#view.executor);
+    if (candidates.length > 0) await this.duplicates?.load(window);
     const joined = this.#getJoinedScan && (await this.#getJoinedScan());
     if (joined === null) return candidates;
     const affectedBlocks = (await joined.scan.findCandidates(window)).filter(joined.affects);
@@ -105,105 +132,88 @@ export class SpanScan {
     );
   }
 
-  /** Returns the candidates of all windows, and estimates the scan's cost as the number of spans in them. */
-  async plan(windows: readonly RollupWindow[]): Promise<ScanPlan> {
-    const blocks: CandidateBlock[] = [];
-    const candidateWindows: { readonly window: RollupWindow; readonly candidateFraction: number }[] = [];
-    for (const window of windows) {
-      const candidates = await this.findCandidates(window);
-      blocks.push(...candidates);
-      if (candidates.length > 0)
-        candidateWindows.push({ window, candidateFraction: candidates.length / (window.last - window.first + 1) });
-    }
-    // This cheap upper bound suffices for nearly all queries for rare values. Scanning their few candidate blocks is
-    // faster than reading the rollups.
-    const maxSpanCount = sumCounts(
-      candidateWindows.map(({ window, candidateFraction }) => (candidateFraction * window.bytes) / minBytesPerSpan),
-    );
-    if (maxSpanCount <= limits.countedSpansMax)
-      return { blocks, estimatedSpanCount: maxSpanCount, batchCost: maxSpanCount };
-    let estimatedSpanCount = 0;
-    for (const { window, candidateFraction } of candidateWindows)
-      estimatedSpanCount += (await estimateSpanCount(window)) * candidateFraction;
-    const packedFraction = this.#isDecidedByColumns
-      ? blocks.filter((block) => findPack(block) !== null).length / blocks.length
-      : 0;
-    const batchCost = estimatedSpanCount * (1 - packedFraction + packedFraction / batchSpeedup);
-    return { blocks, estimatedSpanCount, batchCost };
+  /** Returns the blocks of a group (see `groupBlocks`) that their segment does not rule out. Ignores log records. */
+  *filter(group: readonly CandidateBlock[]): WaitingJob<CandidateBlock[]> {
+    const remaining: CandidateBlock[] = [];
+    const visit = function* (selection: Selection): WaitingJob<void> {
+      remaining.push(...(yield* listSelectedBlocks(selection)));
+    };
+    yield* this.#segmentScan.visit(group, visit, {
+      *visitBlocks(blocks) {
+        remaining.push(...blocks);
+        yield;
+      },
+    });
+    return remaining;
   }
 
-  /** Visits the blocks in the order of `groupBlocks`. Calls must not overlap. */
-  async visit(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor, options: BatchOptions = {}): Promise<void> {
-    const joined = this.#getJoinedScan && (await this.#getJoinedScan());
-    if (joined === null) return this.#visitStored(blocks, visitSpan, options);
+  /** Visits the spans of candidate blocks, in the order of `groupBlocks`. */
+  visit(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor): Promise<void> {
+    return runWaitingJob(this.#view.executor, this.visitAll(blocks, { addSpan: visitSpan, readSelection: null }));
+  }
+
+  *visitAll(blocks: readonly CandidateBlock[], sink: SpanSink, selectsCopies = false): WaitingJob<void> {
+    for (const group of groupBlocks(blocks, this.duplicates === null ? 'read' : 'convert'))
+      yield* this.visitGroup(group, sink, selectsCopies);
+  }
+
+  /** With `selectsCopies`, a distinct scan visits only the copies that it would otherwise hide. */
+  *visitGroup(group: readonly CandidateBlock[], sink: SpanSink, selectsCopies = false): WaitingJob<void> {
+    const joined = this.#getJoinedScan && (yield* waitFor(this.#getJoinedScan()));
+    if (joined === null) return yield* this.#visitStored(group, sink, selectsCopies);
     const joinedFields = new SpanFields();
-    await joined.scan.visit(blocks.filter(joined.affects), (scope, storedBytes, storedFields) => {
+    const addSpan: SpanVisitor = (scope, storedBytes, storedFields) => {
       const span = joinSpan(joined.joiner, scope, storedBytes, storedFields);
       if (span !== null) joinedFields.read(span.bytes, span.start, span.end);
       const [bytes, fields] = span === null ? [storedBytes, storedFields] : [span.bytes, joinedFields];
-      if (joined.matcher.forScope(scope).matches(bytes, fields)) visitSpan(scope, bytes, fields);
+      if (joined.matcher.forScope(scope).matches(bytes, fields)) sink.addSpan(scope, bytes, fields);
+    };
+    yield* joined.scan.visitGroup(group.filter(joined.affects), { addSpan, readSelection: null }, selectsCopies);
+    const unaffectedBlocks = group.filter((block) => !joined.affects(block));
+    yield* this.#visitStored(unaffectedBlocks, sink, selectsCopies);
+  }
+
+  /** Visits the selections of a group, converting its blocks if necessary. Ignores log records and duplicates. */
+  visitSelections(group: readonly CandidateBlock[], visit: SelectionVisitor): WaitingJob<void> {
+    return this.#segmentScan.visit(group, visit);
+  }
+
+  #visitStored(blocks: readonly CandidateBlock[], sink: SpanSink, selectsCopies: boolean): WaitingJob<void> {
+    const { duplicates } = this;
+    const visitBlocks = (unpacked: readonly CandidateBlock[]): WaitingJob<void> =>
+      this.#visitEntries(unpacked, sink.addSpan);
+    return this.#segmentScan.visit(blocks, (selection) => this.#visitSelection(selection, sink), {
+      duplicates,
+      selectsCopies,
+      cachesPacks: sink.readSelection === null,
+      ...(duplicates === null && { visitBlocks }),
     });
-    const unaffectedBlocks = blocks.filter((block) => !joined.affects(block));
-    return this.#visitStored(unaffectedBlocks, visitSpan, options);
   }
 
-  async #visitStored(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor, options: BatchOptions): Promise<void> {
-    const { executor } = this.#view;
-    // A scan with a batch visitor reads all blocks of a pack at once, and bypasses the pack cache. Other scans can come
-    // back to a pack, so they use the cache.
-    const isInBatches = options.batchVisitor != null;
-    const candidates = isInBatches ? blocks : await this.#blockScan.dropUnmatchedPacks(blocks, executor);
-    for (const group of groupBlocks(candidates)) {
-      const firstBlock = group[0] as CandidateBlock;
-      const pack = await this.#openPack(firstBlock, isInBatches);
-      // Packing may have changed since the blocks were grouped, and a group of unpacked blocks can mix logs.
-      const isInPack = ({ window, index }: CandidateBlock): boolean =>
-        pack !== null && window.log === firstBlock.window.log && index >= pack.first && index <= pack.last;
-      if (pack !== null)
-        await executor.run(this.#blockScan.packScan.scan(pack, group.filter(isInPack), visitSpan, options));
-      const otherBlocks = group.filter((block) => !isInPack(block));
-      await this.#visitBlocks(otherBlocks, visitSpan);
-    }
+  *#visitSelection(selection: Selection, { addSpan, readSelection }: SpanSink): WaitingJob<void> {
+    const { reader, verdicts } = selection;
+    if (readSelection !== null) {
+      const addColumns = yield* readSelection(selection);
+      if (typeof verdicts === 'number' ? verdicts === maybe : verdicts.includes(maybe))
+        yield* this.#assemblyScan.visit(selection, addSpan, maybe);
+      if (verdicts !== maybe) yield* addColumns;
+    } else if (this.duplicates === null && reader.segment.source instanceof Uint8Array)
+      // Decompressing the entries is cheaper than assembling their spans.
+      yield* this.#visitEntries(yield* listSelectedBlocks(selection), addSpan);
+    else yield* this.#assemblyScan.visit(selection, addSpan);
   }
 
-  async #openPack(block: CandidateBlock, isNeededOnce: boolean): Promise<Pack | null> {
-    if (findPack(block) === null) return null;
-    return isNeededOnce
-      ? this.#blockScan.packScan.openUncached(block)
-      : ((await block.window.packs?.open(block.index)) ?? null);
-  }
-
-  async #visitBlocks(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor): Promise<void> {
-    const { codec, executor } = this.#view;
+  *#visitEntries(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor): WaitingJob<void> {
     for (let offset = 0; offset < blocks.length; offset += scanConcurrency) {
       const batch = blocks.slice(offset, offset + scanConcurrency);
-      const openBlocks = await Promise.all(batch.map(({ window, index }) => openBlock(window, index, codec)));
-      for (const [position, block] of openBlocks.entries())
-        if (block !== null)
-          await executor.run(this.#blockScan.scan(block, batch[position] as CandidateBlock, visitSpan));
+      const reads = batch.map(
+        ({ window, index }) =>
+          this.#blockCache?.openEntry(window, index) ?? openEntryBlock(window, index, this.#view.codec),
+      );
+      for (const [position, block] of (yield* waitFor(Promise.all(reads))).entries())
+        if (block !== null) yield* this.#blockScan.scan(block, batch[position] as CandidateBlock, visitSpan);
     }
   }
-}
-
-/**
- * Estimates the cost of a scan with a batch visitor, as the number of unpacked bytes that take equally long to scan.
- * Unlike `SpanScan.plan`, it reads no index, and assumes that every block is a candidate.
- */
-export function estimateBatchScanBytes(windows: readonly ViewWindow[], packSpeedup = batchSpeedup): number {
-  let totalBytes = 0;
-  for (const { first, last, bytes, packs } of windows) {
-    const probes = [first, asIndex(Math.floor((first + last) / 2)), last];
-    for (const index of probes) totalBytes += bytes / probes.length / (packs?.find(index) == null ? 1 : packSpeedup);
-  }
-  return totalBytes;
-}
-
-async function estimateSpanCount(window: RollupWindow): Promise<number> {
-  const rollups = await window.readRollups();
-  if (rollups === null) return window.bytes / minBytesPerSpan;
-  let spanCount = 0;
-  for (const { counts } of rollups.rows) spanCount += sumCounts(counts);
-  return spanCount;
 }
 
 export interface SpanSelection extends Pick<SpanScanOptions, 'visitedRecords'> {
@@ -211,42 +221,43 @@ export interface SpanSelection extends Pick<SpanScanOptions, 'visitedRecords'> {
   readonly time: TimeRangeNs;
 }
 
-/** One step of `scanSpans`: a window to expand, or blocks to scan. */
+/** One step of `scanSpans`: a window to expand, or a group of blocks to scan. */
 type ScanItem = BoundedItem & ({ readonly window: ScanWindow } | { readonly blocks: readonly CandidateBlock[] });
 
+export interface ScanEnd {
+  /** After a timeout, all spans that start after this time have been visited. Otherwise null. */
+  readonly searchedToNs: bigint | null;
+  /** Whether a distinct scan may have visited a copy, because the search for duplicates is incomplete. */
+  readonly hasUnresolvedCopies: boolean;
+}
+
 /**
- * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called after each batch of
- * blocks, returns true. A window's summary is read only when the scan reaches it. After a timeout, all spans that start
- * after `searchedToNs` have been visited. Otherwise `searchedToNs` is null. With a `batchVisitor`, each pack is scanned
- * as a whole.
+ * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called after each group of
+ * blocks, returns true. A window's summary is read only when the scan reaches it.
  */
 export async function scanSpans(
-  { condition, time, visitedRecords, batchVisitor = null }: SpanSelection & Pick<BatchOptions, 'batchVisitor'>,
+  { condition, time, ...options }: SpanSelection & Pick<SpanScanOptions, 'isDistinct'>,
   view: ReadView,
-  visitSpan: SpanVisitor,
+  sink: SpanVisitor | SpanSink,
   isDone: () => boolean = () => false,
-): Promise<{ readonly searchedToNs: bigint | null }> {
-  const scan = new SpanScan(view, condition, time, { visitedRecords });
+): Promise<ScanEnd> {
+  const scan = new SpanScan(view, condition, time, options);
+  const { duplicates } = scan;
+  const spanSink = typeof sink === 'function' ? { addSpan: sink, readSelection: null } : sink;
   const queue = new BestFirstQueue<ScanItem>();
+  let hasUnresolvedCopies = false;
   for (const window of view.windows(time)) queue.push({ boundNs: window.boundNs, tieBreaker: '', window });
   for (let top = queue.pop(); top !== undefined; top = queue.pop()) {
     if (view.clock.monotonicMs() >= view.deadlineMs)
-      return { searchedToNs: view.visibility.roundProgress(top.boundNs) };
+      return { searchedToNs: view.visibility.roundProgress(top.boundNs), hasUnresolvedCopies };
     if ('window' in top) {
-      const candidates = await scan.findCandidates(top.window);
-      for (const blocks of Map.groupBy(candidates, (block) => (batchVisitor && findPack(block)) ?? block).values()) {
-        const boundNs = blocks.reduce((highest, block) => (block.boundNs > highest ? block.boundNs : highest), 0n);
-        queue.push({ boundNs, tieBreaker: '', blocks });
-      }
+      for (const blocks of groupBlocks(await scan.findCandidates(top.window), duplicates === null ? 'read' : 'convert'))
+        queue.push({ boundNs: findHighestBound(blocks), tieBreaker: '', blocks });
       continue;
     }
-    const batch = [...top.blocks];
-    while (batch.length < scanConcurrency && queue.first !== undefined && 'blocks' in queue.first) {
-      batch.push(...queue.first.blocks);
-      queue.pop();
-    }
-    await scan.visit(batch, visitSpan, { batchVisitor });
+    await runWaitingJob(view.executor, scan.visitGroup(top.blocks, spanSink));
+    hasUnresolvedCopies ||= top.blocks.some((block) => (duplicates?.countUnresolved(block) ?? 0) > 0);
     if (isDone()) break;
   }
-  return { searchedToNs: null };
+  return { searchedToNs: null, hasUnresolvedCopies };
 }

@@ -1,8 +1,11 @@
 /** Reads names from the summaries of index windows, for listings. */
+import { limits } from '../../common/limits.ts';
 import type { SeriesLabels } from '../../store/blocks/series-labels.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
-import type { BlockAddress, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
+import { allFrames } from '../filter/pruning.ts';
+import type { ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
+import type { CandidateBlock } from './candidate-blocks.ts';
 import { type Sample, sampleBlocks } from './sample.ts';
 
 /**
@@ -37,22 +40,31 @@ export interface ListingFilter {
   readonly key?: string;
 }
 
-/**
- * Samples the spans that pass the filter, as `sampleBlocks` does. A block whose summary lists no visible series is
- * eligible only if it has a series with unknown labels, and the client may read unlabeled spans.
- */
+/** Samples the spans that pass the filter, as `sampleBlocks` does. */
 export async function sampleSpansForListing(
   view: ReadView,
-  { time, service, key }: ListingFilter,
+  filter: ListingFilter,
   visit: Parameters<typeof sampleBlocks>[3],
 ): Promise<Sample> {
+  const visibility = view.visibility.narrow(filter.service === null ? null : [filter.service]);
+  return sampleBlocks({ ...view, visibility }, await findListingBlocks(view, filter), filter.time, visit);
+}
+
+/**
+ * Returns the blocks that may have spans which pass the filter, newest window first. A block whose summary lists no
+ * visible series is eligible only if it has a series with unknown labels, and the client may read unlabeled spans.
+ */
+export async function findListingBlocks(
+  view: ReadView,
+  { time, service, key }: ListingFilter,
+): Promise<CandidateBlock[]> {
   const { isRestricted } = view.visibility;
   const visibility = view.visibility.narrow(service === null ? null : [service]);
   const includesUnlabeled = !isRestricted || visibility.includesUnlabeled;
   // A block lists the attributes of all its services, so pruning by name would reveal that a hidden span has one.
   const requiredKey = isRestricted ? undefined : key;
-  const candidates: BlockAddress[] = [];
-  const findBlocks = function* (source: ViewWindow, summary: WindowSummary): Generator<void, void, void> {
+  const candidates: CandidateBlock[] = [];
+  const findBlocks = function* (window: ViewWindow, summary: WindowSummary): Generator<void, void, void> {
     const nameId = requiredKey === undefined ? null : summary.names.indexOf(requiredKey);
     // Once a summary has reached its series limit, its unlabeled catch-all series can hold spans of any service.
     const includesCatchAll = includesUnlabeled || (summary.isFull && view.visibility.includesAllServices);
@@ -60,18 +72,39 @@ export async function sampleSpansForListing(
       labels === null ? includesCatchAll : visibility.allowsLabels(labels),
     );
     for (const block of summary.blocks) {
+      const { index } = block;
+      const boundNs = getStartUpperBound(block, time);
       const isCandidate =
-        block.index >= source.first &&
-        getStartUpperBound(block, time) !== null &&
+        index >= window.first &&
+        index <= window.last &&
+        boundNs !== null &&
         (nameId === null || block.hasMoreNames || block.names.includes(nameId)) &&
         block.series.some((series) => isSeriesSelected[series] === true);
-      if (isCandidate) candidates.push({ source, index: block.index });
+      if (isCandidate) candidates.push({ window, index, boundNs, frameMask: allFrames });
       yield;
     }
   };
-  for (const window of await view.rollupWindows(time)) {
+  for (const rollupWindow of await view.rollupWindows(time)) {
+    const window = rollupWindow.unpurged ?? rollupWindow;
     const summary = await window.summary();
     if (summary !== null) await view.executor.run(findBlocks(window, summary));
   }
-  return sampleBlocks({ ...view, visibility }, candidates, time, visit);
+  return candidates;
+}
+
+/**
+ * Calls `visit` for each window of a time range, newest first. Reading a window that still has deleted traces rebuilds
+ * it, so such windows are skipped once that has taken long. Resolves with the skipped windows.
+ */
+export async function visitListedWindows(
+  view: ReadView,
+  time: TimeRangeNs,
+  visit: (window: RollupWindow) => Promise<void>,
+): Promise<RollupWindow[]> {
+  const rebuildDeadlineMs = view.clock.monotonicMs() + limits.sampleMs;
+  const skippedWindows: RollupWindow[] = [];
+  for (const window of await view.rollupWindows(time))
+    if (window.unpurged !== undefined && view.clock.monotonicMs() >= rebuildDeadlineMs) skippedWindows.push(window);
+    else await visit(window);
+  return skippedWindows;
 }

@@ -3,7 +3,7 @@
  * priority queue holds windows, blocks, traces and results, each with an upper bound on the rank that it can produce.
  * The item with the highest bound is expanded next:
  *
- *   window -> candidate blocks -> traces of the matching spans -> results -> the caller
+ *   window -> segments -> blocks that may match -> traces of the matching spans -> results -> the caller
  *
  * A result at the head of the queue is final, because nothing that remains can outrank it. So the search reads only
  * what it needs, and each page ends exactly where the next one starts.
@@ -15,18 +15,19 @@
  * A gateway has no logs. Its queue holds searches in other clusters in place of windows and blocks.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { compilePruner, type Pruner } from '../filter/pruning.ts';
+import { runWaitingJob, type WaitingJob } from '../../platform/waiting-job.ts';
+import { compilePruner } from '../filter/pruning.ts';
 import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import { toRecordCondition } from '../language/record-condition.ts';
 import type { TraceIdPage, ReadView, RecordFinder, ScanWindow } from '../read-view.ts';
 import { BestFirstQueue, type BoundedItem } from '../scan/best-first-queue.ts';
-import { BlockScan } from '../scan/block-scan.ts';
-import { type CandidateBlock, findCandidateBlocks } from '../scan/candidate-blocks.ts';
-import { type OpenBlock, OpenBlockCache } from '../scan/block-cache.ts';
+import { type CandidateBlock, findHighestBound, groupBlocks } from '../scan/candidate-blocks.ts';
+import { OpenBlockCache } from '../scan/block-cache.ts';
+import { SpanScan } from '../scan/span-scan.ts';
 import { readTraceSpans } from '../scan/trace-spans.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
+import type { SpanSlice, SpanVisitor } from '../scan/span-slice.ts';
 import { recordSkewNs, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
 import { findCheapestPredicate, restoreDrivingPredicate, type DrivingPredicate, ensureRanked } from './ranking.ts';
 
@@ -86,9 +87,7 @@ export interface SearchEnd {
 
 /** The scan for the spans that meet the driving predicate, or for the log records that can make a span meet it. */
 interface Scan {
-  readonly time: TimeRangeNs;
-  readonly pruner: Pruner;
-  readonly blockScan: BlockScan;
+  readonly spanScan: SpanScan;
   /** Converts an upper bound on the times of what the scan finds to one on the start times of the spans. */
   readonly toBoundNs: (timeNs: bigint) => bigint;
 }
@@ -97,6 +96,11 @@ interface WindowItem extends BoundedItem {
   readonly kind: 'window';
   readonly scan: Scan;
   readonly window: ScanWindow;
+}
+interface GroupItem extends BoundedItem {
+  readonly kind: 'group';
+  readonly scan: Scan;
+  readonly blocks: readonly CandidateBlock[];
 }
 interface BlockItem extends BoundedItem {
   readonly kind: 'block';
@@ -119,15 +123,17 @@ interface ResultItem extends BoundedItem {
   /** The start time of the newest span that met the driving predicate. */
   readonly newestMatchNs: bigint;
 }
-type QueueItem = WindowItem | BlockItem | RemoteItem | TraceItem | ResultItem;
+type QueueItem = WindowItem | GroupItem | BlockItem | RemoteItem | TraceItem | ResultItem;
 
 /**
  * Breaks ties between equal bounds. Results come last, because other items could yield the same rank with a lower trace
  * ID.
  */
-const kindOrder = { remote: '0', window: '0', block: '1', trace: '2', result: '3' } as const;
+const kindOrder = { remote: '0', window: '0', group: '0', block: '1', trace: '2', result: '3' } as const;
 /** The number of windows, blocks or traces that are read concurrently. */
 const readConcurrency = 4;
+/** The number of segments that are tested between checks of the deadline. */
+const groupsPerStep = 8;
 /** The number of traces that are fetched from other clusters concurrently. */
 const remoteConcurrency = 16;
 /** The number of windows that are used to estimate the cost of a driving predicate. */
@@ -251,15 +257,13 @@ class SearchRun {
 
   /** Queues the windows and remote searches of a scan. `spans` is the span condition that the scan serves. */
   #addScan(condition: SpanCondition, time: TimeRangeNs, contents: 'spans' | 'records', spans = condition): void {
-    const { remote, visibility } = this.#options;
+    const { remote } = this.#options;
     const windows = this.#options.windows(time, contents);
     const finders: readonly RecordFinder[] = (contents === 'spans' ? remote?.finders : remote?.recordFinders) ?? [];
     if (windows.length === 0 && finders.length === 0) return;
     const { toNs } = this.#scanTime;
     const scan: Scan = {
-      time,
-      pruner: compilePruner(condition, contents),
-      blockScan: new BlockScan(condition, time, { retainsFrames: true, contents, visibility }),
+      spanScan: new SpanScan(this.#options, condition, time, { contents, blockCache: this.#blockCache }),
       toBoundNs: (timeNs) =>
         contents === 'spans' ? timeNs : timeNs + recordSkewNs < toNs ? timeNs + recordSkewNs : toNs,
     };
@@ -297,8 +301,11 @@ class SearchRun {
         case 'remote':
           await Promise.all(this.#popBatch('remote', Infinity).map((item) => this.#fetchRemotePage(item)));
           break;
+        case 'group':
+          await runWaitingJob(this.#options.executor, this.#expandGroups());
+          break;
         case 'block':
-          await this.#expandBlocks(this.#popBatch('block', readConcurrency));
+          await runWaitingJob(this.#options.executor, this.#expandBlocks(this.#popBatch('block', readConcurrency)));
           break;
         case 'trace':
           await this.#expandTraces(this.#popBatch('trace', Math.min(this.#traceConcurrency, limit - resultCount)));
@@ -356,11 +363,24 @@ class SearchRun {
     return items;
   }
 
-  /** Queues the candidate blocks of a window. */
+  /** Queues the candidate blocks of a window, grouped by segment. */
   async #expandWindow({ scan, window }: WindowItem): Promise<void> {
-    for (const block of await findCandidateBlocks(window, scan.pruner, scan.time, this.#options.executor)) {
-      const boundNs = scan.toBoundNs(block.boundNs);
-      this.#queue.push({ kind: 'block', tieBreaker: kindOrder.block, boundNs, scan, block });
+    for (const blocks of groupBlocks(await scan.spanScan.findCandidates(window), 'read')) {
+      const boundNs = scan.toBoundNs(findHighestBound(blocks));
+      this.#queue.push({ kind: 'group', tieBreaker: kindOrder.group, boundNs, scan, blocks });
+    }
+  }
+
+  /** Queues the blocks that the columns do not rule out, for the groups at the head of the queue. */
+  *#expandGroups(): WaitingJob<void> {
+    for (let count = 0; count < groupsPerStep; count += 1) {
+      const [item] = this.#popBatch('group', 1);
+      if (item === undefined) return;
+      const { scan, blocks } = item;
+      for (const block of yield* scan.spanScan.filter(blocks)) {
+        const boundNs = scan.toBoundNs(block.boundNs);
+        this.#queue.push({ kind: 'block', tieBreaker: kindOrder.block, boundNs, scan, block });
+      }
     }
   }
 
@@ -373,34 +393,19 @@ class SearchRun {
     if (value.searchedToNs !== null) this.#queue.push({ ...item, boundNs: toBoundNs(value.searchedToNs) });
   }
 
-  async #expandBlocks(items: readonly BlockItem[]): Promise<void> {
-    const { executor } = this.#options;
-    for (const [scan, scanItems] of Map.groupBy(items, (item) => item.scan)) {
-      const candidates = await scan.blockScan.dropUnmatchedPacks(
-        scanItems.map(({ block }) => block),
-        executor,
-      );
-      const blocks = await Promise.all(candidates.map(({ window, index }) => this.#blockCache.open(window, index)));
-      if (blocks.length > 0) await executor.run(this.#scanBlocks(scan, candidates, blocks));
-    }
-  }
-
-  /** Queues the traces of the matching spans. `blocks` are the opened `candidates`. */
-  *#scanBlocks(
-    { blockScan, toBoundNs }: Scan,
-    candidates: readonly CandidateBlock[],
-    blocks: readonly (OpenBlock | null)[],
-  ): Generator<void, void, void> {
-    for (const [index, block] of blocks.entries()) {
-      if (block === null) continue;
+  /** Queues the traces of the matching spans. */
+  *#expandBlocks(items: readonly BlockItem[]): WaitingJob<void> {
+    for (const [{ spanScan, toBoundNs }, scanItems] of Map.groupBy(items, (item) => item.scan)) {
       const newestNsByTrace = new Map<string, bigint>();
       let id = '';
-      yield* blockScan.scan(block, candidates[index] as CandidateBlock, (_, bytes, { traceIdOffset, startNs }) => {
+      const addSpan: SpanVisitor = (_, bytes, { traceIdOffset, startNs }) => {
         // The spans of a trace are adjacent, so most of them can reuse the previous ID.
         if (!hasTraceIdAt(id, bytes, traceIdOffset))
           id = bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
         if (startNs > (newestNsByTrace.get(id) ?? -1n)) newestNsByTrace.set(id, startNs);
-      });
+      };
+      const blocks = scanItems.map(({ block }) => block);
+      yield* spanScan.visitAll(blocks, { addSpan, readSelection: null });
       for (const [traceId, newestNs] of newestNsByTrace) this.#addTrace(traceId, toBoundNs(newestNs));
     }
   }

@@ -20,7 +20,7 @@ import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import { joinSpan } from '../scan/trace-spans.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
-import { type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
+import { intersectTimeRanges, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
 import { compileExpressionPredicate, toElements, toTraceqlValue, evaluateExpression } from './evaluate.ts';
 import { estimateScanBytes, getGridTimeRange } from './metrics.ts';
 import { compileStages, type TypedAttribute } from './pipeline.ts';
@@ -78,7 +78,7 @@ async function countSpans(
   options: SearchOptions,
   counts: ValueCounter,
 ): Promise<boolean> {
-  const selectionRange = selectedTime === null ? time : intersectRanges(time, selectedTime);
+  const selectionRange = selectedTime === null ? time : intersectTimeRanges(time, selectedTime);
   const segments = [
     { side: 'selection', operands: [filter, selectionCondition], time: selectionRange },
     { side: 'baseline', operands: [filter, { kind: 'not', operands: selectionCondition }], time: selectionRange },
@@ -174,18 +174,13 @@ async function countTraces(
   };
   const selectedStage: Stage = { kind: 'pipeline', stages: [stage, { kind: 'filter', expression: selection }] };
   const samples = await Promise.all([
-    sampleSide('selection', selectedStage, selectedTime === null ? time : intersectRanges(time, selectedTime)),
+    sampleSide('selection', selectedStage, selectedTime === null ? time : intersectTimeRanges(time, selectedTime)),
     sampleSide('baseline', stage, time),
   ]);
   return samples.some(({ isComplete }) => !isComplete);
 }
 
 const isInRange = ({ fromNs, toNs }: TimeRangeNs, ns: bigint): boolean => ns >= fromNs && ns <= toNs;
-
-const intersectRanges = (a: TimeRangeNs, b: TimeRangeNs): TimeRangeNs => ({
-  fromNs: a.fromNs > b.fromNs ? a.fromNs : b.fromNs,
-  toNs: a.toNs < b.toNs ? a.toNs : b.toNs,
-});
 
 interface Counter {
   readonly label: TypedAttribute;

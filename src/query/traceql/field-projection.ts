@@ -1,6 +1,6 @@
 /** Determines which parts of a span TraceQL fields read, so that a query decodes only those columns and log records. */
 import { kindTag, nameTag, statusTag, traceStateTag } from '../../otlp/span-fields.ts';
-import type { SpanProjection } from '../../store/packs/span-classes.ts';
+import type { SpanProjection } from '../../store/segments/class-column.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { everyRecord, hasAttribute } from '../language/record-condition.ts';
 import { type Expression, getEventOrLinkLevel, listFields, type TraceqlField } from './ast.ts';

@@ -6,11 +6,7 @@
  * because merging, arithmetic and filters such as `topk` are correct only if they see every series.
  */
 import { limits } from '../../common/limits.ts';
-import { nsPerMs } from '../../common/units.ts';
 import { runSync } from '../../platform/executor.ts';
-import type { Rollup } from '../../store/blocks/rollups.ts';
-import { sumCounts } from '../counts.ts';
-import type { SpanBatchTimes } from '../scan/span-times.ts';
 import { type Metric, toValueKey } from './ast.ts';
 import {
   applySeriesFilters,
@@ -58,15 +54,6 @@ export function findSampleIndex({ firstNs, stepNs, count, afterNs }: SampleGrid,
   if (startNs <= afterNs) return null;
   const index = Number((startNs - firstNs + stepNs - 1n) / stepNs);
   return index < 0 || index >= count ? null : index;
-}
-
-/** Returns the first and last millisecond in which every start time has the same sample as `startNs`. */
-function findSampleRangeMs(grid: SampleGrid, startNs: bigint): [firstMs: number, lastMs: number] {
-  const index = findSampleIndex(grid, startNs);
-  if (index === null) return [Infinity, -Infinity];
-  const endNs = grid.firstNs + BigInt(index) * grid.stepNs;
-  const afterNs = endNs - grid.stepNs > grid.afterNs ? endNs - grid.stepNs : grid.afterNs;
-  return [Number(afterNs / nsPerMs) + 1, Number(endNs / nsPerMs) - 1];
 }
 
 /** The `by()` values of a series. Create it once, and reuse it for all spans that have these values. */
@@ -148,31 +135,6 @@ export class MetricSeries {
   add(startNs: bigint, value: number, labels: Labels, weight = 1): void {
     const stepIndex = findSampleIndex(this.#grid, startNs);
     if (stepIndex !== null) this.addValue(toSeriesKey(labels), stepIndex, value, weight);
-  }
-
-  /** Like `add`, for spans with the same labels. If `value` is null, each span's duration is measured. */
-  addBatch(times: SpanBatchTimes, value: number | null, labels: Labels, weight: number): void {
-    const key = toSeriesKey(labels);
-    let stepIndex: number | null = null;
-    // The milliseconds that lie entirely within the step. Consecutive spans usually start in the same step.
-    let [firstMs, lastMs] = [Infinity, -Infinity];
-    for (let position = 0; position < times.length; position += 1) {
-      const startMs = times.getStartMs(position);
-      if (startMs < firstMs || startMs > lastMs) {
-        const startNs = times.getStartNs(position);
-        stepIndex = findSampleIndex(this.#grid, startNs);
-        [firstMs, lastMs] = findSampleRangeMs(this.#grid, startNs);
-      }
-      if (stepIndex !== null) this.addValue(key, stepIndex, value ?? times.getDurationNs(position), weight);
-    }
-  }
-
-  /** Adds the spans of a rollup row as if all of them started at `startNs`. Rollups have no sums or extremes. */
-  addRollup(startNs: bigint, { buckets, counts }: Pick<Rollup, 'buckets' | 'counts'>, labels: Labels): void {
-    const stepIndex = findSampleIndex(this.#grid, startNs);
-    if (stepIndex === null) return;
-    const stats = { count: sumCounts(counts), sumNs: 0, shortestNs: 0, longestNs: 0, buckets, counts };
-    this.addDurations(toSeriesKey(labels), stepIndex, stats, 1);
   }
 
   /** Scales the counts up from a sample that covers `sampledFraction` of the spans, and rounds them. */

@@ -1,9 +1,12 @@
 /** Lists the values of a field, for autocompletion. */
 import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
+import { AggregatorSink } from '../aggregate/aggregator-sink.ts';
+import { type Aggregator, type Group, needsSpans } from '../aggregate/aggregator.ts';
 import { compilePruner } from '../filter/pruning.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { scanSpans } from '../scan/span-scan.ts';
+import { toSingleStepGrid } from '../scan/step-grid.ts';
 import { readLabels } from '../scan/summaries.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -17,7 +20,7 @@ import {
   toValueKey,
   allSpansStage,
 } from './ast.ts';
-import { buildLogRecordCondition } from './field-projection.ts';
+import { buildLogRecordCondition, toProjection } from './field-projection.ts';
 import { compileMatchNarrower } from './matched-events.ts';
 import { buildExistenceConditions } from './translate.ts';
 
@@ -45,8 +48,8 @@ const unlistedIntrinsics: readonly string[] = [
   'link:traceID',
   'link:spanID',
 ];
-/** Maximum number of batches of blocks to scan. */
-const maxBatches = 25;
+/** Maximum number of segments, or batches of other blocks, to scan. */
+const maxGroups = 25;
 /** Maximum number of truncated span names to complete, because the scan tests each span against all of them. */
 const maxCompletedPrefixes = 200;
 
@@ -88,17 +91,17 @@ async function scanValues(request: TagValuesRequest, options: SearchOptions): Pr
   const narrow = compileMatchNarrower([stage], [field]);
   const values = new Map<string, Scalar>();
   const expand = createContextExpander([field]);
-  const add = (context: EvalContext): void => {
-    for (const expanded of expand(narrow(context)))
-      for (const element of toElements(evaluateExpression(field, expanded)))
-        if (values.size < limit) values.set(toValueKey(element), element);
+  const readValues = (context: EvalContext): Scalar[] =>
+    [...expand(narrow(context))].flatMap((expanded) => toElements(evaluateExpression(field, expanded)));
+  const add = (elements: readonly Scalar[]): void => {
+    for (const element of elements) if (values.size < limit) values.set(toValueKey(element), element);
   };
   if (isTraceLevelField(field)) {
     const traces = searchTraces(stage, { time, limit: Infinity }, options, function* (_, sets) {
       for (const { spans } of sets)
         for (const treeSpan of spans) {
           yield;
-          add(createContext(treeSpan.slice, treeSpan));
+          add(readValues(createContext(treeSpan.slice, treeSpan)));
         }
     });
     let step = await traces.next();
@@ -108,7 +111,20 @@ async function scanValues(request: TagValuesRequest, options: SearchOptions): Pr
     await traces.return({ searchedToNs: null });
     return [...values.values()];
   }
-  let batchCount = 0;
+  const aggregator: Aggregator<null, Group & { readonly elements: readonly Scalar[] }> = {
+    projection: toProjection([field]),
+    measure: 'count',
+    spanCount: 0,
+    classify(spans) {
+      if (spans.kind === 'series') return needsSpans;
+      const { scope, bytes, fields } = spans;
+      const elements = readValues(createContext({ scope, bytes, start: fields.start, end: fields.end }));
+      return { key: JSON.stringify(elements.map(toValueKey)), elements };
+    },
+    add: ({ elements }) => add(elements),
+    result: () => null,
+  };
+  let groupCount = 0;
   const { searchedToNs } = await scanSpans(
     {
       condition: { kind: 'and', operands: [condition, ...buildExistenceConditions(field)] },
@@ -116,15 +132,15 @@ async function scanValues(request: TagValuesRequest, options: SearchOptions): Pr
       visitedRecords: buildLogRecordCondition([field]),
     },
     options,
-    (scope, bytes, { start, end }) => add(createContext({ scope, bytes, start, end })),
+    new AggregatorSink(aggregator, toSingleStepGrid(time)),
     () => {
-      batchCount += 1;
-      return batchCount >= maxBatches || values.size >= limit;
+      groupCount += 1;
+      return groupCount >= maxGroups || values.size >= limit;
     },
   );
   if (searchedToNs !== null) onPartial?.('time');
   else if (values.size >= limit) onPartial?.('limit');
-  else if (batchCount >= maxBatches) onPartial?.('sample');
+  else if (groupCount >= maxGroups) onPartial?.('sample');
   return [...values.values()];
 }
 

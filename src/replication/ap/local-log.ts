@@ -24,7 +24,6 @@ import {
 } from '../../store/blocks/block-format.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { CorruptEntryError, CorruptionError } from '../../store/storage-errors.ts';
-import type { RecentExportTracker } from '../../store/index/recent-exports.ts';
 import type { SearchableWindow } from '../../store/index/searchable-window.ts';
 import { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import { BlockLog, type LogPin } from '../../store/log/block-log.ts';
@@ -265,11 +264,6 @@ export class LocalLog {
   /** Returns the index windows that cover the entries after `afterIndex`. */
   getSearchableWindowsAfter(afterIndex: LogIndex): readonly SearchableWindow[] {
     return this.#indexer.getSearchableWindowsAfter(afterIndex);
-  }
-
-  /** The exports of the last few minutes, which are used to detect resent exports. */
-  get exports(): RecentExportTracker {
-    return this.#indexer.exports;
   }
 
   get isRebuilding(): boolean {

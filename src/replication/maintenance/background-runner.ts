@@ -69,6 +69,11 @@ export class BackgroundRunner {
     return nowMs - this.#lastWrite.atMs < writesIdleAfterMs && isCpuContended();
   }
 
+  /** Ends the current delay. Call it when the job becomes urgent. */
+  wake(): void {
+    this.#sleeper.wake();
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#sleeper.wake();

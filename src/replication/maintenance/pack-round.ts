@@ -1,14 +1,13 @@
 /**
  * Packs one range of the log: reads its entries, cuts them into runs, builds a pack from each run, and installs the
  * packs together (rule P2 in docs/protocol.md). One round holds several packs, so that the pack store gets files of a
- * useful size and the log is compacted once for all of them. A pack received from the leader determines the
- * boundaries of its run (rule P6).
+ * useful size and the log is compacted once for all of them. A pack that was received from the leader (rule P6) or
+ * prepared in memory (rule P7) determines the boundaries of its run.
  */
 import { toError } from '../../common/errors.ts';
 import type { Limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
-import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
 import { getEntryStats } from '../../store/log/entry.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
@@ -17,6 +16,7 @@ import { describePack, type EntryRange } from '../../store/packs/pack-format.ts'
 import { verifyPack } from '../../store/packs/pack-verifier.ts';
 import { writePack } from '../../store/packs/pack-writer.ts';
 import type { PackCandidate, PackedLogStore } from '../../store/packs/packed-log-store.ts';
+import { measureRawBytes, type SegmentCache } from '../../store/segments/segment-cache.ts';
 import { CorruptEntryError } from '../../store/storage-errors.ts';
 import { type BackgroundRunner, StoppedError } from './background-runner.ts';
 import { computeContentKey, type ReceivedPacks } from './received-packs.ts';
@@ -28,6 +28,7 @@ export interface PackRoundDeps {
   readonly packs: Pick<PackedLogStore, 'beginPacking' | 'install'>;
   readonly runner: BackgroundRunner;
   readonly receivedPacks: Pick<ReceivedPacks, 'findNext' | 'isReceiving'>;
+  readonly segments: Pick<SegmentCache, 'findNextPrepared' | 'onPackInstalled'>;
   /**
    * Whether a block still has spans of deleted traces. Such a block must not be packed, because the purger would unpack
    * it again.
@@ -54,37 +55,43 @@ export async function packRange(
   includesPartialRun: boolean,
   deps: PackRoundDeps,
 ): Promise<PackRoundResult> {
-  const { limits, packs, receivedPacks } = deps;
+  const { limits, packs, receivedPacks, segments } = deps;
   packs.beginPacking(range);
   const candidates: PackCandidate[] = [];
   let blockedIndex: LogIndex | null = null;
   let isCorrupt = false;
   let roundBytes = 0;
   for (let first = range.first; first <= range.last && roundBytes < limits.packRoundBytes && blockedIndex === null;) {
-    // A run either matches the next received pack exactly, or ends before that pack starts.
-    const next = receivedPacks.findNext(first);
-    // Wait for the rest of a received pack to become eligible.
-    if (next?.first === first && next.last > range.last && receivedPacks.isReceiving) break;
-    const received = next?.first === first && next.last <= range.last ? next : null;
-    const boundary = received?.last ?? (next !== null && next.first > first ? next.first - 1 : Infinity);
+    // A run either matches the next existing pack exactly, or ends before that pack starts.
+    const nextReceived = receivedPacks.findNext(first);
+    const next = nextReceived ?? segments.findNextPrepared(first);
+    // Wait for the rest of that pack to become eligible.
+    const shouldWait = nextReceived === null ? !includesPartialRun : receivedPacks.isReceiving;
+    if (next?.first === first && next.last > range.last && shouldWait) break;
+    const existing = next?.first === first && next.last <= range.last ? next : null;
+    const boundary = existing?.last ?? (next !== null && next.first > first ? next.first - 1 : Infinity);
     const runLimits =
-      received === null ? limits : { ...limits, packRawBytesTarget: Infinity, packEntriesMax: Infinity };
+      existing === null ? limits : { ...limits, packRawBytesTarget: Infinity, packEntriesMax: Infinity };
     const run = await readRun({ first, last: asIndex(Math.min(boundary, range.last)) }, { ...deps, limits: runLimits });
     ({ blockedIndex, isCorrupt } = run);
     const isFull = run.isFull || run.entries.at(-1)?.index === boundary;
     // A partial run that ends at a corrupt entry cannot grow, so it is packed now.
     const shouldPackNow = isFull || (blockedIndex === null ? includesPartialRun : run.isCorrupt);
     if (run.entries.length === 0 || !shouldPackNow) break;
-    // The entries differ from the received pack if they have been purged since it arrived.
+    // The entries differ from the existing pack if they have been purged since it was built.
+    const record = existing?.contentKey === computeContentKey(run.entries) ? existing.record : null;
     const candidate =
-      received?.contentKey === computeContentKey(run.entries)
-        ? reuseReceivedPack(run.entries, received.record)
-        : await buildCandidate(run.entries, deps);
+      record !== null && nextReceived !== null
+        ? reuseReceivedPack(run.entries, record)
+        : await buildCandidate(run.entries, record, deps);
     candidates.push(candidate);
     roundBytes += candidate.info.entryBytes;
     first = asIndex(candidate.info.last + 1);
   }
-  return { installed: await packs.install(candidates), blockedIndex, isCorrupt };
+  const installed = await packs.install(candidates);
+  for (const { info, record } of candidates)
+    if (record !== null && installed.includes(info)) segments.onPackInstalled(info, record);
+  return { installed, blockedIndex, isCorrupt };
 }
 
 interface Run extends Omit<PackRoundResult, 'installed'> {
@@ -109,7 +116,7 @@ async function readRun({ first, last }: EntryRange, deps: PackRoundDeps): Promis
     if (entry === null || entry === 'corrupt' || isCorrupt || isUnpurged(index))
       return { entries, isFull: false, blockedIndex: index, isCorrupt };
     entries.push(entry);
-    rawBytes += entry.kind === 'block' ? new BlockReader(entry.payload, codec).rawBytes : entry.payload.length;
+    rawBytes += measureRawBytes(entry, codec);
     if (rawBytes >= limits.packRawBytesTarget || entries.length >= limits.packEntriesMax)
       return { entries, isFull: true, blockedIndex: null, isCorrupt: false };
   }
@@ -132,7 +139,12 @@ function reuseReceivedPack(entries: readonly Entry[], record: Uint8Array): PackC
   return { info, record, verify };
 }
 
-async function buildCandidate(entries: readonly Entry[], deps: PackRoundDeps): Promise<PackCandidate> {
+/** A `preparedRecord` saves writing the pack, but is verified like any other. */
+async function buildCandidate(
+  entries: readonly Entry[],
+  preparedRecord: Uint8Array | null,
+  deps: PackRoundDeps,
+): Promise<PackCandidate> {
   const { codec, limits, runner } = deps;
   const entryBytes = sumEntryBytes(entries);
   const baseInfo = createPackInfo(entries, { bytes: 0, entryBytes });
@@ -142,7 +154,7 @@ async function buildCandidate(entries: readonly Entry[], deps: PackRoundDeps): P
       cause: error,
     });
   };
-  const record = await runner.run(writePack(entries, codec)).catch(rejectAsWriterError);
+  const record = preparedRecord ?? (await runner.run(writePack(entries, codec)).catch(rejectAsWriterError));
   const savesEnoughSpace = record.length <= entryBytes * (1 - limits.packSavingsPercentMin / 100);
   return {
     info: savesEnoughSpace ? { ...baseInfo, bytes: record.length } : { ...baseInfo, state: 'skipped' },

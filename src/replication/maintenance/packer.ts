@@ -30,7 +30,7 @@ import { BackgroundRunner } from './background-runner.ts';
 import { packRange, type PackRoundDeps, PackWriterError } from './pack-round.ts';
 import { ReceivedPacks } from './received-packs.ts';
 
-export interface PackerOptions extends Pick<PackRoundDeps, 'logReader' | 'isUnpurged'> {
+export interface PackerOptions extends Pick<PackRoundDeps, 'logReader' | 'isUnpurged' | 'segments'> {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'isCpuContended' | 'eventLoopMeter'>;
   readonly logger: Logger;
   readonly limits: Limits;

@@ -10,7 +10,8 @@
  * - A deleted trace can reappear, resent by a client or by a node that has not purged it, so the purger keeps checking.
  * - A block is listed in the on-disk purge record before it is rewritten, and stays listed until its old version is
  *   compacted away, so a purge that a crash interrupts is completed after the restart.
- * - The record's `cleanTo` is the purge watermark: the files hold no trace that was deleted up to that entry.
+ * - The record's `cleanTo` is the purge watermark: the files hold no trace that was deleted up to that entry,
+ *   and neither does the segment cache.
  */
 import { Backoff } from '../../platform/backoff.ts';
 import { toError } from '../../common/errors.ts';
@@ -30,6 +31,7 @@ import { withPurgedPayload } from '../../store/log/entry.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import { hasIndexInRange } from '../../store/log/sorted-indexes.ts';
 import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
+import type { SegmentCache } from '../../store/segments/segment-cache.ts';
 import { type PurgeStatus, unknownPurgeStatus } from '../transport/transport.ts';
 import type { Packer } from './packer.ts';
 
@@ -49,6 +51,7 @@ export interface TracePurgerOptions {
   };
   readonly logReader: Pick<LogReader, 'readStoredEntry' | 'rewrite'>;
   readonly packs: Pick<PackedLogStore, 'catalog' | 'unpack' | 'eraseDroppedPacks'>;
+  readonly segments: Pick<SegmentCache, 'discardDeleted'>;
   readonly diskMonitor: { readonly level: SpaceLevel };
   readonly packer: Pick<Packer, 'repackGaps'>;
   readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'endPurge' | 'compactDroppedWindows'>;
@@ -195,6 +198,7 @@ export class TracePurger {
         await log.compactor.compactRange(emptyLog.index, pendingRemoval.baseIndex);
       await packs.eraseDroppedPacks();
       if (!(await localLog.compactTrimmedEntries())) return;
+      await platform.executor.run(this.#options.segments.discardDeleted(tombstones));
       record = await this.#saveRecord({ cleanTo: tombstoneIndex, sinceMs: platform.clock.nowMs(), blocks: [] });
     }
     this.#status = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };

@@ -2,21 +2,20 @@
  * Loads the records that the trace index keeps in memory, at startup. Rejects with `CorruptionError` if a record is
  * missing or inconsistent.
  */
-import { limits } from '../../common/limits.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import {
   verifyRecord,
   legacyTimesKey,
-  exportsKey,
-  hasResentSpans,
+  duplicatesKey,
+  hasReroutedSpans,
   signaturesKey,
-  resentSpansKey,
+  reroutedSpansKey,
   StoredWindow,
   timesKey,
   windowKey,
 } from './index-records.ts';
-import { decodeBlockExports, decodeResentSpans } from './export-records.ts';
-import type { RecentExportTracker, ResentSpans } from './recent-exports.ts';
+import { type BlockMarks, decodeDuplicateMarks, WindowDuplicates } from './duplicate-marks.ts';
+import { decodeReroutedSpans, type ReroutedSpans } from './rerouted-spans.ts';
 import { getLastWindowInGroup } from './trace-signatures.ts';
 import type { IndexStore } from './index-store.ts';
 
@@ -30,13 +29,17 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
     const batchStart = firstWindow + windows.length;
     const count = Math.min(windowsPerRead, lastWindow - batchStart + 1);
     const windowNumbers = Array.from({ length: count }, (_, offset) => batchStart + offset);
-    const keys = [windowKey, timesKey, legacyTimesKey].flatMap((toKey) => windowNumbers.map(toKey));
+    const keys = [windowKey, timesKey, legacyTimesKey, duplicatesKey].flatMap((toKey) => windowNumbers.map(toKey));
     const records = await store.getMany(keys);
     for (const [offset, windowNumber] of windowNumbers.entries()) {
       const record = records[offset];
       if (record === undefined) throw new CorruptionError(`index window ${windowNumber}`, 'record is missing');
       const window = StoredWindow.decode(windowNumber, record, records[count + offset], records[2 * count + offset]);
-      if (hasResentSpans(record)) window.resentSpans = await loadResentSpans(store, windowNumber);
+      if (hasReroutedSpans(record)) window.reroutedSpans = await loadReroutedSpans(store, windowNumber);
+      // The marks are written later than the window, and are computed again if they are missing.
+      const marksRecord = records[3 * count + offset];
+      if (marksRecord !== undefined)
+        window.duplicates = WindowDuplicates.fromStored(window.last, decodeMarksRecord(windowNumber, marksRecord));
       const groupEnd = getLastWindowInGroup(windowNumber);
       if (groupEnd !== signatureGroup.last)
         signatureGroup = { last: groupEnd, hasSignatures: await store.has(signaturesKey(groupEnd, 0)) };
@@ -52,26 +55,14 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
   return windows;
 }
 
-async function loadResentSpans(store: IndexStore, windowNumber: number): Promise<ResentSpans[]> {
-  const [key, location] = [resentSpansKey(windowNumber), `resent span list of index window ${windowNumber}`];
+async function loadReroutedSpans(store: IndexStore, windowNumber: number): Promise<ReroutedSpans[]> {
+  const [key, location] = [reroutedSpansKey(windowNumber), `rerouted span list of index window ${windowNumber}`];
   const record = await store.read((kvStore) => kvStore.get(key));
-  return decodeResentSpans(verifyRecord(key, record, location));
+  return decodeReroutedSpans(verifyRecord(key, record, location));
 }
 
-/** Loads the recent exports, so that resends are still detected after a restart. */
-export async function loadExports(
-  store: IndexStore,
-  windows: readonly StoredWindow[],
-  recentExports: RecentExportTracker,
-): Promise<void> {
-  const sinceMs = (windows.at(-1)?.stats.timeMs ?? 0) - limits.resendWindowMs;
-  for (const { number: windowNumber, stats } of windows) {
-    if (stats.timeMs < sinceMs) continue;
-    const key = exportsKey(windowNumber);
-    const record = await store.read((kvStore) => kvStore.get(key));
-    // Earlier versions did not write this record.
-    if (record === undefined) continue;
-    const exports = decodeBlockExports(verifyRecord(key, record, `export list of index window ${windowNumber}`));
-    for (const { block, timeMs, exportList } of exports) recentExports.add(block, timeMs, exportList);
-  }
-}
+/** Throws `CorruptionError` if the record is missing or corrupt. */
+export const decodeMarksRecord = (windowNumber: number, record: Uint8Array | undefined): BlockMarks[] =>
+  decodeDuplicateMarks(
+    verifyRecord(duplicatesKey(windowNumber), record, `duplicate marks of index window ${windowNumber}`),
+  );

@@ -10,9 +10,10 @@ import { asIndex, type EntryHash, type LogMetadata, type LogIndex } from '../../
 import { BloomFilter } from './bloom-filter.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
+import { WindowDuplicates } from './duplicate-marks.ts';
 import type { HourlyRollupRef } from './hourly-rollups.ts';
 import type { EncodedWindow } from './index-window.ts';
-import type { ResentSpans } from './recent-exports.ts';
+import type { ReroutedSpans } from './rerouted-spans.ts';
 import { decodePostings, postingBucketCount, getPostingBucket, type Posting } from './postings.ts';
 import {
   verifyChecksum,
@@ -66,10 +67,10 @@ export const summaryKey = (window: number): Uint8Array => encodeKey(window, reco
 /** The key of one shard of the blocks' Bloom filters. */
 export const filterKey = (window: number, shard: number): Uint8Array => encodeKey(window, recordKinds.window, 3, shard);
 export const rollupsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 4);
-/** The key of the list of the window's spans that may be duplicates of earlier ones. */
-export const resentSpansKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 5);
-/** The key of the window's exports, which are kept until they are too old to be matched with a resend. */
-export const exportsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 6);
+/** The key of the list of the window's spans that another cell may also have. */
+export const reroutedSpansKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 5);
+/** The key of the window's duplicate marks. Suffix 6 is not free: versions before 1.0 list recent exports under it. */
+export const duplicatesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 9);
 /** The key of the hourly rollups for the hour that ends with this window. */
 export const hourlyRollupsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 7);
 /** The key of one bucket of the trace signatures, for the group of windows that ends with this window. */
@@ -142,8 +143,9 @@ export class StoredWindow {
   hasRollups = false;
   /** The hourly rollup that includes this window, if any. */
   hour: HourlyRollupRef | null = null;
-  /** Spans that may be duplicates of earlier ones. If there are any, they are stored in a separate record. */
-  resentSpans: readonly ResentSpans[] = [];
+  duplicates: WindowDuplicates;
+  /** If there are any, they are stored in a separate record. */
+  reroutedSpans: readonly ReroutedSpans[] = [];
   /**
    * Non-null once `WindowUpdater.replace` has superseded this object, which earlier searches may still be using.
    * `shardBytes` is an upper bound on the shard size of the blocks' Bloom filters, both before and after the
@@ -163,6 +165,7 @@ export class StoredWindow {
     this.info = { first: fields.first, last: fields.last, ...fields.stats };
     this.#bloomFilter = fields.filter;
     this.#bucketBitmap = fields.buckets;
+    this.duplicates = new WindowDuplicates(asIndex(this.first - 1));
   }
 
   static from(number: number, { first, last, stats }: WindowRange, encoded: EncodedWindow): StoredWindow {
@@ -220,7 +223,7 @@ export class StoredWindow {
   /**
    * Encodes the window record:
    *
-   *   checksum | format u8 | has rollups u8 | has resent spans u8 | zero u8 | first u64 | last u64 | bytes u64 |
+   *   checksum | format u8 | has rollups u8 | has rerouted spans u8 | zero u8 | first u64 | last u64 | bytes u64 |
    *   time u64 | bucket bitmap | Bloom filter
    */
   encode({ hasRollups } = { hasRollups: this.hasRollups }): Uint8Array {
@@ -229,7 +232,7 @@ export class StoredWindow {
     const view = toDataView(record);
     view.setUint8(checksumBytes, formatVersion);
     view.setUint8(hasRollupsOffset, Number(hasRollups));
-    view.setUint8(hasResentSpansOffset, Number(this.resentSpans.length > 0));
+    view.setUint8(hasReroutedSpansOffset, Number(this.reroutedSpans.length > 0));
     setUint64(view, 8, this.first);
     setUint64(view, 16, this.last);
     setUint64(view, 24, this.stats.bytes);
@@ -272,10 +275,10 @@ export class StoredWindow {
 }
 
 const hasRollupsOffset = checksumBytes + 1;
-const hasResentSpansOffset = checksumBytes + 2;
+const hasReroutedSpansOffset = checksumBytes + 2;
 
-/** Whether the record at `windowKey` indicates that there is a record at `resentSpansKey`. */
-export const hasResentSpans = (record: Uint8Array): boolean => record[hasResentSpansOffset] === 1;
+/** Whether the record at `windowKey` indicates that there is a record at `reroutedSpansKey`. */
+export const hasReroutedSpans = (record: Uint8Array): boolean => record[hasReroutedSpansOffset] === 1;
 
 const windowHeaderBytes = 40;
 

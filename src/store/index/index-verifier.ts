@@ -15,6 +15,7 @@ import type { Finding } from '../finding.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import {
   bucketKey,
+  duplicatesKey,
   legacyTimesKey,
   verifyRecord,
   decodeFlushRecord,
@@ -32,6 +33,7 @@ import {
 } from './index-records.ts';
 import { type IndexedBlock, nonBlockEntry } from '../blocks/indexed-block.ts';
 import { IndexDigest } from './index-digest.ts';
+import { decodeMarksRecord } from './index-loader.ts';
 import { IndexWindow } from './index-window.ts';
 import { filterShardCount } from '../blocks/value-filter.ts';
 import { WindowRollups } from './window-rollups.ts';
@@ -249,14 +251,15 @@ async function readWindows(
   const windows: StoredWindow[] = [];
   for (let number = flushRecord.firstWindow; number <= lastWindowNumber; number += 1) {
     try {
-      const keys = [windowKey, timesKey, legacyTimesKey].map((toKey) => toKey(number));
-      const [record, times, legacyTimes] = await kvStore.getMany(keys);
+      const keys = [windowKey, timesKey, legacyTimesKey, duplicatesKey].map((toKey) => toKey(number));
+      const [record, times, legacyTimes, marks] = await kvStore.getMany(keys);
       if (record === undefined) throw new CorruptionError(`window ${number}`, 'record is missing');
       const window = StoredWindow.decode(number, record, times, legacyTimes);
       const previous = windows.at(-1);
       if (previous?.number === number - 1 && window.first !== previous.last + 1)
         throw new CorruptionError(`window ${number}`, 'not contiguous with the previous window');
       windows.push(window);
+      if (marks !== undefined) decodeMarksRecord(number, marks);
     } catch (error) {
       onFinding({ part: 'index', where: `window ${number}`, what: describeReadError(error) });
     }

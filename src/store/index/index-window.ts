@@ -12,8 +12,8 @@ import type { BlockSummary } from '../blocks/block-summary.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';
 import { RollupAccumulator } from './rollup-accumulator.ts';
 import type { WindowRollups } from './window-rollups.ts';
-import type { BlockExports } from './export-records.ts';
-import type { ResentSpans } from './recent-exports.ts';
+import { WindowDuplicates } from './duplicate-marks.ts';
+import { countReroutedSpans, type ReroutedSpans } from './rerouted-spans.ts';
 import { WindowSummary } from './window-summary.ts';
 import { type Fingerprint, FingerprintTable } from '../blocks/fingerprint.ts';
 import { invariant } from '../../raft/invariant.ts';
@@ -35,6 +35,7 @@ export interface EncodedWindow {
 export class IndexWindow {
   /** The window covers the entries [first, last]. */
   readonly first: LogIndex;
+  readonly duplicates: WindowDuplicates;
   #lastIndex: LogIndex;
   #lastHash: EntryHash;
   #bytes = 0;
@@ -43,8 +44,7 @@ export class IndexWindow {
   readonly #summary = new WindowSummary();
   readonly #rollups = new RollupAccumulator();
   readonly #blocksWithoutRollups = new Set<LogIndex>();
-  readonly #resentSpans: ResentSpans[] = [];
-  readonly #exports: BlockExports[] = [];
+  readonly #reroutedSpans: ReroutedSpans[] = [];
   /** Summaries that have not been merged yet. Merging them in batches is faster than merging each on arrival. */
   #pendingSummaries: {
     readonly index: LogIndex;
@@ -64,6 +64,7 @@ export class IndexWindow {
   /** Creates an empty window that starts after the entry `previousIndex`. */
   constructor(previousIndex: LogIndex, hash: EntryHash) {
     this.first = asIndex(previousIndex + 1);
+    this.duplicates = new WindowDuplicates(previousIndex);
     this.#lastIndex = previousIndex;
     this.#lastHash = hash;
   }
@@ -100,21 +101,8 @@ export class IndexWindow {
     return this.#blocksWithoutRollups;
   }
 
-  /** Spans that may be duplicates of earlier ones. */
-  get resentSpans(): readonly ResentSpans[] {
-    return this.#resentSpans;
-  }
-
-  get exports(): readonly BlockExports[] {
-    return this.#exports;
-  }
-
-  /** Records the exports of the most recent block, and which of its spans were resent. */
-  addExports(exports: BlockExports, resentSpans: readonly ResentSpans[]): void {
-    // Copy the list, because a view would keep the whole block in memory.
-    this.#exports.push({ ...exports, exportList: exports.exportList.slice() });
-    // A block can list over 100,000 exports, which would overflow the stack as arguments.
-    for (const spans of resentSpans) this.#resentSpans.push(spans);
+  get reroutedSpans(): readonly ReroutedSpans[] {
+    return this.#reroutedSpans;
   }
 
   /** Captures the current rollups. The returned function builds them lazily (see `RollupAccumulator.snapshot`). */
@@ -138,7 +126,7 @@ export class IndexWindow {
   }
 
   /** Adds the entry after `last`. */
-  add(index: LogIndex, hash: EntryHash, { fingerprints, summary }: IndexedBlock, stats: EntryStats): void {
+  add(index: LogIndex, hash: EntryHash, { fingerprints, summary, exportList }: IndexedBlock, stats: EntryStats): void {
     invariant(index === this.#lastIndex + 1, `entry ${index} does not follow entry ${this.#lastIndex} in the index`);
     if (index === this.first) this.#firstTimeMs = stats.timeMs;
     this.#bytes += stats.bytes;
@@ -148,6 +136,8 @@ export class IndexWindow {
     if (summary !== null) this.#pendingSummaries.push({ index, timeMs: stats.timeMs, summary });
     if (summary === 'unknown' || summary?.format === 1) this.#blocksWithoutRollups.add(index);
     if (this.#pendingSummaries.length >= mergeBatchSize) this.#mergePendingSummaries();
+    const spanCount = exportList === undefined ? 0 : countReroutedSpans(exportList);
+    if (spanCount > 0) this.#reroutedSpans.push({ block: index, spanCount });
     const entry = index - this.first;
     for (const fingerprint of fingerprints) this.#addReference(this.#traces.add(fingerprint), entry);
   }

@@ -20,9 +20,10 @@ import {
   summaryKey,
   timesKey,
 } from './index-records.ts';
+import type { BlockMarks, WindowDuplicates } from './duplicate-marks.ts';
 import type { IndexWindow } from './index-window.ts';
 import type { HourlyRollupRef } from './hourly-rollups.ts';
-import type { ResentSpans } from './recent-exports.ts';
+import type { ReroutedSpans } from './rerouted-spans.ts';
 import type { SummaryReader } from './summary-reader.ts';
 import type { WindowRollups } from './window-rollups.ts';
 import { WindowSummary } from './window-summary.ts';
@@ -41,8 +42,10 @@ export interface SearchableWindow {
   readonly rollups: (limiter: Limiter) => Promise<WindowRollups | null>;
   /** The hourly rollup that includes this window, if any. */
   readonly hour: SearchableHour | null;
-  /** Spans that may be duplicates of earlier ones. The rollups include them. */
-  readonly resentSpans: readonly ResentSpans[];
+  /** The rollups include duplicates. */
+  readonly duplicates: WindowDuplicates;
+  readonly readDuplicateMarks: (limiter: Limiter) => Promise<readonly BlockMarks[] | null>;
+  readonly reroutedSpans: readonly ReroutedSpans[];
   /** False until the rollups of blocks from earlier versions have been backfilled. */
   readonly hasAllRollups: boolean;
 }
@@ -63,7 +66,9 @@ export type ReadGuard = <Result>(read: () => Promise<Result>) => Promise<Result>
 
 /** Takes a snapshot, so that the rollups exclude any entries that are added before they are read. */
 export function toSearchableMemoryWindow(window: IndexWindow, guard: ReadGuard): SearchableWindow {
-  const { first, last, stats, summary } = window;
+  const { first, last, stats, summary, duplicates } = window;
+  // The list keeps growing, and remains valid after it has been written.
+  const { unwrittenMarks } = duplicates;
   const hasAllRollups = window.blocksWithoutRollups.size === 0;
   const rollups = window.snapshotRollups();
   return {
@@ -74,7 +79,9 @@ export function toSearchableMemoryWindow(window: IndexWindow, guard: ReadGuard):
     summary: () => guard(async () => summary),
     filterShard: (shard) => guard(async () => summary.getFilterShard(shard)),
     rollups: () => guard(async () => (hasAllRollups ? rollups() : null)),
-    resentSpans: [...window.resentSpans],
+    duplicates,
+    readDuplicateMarks: async () => unwrittenMarks,
+    reroutedSpans: [...window.reroutedSpans],
     hour: null,
     hasAllRollups,
   };
@@ -82,6 +89,7 @@ export function toSearchableMemoryWindow(window: IndexWindow, guard: ReadGuard):
 
 interface StoredWindowReader {
   readonly summaries: SummaryReader;
+  readonly readStoredMarks: (window: StoredWindow) => Promise<readonly BlockMarks[]>;
   /** Runs `read`, or resolves with null if the window has been dropped. */
   readonly readIfPresent: <Result>(window: StoredWindow, read: () => Promise<Result>) => Promise<Result | null>;
 }
@@ -97,12 +105,15 @@ export class SearchableWindowCache {
 
   /** For any one window, every call must pass an equivalent reader. */
   list(windows: readonly StoredWindow[], reader: StoredWindowReader): SearchableWindow[] {
-    const { summaries, readIfPresent } = reader;
+    const { summaries, readStoredMarks, readIfPresent } = reader;
     const createWindow = (window: StoredWindow, hour: SearchableHour | null): SearchableWindow => {
-      const { first, last, times, stats, hasRollups: hasAllRollups, resentSpans } = window;
+      const { first, last, times, stats, hasRollups: hasAllRollups, reroutedSpans, duplicates } = window;
+      const readDuplicateMarks = async (limiter: Limiter): Promise<readonly BlockMarks[] | null> =>
+        duplicates.unwrittenMarks ?? readIfPresent(window, () => limiter(() => readStoredMarks(window)));
+      const commonFields = { hour, duplicates, readDuplicateMarks };
       const rollups = async (limiter: Limiter): Promise<WindowRollups | null> =>
         hasAllRollups ? readIfPresent(window, () => summaries.readRollups(window, limiter)) : null;
-      if (times === null) return { ...toUnsummarizedWindow(window), rollups, hour };
+      if (times === null) return { ...toUnsummarizedWindow(window), ...commonFields, rollups };
       // Remembered here because the summary may not stay in the cache until the filters are read.
       let expectedShardBytes: number | null = null;
       const readSummary = async (limiter: Limiter): Promise<WindowSummary> => {
@@ -128,7 +139,18 @@ export class SearchableWindowCache {
             );
           return filters;
         });
-      return { first, last, stats, times, summary, filterShard, rollups, hour, resentSpans, hasAllRollups };
+      return {
+        first,
+        last,
+        stats,
+        times,
+        summary,
+        filterShard,
+        rollups,
+        reroutedSpans,
+        hasAllRollups,
+        ...commonFields,
+      };
     };
     let hour: SearchableHour | null = null;
     return windows.map((window) => {
@@ -166,11 +188,13 @@ export class SearchableWindowCache {
 }
 
 /** Compares the copies of the window's mutable fields. Always false until the window has been summarized. */
-const isUpToDate = ({ times, hasAllRollups, resentSpans }: SearchableWindow, window: StoredWindow): boolean =>
-  times === window.times && hasAllRollups === window.hasRollups && resentSpans === window.resentSpans;
+const isUpToDate = ({ times, hasAllRollups, reroutedSpans }: SearchableWindow, window: StoredWindow): boolean =>
+  times === window.times && hasAllRollups === window.hasRollups && reroutedSpans === window.reroutedSpans;
 
-function toUnsummarizedWindow(window: StoredWindow): Omit<SearchableWindow, 'rollups' | 'hour'> {
-  const { first, last, stats, resentSpans, hasRollups: hasAllRollups } = window;
+function toUnsummarizedWindow(
+  window: StoredWindow,
+): Omit<SearchableWindow, 'rollups' | 'hour' | 'duplicates' | 'readDuplicateMarks'> {
+  const { first, last, stats, reroutedSpans, hasRollups: hasAllRollups } = window;
   // For a window from Quorate 0.2, assume that no span starts in the future; otherwise every search would begin by
   // scanning all such windows. A window that has rollups is newer than that, and has probably lost its time record. Its
   // counts are reported as exact, so it must match any time range (rule S1 in docs/protocol.md).
@@ -180,7 +204,7 @@ function toUnsummarizedWindow(window: StoredWindow): Omit<SearchableWindow, 'rol
     first,
     last,
     stats,
-    resentSpans,
+    reroutedSpans,
     hasAllRollups,
     times: { near: { min: 0, max: latestMs + nearRangeMs.after }, far: emptyTimeRange, records },
     summary: async () => WindowSummary.createPlaceholder(first, last, latestMs, records),

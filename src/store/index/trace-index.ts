@@ -22,9 +22,9 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import {
   bucketKey,
   decodeFlushRecord,
-  exportsKey,
+  duplicatesKey,
   hourlyRollupsKey,
-  resentSpansKey,
+  reroutedSpansKey,
   encodeFlushRecord,
   firstKey,
   flushKey,
@@ -34,10 +34,11 @@ import {
   parseFlushKey,
 } from './index-records.ts';
 import { groupClosedHours, getHourlyRollupRef } from './hourly-rollups.ts';
-import { encodeBlockExports, encodeResentSpans } from './export-records.ts';
+import { encodeDuplicateMarks } from './duplicate-marks.ts';
+import { encodeReroutedSpans } from './rerouted-spans.ts';
 import { IndexWindow } from './index-window.ts';
 import type { IndexedBlock } from '../blocks/indexed-block.ts';
-import { RecentExportTracker } from './recent-exports.ts';
+import type { EntryRange } from '../packs/pack-format.ts';
 import {
   type ReadGuard,
   createPutRecord,
@@ -50,7 +51,7 @@ import {
 import { invariant } from '../../raft/invariant.ts';
 import { getPostingBucket } from './postings.ts';
 import type { EntryStats } from '../log/entry.ts';
-import { loadExports, loadWindows } from './index-loader.ts';
+import { decodeMarksRecord, loadWindows } from './index-loader.ts';
 import { IndexScanner } from './index-scanner.ts';
 import { IndexStore, type IndexStoreOptions } from './index-store.ts';
 import { WindowList, type WindowInfo } from './window-list.ts';
@@ -103,7 +104,6 @@ export class TraceIndex {
   #durableFirstWindow = 0;
   /** All entries up to this log index are trimmed. */
   #trimmedThroughIndex: LogIndex = emptyPosition.applied;
-  #recentExports = new RecentExportTracker();
   #flushedPosition: AppliedPosition | null = null;
   #storedMetadata: LogMetadata | undefined;
   #activeFlush: Promise<void> | null = null;
@@ -165,7 +165,6 @@ export class TraceIndex {
     this.#flushedPosition = { applied: flushRecord.applied, hash: flushRecord.hash };
     this.#storedMetadata = flushRecord.facts;
     this.#windows.open = new IndexWindow(flushRecord.applied, flushRecord.hash);
-    await loadExports(this.#store, this.#windows.stored, this.#recentExports);
     for (const windows of groupClosedHours(this.#windows.stored)) {
       const hour = getHourlyRollupRef(windows);
       if (await this.#store.has(hourlyRollupsKey(hour.number))) for (const window of windows) window.hour = hour;
@@ -187,9 +186,6 @@ export class TraceIndex {
   /** The last applied entry. */
   get applied(): LogIndex {
     return this.#windows.open.last;
-  }
-  get exports(): RecentExportTracker {
-    return this.#recentExports;
   }
   /** Whether all data about the trimmed entries up to `index` is deleted from disk. */
   hasDeletedThrough(index: LogIndex): boolean {
@@ -237,7 +233,6 @@ export class TraceIndex {
     this.#durableFirstWindow = 0;
     this.#windows.full = [];
     this.#windows.open = new IndexWindow(position.applied, position.hash);
-    this.#recentExports = new RecentExportTracker();
     this.#flushedPosition = null;
     await this.#store.reset();
   }
@@ -249,11 +244,6 @@ export class TraceIndex {
     if (this.#windows.open.entryCount > 0 && stats.timeMs - this.#windows.open.firstTimeMs > windowMs)
       this.#windows.closeOpenWindow();
     this.#windows.open.add(index, hash, block, stats);
-    const { exportList } = block;
-    if (exportList !== undefined && exportList.length > 0) {
-      const resentSpans = this.#recentExports.add(index, stats.timeMs, exportList);
-      this.#windows.open.addExports({ block: index, timeMs: stats.timeMs, exportList }, resentSpans);
-    }
     if (this.#windows.open.traceCount >= windowTraces || this.#windows.open.stats.bytes >= windowBytes)
       this.#windows.closeOpenWindow();
   }
@@ -289,15 +279,17 @@ export class TraceIndex {
 
   /**
    * Returns the distinct entries that may contain the trace, in ascending order. Disk reads go through `limiter`.
-   * Rejects with `CorruptionError`, after which the caller must rebuild the index.
+   * If `ranges` is given, the result may lack entries outside them. Rejects with `CorruptionError`, after which the
+   * caller must rebuild the index.
    */
-  lookup(fingerprint: Fingerprint, limiter: Limiter = unlimited): Promise<LogIndex[]> {
-    return this.#store.protect(() => this.#lookup(fingerprint, limiter));
+  lookup(fingerprint: Fingerprint, limiter: Limiter = unlimited, ranges?: readonly EntryRange[]): Promise<LogIndex[]> {
+    return this.#store.protect(() => this.#lookup(fingerprint, limiter, ranges));
   }
 
-  async #lookup(fingerprint: Fingerprint, limiter: Limiter): Promise<LogIndex[]> {
+  async #lookup(fingerprint: Fingerprint, limiter: Limiter, ranges?: readonly EntryRange[]): Promise<LogIndex[]> {
     const memoryIndexes = this.#windows.inMemory.flatMap((window) => window.find(fingerprint));
-    const candidates = this.#windows.stored.filter((window) => window.mayContain(fingerprint));
+    const stored = ranges === undefined ? this.#windows.stored : this.#windows.findStored(ranges);
+    const candidates = stored.filter((window) => window.mayContain(fingerprint));
     const windows = await this.#store.signatureReader.filterWindows(candidates, fingerprint, limiter);
     if (windows.length === 0) return memoryIndexes;
     const bucket = getPostingBucket(fingerprint);
@@ -321,6 +313,8 @@ export class TraceIndex {
     this.#searchableWindowCaches.set(guard, cache);
     const storedWindows = cache.list(this.#windows.stored, {
       summaries: this.#store.summaryReader,
+      readStoredMarks: async ({ number }) =>
+        decodeMarksRecord(number, await this.#store.read((store) => store.get(duplicatesKey(number)))),
       readIfPresent: (window, read) =>
         guard(() => this.#store.protect(async () => (this.#windows.isReadable(window) ? read() : null))),
     });
@@ -398,6 +392,7 @@ export class TraceIndex {
     invariant(flushed !== null, 'the first flush must include a window');
     const firstWindow = this.#firstWindow;
     const storedWindows: StoredWindow[] = [];
+    const markedWindows: StoredWindow[] = [];
     const operations: KeyValueOperation[] = [];
     const addPut = (key: Uint8Array, value: Uint8Array): number => operations.push({ type: 'put', key, value });
     for (const window of windows) {
@@ -406,11 +401,15 @@ export class TraceIndex {
       const storedWindow = StoredWindow.from(number, window, encoded);
       storedWindows.push(storedWindow);
       storedWindow.hasRollups = window.blocksWithoutRollups.size === 0;
-      storedWindow.resentSpans = window.resentSpans;
-      if (storedWindow.resentSpans.length > 0)
-        operations.push(createPutRecord(resentSpansKey(number), encodeResentSpans(storedWindow.resentSpans)));
-      if (window.exports.length > 0)
-        operations.push(createPutRecord(exportsKey(number), encodeBlockExports(window.exports)));
+      storedWindow.reroutedSpans = window.reroutedSpans;
+      if (storedWindow.reroutedSpans.length > 0)
+        operations.push(createPutRecord(reroutedSpansKey(number), encodeReroutedSpans(storedWindow.reroutedSpans)));
+      const { duplicates } = window;
+      storedWindow.duplicates = duplicates;
+      if (duplicates.isReadyToWrite(window.last)) {
+        markedWindows.push(storedWindow);
+        operations.push(createPutRecord(duplicatesKey(number), encodeDuplicateMarks(duplicates.unwrittenMarks ?? [])));
+      }
       if (storedWindow.hasRollups)
         operations.push(createRollupsRecord(number, window.snapshotRollups()(), this.#options.codec));
       addPut(windowKey(number), storedWindow.encode());
@@ -420,7 +419,6 @@ export class TraceIndex {
       storedWindow.times = window.summary.times;
       operations.push(...createSummaryRecords(number, window.summary, this.#options.codec));
     }
-    operations.push(...this.#createOldExportDeletions(storedWindows));
     const key = flushKey(firstWindow + this.#windows.stored.length + storedWindows.length - 1);
     const { clusterId, incarnation } = this.#options;
     const metadata = this.#options.metadata(flushed.applied);
@@ -431,22 +429,11 @@ export class TraceIndex {
       this.#store.hasWriteFailed = true;
       throw error;
     }
+    for (const { duplicates } of markedWindows) duplicates.unwrittenMarks = null;
     this.#windows.stored.push(...storedWindows);
     this.#windows.full = this.#windows.full.slice(windows.length);
     this.#flushedPosition = flushed;
     this.#durableFirstWindow = firstWindow;
-  }
-
-  /**
-   * Returns operations that delete the export records that are now too old to match a resend. Any records that a crash
-   * leaves behind are garbage-collected with their window.
-   */
-  #createOldExportDeletions(newWindows: readonly StoredWindow[]): KeyValueOperation[] {
-    const previousSinceMs = (this.#windows.stored.at(-1)?.stats.timeMs ?? 0) - limits.resendWindowMs;
-    const sinceMs = (newWindows.at(-1)?.stats.timeMs ?? 0) - limits.resendWindowMs;
-    return this.#windows.stored
-      .filter(({ stats }) => stats.timeMs >= previousSinceMs && stats.timeMs < sinceMs)
-      .map(({ number }) => ({ type: 'del', key: exportsKey(number) }));
   }
 
   /** Flushes and closes the store. If the flush fails, it still closes the store and then rejects. */

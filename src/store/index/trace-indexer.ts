@@ -28,7 +28,7 @@ import { PartialRollupCache } from './partial-rollups.ts';
 import { rebuildWindow } from './window-rebuild.ts';
 import { SummaryBackfill } from './summary-backfill.ts';
 import type { IndexDigest } from './index-digest.ts';
-import type { RecentExportTracker } from './recent-exports.ts';
+import type { EntryRange } from '../packs/pack-format.ts';
 import type { ReadGuard, SearchableWindow } from './searchable-window.ts';
 import type { WindowRollups } from './window-rollups.ts';
 import { TraceIndex, type TraceIndexOptions } from './trace-index.ts';
@@ -191,8 +191,8 @@ export class TraceIndexer {
    * Returns the entries that may contain a trace, in ascending order. The result may or may not include entries at or
    * below the base, so the caller must ignore those. Rejects with `not-ready` during a rebuild.
    */
-  lookup(fingerprint: Fingerprint, limiter?: Limiter): Promise<LogIndex[]> {
-    return this.#runGuarded(() => this.#traceIndex.lookup(fingerprint, limiter));
+  lookup(fingerprint: Fingerprint, limiter?: Limiter, ranges?: readonly EntryRange[]): Promise<LogIndex[]> {
+    return this.#runGuarded(() => this.#traceIndex.lookup(fingerprint, limiter, ranges));
   }
 
   /** Scans all windows for entries with a matching fingerprint. Rejects with `not-ready` during a rebuild. */
@@ -216,7 +216,7 @@ export class TraceIndexer {
       const isFullyIncluded = window.first > lastExcludedIndex;
       const hour = window.hour !== null && window.hour.ref.first > lastExcludedIndex ? window.hour : null;
       // Fast path: nearly all windows need no adjustment.
-      if (isFullyIncluded && hour === window.hour && window.resentSpans.length === 0) return window;
+      if (isFullyIncluded && hour === window.hour) return window;
       const readPartialRollups = (): Promise<WindowRollups | null> =>
         window.last > lastExcludedIndex
           ? this.#partialRollups.getRange(asIndex(lastExcludedIndex + 1), window.last)
@@ -226,8 +226,6 @@ export class TraceIndexer {
         rollups: isFullyIncluded ? window.rollups : readPartialRollups,
         hasAllRollups: window.hasAllRollups || !isFullyIncluded,
         hour,
-        // Spans whose earlier copy has expired are no longer duplicates.
-        resentSpans: window.resentSpans.filter(({ original }) => original > lastExcludedIndex),
       };
     });
   }
@@ -238,8 +236,9 @@ export class TraceIndexer {
     return (read) => this.#runGuarded(read, resetCount);
   }
 
-  get exports(): RecentExportTracker {
-    return this.#traceIndex.exports;
+  /** Writes the duplicate marks that have become final. Rejects if the write fails, but no data is lost. */
+  async writeDuplicateMarks(): Promise<void> {
+    if (this.#activeRebuild === null) await this.#traceIndex.updater.writeDuplicateMarks();
   }
 
   /**

@@ -4,6 +4,7 @@
  */
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
 import type { EntryStats } from '../log/entry.ts';
+import { type EntryRange, findFirstEndingAtOrAfter } from '../packs/pack-format.ts';
 import type { StoredWindow } from './index-records.ts';
 import { IndexWindow } from './index-window.ts';
 
@@ -40,6 +41,20 @@ export class WindowList {
   isReadable(window: StoredWindow): boolean {
     const current = this.#find(window.number);
     return current === window || (window.replacement !== null && current?.first === window.first);
+  }
+
+  /** Returns the windows on disk that overlap any of the ranges, oldest first. */
+  findStored(ranges: readonly EntryRange[]): StoredWindow[] {
+    const { stored } = this;
+    const windows = new Set<StoredWindow>();
+    for (const { first, last } of ranges)
+      for (
+        let position = findFirstEndingAtOrAfter(stored, first);
+        (stored[position]?.first ?? Infinity) <= last;
+        position += 1
+      )
+        windows.add(stored[position] as StoredWindow);
+    return [...windows].toSorted((a, b) => a.number - b.number);
   }
 
   #find(number: number): StoredWindow | undefined {

@@ -11,7 +11,15 @@ import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { createMutex, unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { bucketKey, legacyTimesKey, filterKey, hourlyRollupsKey, StoredWindow, windowKey } from './index-records.ts';
+import {
+  bucketKey,
+  duplicatesKey,
+  legacyTimesKey,
+  filterKey,
+  hourlyRollupsKey,
+  StoredWindow,
+  windowKey,
+} from './index-records.ts';
 import {
   groupClosedHours,
   HourlyDownsampler,
@@ -20,6 +28,7 @@ import {
   type HourWindows,
   findHourWindows,
 } from './hourly-rollups.ts';
+import { encodeDuplicateMarks } from './duplicate-marks.ts';
 import type { IndexWindow } from './index-window.ts';
 import { filterShardCount } from '../blocks/value-filter.ts';
 import { createPutRecord, createRollupsRecord, createSummaryRecords } from './searchable-window.ts';
@@ -109,6 +118,20 @@ export class WindowUpdater {
     await this.#store.protect(() => this.#withReplacementLock(writeRecords));
   }
 
+  /** Writes the duplicate marks of the windows on disk that are completely marked. Rejects if the write fails. */
+  async writeDuplicateMarks(): Promise<void> {
+    for (const window of this.#windows.stored.filter(({ duplicates, last }) => duplicates.isReadyToWrite(last)))
+      await this.#store.protect(async () => {
+        const store = await this.#store.kvStore;
+        const { number, duplicates } = window;
+        if (!this.#windows.isCurrent(window) || duplicates.unwrittenMarks === null || this.#store.hasWriteFailed)
+          return;
+        const record = createPutRecord(duplicatesKey(number), encodeDuplicateMarks(duplicates.unwrittenMarks));
+        await this.#store.writeUnsynced(store, [record]);
+        duplicates.unwrittenMarks = null;
+      });
+  }
+
   /** The windows of the newest closed hour that has no hourly rollup and is not being purged, or null. */
   get nextHourToRollUp(): HourWindows<StoredWindow> | null {
     const isReady = (windows: HourWindows<StoredWindow>): boolean =>
@@ -178,7 +201,8 @@ export class WindowUpdater {
     const replacement = StoredWindow.from(number, rebuiltWindow, encoded);
     replacement.hasRollups = true;
     replacement.times = summary.times;
-    replacement.resentSpans = window.resentSpans;
+    replacement.reroutedSpans = window.reroutedSpans;
+    replacement.duplicates = window.duplicates;
     // Overwrites the old Bloom filter shards in case the new window has none. Records must not be empty.
     const placeholderShard = new Uint8Array(1);
     const encodeEmptyBucket = (bucket: number): Uint8Array =>

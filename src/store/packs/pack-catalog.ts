@@ -19,7 +19,7 @@ import {
   term,
   wholeNumber,
 } from '../shape.ts';
-import type { EntryRange } from './pack-format.ts';
+import { type EntryRange, findFirstEndingAtOrAfter } from './pack-format.ts';
 
 /**
  * - `packed`: the pack holds the entries.
@@ -164,15 +164,15 @@ export class PackCatalog {
 
   /** Returns the pack that holds an entry, or null. */
   find(index: number): PackInfo | null {
-    const info = this.#ranges[this.#findFirstEndingAtOrAfter(index)];
+    const info = this.#ranges[findFirstEndingAtOrAfter(this.#ranges, index)];
     return info?.state === 'packed' && info.first <= index ? info : null;
   }
 
   /** Returns the packed and skipped ranges that overlap [first, last], in log order. */
   list(first: number, last: number): PackInfo[] {
-    const end = this.#findFirstEndingAtOrAfter(last);
+    const end = findFirstEndingAtOrAfter(this.#ranges, last);
     const includesEnd = (this.#ranges[end]?.first ?? Infinity) <= last;
-    return this.#ranges.slice(this.#findFirstEndingAtOrAfter(first), includesEnd ? end + 1 : end);
+    return this.#ranges.slice(findFirstEndingAtOrAfter(this.#ranges, first), includesEnd ? end + 1 : end);
   }
 
   /** Returns the parts of [first, last] that are neither packed nor skipped, in log order. */
@@ -206,7 +206,7 @@ export class PackCatalog {
 
   /** The range must not overlap a listed one. */
   add(info: PackInfo): void {
-    this.#ranges.splice(this.#findFirstEndingAtOrAfter(info.first), 0, info);
+    this.#ranges.splice(findFirstEndingAtOrAfter(this.#ranges, info.first), 0, info);
     this.#gaps = null;
     this.#addToTotals(info, 1);
   }
@@ -214,7 +214,7 @@ export class PackCatalog {
   /** Ignores unlisted ranges. Removes each run of neighbors at once, because a splice shifts all later ranges. */
   remove(infos: readonly PackInfo[]): void {
     for (let next = 0; next < infos.length;) {
-      const position = this.#findFirstEndingAtOrAfter((infos[next] as PackInfo).first);
+      const position = findFirstEndingAtOrAfter(this.#ranges, (infos[next] as PackInfo).first);
       let count = 0;
       while (next + count < infos.length && this.#ranges[position + count] === infos[next + count]) count += 1;
       for (const info of this.#ranges.splice(position, count)) this.#addToTotals(info, -1);
@@ -228,15 +228,5 @@ export class PackCatalog {
     this.#totals.packCount += sign;
     this.#totals.bytes += sign * bytes;
     this.#totals.entryBytes += sign * entryBytes;
-  }
-
-  #findFirstEndingAtOrAfter(index: number): number {
-    let [low, high] = [0, this.#ranges.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#ranges[middle] as PackInfo).last < index) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }

@@ -2,7 +2,15 @@
  * A dictionary-encoded column of a pack, the columnar span format in pack-format.ts. It consists of a dictionary of
  * values and a sequence of codes, each of which selects one value. Both are decoded on first use.
  */
-import { eventsTag, keyTag, textTag, valueTag } from '../../otlp/span-fields.ts';
+import {
+  attributesTag,
+  eventAttributesTag,
+  eventsTag,
+  keyTag,
+  linksTag,
+  textTag,
+  valueTag,
+} from '../../otlp/span-fields.ts';
 import { measureVarint, VarintReader } from '../varint.ts';
 import type { FieldBuffer } from './field-buffer.ts';
 import {
@@ -20,6 +28,7 @@ import {
   maxTwoByteValues,
   nextNewValueCode,
   sameValueCode,
+  spanLevel,
   textForm,
   textsStream,
   uuidForm,
@@ -35,13 +44,17 @@ interface StreamParts {
   codes: number;
 }
 
-interface Dictionary {
+/** The concatenated values of dictionaries. Hex strings and UUIDs are in `binary`. */
+export interface ColumnText {
+  readonly texts: Uint8Array;
+  readonly binary: Uint8Array;
+}
+
+interface Dictionary extends ColumnText {
   /** Per value: its length and its form (text, hex or UUID), packed as `formCount * length + form`. */
   readonly words: Uint32Array;
   /** Per value: its position in `texts` or `binary`. */
   readonly offsets: Uint32Array;
-  readonly texts: Uint8Array;
-  readonly binary: Uint8Array;
 }
 
 const uuidBytes = 16;
@@ -134,10 +147,13 @@ export class PackColumn {
     return this.#streams.read(binaryStream, this.#starts.binary, this.#sizes.binary);
   }
 
+  get text(): ColumnText {
+    return { texts: this.#texts, binary: this.#binary };
+  }
+
   /** Returns false if neither the key nor any value contains these bytes. It searches the whole dictionary at once. */
   mayContain(substring: Buffer): boolean {
-    if ((this.key !== null && includes(this.key, substring)) || includes(this.#texts, substring)) return true;
-    return this.#sizes.binary > 0 && toBinaryForms(substring).some((form) => includes(this.#binary, form));
+    return (this.key !== null && includes(this.key, substring)) || mayContainSubstring(this.text, substring);
   }
 
   #decodeDictionary(): Dictionary {
@@ -195,6 +211,20 @@ export class PackColumn {
     target.endMessage(start, 1);
   }
 }
+
+/** Whether a column can hold attributes with this key, or with any key if it is null. */
+export function mayHoldAttribute(column: PackColumn, key: Uint8Array | null): boolean {
+  const { level, tag } = column;
+  if (column.key !== null)
+    return key === null || (key.length === column.key.length && Buffer.compare(key, column.key) === 0);
+  return level === spanLevel
+    ? tag === attributesTag || tag === linksTag
+    : level === eventLevel && tag === eventAttributesTag;
+}
+
+/** Returns false if no value contains these bytes. */
+export const mayContainSubstring = ({ texts, binary }: ColumnText, substring: Buffer): boolean =>
+  includes(texts, substring) || (binary.length > 0 && toBinaryForms(substring).some((form) => includes(binary, form)));
 
 const includes = (bytes: Uint8Array, substring: Buffer): boolean =>
   bytes.length >= substring.length && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(substring);

@@ -54,6 +54,17 @@ export interface EntryRange {
   readonly last: LogIndex;
 }
 
+/** Returns the position of the first range that ends at or after an entry. The ranges must be in log order. */
+export function findFirstEndingAtOrAfter(ranges: readonly EntryRange[], index: number): number {
+  let [low, high] = [0, ranges.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((ranges[middle] as EntryRange).last < index) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 export const describePack = ({ first, last }: EntryRange): string => `pack of entries ${first} to ${last}`;
 
 /** Smaller chunks are not worth compressing. */

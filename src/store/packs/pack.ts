@@ -34,6 +34,7 @@ export class Pack implements EntryRange, PackColumns {
   #shapes: PackShapes | null = null;
   #rows: PackRows | null = null;
   #fingerprints: Float64Array | null = null;
+  #hasVerbatimSpans: boolean | null = null;
   #assembler: SpanAssembler | null = null;
 
   /**
@@ -111,6 +112,10 @@ export class Pack implements EntryRange, PackColumns {
 
   get assembler(): SpanAssembler {
     return (this.#assembler ??= new SpanAssembler(this));
+  }
+
+  get hasVerbatimSpans(): boolean {
+    return (this.#hasVerbatimSpans ??= this.columns.some(({ level }) => level === verbatimLevel));
   }
 
   /** Whether the spans of a shape are stored whole. Their rows then have a scope and a trace, but no IDs or times. */

@@ -1,0 +1,212 @@
+/**
+ * Aggregates spans from the rollups of the index, and scans only what they cannot provide: minutes that lie partly in
+ * the time range, services whose names are too long for labels, and windows that still have deleted traces.
+ *
+ * Rollups include resent spans twice, so the result has bounds if it contains any (rule S7 in docs/protocol.md).
+ */
+import { nsPerMinute, nsPerUsNumber } from '../../common/units.ts';
+import type { Rollup, Rollups } from '../../store/blocks/rollups.ts';
+import { sumCounts } from '../counts.ts';
+import { compilePruner, type Pruner } from '../filter/pruning.ts';
+import { RollupFilter } from '../filter/rollup-filter.ts';
+import { longServiceCondition } from '../language/long-service.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
+import type { CandidateBlock } from '../scan/candidate-blocks.ts';
+import { getRollupSource, visitRollups } from '../scan/rollups.ts';
+import { findGridStep } from '../scan/step-grid.ts';
+import { MinuteCoverage, type TimeSteps } from '../scan/time-steps.ts';
+import { WholeHours } from '../scan/whole-hours.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { AggregateScan, type Coverage, type ScanRequest } from './aggregate-scan.ts';
+import { reserveGroups } from './aggregator-sink.ts';
+import { type Aggregator, type Group, needsSpans } from './aggregator.ts';
+import { createSummary } from './cell-summarizer.ts';
+import { roundLongestNs } from './span-labels.ts';
+
+export interface RollupRequest extends ScanRequest {
+  /** The steps of the result. Hours that lie within one step are read from the hourly rollups. */
+  readonly steps?: TimeSteps | undefined;
+}
+
+export interface RollupOutcome extends Pick<Coverage, 'uncountedWindows'> {
+  /** An upper bound on the copies among the spans that were scanned. `countRollupDuplicates` covers the others. */
+  readonly maxScannedDuplicates: number;
+}
+
+const rowsPerYield = 128;
+
+/** Adds the rows of whole minutes to an aggregator, and records which windows need a scan. */
+class RollupReader {
+  isSufficient = true;
+  readonly coverage: MinuteCoverage;
+  readonly windowsAtEdges = new Set<RollupWindow>();
+  readonly sourcesWithUnlabeled = new Set<object>();
+  readonly #view: ReadView;
+  readonly #request: RollupRequest;
+  readonly #aggregator: Aggregator<unknown>;
+  readonly #pruner: Pruner;
+  readonly #summary = createSummary();
+  readonly #stepsByMinute = new Map<number, number>();
+
+  constructor(view: ReadView, request: RollupRequest, aggregator: Aggregator<unknown>) {
+    this.coverage = new MinuteCoverage(request.grid.time);
+    this.#view = view;
+    this.#request = request;
+    this.#aggregator = aggregator;
+    this.#pruner = compilePruner(request.condition);
+  }
+
+  /** Resolves with the windows that have no rollups yet. */
+  read(windows: readonly RollupWindow[]): Promise<RollupWindow[]> {
+    const { steps } = this.#request;
+    const wholeHours = steps === undefined ? null : WholeHours.fromSteps(steps);
+    return visitRollups(this.#view, windows, wholeHours, (rollups, window) => this.#addBatch(rollups, window));
+  }
+
+  *#addBatch(rollups: Rollups, window: RollupWindow): Generator<void, boolean, void> {
+    const { coverage } = this;
+    const filter = new RollupFilter(this.#pruner, rollups);
+    const groups: (Group | null | typeof needsSpans | undefined)[] = [];
+    const getGroup = (series: number): Group | null | typeof needsSpans => {
+      let group = groups[series];
+      if (group === undefined) group = groups[series] = this.#classify(rollups.labels[series] ?? null);
+      return group;
+    };
+    if (this.#aggregator.reserve !== undefined) yield* this.#reserve(rollups, filter, getGroup);
+    let rowCount = 0;
+    for (const row of rollups.rows) {
+      rowCount += 1;
+      if (rowCount % rowsPerYield === 0) yield;
+      const isWholeMinute = coverage.isFullyCovered(row.minute);
+      const match = isWholeMinute || coverage.isEdge(row.minute) ? filter.match(row) : null;
+      const group = match && getGroup(row.series);
+      if (match === null || group === null) continue;
+      if (!isWholeMinute) this.windowsAtEdges.add(window);
+      else if (group !== needsSpans && match.isDecided) this.#add(group, match.row);
+      else if (rollups.labels[row.series] === null) this.sourcesWithUnlabeled.add(getRollupSource(window));
+      else return (this.isSufficient = false);
+    }
+    return true;
+  }
+
+  #classify(labels: Rollups['labels'][number]): Group | null | typeof needsSpans {
+    const group = this.#aggregator.classify({ kind: 'series', labels });
+    if (labels !== null || group === null) return group;
+    // An unlabeled series can mix tenants and services. Its rows are either all used, or all replaced by a scan.
+    return this.#view.visibility.allowsLabels(null) && this.#pruner.evaluate(null) === true ? group : needsSpans;
+  }
+
+  *#reserve(
+    { rows }: Rollups,
+    filter: RollupFilter,
+    getGroup: (series: number) => Group | null | typeof needsSpans,
+  ): Generator<void, void, void> {
+    const sizes = new Map<Group, number>();
+    let rowCount = 0;
+    for (const row of rows) {
+      rowCount += 1;
+      if (rowCount % rowsPerYield === 0) yield;
+      const group = this.coverage.isFullyCovered(row.minute) && filter.mayMatch(row) ? getGroup(row.series) : null;
+      if (group !== null && group !== needsSpans) sizes.set(group, (sizes.get(group) ?? 0) + sumCounts(row.counts));
+    }
+    reserveGroups(this.#aggregator, sizes);
+  }
+
+  #add(group: Group, { minute, longestUs, buckets, counts }: Rollup): void {
+    let step = this.#stepsByMinute.get(minute);
+    if (step === undefined)
+      this.#stepsByMinute.set(minute, (step = findGridStep(this.#request.grid, BigInt(minute) * nsPerMinute)));
+    const summary = this.#summary;
+    summary.count = sumCounts(counts);
+    summary.longestNs = roundLongestNs(longestUs * nsPerUsNumber, buckets);
+    summary.buckets = buckets;
+    summary.counts = counts;
+    this.#aggregator.add(group, step, summary);
+  }
+}
+
+const restrictRequest = (request: ScanRequest, time: TimeRangeNs, condition = request.condition): ScanRequest => ({
+  ...request,
+  condition,
+  grid: { ...request.grid, time },
+});
+
+/** Resolves with null if the rollups cannot produce the result, in which case the aggregator must be discarded. */
+export async function addRollups(
+  view: ReadView,
+  windows: readonly RollupWindow[],
+  request: RollupRequest,
+  aggregator: Aggregator<unknown>,
+): Promise<RollupOutcome | null> {
+  const reader = new RollupReader(view, request, aggregator);
+  const purgedWindows = windows.filter(({ unpurged }) => unpurged === undefined);
+  const uncountedWindows: ViewWindow[] = await reader.read(purgedWindows);
+  if (!reader.isSufficient) return null;
+  const { coverage, windowsAtEdges, sourcesWithUnlabeled } = reader;
+  let maxScannedDuplicates = 0;
+  const scan = async (scanned: readonly ViewWindow[], time: TimeRangeNs, condition?: SpanCondition): Promise<void> => {
+    if (scanned.length === 0) return;
+    const pass = new AggregateScan(view, restrictRequest(request, time, condition), aggregator);
+    for (const window of await pass.scanWindows(scanned)) uncountedWindows.push(window);
+    maxScannedDuplicates += pass.maxDuplicates;
+  };
+  for (const edge of coverage.edges) await scan([...windowsAtEdges], edge);
+  await scan(
+    windows.flatMap(({ unpurged }) => unpurged ?? []),
+    request.grid.time,
+  );
+  if (sourcesWithUnlabeled.size > 0)
+    await scan(
+      purgedWindows.filter((window) => sourcesWithUnlabeled.has(getRollupSource(window))),
+      coverage.fullyCoveredRange,
+      { kind: 'and', operands: [request.condition, longServiceCondition] },
+    );
+  return { uncountedWindows, maxScannedDuplicates };
+}
+
+/** In older blocks, and after the deadline, all possible duplicates are assumed to be in the result. */
+const maxInspectedBlocks = 500;
+
+/** Returns an upper bound on the number of resent spans among those that `addRollups` took from rollups. */
+export async function countRollupDuplicates(
+  view: ReadView,
+  windows: readonly RollupWindow[],
+  request: RollupRequest,
+  createAggregator: () => Aggregator<unknown>,
+): Promise<number> {
+  const time = new MinuteCoverage(request.grid.time).fullyCoveredRange;
+  if (time.fromNs > time.toNs) return 0;
+  const copies = createAggregator();
+  const copyScan = new AggregateScan(view, restrictRequest(request, time), copies);
+  const uncertainScan = new AggregateScan(view, restrictRequest(request, time), createAggregator());
+  const { duplicates } = copyScan;
+  const unmarkedWindows: RollupWindow[] = [];
+  let [inspectedCount, assumedCount] = [0, 0];
+  for (const window of windows) {
+    if (window.unpurged !== undefined) continue;
+    await duplicates.load(window);
+    if (!duplicates.isMarked(window)) {
+      unmarkedWindows.push(window);
+      continue;
+    }
+    const affected = new Set(duplicates.listAffectedBlocks(window));
+    if (affected.size === 0) continue;
+    if (inspectedCount >= maxInspectedBlocks || view.clock.monotonicMs() >= request.deadlineMs) {
+      for (const index of affected)
+        assumedCount += duplicates.countMarks({ window, index }) + duplicates.countUncertain({ window, index });
+      continue;
+    }
+    const blocks = (await copyScan.spanScan.findCandidates(window)).filter(({ index }) => affected.has(index));
+    inspectedCount += blocks.length;
+    await copyScan.scanCopies(blocks.filter((block) => duplicates.countMarks(block) > 0));
+    const isUncertain = (block: CandidateBlock): boolean => duplicates.countUncertain(block) > 0;
+    await uncertainScan.duplicates.load(window);
+    for (const block of blocks.filter(isUncertain)) await uncertainScan.scanGroups([[block]]);
+  }
+  // Any span of an unmarked window can be a duplicate. Hourly rollups would include other windows too.
+  const unmarked = createAggregator();
+  const reader = new RollupReader(view, { ...request, steps: undefined }, unmarked);
+  await reader.read(unmarkedWindows);
+  return copies.spanCount + uncertainScan.maxDuplicates + assumedCount + unmarked.spanCount;
+}

@@ -1,0 +1,127 @@
+/** Applies duplicate marks to a scan, so that it visits a resent span once (rule S7 in docs/protocol.md). */
+import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import type { BlockMarks, DuplicateCounts } from '../../store/index/duplicate-marks.ts';
+import type { Pack } from '../../store/packs/pack.ts';
+import { PackedBlock } from '../../store/packs/packed-block.ts';
+import type { Column, SegmentReader } from '../../store/segments/segment.ts';
+import { readPackedKeys } from '../../store/segments/span-keys.ts';
+import { addToCount } from '../counts.ts';
+import { listConjuncts, type SpanCondition } from '../language/query.ts';
+import type { ViewDuplicates, ViewWindow } from '../read-view.ts';
+import type { CandidateBlock } from './candidate-blocks.ts';
+
+/** The marks of one block, located in a segment. */
+interface MarkColumn extends Column {
+  readonly slots: Uint32Array;
+  readonly originals: Float64Array;
+  readonly originalsOfWriter: Float64Array;
+}
+
+interface WindowState extends Omit<ViewDuplicates, 'counts'> {
+  readonly countsByBlock: ReadonlyMap<LogIndex, DuplicateCounts>;
+  readonly reroutedByBlock: ReadonlyMap<LogIndex, number>;
+}
+
+export class DuplicateFilter {
+  /**
+   * Copies can differ in their writer. If the condition reads it, the first copy may not match although a later one
+   * does, so only copies from the same writer are hidden. That is exact if the condition selects one writer.
+   */
+  readonly #writers: 'ignored' | 'one' | 'several';
+  readonly #states = new Map<ViewWindow, WindowState>();
+  #lastMarks: { readonly state: WindowState; readonly blocks: readonly BlockMarks[] } | null = null;
+
+  constructor(condition: SpanCondition) {
+    this.#writers = !readsWriter(condition) ? 'ignored' : selectsOneWriter(condition) ? 'one' : 'several';
+  }
+
+  /** Must precede the other calls for the blocks of a window. It may wait for the window to be marked. */
+  async load(window: ViewWindow): Promise<void> {
+    if (this.#states.has(window)) return;
+    const { counts, ...duplicates } = await window.readDuplicates();
+    const reroutedByBlock = new Map<LogIndex, number>();
+    for (const { block, spanCount } of window.reroutedSpans) addToCount(reroutedByBlock, block, spanCount);
+    const countsByBlock = new Map(counts.map((blockCounts) => [blockCounts.block, blockCounts]));
+    this.#states.set(window, { ...duplicates, countsByBlock, reroutedByBlock });
+  }
+
+  #getState(window: ViewWindow): WindowState {
+    return this.#states.get(window) as WindowState;
+  }
+
+  /** Returns an upper bound on the spans of a block that have a copy in this cluster, but are not hidden. */
+  countUnresolved({ window, index }: Pick<CandidateBlock, 'window' | 'index'>): number {
+    const { markedThrough, countsByBlock } = this.#getState(window);
+    if (index > markedThrough) return Infinity;
+    const counts = countsByBlock.get(index);
+    return counts === undefined ? 0 : counts.uncertainCount + (this.#writers === 'several' ? counts.markCount : 0);
+  }
+
+  /** Like `countUnresolved`, including the spans that another cell may also have. */
+  countUncertain(block: Pick<CandidateBlock, 'window' | 'index'>): number {
+    return this.countUnresolved(block) + (this.#getState(block.window).reroutedByBlock.get(block.index) ?? 0);
+  }
+
+  /** Returns an upper bound on the spans of a block that are hidden. */
+  countMarks({ window, index }: Pick<CandidateBlock, 'window' | 'index'>): number {
+    return this.#getState(window).countsByBlock.get(index)?.markCount ?? 0;
+  }
+
+  /** Whether all entries of a window have been searched for copies. */
+  isMarked(window: ViewWindow): boolean {
+    return this.#getState(window).markedThrough >= window.last;
+  }
+
+  /** Lists the blocks of a marked window that have marks or uncertain spans. */
+  listAffectedBlocks(window: ViewWindow): LogIndex[] {
+    const { countsByBlock, reroutedByBlock } = this.#getState(window);
+    const blocks = new Set([...countsByBlock.keys(), ...reroutedByBlock.keys()]);
+    return [...blocks].filter((index) => index >= window.first && index <= window.last);
+  }
+
+  /** Returns the slots of the spans in `blocks` that have an earlier copy which has not expired. */
+  *findCopies(reader: SegmentReader, blocks: readonly CandidateBlock[]): WaitingJob<number[]> {
+    const copies: number[] = [];
+    for (const block of blocks) {
+      const markCount = this.countMarks(block);
+      if (markCount === 0) continue;
+      const state = this.#getState(block.window);
+      const column = yield* reader.read({
+        key: `marks ${block.index} ${markCount} ${state.version}`,
+        build: (pack) => this.#locateMarks(pack, block.index, state),
+      });
+      const originals = this.#writers === 'ignored' ? column.originals : column.originalsOfWriter;
+      for (let mark = 0; mark < originals.length; mark += 1)
+        if ((originals[mark] as number) > state.expiredThrough) copies.push(column.slots[mark] as number);
+    }
+    return copies;
+  }
+
+  /** A mark has no span if its trace has been purged. */
+  *#locateMarks(pack: Pack, index: LogIndex, state: WindowState): WaitingJob<MarkColumn> {
+    if (this.#lastMarks?.state !== state)
+      this.#lastMarks = { state, blocks: (yield* waitFor(state.readMarks())) ?? [] };
+    const { marks = [] } = this.#lastMarks.blocks.find(({ block }) => block === index) ?? {};
+    const block = PackedBlock.open(pack, index);
+    const slotsByKey = new Map(marks.map(({ key }): [number, number[]] => [key, []]));
+    if (block !== null) {
+      const { start } = block.getRows();
+      for (const [position, key] of readPackedKeys(block).keys.entries())
+        slotsByKey.get(key)?.push(pack.rows.rowSlot[start + position] as number);
+    }
+    const located = marks.filter(({ key, ordinal }) => slotsByKey.get(key)?.[ordinal] !== undefined);
+    const slots = Uint32Array.from(located, ({ key, ordinal }) => slotsByKey.get(key)?.[ordinal] as number);
+    const originals = Float64Array.from(located, ({ original }) => original);
+    const originalsOfWriter = Float64Array.from(located, ({ originalOfWriter }) => originalOfWriter);
+    return { slots, originals, originalsOfWriter, memoryBytes: slots.byteLength + 2 * originals.byteLength };
+  }
+}
+
+const readsWriter = (condition: SpanCondition): boolean =>
+  'operands' in condition ? [condition.operands].flat().some(readsWriter) : condition.kind === 'writer';
+
+const selectsOneWriter = (condition: SpanCondition): boolean =>
+  condition.kind === 'and'
+    ? listConjuncts(condition).some(selectsOneWriter)
+    : condition.kind === 'writer' && condition.test.kind === 'equals';

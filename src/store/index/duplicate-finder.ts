@@ -1,0 +1,291 @@
+/**
+ * Finds the spans that are copies of earlier ones, block by block in log order (rule S7 in docs/protocol.md). Spans are
+ * copies if a lookup would merge them (rule C4).
+ *
+ * A table of recent span keys names the block that can hold a span's previous copy. An older copy has the same start
+ * time and trace, so the trace index is consulted only for the few spans that start within the time range of an older
+ * window. Either way, the contents are then compared.
+ *
+ * The search is bounded by a token bucket that every span refills. Spans for which it stops early count as uncertain.
+ */
+import { nsPerMsNumber } from '../../common/units.ts';
+import { sortAttributes } from '../../otlp/attribute-order.ts';
+import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
+import { readWriter, withoutWriter } from '../../otlp/provenance.ts';
+import { span as spanSchema } from '../../otlp/schema.ts';
+import { computeSpanIdentity, sortScopeAttributes } from '../../otlp/trace-merge.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
+import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
+import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
+import type { SpanTimes } from '../blocks/block-summary.ts';
+import type { Fingerprint } from '../blocks/fingerprint.ts';
+import type { EntryRange } from '../packs/pack-format.ts';
+import { type KeyedBlock, noKey } from '../segments/span-keys.ts';
+import type { BlockMarks, DuplicateMark } from './duplicate-marks.ts';
+import { RecentSpanKeys } from './recent-span-keys.ts';
+
+export interface DuplicateSource {
+  /** Lists the index windows that have unexpired entries. */
+  readonly listWindows: () => readonly (EntryRange & { readonly times: SpanTimes })[];
+  /** Resolves with the blocks that may hold a trace, in ascending order, among at least those of `windows`. */
+  readonly lookup: (trace: Fingerprint, windows: readonly EntryRange[]) => Promise<readonly LogIndex[]>;
+  /** Returns null if the entry has expired or is not a block. */
+  readonly readKeys: (index: LogIndex) => WaitingJob<KeyedBlock | null | 'unreadable'>;
+}
+
+/** A range of start times in an index window whose spans are not all in the table of recent keys. */
+interface OlderRange {
+  readonly window: EntryRange;
+  readonly minNs: number;
+  readonly maxNs: number;
+}
+
+// Testing one window's Bloom filter costs one token, and reading a block costs one for every two of its spans.
+const tokensPerSpan = 4;
+const tokensPerRead = 4;
+const maxTokens = 2 ** 20;
+/** The index stores times in ms, which can be off by one. */
+const timeMarginMs = 2;
+const maxCachedBlocks = 8;
+const spansPerYield = 256;
+
+export class DuplicateFinder {
+  /** The entry that `mark` expects. */
+  next: LogIndex;
+  readonly #source: DuplicateSource;
+  readonly #recentKeys: RecentSpanKeys;
+  /** The ranges are in descending order of `maxNs`, and cover the entries before `before`. */
+  #older: { readonly before: LogIndex; readonly ranges: readonly OlderRange[] } | null = null;
+  #tokens = maxTokens;
+  /** The earlier blocks and the lookups of the current call of `mark`, which retains no span data afterward. */
+  readonly #blocks = new BoundedCache<LogIndex, BlockContents | null | 'unreadable'>(maxCachedBlocks);
+  readonly #lookups = new Map<string, readonly LogIndex[]>();
+
+  constructor(source: DuplicateSource, first: LogIndex, recentSpanCount: number) {
+    this.#source = source;
+    this.next = first;
+    this.#recentKeys = new RecentSpanKeys(first, recentSpanCount);
+  }
+
+  /** Marks the next entry. If it throws, or the entry is unreadable, the finder must be discarded. */
+  *mark(): WaitingJob<BlockMarks> {
+    const block = this.next;
+    this.next = asIndex(block + 1);
+    const spans = yield* this.#source.readKeys(block);
+    if (spans === null || spans === 'unreadable')
+      return { block, marks: [], uncertainCount: spans === null ? 0 : Infinity };
+    this.#tokens = Math.min(maxTokens, this.#tokens + tokensPerSpan * spans.keys.length);
+    const suspects = this.#addKeys(block, spans);
+    const contents = new BlockContents(spans);
+    const marks: DuplicateMark[] = [];
+    let uncertainCount = 0;
+    /** Per key: the block that had it before this one. */
+    const previousBlocks = new Map<number, number>();
+    for (const [count, { position, previous }] of suspects.entries()) {
+      const key = spans.keys[position] as number;
+      if (previous !== block) previousBlocks.set(key, previous);
+      const search = new CopySearch(contents, position);
+      if (previous === block) yield* search.searchBlock(block, contents);
+      const isComplete = yield* this.#searchEarlierBlocks(search, block, asIndex(previousBlocks.get(key) ?? 0));
+      const { original, originalOfWriter } = search;
+      if (original > 0) marks.push({ key, ordinal: contents.getOrdinal(position), original, originalOfWriter });
+      else if (!isComplete) uncertainCount += 1;
+      if (count % spansPerYield === 0 || original > 0) yield;
+    }
+    this.#blocks.clear();
+    this.#lookups.clear();
+    return { block, marks, uncertainCount };
+  }
+
+  /** Returns the spans that may have an earlier copy, each with the newest block that has its key, or 0. */
+  #addKeys(block: LogIndex, { keys, startsNs }: KeyedBlock): { position: number; previous: number }[] {
+    this.#recentKeys.beginBlock(block, keys.length);
+    const ranges = this.#olderRanges;
+    const olderMaxNs = ranges[0]?.maxNs ?? -1;
+    const suspects = [];
+    for (let position = 0; position < keys.length; position += 1) {
+      const key = keys[position] as number;
+      if (key === noKey) continue;
+      const previous = this.#recentKeys.add(key, block);
+      if (previous > 0 || (startsNs[position] as number) <= olderMaxNs) suspects.push({ position, previous });
+    }
+    return suspects;
+  }
+
+  get #olderRanges(): readonly OlderRange[] {
+    const before = this.#recentKeys.first;
+    if (this.#older?.before === before) return this.#older.ranges;
+    const ranges = this.#source
+      .listWindows()
+      .filter(({ first }) => first < before)
+      .flatMap(({ first, last, times: { near, far } }) =>
+        [near, far]
+          .filter(({ min, max }) => min <= max)
+          .map(({ min, max }) => ({
+            window: { first, last },
+            minNs: (min - timeMarginMs) * nsPerMsNumber,
+            maxNs: (max + timeMarginMs) * nsPerMsNumber,
+          })),
+      )
+      .toSorted((a, b) => b.maxNs - a.maxNs);
+    this.#older = { before, ranges };
+    return ranges;
+  }
+
+  /** `previous` is the newest earlier block with the span's key, or 0. Returns false if the search was cut short. */
+  *#searchEarlierBlocks(search: CopySearch, block: LogIndex, previous: LogIndex): WaitingJob<boolean> {
+    if (search.isDone) return true;
+    if (previous > 0 && !(yield* this.#searchBlock(search, previous))) return false;
+    if (search.isDone) return true;
+    // The table remembers only one block per key, so any other recent block must be found through the index too.
+    const firstSearched = previous > 0 ? previous : this.#recentKeys.first;
+    const windows = this.#findOlderWindows(search.startNs);
+    if (windows === null) return false;
+    if (previous > 0) windows.push({ first: this.#recentKeys.first, last: block });
+    if (windows.length === 0) return true;
+    const lookupKey = `${search.fingerprint} ${windows.map(({ first }) => first).join()} ${previous > 0}`;
+    let blocks = this.#lookups.get(lookupKey);
+    if (blocks === undefined) {
+      if (this.#tokens <= 0) return false;
+      this.#tokens -= windows.length;
+      blocks = yield* waitFor(this.#source.lookup(search.fingerprint, windows));
+      this.#lookups.set(lookupKey, blocks);
+    }
+    for (const index of blocks.toReversed()) {
+      if (index >= firstSearched || !windows.some(({ first, last }) => index >= first && index <= last)) continue;
+      if (!(yield* this.#searchBlock(search, index))) return false;
+      if (search.isDone) break;
+    }
+    return true;
+  }
+
+  /** Returns null if there are too many ranges to test. */
+  #findOlderWindows(startNs: number): EntryRange[] | null {
+    const windows: EntryRange[] = [];
+    for (const { window, minNs, maxNs } of this.#olderRanges) {
+      if (maxNs < startNs) break;
+      if (this.#tokens <= 0) return null;
+      // Testing a range is far cheaper than testing a Bloom filter.
+      this.#tokens -= 1 / 64;
+      if (minNs <= startNs) windows.push(window);
+    }
+    return windows;
+  }
+
+  /** Returns false if the block could not be searched. */
+  *#searchBlock(search: CopySearch, index: LogIndex): WaitingJob<boolean> {
+    let contents = this.#blocks.get(index);
+    if (contents === undefined) {
+      if (this.#tokens <= 0) return false;
+      const spans = yield* this.#source.readKeys(index);
+      contents = spans === null || spans === 'unreadable' ? spans : new BlockContents(spans);
+      this.#tokens -= tokensPerRead + (contents instanceof BlockContents ? contents.spans.keys.length / 2 : 0);
+      this.#blocks.set(index, contents);
+    }
+    if (contents instanceof BlockContents) yield* search.searchBlock(index, contents);
+    return contents !== 'unreadable';
+  }
+}
+
+/** The search for the earlier copies of one span. Blocks must be searched newest first. */
+class CopySearch {
+  original = emptyLog.index;
+  originalOfWriter = emptyLog.index;
+  readonly startNs: number;
+  readonly fingerprint: Fingerprint;
+  readonly #contents: BlockContents;
+  readonly #position: number;
+
+  constructor(contents: BlockContents, position: number) {
+    this.#contents = contents;
+    this.#position = position;
+    this.startNs = contents.spans.startsNs[position] as number;
+    this.fingerprint = contents.spans.fingerprints[position] as Fingerprint;
+  }
+
+  get isDone(): boolean {
+    return this.originalOfWriter > 0;
+  }
+
+  *searchBlock(index: LogIndex, other: BlockContents): Generator<void, void, void> {
+    const firstCopies = yield* other.findFirstCopies(this.#contents, this.#position);
+    if (firstCopies === null) return;
+    const end = other === this.#contents ? this.#position : Infinity;
+    const [firstCopy = end] = firstCopies.values();
+    if (this.original === 0 && firstCopy < end) this.original = index;
+    const writer = readWriter(this.#contents.spans.readSpan(this.#position).scope);
+    if ((firstCopies.get(writer) ?? end) < end) this.originalOfWriter = index;
+  }
+}
+
+/** Per writer: the position of its first copy of a span. The positions are in ascending order. */
+type FirstCopies = Map<string | null, number>;
+
+/** Finds spans in a block by their content. */
+class BlockContents {
+  readonly spans: KeyedBlock;
+  #positionsByKey: Map<number, number[]> | null = null;
+  readonly #ordinals: number[] = [];
+  readonly #identities: string[] = [];
+  /** By key and identity. Hashing keeps the cost linear when many different spans have the same key. */
+  readonly #copiesByKey = new Map<number, Map<string, FirstCopies>>();
+
+  constructor(spans: KeyedBlock) {
+    this.spans = spans;
+  }
+
+  #findPositions(key: number): readonly number[] {
+    if (this.#positionsByKey === null) {
+      this.#positionsByKey = new Map();
+      for (const [position, spanKey] of this.spans.keys.entries()) {
+        const positions = this.#positionsByKey.get(spanKey) ?? [];
+        this.#ordinals.push(positions.push(position) - 1);
+        this.#positionsByKey.set(spanKey, positions);
+      }
+    }
+    return this.#positionsByKey.get(key) ?? [];
+  }
+
+  getOrdinal(position: number): number {
+    this.#findPositions(noKey);
+    return this.#ordinals[position] as number;
+  }
+
+  /** Finds the copies in this block of a span in `source`. Returns null if there are none. */
+  *findFirstCopies(source: BlockContents, position: number): Generator<void, FirstCopies | null, void> {
+    const key = source.spans.keys[position] as number;
+    const positions = this.#findPositions(key);
+    const [first] = positions;
+    if (first === undefined) return null;
+    // Nearly all copies are identical, which needs no hash.
+    if (positions.length === 1) {
+      const copy = this.spans.readSpan(first);
+      if (hasSameBytes(copy, source.spans.readSpan(position))) return new Map([[readWriter(copy.scope), first]]);
+    }
+    let copies = this.#copiesByKey.get(key);
+    if (copies === undefined) {
+      this.#copiesByKey.set(key, (copies = new Map<string, FirstCopies>()));
+      for (const candidate of positions) {
+        const [identity, writer] = [this.#getIdentity(candidate), readWriter(this.spans.readSpan(candidate).scope)];
+        const firstCopies: FirstCopies = copies.get(identity) ?? new Map<string | null, number>();
+        copies.set(identity, firstCopies.has(writer) ? firstCopies : firstCopies.set(writer, candidate));
+        yield;
+      }
+    }
+    return copies.get(source.#getIdentity(position)) ?? null;
+  }
+
+  #getIdentity(position: number): string {
+    const { scope, bytes } = this.spans.readSpan(position);
+    return (this.#identities[position] ??= decodeLatin1(
+      computeSpanIdentity(sortScopeAttributes(scope), sortAttributes(spanSchema, bytes)),
+    ));
+  }
+}
+
+type StoredSpan = ReturnType<KeyedBlock['readSpan']>;
+
+const hasSameBytes = (a: StoredSpan, b: StoredSpan): boolean =>
+  Buffer.compare(a.bytes, b.bytes) === 0 &&
+  Buffer.compare(a.scope.scopeBytes, b.scope.scopeBytes) === 0 &&
+  Buffer.compare(withoutWriter(a.scope.resourceBytes), withoutWriter(b.scope.resourceBytes)) === 0;

@@ -1,0 +1,109 @@
+/**
+ * A segment presents the spans of consecutive log entries as columns. It is backed by a pack, which is either on disk
+ * or exists only in memory. Columns are derived from the pack on first use, list the spans in slot order (see
+ * pack-format.ts), and are cached by `SegmentCache`.
+ *
+ * Committed entries change only when deleted traces are purged, and scans hide those traces anyway. A cached column is
+ * therefore never out of date.
+ */
+import type { Codec } from '../../platform/codec.ts';
+import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import type { BlockScope } from '../blocks/scope-table.ts';
+import type { Arena } from '../packs/arena.ts';
+import type { EntryRange } from '../packs/pack-format.ts';
+import { Pack } from '../packs/pack.ts';
+
+export interface Column {
+  readonly memoryBytes: number;
+}
+
+export interface ColumnSpec<Value extends Column> {
+  /** Identifies the column within a segment. */
+  readonly key: string;
+  /** The result must not refer to the pack's memory, which is reused. */
+  readonly build: (pack: Pack, reader: SegmentReader) => WaitingJob<Value>;
+}
+
+export interface CachedColumn {
+  readonly segment: Segment;
+  readonly key: string;
+  readonly value: Column;
+  /** The cache's logical time of the last use. */
+  usedAt: number;
+}
+
+export class Segment implements EntryRange {
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  /** The encoded pack if it is only in memory, and otherwise its range in the catalog. */
+  source: Uint8Array | EntryRange;
+  readonly columns = new Map<string, CachedColumn>();
+
+  constructor({ first, last }: EntryRange, source: Uint8Array | EntryRange) {
+    this.first = first;
+    this.last = last;
+    this.source = source;
+  }
+}
+
+/** The pack of a segment was dropped or is unreadable, so the caller must read the entries instead. */
+export class PackUnavailableError extends Error {
+  override readonly name = 'PackUnavailableError';
+}
+
+/** The state that the segment readers of one scan share. */
+export interface ScanContext {
+  readonly codec: Codec;
+  /** If present, packs are decoded into it, so only one reader may be in use at a time. */
+  readonly arena: Arena | undefined;
+  /** Opens a pack on disk, including its deleted traces. Resolves with null if it is gone or unreadable. */
+  readonly openPack: (range: EntryRange, arena: Arena | undefined) => Promise<Pack | null>;
+  readonly columns: ScanColumnCache;
+}
+
+/** The column cache as one scan uses it. */
+export interface ScanColumnCache {
+  /** Returns a copy of a scope that equal scopes share, so that a query can evaluate it once. */
+  readonly internScope: (scope: BlockScope) => BlockScope;
+  get(segment: Segment, key: string): Column | undefined;
+  /** Returns false if the cache has no room. */
+  add(segment: Segment, key: string, value: Column): boolean;
+}
+
+/** Reads one segment for a scan. It opens the pack only if a column is missing from the cache. */
+export class SegmentReader {
+  readonly segment: Segment;
+  readonly internScope: ScanColumnCache['internScope'];
+  readonly #context: ScanContext;
+  #pack: Pack | null = null;
+  #uncachedColumns: Map<string, Column> | null = null;
+
+  constructor(segment: Segment, context: ScanContext) {
+    this.segment = segment;
+    this.internScope = context.columns.internScope;
+    this.#context = context;
+  }
+
+  /** Throws `PackUnavailableError`, but never once it has succeeded. */
+  *openPack(): WaitingJob<Pack> {
+    if (this.#pack !== null) return this.#pack;
+    const { codec, arena, openPack } = this.#context;
+    const { source } = this.segment;
+    this.#pack =
+      source instanceof Uint8Array ? new Pack(source, codec, arena) : yield* waitFor(openPack(source, arena));
+    if (this.#pack === null) throw new PackUnavailableError();
+    return this.#pack;
+  }
+
+  /** Throws like `openPack`, or a `CorruptionError` if the pack is malformed. */
+  *read<Value extends Column>({ key, build }: ColumnSpec<Value>): WaitingJob<Value> {
+    const { columns } = this.#context;
+    const cached = columns.get(this.segment, key) ?? this.#uncachedColumns?.get(key);
+    if (cached !== undefined) return cached as Value;
+    const value = yield* build(yield* this.openPack(), this);
+    if (!columns.add(this.segment, key, value)) (this.#uncachedColumns ??= new Map()).set(key, value);
+    yield;
+    return value;
+  }
+}
