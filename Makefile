@@ -1,10 +1,10 @@
-# `make test FULL=1` checks a change, `make test-all` checks a release, and `make help` lists all targets.
+# `make test-changed` checks an edit, `.ci/run` a change, and `make test-all` a release. `make help` lists all targets.
 # The build tools and Node.js itself come from node_modules, which npm on Node.js 20 or later can install.
 SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
 wasm := src/store/blocks/wasm/summarise.wasm src/store/packs/wasm/pack.wasm
-.PHONY: help dev install build dist image tools check format test test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds model soak fuzz bench bench-size bench-scale starts profile tail failover demo docs
+.PHONY: help dev install build dist image tools check format test test-changed test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds model soak fuzz bench bench-size bench-scale starts profile tail failover demo docs
 
 help: ## list these targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 24
@@ -49,6 +49,10 @@ tools: ## install the Debian packages that the deep tests need (strace, faketime
 check: install ## check types, lint, formatting, unused code and module layering
 	@$(MAKE) --silent --jobs=4 --output-sync=target check-types check-lint check-format check-unused
 
+# `make test-changed` sets CHECKED_FILES, to lint and format only the changed files.
+check-lint check-format:
+	@npm run --silent $(subst -,:,$@) -- $(if $(CHECKED_FILES),--no-error-on-unmatched-pattern $(CHECKED_FILES))
+
 check-%:
 	@npm run --silent check:$*
 
@@ -64,16 +68,18 @@ dev: install ## run three local nodes with sample traces and the web UI, until C
 
 # Passes a variable to a program as a flag, if it is set: $(call flag,SEED,--seed).
 flag = $(if $($1),$2 $($1))
-run-tests = node test/tooling/run-tests.ts $(call flag,SLOWEST,--slowest)
+run-tests = node test/tooling/run-tests.ts $(call flag,SLOWEST,--slowest) $(if $(DURATIONS),--durations)
 
-test: check ## run the checks, unit tests, simulator and end-to-end scenarios; FULL=1 adds the slow files, as in CI; SEED=n sets the seed; SLOWEST=n lists the n slowest files
-	@$(if $(FULL),,echo 'omitting the slow test files; run make test FULL=1 to include them')
-	@OMIT_SLOW_FILES=$(if $(FULL),0,1) $(run-tests) unit sim stories
+test: check ## run the checks and the cheaper unit, simulator and end-to-end tests; FULL=1 runs all of them, as in CI; SEED=n sets the seed; SLOWEST=n lists the n slowest files; DURATIONS=1 runs all and records their CPU time
+	@$(run-tests) unit sim stories $(if $(FULL)$(DURATIONS),,--quick)
+
+test-changed: install ## run the checks and the tests closest to the uncommitted changes; BASE=commit adds the commits since then; FULL=1 runs every affected test
+	@node test/tooling/run-changed.ts $(call flag,BASE,--base) $(if $(FULL),--full)
 
 test-all: tools install ## run every suite, as required before a release, resuming an interrupted run; JOBS=n runs n jobs at once, FRESH=1 starts over, SEED=n, ONLY=part of a job name, DURATIONS=1 refreshes CI's estimates
 	@node test/tooling/pipeline/run-all.ts $(if $(FRESH),--fresh) $(if $(DURATIONS),--durations) $(call flag,JOBS,--jobs) $(call flag,ONLY,--only)
 
-unit: install ## run only the unit tests; ONLY=part of a path
+unit: install ## run only the unit tests; ONLY=part of a path, DURATIONS=1 records their CPU time
 	@$(run-tests) unit $(call flag,ONLY,--only)
 
 test-deep: tools install ## run the slow tests: system tests, planted bugs, and property tests with more inputs; ONLY=part of a path, SEED=n

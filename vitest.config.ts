@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { hangTimeoutMs } from './test/support/timeouts.ts';
 import { listDeepFiles, deepOnlyFiles } from './test/tooling/deep-files.ts';
-import { slowFiles } from './test/tooling/slow-files.ts';
+import { separateSuites } from './test/tooling/file-costs.ts';
 
 /** These only detect hangs. No test may come close to them, even on a slow, busy machine. */
 const timeouts = { testTimeout: 600_000, hookTimeout: 600_000, expect: { poll: { timeout: hangTimeoutMs } } };
@@ -22,8 +22,8 @@ const nativeImports = { viteModuleRunner: false, nodeLoader: false };
 /** The cache that bin/quorate uses, so that test workers, worker threads and child processes share compiled code. */
 const compileCache = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node-compile-cache') };
 
-/** Only `make test` sets OMIT_SLOW_FILES, so other commands can run a slow file by name. */
-const omittedFiles = [...deepOnlyFiles, ...(process.env['OMIT_SLOW_FILES'] === '1' ? slowFiles : [])];
+/** Must be the first setup file, so that it includes the cost of the others. */
+const cpuRecorder = 'test/support/record-cpu-time.ts';
 
 // Without this, a bucket that has no credentials would query the cloud's metadata address. Workers and child processes
 // inherit it.
@@ -41,18 +41,14 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: ['test/**/*.test.ts'],
-          exclude: [
-            ...['sim', 'stories', 'system', 'browser', 'containers', 'interop', 'packages'].map(
-              (folder) => `test/${folder}/**`,
-            ),
-            ...omittedFiles,
-          ],
+          exclude: ['test/sim/**', 'test/stories/**', ...separateSuites, ...deepOnlyFiles],
           // Importing the product once per worker instead of once per file saves much CPU time.
           isolate: false,
           experimental: nativeImports,
           env: { ...compileCache, EXTEND_DEADLINES: '1' },
           globalSetup: ['test/support/bundle-cli.ts'],
           setupFiles: [
+            cpuRecorder,
             'test/support/unit-setup.ts',
             'test/support/seed-fast-check.ts',
             'test/support/extended-search-budgets.ts',
@@ -65,11 +61,11 @@ export default defineConfig({
         test: {
           name: 'sim',
           include: ['test/sim/**/*.test.ts'],
-          exclude: omittedFiles,
+          exclude: [...deepOnlyFiles],
           isolate: false,
           experimental: nativeImports,
           env: compileCache,
-          setupFiles: ['test/support/seed-fast-check.ts'],
+          setupFiles: [cpuRecorder, 'test/support/seed-fast-check.ts'],
           ...timeouts,
         },
       },
@@ -78,10 +74,11 @@ export default defineConfig({
         test: {
           name: 'stories',
           include: ['test/stories/**/*.test.ts'],
-          exclude: omittedFiles,
+          exclude: [...deepOnlyFiles],
           isolate: false,
           experimental: nativeImports,
           env: compileCache,
+          setupFiles: [cpuRecorder],
           ...timeouts,
           // Each story runs several processes, so this does not grow with the number of cores.
           maxWorkers: 3,

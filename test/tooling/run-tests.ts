@@ -2,26 +2,41 @@
  * Runs the vitest projects named on the command line, and ends with `N passed, N failed`.
  *
  * --only TEXT   runs only the files whose path contains TEXT
+ * --quick       runs only the files that file-costs.ts selects
+ * --durations   records the CPU time of each file that passes in file-costs.json
  * --slowest N   lists the N slowest files
  */
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { testSeed } from '../support/seeded-random.ts';
 import { listDeepFiles } from './deep-files.ts';
+import { listTestFiles, readFileCosts, recordFileCosts, selectQuickFiles } from './file-costs.ts';
 import { countsFileVariable } from './pipeline/job-runner.ts';
 import { printSummary, type TestCounts } from './test-report.ts';
 import { runVitest } from './vitest-run.ts';
 
 const { values, positionals: projects } = parseArgs({
   allowPositionals: true,
-  options: { only: { type: 'string', multiple: true, default: [] }, slowest: { type: 'string', default: '0' } },
+  options: {
+    only: { type: 'string', multiple: true, default: [] },
+    quick: { type: 'boolean', default: false },
+    durations: { type: 'boolean', default: false },
+    slowest: { type: 'string', default: '0' },
+  },
 });
 const countsFile = process.env[countsFileVariable];
 // A test that starts this script must not add to the counts of the outer run.
 delete process.env[countsFileVariable];
 process.env['SEED'] = String(testSeed);
 
-const { passed, failures, skipped, durations, rerunCommands } = runVitest(projects, values.only);
+const filters = values.quick ? selectQuickFiles(listTestFiles(), readFileCosts()) : values.only;
+if (values.quick)
+  console.log(
+    `omitting the ${listTestFiles().length - filters.length} most expensive test files; FULL=1 includes them`,
+  );
+
+const { passed, failures, skipped, durations, costs, rerunCommands } = runVitest(projects, filters);
+if (values.durations) recordFileCosts(costs);
 
 // A quick tier may skip tests in a deep file: the deep tier runs that file again, and reports anything that it skips.
 const isQuickTier = projects.every((name) => ['unit', 'sim', 'stories'].includes(name));

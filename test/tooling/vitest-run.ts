@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { FileCosts } from './file-costs.ts';
 import { reportFileVariable } from './json-reporter.ts';
 import { detailsFileVariable, type RunDetails } from './run-reporter.ts';
 import { toFailureCounts, parseReport, sumCounts, type FileDuration, type TestCounts } from './test-report.ts';
@@ -12,6 +13,7 @@ const hangTimeoutMs = 12 * 3_600_000;
 
 export interface VitestResult extends TestCounts {
   readonly durations: readonly FileDuration[];
+  readonly costs: FileCosts;
   readonly rerunCommands: readonly string[];
 }
 
@@ -32,6 +34,7 @@ export function runVitest(projects: readonly string[], filters: readonly string[
   return {
     ...sumCounts([firstAttempt, secondAttempt, ...crashes]),
     durations: [...firstAttempt.durations, ...secondAttempt.durations],
+    costs: { ...firstAttempt.costs, ...secondAttempt.costs },
     rerunCommands: [...firstAttempt.rerunCommands, ...secondAttempt.rerunCommands],
   };
 }
@@ -58,15 +61,18 @@ function runOnce(projects: readonly string[], filters: readonly string[]): Attem
     const report = parseReport(existsSync(reportFile) ? readFileSync(reportFile, 'utf8') : '{"testResults":[]}');
     const details: RunDetails = existsSync(detailsFile)
       ? (JSON.parse(readFileSync(detailsFile, 'utf8')) as RunDetails)
-      : { errors: [], deaths: [], skipped: [], rerunCommands: [] };
+      : { errors: [], deaths: [], skipped: [], rerunCommands: [], costs: {} };
     const skipped = details.skipped.filter(({ file }) => !report.lost.includes(file));
     const errors = [...details.errors];
     if (errors.length + report.failures.length + report.lost.length === 0) {
       if (status !== 0) errors.push(`vitest exited with ${signal ?? `code ${status}`} without a failed test`);
       else if (report.passed + skipped.length === 0) errors.push('no tests ran');
     }
-    const failures = [...report.failures, ...errors.map((error) => `${selection.join(' ')}: ${error}`)];
-    return { ...report, failures, skipped, deaths: details.deaths, rerunCommands: details.rerunCommands };
+    const failures = [
+      ...report.failures,
+      ...errors.map((error) => `${(filters.length === 1 ? filters : projects).join(', ')}: ${error}`),
+    ];
+    return { ...report, ...details, failures, skipped };
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

@@ -3,7 +3,7 @@ import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import { createTestDirectory } from '../../support/fixtures.ts';
-import { findBaseCommit, hashWorkTree, listChangedFiles } from './git-tree.ts';
+import { findBaseCommit, hashWorkTree, listChangedFiles, listWorkTreeChanges } from './git-tree.ts';
 
 let root = '';
 
@@ -59,4 +59,11 @@ it('lists the files changed in the 24 hours up to the newest commit', () => {
 it('treats every file as changed if the history covers less than a day', () => {
   commitFile('recent');
   expect(listChangedFiles(root, findBaseCommit(root))).toEqual(['.gitignore', 'recent']);
+});
+
+it('lists uncommitted and untracked files, and the commits since a base', () => {
+  for (const name of ['edited', 'committed']) commitFile(name);
+  for (const name of ['edited', 'untracked', 'ignored']) writeFileSync(join(root, name), 'a');
+  expect(listWorkTreeChanges(root, 'HEAD')).toEqual(['edited', 'untracked']);
+  expect(listWorkTreeChanges(root, 'HEAD~')).toEqual(['committed', 'edited', 'untracked']);
 });

@@ -11,9 +11,19 @@ const runGit = (root: string, ...args: readonly string[]): string =>
 
 const splitPaths = (output: string): string[] => output.split('\0').filter(Boolean);
 
+/** Lists the tracked files, and the untracked files that git does not ignore. */
+export const listWorkTreeFiles = (root: string): string[] =>
+  splitPaths(runGit(root, 'ls-files', '-z', '--cached', '--others', '--exclude-standard'));
+
+/** Lists the paths that have changed since HEAD diverged from `base`, including uncommitted and untracked files. */
+export const listWorkTreeChanges = (root: string, base: string): string[] => [
+  ...splitPaths(runGit(root, 'diff', '-z', '--name-only', '--no-renames', '--merge-base', base, '--')),
+  ...splitPaths(runGit(root, 'ls-files', '-z', '--others', '--exclude-standard')),
+];
+
 /** Hashes the path, content and executable bit of every file that git does not ignore, whether or not it is committed. */
 export function hashWorkTree(root: string, excludedPaths: readonly string[] = []): string {
-  const paths = new Set(splitPaths(runGit(root, 'ls-files', '-z', '--cached', '--others', '--exclude-standard')));
+  const paths = new Set(listWorkTreeFiles(root));
   const hash = createHash('sha256');
   for (const path of [...paths].toSorted()) {
     const file = join(root, path);

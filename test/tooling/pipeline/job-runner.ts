@@ -20,6 +20,7 @@ const clearedVariables = [
   'MAKEFLAGS',
   'ONLY',
   'JOBS',
+  'DURATIONS',
   'DEEP',
   'SIM_SEEDS',
   'PROGRAM',

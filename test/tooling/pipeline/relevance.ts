@@ -14,10 +14,14 @@ export type Relevance = 'direct' | 'module' | 'none';
 const buildInputs = ['packaging/', 'bin/', 'package.json', 'package-lock.json', 'Makefile'];
 const exporterInputs = ['src/api/otlp/', 'docs/integrations.md'];
 
-/** Inputs that imports and names do not reveal. Keys are prefixes of job IDs, and values are prefixes of paths. */
+/**
+ * Inputs that imports and names do not reveal. Keys are prefixes of job IDs or test files. Values are prefixes of paths,
+ * or suffixes if they start with `*`.
+ */
 const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   packages: [...buildInputs, 'test/packages/', 'cluster/systemd/', 'cluster/chart/', 'docs/install.md'],
   containers: [...buildInputs, 'test/containers/', 'Dockerfile', 'cluster/compose.yaml', 'cluster/containers.ts'],
+  'test/cluster/': ['cluster/'],
   'test/interop/archive': ['docs/archive.md'],
   'test/interop/chart': ['cluster/chart/', 'cluster/k8s/'],
   'test/interop/collector': exporterInputs,
@@ -26,25 +30,37 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/interop/linearizability': ['test/interop/linearizability', 'src/raft/', 'src/replication/'],
   'test/interop/openapi': ['src/api/v1/'],
   'test/interop/sdks': exporterInputs,
+  'test/promises/': ['test/promises/'],
   'test/sim/': ['test/sim/', 'src/raft/', 'src/replication/'],
+  'test/store/blocks/': ['src/store/blocks/wasm/'],
+  'test/store/packs/': ['src/store/packs/wasm/', 'test/store/packs/fixtures/'],
   'test/system/kubernetes': ['cluster/k8s/'],
   'test/system/quickstart': ['README.md'],
   'test/system/promtool': ['cluster/prometheus/'],
   'test/system/release-': ['test/releases/'],
   'test/system/systemd': ['cluster/systemd/'],
+  'test/tooling/citations': ['*.md', 'src/'],
+  'test/tooling/generated-pages': ['docs/'],
+  'test/tooling/links': ['*.md'],
+  'test/tooling/manual': ['*.md'],
+  'test/tooling/plants': ['src/'],
+  'test/ui/': ['*.css'],
 };
+
+const matchesInput = (path: string, input: string): boolean =>
+  input.startsWith('*') ? path.endsWith(input.slice(1)) : path.startsWith(input);
 
 export const isPlantInput = (path: string): boolean => path.startsWith('src/') || path.startsWith('test/sim/');
 
 export function assessRelevance(job: Job, changedFiles: readonly string[]): Relevance {
-  if (isPlantJob(job)) return changedFiles.some(isPlantInput) ? 'direct' : 'none';
+  if (job.stage === 'deep' && isPlantJob(job)) return changedFiles.some(isPlantInput) ? 'direct' : 'none';
   const imports = job.id === job.stage ? [] : listImports(job.id);
   const inputs = [
     job.id,
     ...imports.filter((path) => path.startsWith(`${dirname(job.id)}/`)),
     ...Object.entries(declaredInputs).flatMap(([prefix, paths]) => (job.id.startsWith(prefix) ? paths : [])),
   ];
-  if (changedFiles.some((path) => inputs.some((input) => path.startsWith(input)))) return 'direct';
+  if (changedFiles.some((path) => inputs.some((input) => matchesInput(path, input)))) return 'direct';
   // For example, test/system/archive-federation.test.ts tests src/archive/.
   const words = job.id.split(/[/.-]/);
   const isTested = (path: string): boolean =>
