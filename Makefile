@@ -4,7 +4,7 @@ SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
 wasm := src/store/blocks/wasm/summarise.wasm src/store/packs/wasm/pack.wasm
-.PHONY: help dev install build dist image tools check format test test-changed test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds model soak fuzz bench bench-size bench-scale starts profile tail failover demo docs
+.PHONY: help dev install build dist image tools check format test test-changed test-all test-deep test-ui test-packages test-containers interop exporter-retries pictures unit sim plant-seeds model soak fuzz bench bench-size bench-scale starts profile tail failover demo docs
 
 help: ## list these targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 24
@@ -103,6 +103,9 @@ test-containers: install ## test the container image with a partition, a memory 
 interop: install ## test against real clients and servers, such as Jaeger, Zipkin, Kubernetes and the OpenTelemetry SDKs; requires Go, Maven, Python, Cargo and micromamba, and skips a test whose peer cannot be installed; ONLY=part of a path
 	@test/tooling/debian-tools chromium
 	@$(run-tests) interop $(call flag,ONLY,--only)
+
+exporter-retries: install ## report how many spans each OpenTelemetry exporter loses during overload, a restart and an outage
+	@node test/interop/exporter-retries.ts
 
 pictures: install ## save screenshots of every UI view to pictures/, in both themes and at four widths, and update those in docs/; ONLY=map,odd-map selects views, ONLY=docs only updates docs/
 	@test/tooling/debian-tools pictures

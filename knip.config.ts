@@ -27,6 +27,7 @@ const config: KnipConfig = {
     'bench/profiling/tail.ts',
     'demo/{main,mode-ap}.ts',
     'test/fuzz/main.ts',
+    'test/interop/exporter-retries.ts',
     'test/model/main.ts',
     'test/sim/find-plant-seeds.ts',
     'test/sim/main.ts',

@@ -22,6 +22,9 @@ const nativeImports = { viteModuleRunner: false, nodeLoader: false };
 /** The cache that bin/quorate uses, so that test workers, worker threads and child processes share compiled code. */
 const compileCache = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node-compile-cache') };
 
+/** A busy machine can miss the request deadlines of production (see test/support/time-limits.ts). */
+const extendedDeadlines = { EXTEND_DEADLINES: '1' };
+
 /** Must be the first setup file, so that it includes the cost of the others. */
 const cpuRecorder = 'test/support/record-cpu-time.ts';
 
@@ -45,7 +48,7 @@ export default defineConfig({
           // Importing the product once per worker instead of once per file saves much CPU time.
           isolate: false,
           experimental: nativeImports,
-          env: { ...compileCache, EXTEND_DEADLINES: '1' },
+          env: { ...compileCache, ...extendedDeadlines },
           globalSetup: ['test/support/bundle-cli.ts'],
           setupFiles: [
             cpuRecorder,
@@ -77,7 +80,7 @@ export default defineConfig({
           exclude: [...deepOnlyFiles],
           isolate: false,
           experimental: nativeImports,
-          env: compileCache,
+          env: { ...compileCache, ...extendedDeadlines },
           setupFiles: [cpuRecorder],
           ...timeouts,
           // Each story runs several processes, so this does not grow with the number of cores.
@@ -135,7 +138,7 @@ export default defineConfig({
         test: {
           name: 'deep',
           include: [...listDeepFiles()],
-          env: { ...compileCache, DEEP: '1' },
+          env: { ...compileCache, ...extendedDeadlines, DEEP: '1' },
           setupFiles: ['test/support/seed-fast-check.ts', 'test/support/extended-search-budgets.ts'],
           ...timeouts,
           maxWorkers: 1,

@@ -10,9 +10,12 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { encodeSpanAttribute, encodeSpansAsExport, encodeNestedAnyValue } from '../otlp/bytes.ts';
 import { decodeReference } from '../otlp/reference.ts';
+import { useProductionDeadlines } from '../support/fixtures.ts';
 import { bytesField, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { TestNode } from './test-node.ts';
+
+useProductionDeadlines();
 
 let node: TestNode;
 let traceIdCount = 0;

@@ -6,11 +6,12 @@ import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/cli
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { isExceptionEvent } from '../../src/otlp/span-outcome.ts';
 import { runCli } from '../cli/run-quorate.ts';
+import { getFixtureStartMs } from '../support/fixture-time.ts';
 import { sendLogs, toKeyValues } from '../support/json-logs.ts';
 import { deriveSpanId, deriveTraceId, getJson, sendSpans, toNs } from '../support/json-spans.ts';
 import { TestNode } from './test-node.ts';
 
-const startMs = Date.now() - 600_000;
+const startMs = getFixtureStartMs(10);
 const at = (offsetMs: number): bigint => toNs(startMs + offsetMs);
 const values = { 'exception.type': 'CardDeclined', 'exception.message': 'the bank refused' };
 /**

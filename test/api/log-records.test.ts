@@ -3,12 +3,13 @@
  * creates a placeholder span to hold the record.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { getFixtureStartMs } from '../support/fixture-time.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { buildLogsExport, type JsonLogRecord, postLogs, sendLogs } from '../support/json-logs.ts';
 import { deriveSpanId, deriveTraceId, getJson, sendSpans, toNs } from '../support/json-spans.ts';
 import { TestNode } from './test-node.ts';
 
-const startMs = Date.now() - 600_000;
+const startMs = getFixtureStartMs(10);
 const at = (offsetMs: number): bigint => toNs(startMs + offsetMs);
 const exceptionValues = { 'exception.type': 'CardDeclined', 'exception.message': 'the bank refused' };
 const exception: JsonLogRecord = {

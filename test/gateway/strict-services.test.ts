@@ -10,6 +10,7 @@ import { WebSocket } from 'ws';
 import type { GatewayConfig } from '../../src/config/gateway-flags.ts';
 import { TestNode } from '../api/test-node.ts';
 import { TestAuthority, trustAuthorities, writeCertificates } from '../support/certificates.ts';
+import { getFixtureStartMs } from '../support/fixture-time.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { deriveTraceId, type JsonSpan, postSpans, sendSpans, toNs } from '../support/json-spans.ts';
 import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
@@ -27,7 +28,7 @@ const createAuthFile = (name: string, services?: string[]): string =>
 const auth = createAuthFile('auth.json', ['of-cart', '支付']);
 const headers = asClient('cart');
 const [ok, permissionDenied] = [0, 7];
-const startMs = Date.now() - 600_000;
+const startMs = getFixtureStartMs(10);
 const traceId = deriveTraceId('shared');
 const services = ['of-cart', 'of-bank'];
 const createSpans = (trace: string): JsonSpan[] =>

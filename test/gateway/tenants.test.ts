@@ -8,6 +8,7 @@ import { tenantHeader } from '../../src/common/tenants.ts';
 import { splitByScope } from '../../src/otlp/logs/scoped-spans.ts';
 import { readProvenance } from '../../src/otlp/provenance.ts';
 import { TestNode } from '../api/test-node.ts';
+import { getFixtureStartMs } from '../support/fixture-time.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { sendLogs } from '../support/json-logs.ts';
 import { deriveTraceId, getJson, type JsonSpan, postSpans, sendSpans, toNs } from '../support/json-spans.ts';
@@ -32,7 +33,7 @@ const auth = writeAuthFile(join(directory, 'auth.json'), {
   ],
 });
 const random = new SeededRandom(54);
-const startMs = Date.now() - 600_000;
+const startMs = getFixtureStartMs(10);
 const traceId = deriveTraceId('shared');
 const createSpan = (trace: string, service: string, id = service): JsonSpan => ({
   trace,

@@ -1,7 +1,7 @@
 /**
- * Measures how many spans the official exporters lose when a node is busy, when it restarts, and during two minutes
- * without a quorum. All exporters run concurrently against a single node. The test prints the data for the table in
- * docs/otlp.md, and fails if a busy or restarting node causes loss for an exporter that is not known to be lossy.
+ * `make exporter-retries`: reports how many spans the official exporters lose when a node is busy, when it restarts,
+ * and during two minutes without a quorum. All exporters run concurrently against a single node. The output is the data
+ * for the table in docs/otlp.md. It depends on third-party retry timing and on the machine's load, so it is not a test.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -10,7 +10,6 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../support/cluster.ts';
 import type { JsonMap } from '../support/corpus.ts';
 import { exporterApps } from './exporter-apps.ts';
@@ -30,6 +29,8 @@ const knownLossy = [
   ...['.NET (emulated)', 'C++ (emulated)', 'PHP (emulated)'],
   ...['JavaScript, grpc', 'Rust, grpc', 'Rust, http/protobuf'],
 ];
+
+await using cleanup = new AsyncDisposableStack();
 
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
 
@@ -80,78 +81,74 @@ async function runApp(
     OTEL_EXPORTER_OTLP_HEADERS: `authorization=Bearer%20${client}`,
   };
   const app = spawn(program, args, { env, stdio: 'ignore' });
-  onTestFinished(() => void app.kill('SIGKILL'));
+  cleanup.defer(() => void app.kill('SIGKILL'));
   await once(app, 'exit');
 }
 
-test('only known lossy exporters drop spans when a node is busy or restarts', { timeout: 1_200_000 }, async () => {
-  const missing: string[] = [];
-  const senders: Sender[] = emulatedExporters.map((exporter) => ({
-    name: `${exporter.language} (emulated)`,
-    run: async ({ url, client }, startMs) =>
-      runEmulatedExporter(exporter, { url, token: client, service: client }, { startMs, spans, burst: burstSecond }),
-  }));
-  for (const { language, protocols, prepare } of exporterApps) {
-    const command = await prepare((reason) => {
-      throw new Error(reason);
-    }).catch((error: unknown) => void missing.push(`${language}: ${String(error)}`));
-    if (command === undefined) continue;
-    for (const protocol of protocols)
-      senders.push({
-        name: `${language}, ${protocol}`,
-        run: (target, startMs) => runApp(command, protocol, target, startMs),
-      });
-  }
+const missing: string[] = [];
+const senders: Sender[] = emulatedExporters.map((exporter) => ({
+  name: `${exporter.language} (emulated)`,
+  run: async ({ url, client }, startMs) =>
+    runEmulatedExporter(exporter, { url, token: client, service: client }, { startMs, spans, burst: burstSecond }),
+}));
+for (const { language, protocols, prepare } of exporterApps) {
+  const command = await prepare((reason) => {
+    throw new Error(reason);
+  }).catch((error: unknown) => void missing.push(`${language}: ${String(error)}`));
+  if (command === undefined) continue;
+  for (const protocol of protocols)
+    senders.push({
+      name: `${language}, ${protocol}`,
+      run: (target, startMs) => runApp(command, protocol, target, startMs),
+    });
+}
 
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-exporters-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
-  const auth = join(directory, 'auth.json');
-  writeFileSync(auth, createAuthJson(senders.map(({ name }) => toClientName(name))));
-  const cluster = await TestCluster.start({ settings: { QUORATE_AUTH: auth } });
-  onTestFinished(async () => cluster.stop());
-  const [node, ...others] = cluster.nodes;
-  if (node === undefined) throw new Error('no node');
+const directory = mkdtempSync(join(tmpdir(), 'quorate-exporters-'));
+cleanup.defer(() => rmSync(directory, { recursive: true }));
+const auth = join(directory, 'auth.json');
+writeFileSync(auth, createAuthJson(senders.map(({ name }) => toClientName(name))));
+const cluster = await TestCluster.start({ settings: { QUORATE_AUTH: auth } });
+cleanup.defer(async () => cluster.stop());
+const [node, ...others] = cluster.nodes;
+if (node === undefined) throw new Error('no node');
 
-  const startMs = Date.now() + warmUpMs;
-  const sleepUntil = async (second: number): Promise<void> => sleep(startMs + second * 1_000 - Date.now());
-  const running = senders.map(async ({ name, run }) =>
-    run({ url: `${node.http}/v1/traces`, grpc: node.grpc, client: toClientName(name) }, startMs),
-  );
+const startMs = Date.now() + warmUpMs;
+const sleepUntil = async (second: number): Promise<void> => sleep(startMs + second * 1_000 - Date.now());
+const running = senders.map(async ({ name, run }) =>
+  run({ url: `${node.http}/v1/traces`, grpc: node.grpc, client: toClientName(name) }, startMs),
+);
 
-  await sleepUntil(restartSecond);
-  await node.stop();
-  await node.start();
-  await sleepUntil(outageSecond);
-  for (const other of others) await other.kill('SIGSTOP');
-  await sleepUntil(outageSecond + outageSeconds);
-  for (const other of others) await other.kill('SIGCONT');
-  await Promise.all(running);
+await sleepUntil(restartSecond);
+await node.stop();
+await node.start();
+await sleepUntil(outageSecond);
+for (const other of others) await other.kill('SIGSTOP');
+await sleepUntil(outageSecond + outageSeconds);
+for (const other of others) await other.kill('SIGCONT');
+await Promise.all(running);
 
-  const rows = await Promise.all(
-    senders.map(async ({ name }) => {
-      const response = await fetch(`${node.http}/jaeger/api/services/${toClientName(name)}/operations`);
-      const stored = new Set(((await response.json()) as JsonMap)['data'] as string[]);
-      const countLost = (from: number, to: number): number =>
-        Array.from({ length: to - from }, (_, n) => `s${from + n}`).filter((span) => !stored.has(span)).length;
-      return {
-        name,
-        restart: countLost(0, burstSecond - 5),
-        busy: countLost(burstSecond - 5, outageSecond - 10),
-        outage: countLost(outageSecond - 10, spans),
-      };
-    }),
-  );
-  const table = rows.map(({ name, restart, busy, outage }) => `| ${name} | ${busy} | ${restart} | ${outage} |`);
-  console.log(
-    [
-      '| exporter | busy | restart | 120 s without a majority |',
-      '| --- | --- | --- | --- |',
-      ...table,
-      ...missing,
-    ].join('\n'),
-  );
+const rows = await Promise.all(
+  senders.map(async ({ name }) => {
+    const response = await fetch(`${node.http}/jaeger/api/services/${toClientName(name)}/operations`);
+    const stored = new Set(((await response.json()) as JsonMap)['data'] as string[]);
+    const countLost = (from: number, to: number): number =>
+      Array.from({ length: to - from }, (_, n) => `s${from + n}`).filter((span) => !stored.has(span)).length;
+    return {
+      name,
+      restart: countLost(0, burstSecond - 5),
+      busy: countLost(burstSecond - 5, outageSecond - 10),
+      outage: countLost(outageSecond - 10, spans),
+    };
+  }),
+);
+const table = rows.map(({ name, restart, busy, outage }) => `| ${name} | ${busy} | ${restart} | ${outage} |`);
+console.log(
+  ['| exporter | busy | restart | 120 s without a majority |', '| --- | --- | --- | --- |', ...table, ...missing].join(
+    '\n',
+  ),
+);
 
-  const lossy = rows.filter(({ restart, busy }) => restart + busy > 0).map(({ name }) => name);
-  expect(lossy.filter((name) => !knownLossy.includes(name))).toEqual([]);
-  expect(rows.length).toBeGreaterThan(emulatedExporters.length + 2);
-});
+const lossy = rows.filter(({ restart, busy }) => restart + busy > 0).map(({ name }) => name);
+console.log(
+  `\nUnexpected loss while busy or restarting: ${lossy.filter((name) => !knownLossy.includes(name)).join('; ') || 'none'}`,
+);

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { sendSpans } from '../../cluster/sample/sample-load.ts';
 import { createSampleShop, type SampleSpans } from '../../cluster/sample/sample-traces.ts';
 import { TestCluster } from '../support/cluster.ts';
@@ -25,6 +25,9 @@ page = search_traces.sync(client=Client(base_url=sys.argv[1]), q="service:fronte
 print("\\n".join(trace.trace_id for trace in page.traces))
 `;
 
+// A busy machine can miss a request deadline, which the fuzzer would report as a server error.
+vi.stubEnv('EXTEND_DEADLINES', '1');
+
 let directory: string;
 let cluster: TestCluster;
 let url: string;
@@ -34,7 +37,6 @@ beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quorate-openapi-'));
   cluster = await TestCluster.start({
     nodes: 1,
-    extendDeadlines: true,
     settings: { QUORATE_LOG_LEVEL: 'info', QUORATE_ARCHIVE: join(directory, 'archive') },
   });
   url = cluster.client('n1').url;

@@ -8,6 +8,7 @@ import { SignalProxy } from '../../src/gateway/signal-proxy.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
+import { getFixtureStartMs } from '../support/fixture-time.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
@@ -62,7 +63,7 @@ export async function listHttpContract(
   const traceIds = [true, false].map((failed) => orders.find((order) => order.failed === failed)?.traceId ?? '');
   await shop.flush();
   // This SDK format reports every usage field.
-  const conversation = new ConversationGenerator('pydantic-ai', new SeededRandom(1), { startMs: Date.now() - 60_000 });
+  const conversation = new ConversationGenerator('pydantic-ai', new SeededRandom(1), { startMs: getFixtureStartMs(1) });
   await send('/v1/traces', conversation.nextTurn().body as object);
   await send('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans: [{ name: 'without ids' }] }] }] });
   await send('/v1/traces', []);

@@ -13,7 +13,7 @@ import { corruptionRows } from '../system/corruption/rows.ts';
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 
 test('repairs a corrupt entry from another node', async () => {
-  const cluster = await startTestCluster({ extendDeadlines: true });
+  const cluster = await startTestCluster();
   const random = new SeededRandom(5);
   // One flipped bit makes LevelDB discard a 32 KiB block. The log must span many blocks, so that its tail survives.
   const written = Array.from({ length: 40 }, () => createSmallExport(random, { spans: 1, noiseBytes: 10_000 }));

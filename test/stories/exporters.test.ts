@@ -8,7 +8,7 @@ import type { QuorateClient } from '../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 
 test('stock HTTP and gRPC exporters see no errors when the leader is killed', async () => {
-  const cluster = await startTestCluster({ extendDeadlines: true });
+  const cluster = await startTestCluster();
   const leader = await cluster.leader();
   const [survivor] = cluster.clientsExcept(leader.id).map(({ id }) => cluster.node(id));
   if (survivor === undefined) throw new Error('expected two followers');

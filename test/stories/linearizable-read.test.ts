@@ -7,7 +7,7 @@ import { SeededRandom } from '../support/seeded-random.ts';
 const exportsPerNode = 20;
 
 test('every node immediately returns spans that any node has acknowledged', async () => {
-  const cluster = await startTestCluster({ extendDeadlines: true });
+  const cluster = await startTestCluster();
   const random = new SeededRandom(2);
   const { traceId } = createSmallExport(random, { spans: 1 });
   const acked: string[] = [];

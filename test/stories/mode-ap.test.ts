@@ -18,7 +18,7 @@ const quorate = join(import.meta.dirname, '../../bin/quorate');
 const run = async (...args: string[]): Promise<string> => (await promisify(execFile)(quorate, args)).stdout;
 
 test('a lone survivor serves writes and reads across its own crash, and its spans eventually reach all nodes', async () => {
-  const cluster = await startTestCluster({ extendDeadlines: true, settings: { QUORATE_MODE: 'ap' } });
+  const cluster = await startTestCluster({ settings: { QUORATE_MODE: 'ap' } });
   const [n1, n2, n3] = cluster.clients as [QuorateClient, QuorateClient, QuorateClient];
   const random = new SeededRandom(15);
   const exports = Array.from({ length: 4 }, () => createSmallExport(random, { spans: 2 }));
@@ -72,7 +72,7 @@ test('a lone survivor serves writes and reads across its own crash, and its span
 });
 
 test('a gateway reads the log records of a trace from all members', async () => {
-  const cluster = await startTestCluster({ extendDeadlines: true, settings: { QUORATE_MODE: 'ap' } });
+  const cluster = await startTestCluster({ settings: { QUORATE_MODE: 'ap' } });
   const gateway = await TestGateway.start({ members: cluster.clients.map(({ url }) => url) });
   onTestFinished(() => gateway.stop());
   const url = `${gateway.url}/api/v1/traces/${deriveTraceId('spread')}/logs`;

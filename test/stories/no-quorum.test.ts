@@ -4,12 +4,14 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { isDeep } from '../support/depth.ts';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { HttpClient } from '../support/http.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
+
+useProductionDeadlines();
 
 test('without a quorum, writes and linearizable reads return 503 in time and stale reads succeed, until a node rejoins', async () => {
   const cluster = await startTestCluster();

@@ -19,7 +19,7 @@ function measureAllocatedBytes(directory: string): number {
 }
 
 test('every node reclaims the space of expired spans and keeps the newest', async () => {
-  const cluster = await startTestCluster({ extendDeadlines: true, settings: { QUORATE_RETENTION_BYTES: '4MB' } });
+  const cluster = await startTestCluster({ settings: { QUORATE_RETENTION_BYTES: '4MB' } });
   const random = new SeededRandom(6);
   const write = async (noiseBytes: number): Promise<SmallExport> => {
     const request = createSmallExport(random, { spans: 4, noiseBytes });

@@ -8,6 +8,7 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import type { Plant } from './plant.ts';
 import { waitForLeader, QuorateClient } from './quorate-client.ts';
 import { LeakDetector } from './secrets.ts';
+import { areDeadlinesExtended } from './time-limits.ts';
 import { hangTimeoutMs } from './timeouts.ts';
 
 const plantLoader = join(import.meta.dirname, 'plant.ts');
@@ -21,8 +22,6 @@ export interface TestClusterOptions extends Pick<LocalClusterOptions, 'mapPeerAd
   readonly data?: (id: string) => string;
   /** A bug to plant in every node. */
   readonly plant?: Plant;
-  /** Greatly extends the timeouts of nodes and clients. For tests that expect every request to succeed. */
-  readonly extendDeadlines?: boolean;
   /**
    * The executable to start instead of this checkout. The PROGRAM environment variable sets the default, so that all
    * tests can run against a package.
@@ -59,7 +58,6 @@ export class TestCluster {
   static async start({
     nodes = 3,
     plant,
-    extendDeadlines = false,
     data,
     program = process.env['PROGRAM'],
     settings = {},
@@ -72,9 +70,7 @@ export class TestCluster {
     };
     const plantVariables =
       plant === undefined ? {} : { PLANT: JSON.stringify(plant), NODE_OPTIONS: `--import=${plantLoader}` };
-    const deadlineVariables = extendDeadlines
-      ? { EXTEND_DEADLINES: '1', NODE_OPTIONS: `--import=${deadlineLoader.href}` }
-      : {};
+    const deadlineVariables = areDeadlinesExtended() ? { NODE_OPTIONS: `--import=${deadlineLoader.href}` } : {};
     const leakDetector = new LeakDetector();
     const cluster = await LocalCluster.prepare({
       ...localOptions,
@@ -96,7 +92,7 @@ export class TestCluster {
       cluster,
       crashes,
       leakDetector,
-      extendDeadlines ? { timeoutMs: hangTimeoutMs } : {},
+      areDeadlinesExtended() ? { timeoutMs: hangTimeoutMs } : {},
     );
     try {
       await cluster.startAll();

@@ -1,4 +1,4 @@
-/** Loaded by `--import` into the nodes of a TestCluster with `extendDeadlines`. Has no effect on a packaged build. */
+/** Loaded by `--import` into the nodes of a TestCluster if deadlines are extended. Has no effect on a packaged build. */
 import { extendRequestDeadlines } from './time-limits.ts';
 
 extendRequestDeadlines();

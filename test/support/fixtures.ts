@@ -2,8 +2,19 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { onTestFinished } from 'vitest';
+import { afterAll, onTestFinished, vi } from 'vitest';
 import { TestCluster, type TestClusterOptions } from './cluster.ts';
+import { restoreLimits } from './time-limits.ts';
+
+/**
+ * Gives the nodes, gateways and clients of this test file the deadlines of production, instead of extended ones. Call it
+ * at the top of a file that waits for a deadline, or tests failover or load shedding.
+ */
+export function useProductionDeadlines(): void {
+  restoreLimits();
+  vi.stubEnv('EXTEND_DEADLINES', '0');
+  afterAll(() => void vi.unstubAllEnvs());
+}
 
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const cluster = await TestCluster.start(options);

@@ -16,13 +16,12 @@ export function extendSearchBudgets(): void {
   extendLimits(['searchWorkMs', 'searchStreamMs', 'sampleWorkMs', 'sampleMs', 'tailWorkMs']);
 }
 
-/**
- * Extends the deadlines after which a node or a gateway fails a request, if EXTEND_DEADLINES is set. Call it before
- * starting a server on the real clock. The slower suites do not set the variable, because some of their tests wait for
- * a deadline.
- */
+/** vitest.config.ts sets the variable, and a test file opts out with `useProductionDeadlines`. */
+export const areDeadlinesExtended = (): boolean => process.env['EXTEND_DEADLINES'] === '1';
+
+/** Extends the deadlines after which a node or a gateway fails a request. Call it before starting a server on the real clock. */
 export function extendRequestDeadlines(): void {
-  if (process.env['EXTEND_DEADLINES'] !== '1') return;
+  if (!areDeadlinesExtended()) return;
   extendLimits([
     'writeDeadlineMs',
     'readDeadlineMs',

@@ -4,8 +4,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { encodeSpanAttribute } from '../otlp/bytes.ts';
 import { TestCluster } from '../support/cluster.ts';
+import { useProductionDeadlines } from '../support/fixtures.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
+
+useProductionDeadlines();
 
 const MiB = 1 << 20;
 const maxAdmissionBytes = 24 * MiB;

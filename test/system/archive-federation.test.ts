@@ -41,7 +41,7 @@ test('a search merges the results of both archives, and lookups find the traces'
   for (const trace of traces) expect(trace).toMatchObject({ archived: true, spans: 2 });
   for (const traceId of traceIds.flat())
     expect((await fetch(`${cells.url}/api/v1/traces/${traceId}`)).status).toBe(200);
-}, 60_000);
+});
 
 test.each(['a node', 'a gateway'])(
   'canceling a search sent to %s terminates DuckDB',

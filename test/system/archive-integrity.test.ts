@@ -58,7 +58,7 @@ beforeAll(async () => {
     QUORATE_DUCKDB: duckdb,
     QUORATE_AUDIT: audit,
   };
-  cluster = await TestCluster.start({ settings, extendDeadlines: true });
+  cluster = await TestCluster.start({ settings });
   node = cluster.client('n1');
   await exportAndArchive([onlyFirst, split], 2);
   await exportAndArchive([split, onlySecond, alsoSecond], 5);

@@ -12,20 +12,16 @@ import { SeededRandom } from '../support/seeded-random.ts';
 /** Runs the command until its output contains `text`, and returns that output. */
 const waitForOutput = async (cluster: TestCluster, args: readonly string[], text: string): Promise<string> => {
   let output = '';
-  await eventually(
-    `"${text}" in \`quorate ${args.join(' ')}\``,
-    async () => {
-      output = (await runCli([...args, '--url', cluster.clients[0]?.url ?? ''])).stdout;
-      return output.includes(text);
-    },
-    { timeoutMs: 40_000 },
-  ).catch((error: unknown) => {
+  await eventually(`"${text}" in \`quorate ${args.join(' ')}\``, async () => {
+    output = (await runCli([...args, '--url', cluster.clients[0]?.url ?? ''])).stdout;
+    return output.includes(text);
+  }).catch((error: unknown) => {
     throw new Error(`last output: ${output}`, { cause: error });
   });
   return output;
 };
 
-test('skipping a file and stopping the archive both unblock retention', { timeout: 180_000 }, async () => {
+test('skipping a file and stopping the archive both unblock retention', async () => {
   const location = join(createTestDirectory('archive-skip-stop'), 'archive');
   const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '2s' };
   const cluster = await startTestCluster({ settings });

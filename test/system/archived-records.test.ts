@@ -30,7 +30,7 @@ let node: TestNode;
 const getStatus = async (): Promise<ArchiveStatus> =>
   (await getJson<{ archive: ArchiveStatus }>(`${node.url}/api/v1/cluster`)).archive;
 const waitForRecords = (count: number): Promise<unknown> =>
-  eventually(`${count} archived records`, async () => (await getStatus()).logRecords === count, { timeoutMs: 90_000 });
+  eventually(`${count} archived records`, async () => (await getStatus()).logRecords === count);
 const lookUp = (path: string): Promise<Response> => fetch(`${node.url}/api/v1/traces/${path}`);
 const quorate = (...args: string[]): Promise<CliResult> => runCli(args, { QUORATE_URL: node.url, TZ: 'UTC' });
 
@@ -70,7 +70,7 @@ test('lookups return records only on request, and records are not counted as spa
   expect(await records.text()).toMatch(/hunter2.*verdict/s);
   expect([(await lookUp(crashTraceId)).status, (await lookUp(`${crashTraceId}/logs`)).status]).toEqual([404, 200]);
   expect((await quorate('archive')).stdout).toContain('2 spans and 3 log records');
-}, 60_000);
+});
 
 test('searches find traces through their records, including those later than the time range', async () => {
   expect(await search('verdict=wrong')).toEqual([payTraceId]);
@@ -81,7 +81,7 @@ test('searches find traces through their records, including those later than the
   // the range.
   const range = { from: new Date(startMs + 600_000).toISOString(), to: new Date(startMs + 700_000).toISOString() };
   expect(await getJson(`${node.url}/api/v1/traces/archived`, range)).toMatchObject({ files: 1 });
-}, 60_000);
+});
 
 test('a proof covers the records, and fails if one is changed', async () => {
   const [proofPath, checkpointPath] = [join(directory, 'trace.proof'), join(directory, 'auditor.txt')];
@@ -104,7 +104,7 @@ test('a proof covers the records, and fails if one is changed', async () => {
     stderr: expect.stringContaining('does not match'),
   });
   expect(await verify((await quorate('trace', 'prove', crashTraceId)).stdout)).toMatchObject({ code: 0 });
-}, 60_000);
+});
 
 test('a corrupt or missing log record file fails the verification of the archive, but not of the data directory', async () => {
   const [name = ''] = globSync('logs/**/*.parquet', { cwd: location });
@@ -119,7 +119,7 @@ test('a corrupt or missing log record file fails the verification of the archive
   writeFileSync(path, bytes);
   node = await TestNode.start({ archive }, node.dataDir);
   expect(await verifyArchive(node.url)).toMatchObject({ sound: true, faults: [] });
-}, 60_000);
+});
 
 test('a missing log record file does not affect span lookups or make a negated filter match', async () => {
   const path = globSync(join(location, 'logs/**/*.parquet')).toSorted().at(-1) ?? '';
@@ -136,7 +136,7 @@ test('a missing log record file does not affect span lookups or make a negated f
   await node.stopAndKeepData();
   renameSync(`${path}.moved`, path);
   node = await TestNode.start({ archive }, node.dataDir);
-}, 60_000);
+});
 
 test('deleting by log body text removes the archive files that contained the text', async () => {
   const listFiles = (): string[] => globSync(join(location, 'logs/**/*.parquet'));
@@ -147,9 +147,6 @@ test('deleting by log body text removes the archive files that contained the tex
   await eventually(
     'the removal of the old files',
     async () => !listFiles().some((path) => originalFiles.includes(path)),
-    {
-      timeoutMs: 90_000,
-    },
   );
   expect(listFiles()).toHaveLength(1);
   expect(await (await lookUp(`${crashTraceId}/logs`)).text()).toContain('OutOfMemory');
@@ -162,4 +159,4 @@ test('reports the records that a proof does not cover', async () => {
   const coverage = await getJson(`${node.url}/api/v1/cluster/proofs/${deriveTraceId('new')}`);
   // `unproven` counts spans.
   expect(coverage).toMatchObject({ proof: null, unproven: 0, unprovenRecords: 1 });
-}, 60_000);
+});

@@ -7,12 +7,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { decodeTrace } from '../../src/otlp/read-trace.ts';
 import { TestNode } from '../api/test-node.ts';
-import { createTestDirectory } from '../support/fixtures.ts';
+import { createTestDirectory, useProductionDeadlines } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { deriveTestToken, createTokenEntry } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { trimLog } from '../support/trim-log.ts';
+
+useProductionDeadlines();
 
 const directory = createTestDirectory('archived-traces', afterAll);
 const location = join(directory, 'archive');
@@ -42,7 +44,7 @@ const fetchArchiveStatus = async (): Promise<Status['archive']> =>
 
 /** Waits until the archive holds at least `spans` spans, and returns the last archived index. */
 async function waitUntilArchived(spans: number): Promise<number> {
-  await eventually('a file', async () => (await fetchArchiveStatus()).spans >= spans, { timeoutMs: 90_000 });
+  await eventually('a file', async () => (await fetchArchiveStatus()).spans >= spans);
   return (await fetchArchiveStatus()).archivedTo;
 }
 
@@ -94,7 +96,7 @@ test('every API returns the complete trace when its spans are in three files and
   };
   expect(data.map(({ spans }) => spans.length)).toEqual([8]);
   expect((await get(`/api/v1/traces/${'ab'.repeat(16)}`)).status).toBe(404);
-}, 60_000);
+});
 
 test('reports what an archive search would read, and that DuckDB must be installed', async () => {
   const coverage = (await (await get('/api/v1/traces/archived')).json()) as { readonly files: number };
@@ -104,7 +106,7 @@ test('reports what an archive search would read, and that DuckDB must be install
     409,
     expect.stringContaining('requires DuckDB') as string,
   ]);
-}, 60_000);
+});
 
 test('verifies the candidates from DuckDB, and omits a trace that does not exist', async () => {
   // The fake DuckDB always returns one existing trace and one that does not exist.
@@ -118,7 +120,7 @@ test('verifies the candidates from DuckDB, and omits a trace that does not exist
   };
   expect(result.traces).toContainEqual(expect.objectContaining({ traceId: oldTraceId, spans: 2, archived: true }));
   expect(result.traces).toHaveLength(2);
-}, 60_000);
+});
 
 test('returns 404 to a client that may read only another service', async () => {
   await node.stopAndKeepData();
@@ -130,7 +132,7 @@ test('returns 404 to a client that may read only another service', async () => {
   expect(response.status).toBe(404);
   await node.stopAndKeepData();
   node = await TestNode.start({ archive }, node.dataDir);
-}, 60_000);
+});
 
 test('returns a partial result or 503, never 404, while the archive is unavailable', async () => {
   renameSync(location, `${location}-away`);
@@ -153,14 +155,14 @@ test('returns a partial result or 503, never 404, while the archive is unavailab
     expect([path, (await get(path + lateTraceId)).status]).toEqual([path, 503]);
   renameSync(`${location}-away`, location);
   expect(await countSpans(`/api/v1/traces/${lateTraceId}`)).toBe(8);
-}, 60_000);
+});
 
 test('returns the complete trace after an index rebuild has lost the record of what expired', async () => {
   await node.stopAndKeepData();
   rmSync(join(node.dataDir, 'index'), { recursive: true });
   node = await TestNode.start({ archive }, node.dataDir);
   expect(await countSpans(`/api/v1/traces/${lateTraceId}`)).toBe(8);
-}, 60_000);
+});
 
 test('later pages of an archive search exclude spans stored after the first page', async () => {
   interface Page {
@@ -183,4 +185,4 @@ test('later pages of an archive search exclude spans stored after the first page
   await store(otherTraceId);
   const second = await fetchPage(`&after=${first.next}`);
   expect(second.traces).toMatchObject([{ traceId: otherTraceId, spans: spans.get(otherTraceId) }]);
-}, 60_000);
+});

@@ -13,10 +13,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { LinkProxies, type CutKind } from '../support/link-proxies.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
+
+useProductionDeadlines();
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 /** Long enough for the endpoints to close their silent connections. */

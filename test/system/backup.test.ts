@@ -6,10 +6,12 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { runCli } from '../cli/run-quorate.ts';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+
+useProductionDeadlines();
 
 interface SentSpan {
   readonly traceId: string;
@@ -34,7 +36,7 @@ class Writers {
 
   async waitForAcks(count: number): Promise<void> {
     const target = this.acked + count;
-    await eventually(`${count} more acks`, async () => this.acked >= target, { timeoutMs: 60_000 });
+    await eventually(`${count} more acks`, async () => this.acked >= target);
   }
 
   async stop(): Promise<void> {
@@ -60,7 +62,7 @@ async function fetchSpanIds(client: QuorateClient, sent: readonly SentSpan[]): P
   return storedSpanIds;
 }
 
-test('restores a backup taken under load after all disks are lost', { timeout: 300_000 }, async () => {
+test('restores a backup taken under load after all disks are lost', async () => {
   const cluster = await startTestCluster();
   const backup = join(cluster.directory, 'backup');
   const backUp = async (id: string) => runCli(['backup', '--url', cluster.client(id).url, '--to', backup]);

@@ -9,10 +9,13 @@ import { limits } from '../../src/common/limits.ts';
 import { TestNode } from '../api/test-node.ts';
 import { TestGateway } from '../gateway/test-gateway.ts';
 import { TestCluster } from '../support/cluster.ts';
+import { useProductionDeadlines } from '../support/fixtures.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
 import { type BodyRoute, recordBodyRoutes } from '../support/route-table.ts';
 import { writeAuthFile } from '../support/secrets.ts';
 import { type OidcFiles, writeOidcFiles } from '../support/oidc-files.ts';
+
+useProductionDeadlines();
 
 const MiB = 1 << 20;
 /** A process exits if its heap exceeds this. Parsing 5 MiB of nested brackets takes more. */

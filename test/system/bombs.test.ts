@@ -8,10 +8,13 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { encodeSpansAsExport, encodeSpanFields } from '../otlp/bytes.ts';
 import { TestCluster } from '../support/cluster.ts';
+import { useProductionDeadlines } from '../support/fixtures.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { bytesField, messageField } from '../support/protobuf-writer.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+
+useProductionDeadlines();
 
 const MiB = 1 << 20;
 const concurrency = 8;
@@ -86,7 +89,7 @@ function wrapInProtobufExport(spans: Uint8Array): Buffer {
   return messageField(1, [bytesField(2, spans)]);
 }
 
-test.each(bombs)('survives %s', { timeout: 120_000 }, async (name, headers, createBody) => {
+test.each(bombs)('survives %s', async (name, headers, createBody) => {
   const leader = await cluster.leader();
   const node = cluster.node(leader.id);
   const body = new Uint8Array(createBody());

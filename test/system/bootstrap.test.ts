@@ -162,7 +162,7 @@ describe('cluster/bootstrap with real nodes, after data loss', () => {
 
     for (const id of ['n1', 'n2']) rmSync(join(data, id), { recursive: true });
     await run().waitForOutput(/data is missing for n1 and n2[^]*quorate recover --data \S+n3 --cluster n1=/);
-    await expect.poll(() => fetchLookupStatus(base + 21, 'stale').catch(() => 0), { timeout: 30_000 }).toBe(200);
+    await expect.poll(() => fetchLookupStatus(base + 21, 'stale').catch(() => 0)).toBe(200);
     expect(await bootstrap?.stop()).toBe(0);
     rmSync(data, { recursive: true });
   });

@@ -4,7 +4,7 @@
  */
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import type { CellState } from '../../src/config/cells-file.ts';
 import { TestNode } from '../api/test-node.ts';
@@ -18,7 +18,6 @@ import { changeMembers, membersPath } from '../support/membership.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
-import { restoreLimits } from '../support/time-limits.ts';
 import { trimLog } from '../support/trim-log.ts';
 
 const createSettings = (location: string): NodeEnvironment => ({
@@ -63,16 +62,9 @@ test('per-service retention rules apply to whole traces, although their spans ar
   const start = (name: string): Promise<TestCluster> =>
     startTestCluster({
       nodes: 1,
-      extendDeadlines: true,
       settings: { ...createSettings(join(directory, name)), QUORATE_ARCHIVE_KEEP: 'payment=400d,*=30d' },
     });
   const [a, b] = await Promise.all([start('a'), start('b')]);
-  // On a busy machine, the default time limits would cause a failover, which splits a trace between the cells.
-  vi.stubEnv('EXTEND_DEADLINES', '1');
-  onTestFinished(() => {
-    vi.unstubAllEnvs();
-    restoreLimits();
-  });
   const url = await startGateway({ a: ['write', getUrl(a)], b: ['write', getUrl(b)] });
   const traceIds = Array.from({ length: 12 }, createTraceId);
   for (const stringValue of ['cart', 'payment'])
@@ -98,8 +90,8 @@ test('a retired cell shrinks to one node, whose archive still supports reads, pr
   const traceId = createTraceId();
   for (const name of ['old', 'current']) writeFakeDuckDb(join(directory, `${name}-duckdb`), [traceId]);
   const [old, current] = await Promise.all([
-    startTestCluster({ nodes: 3, extendDeadlines: true, settings: createSettings(join(directory, 'old')) }),
-    startTestCluster({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
+    startTestCluster({ nodes: 3, settings: createSettings(join(directory, 'old')) }),
+    startTestCluster({ nodes: 1, settings: createSettings(join(directory, 'current')) }),
   ]);
   // The first file of a new cluster has no proofs if it begins before the members have agreed on their format level.
   for (const cluster of [old, current])
@@ -178,7 +170,7 @@ test.each([
   onTestFinished(remove);
   const directory = createTestDirectory('old-cell');
   const [current, old] = await Promise.all([
-    startTestCluster({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
+    startTestCluster({ nodes: 1, settings: createSettings(join(directory, 'current')) }),
     startTestCluster({ nodes: 1, program, settings: { QUORATE_ARCHIVE: join(directory, 'old') } }),
   ]);
   // `holdsBack` means that retention waits for the archive, so archiving has started.

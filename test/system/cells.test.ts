@@ -6,6 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { CountAccuracy } from '../../src/common/api-types.ts';
 import type { HistogramCounts } from '../../src/query/aggregate/span-histogram.ts';
 import { TestCluster } from '../support/cluster.ts';
+import { useProductionDeadlines } from '../support/fixtures.ts';
 import { type AddOperation, checkHistory, type History, type HistoryOperation } from '../support/history.ts';
 import { GatewayFleet } from '../support/gateways.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -14,61 +15,59 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
 import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
 
-test(
-  'no export fails or is lost while an entire cell is killed and restarted under load',
-  { timeout: 300_000 },
-  async () => {
-    const cells = await Promise.all([3, 1, 1].map((nodes) => TestCluster.start({ nodes })));
-    onTestFinished(async () => void (await Promise.all(cells.map((cell) => cell.stop()))));
-    const [first] = cells as [TestCluster, ...TestCluster[]];
-    const file = join(first.directory, 'cells.json');
-    const cellEntries = cells.map(({ nodes }, index) => ({
-      name: `c${index + 1}`,
-      state: 'write',
-      urls: [nodes[0]?.http],
-    }));
-    writeFileSync(file, JSON.stringify({ cells: cellEntries }));
-    const gateways = await GatewayFleet.start(2, ['--cells', file]);
-    onTestFinished(async () => gateways.stop());
-    const traffic = new TrafficGenerator(gateways, 14);
-    traffic.start();
-    await traffic.waitForAcks(200);
+useProductionDeadlines();
 
-    await Promise.all(first.nodes.map((node) => node.kill('SIGKILL')));
-    await traffic.waitForAcks(200);
-    const path = `${gateways.gateways[0]?.http}/api/v1/traces/${'a'.repeat(32)}`;
-    const linearizable = await fetch(path);
-    expect([linearizable.status, await linearizable.text()]).toEqual([
-      503,
-      expect.stringContaining('cell c1 is unavailable'),
-    ]);
-    const stale = await fetch(`${path}?consistency=stale`);
-    expect([stale.status, stale.headers.get('quorate-partial')]).toEqual([404, 'c1']);
+test('no export fails or is lost while an entire cell is killed and restarted under load', async () => {
+  const cells = await Promise.all([3, 1, 1].map((nodes) => TestCluster.start({ nodes })));
+  onTestFinished(async () => void (await Promise.all(cells.map((cell) => cell.stop()))));
+  const [first] = cells as [TestCluster, ...TestCluster[]];
+  const file = join(first.directory, 'cells.json');
+  const cellEntries = cells.map(({ nodes }, index) => ({
+    name: `c${index + 1}`,
+    state: 'write',
+    urls: [nodes[0]?.http],
+  }));
+  writeFileSync(file, JSON.stringify({ cells: cellEntries }));
+  const gateways = await GatewayFleet.start(2, ['--cells', file]);
+  onTestFinished(async () => gateways.stop());
+  const traffic = new TrafficGenerator(gateways, 14);
+  traffic.start();
+  await traffic.waitForAcks(200);
 
-    await first.startAll();
-    await traffic.waitForAcks(200);
-    await traffic.readAll();
-    const history = traffic.recorder.history();
-    const verdict = checkHistory(await partitionByCell(history, cells));
-    if (!verdict.ok) throw new Error(verdict.explanation);
-    const adds = history.filter(({ kind }) => kind === 'add') as AddOperation[];
-    expect(adds.filter(({ outcome }) => outcome !== 'ok')).toEqual([]);
-    expect(verdict.linearizableReads).toBeGreaterThan(100);
-    expect(verdict.acked).toBeGreaterThan(600);
+  await Promise.all(first.nodes.map((node) => node.kill('SIGKILL')));
+  await traffic.waitForAcks(200);
+  const path = `${gateways.gateways[0]?.http}/api/v1/traces/${'a'.repeat(32)}`;
+  const linearizable = await fetch(path);
+  expect([linearizable.status, await linearizable.text()]).toEqual([
+    503,
+    expect.stringContaining('cell c1 is unavailable'),
+  ]);
+  const stale = await fetch(`${path}?consistency=stale`);
+  expect([stale.status, stale.headers.get('quorate-partial')]).toEqual([404, 'c1']);
 
-    // Some exports are now stored in two cells. The true span count must lie within the bounds reported in `counted`.
-    const time = 'from=1750000000000000000&to=1750000060000000000';
-    const chart = await fetch(`${gateways.gateways[0]?.http}/api/v1/traces/histogram?${time}`);
-    const { counts, counted } = (await chart.json()) as Pick<HistogramCounts, 'counts'> & {
-      readonly counted: CountAccuracy;
-    };
-    const sum = counts.reduce((total, count) => total + count, 0);
-    const { atLeast, atMost } =
-      typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: sum, atMost: sum };
-    const spans = new Set(adds.map(({ element }) => element)).size;
-    expect([atLeast <= spans, spans <= atMost], `${atLeast} <= ${spans} <= ${atMost}`).toEqual([true, true]);
-  },
-);
+  await first.startAll();
+  await traffic.waitForAcks(200);
+  await traffic.readAll();
+  const history = traffic.recorder.history();
+  const verdict = checkHistory(await partitionByCell(history, cells));
+  if (!verdict.ok) throw new Error(verdict.explanation);
+  const adds = history.filter(({ kind }) => kind === 'add') as AddOperation[];
+  expect(adds.filter(({ outcome }) => outcome !== 'ok')).toEqual([]);
+  expect(verdict.linearizableReads).toBeGreaterThan(100);
+  expect(verdict.acked).toBeGreaterThan(600);
+
+  // Some exports are now stored in two cells. The true span count must lie within the bounds reported in `counted`.
+  const time = 'from=1750000000000000000&to=1750000060000000000';
+  const chart = await fetch(`${gateways.gateways[0]?.http}/api/v1/traces/histogram?${time}`);
+  const { counts, counted } = (await chart.json()) as Pick<HistogramCounts, 'counts'> & {
+    readonly counted: CountAccuracy;
+  };
+  const sum = counts.reduce((total, count) => total + count, 0);
+  const { atLeast, atMost } =
+    typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: sum, atMost: sum };
+  const spans = new Set(adds.map(({ element }) => element)).size;
+  expect([atLeast <= spans, spans <= atMost], `${atLeast} <= ${spans} <= ${atMost}`).toEqual([true, true]);
+});
 
 test('cluster/bootstrap --cells starts cells and a gateway, and Ctrl-C stops them', async () => {
   const data = mkdtempSync(join(tmpdir(), 'quorate-cells-'));

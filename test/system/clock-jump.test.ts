@@ -112,7 +112,7 @@ test('without the clock guard, the same jump loses acknowledged spans', async ()
   traffic.start();
   await traffic.waitForAcks(100);
   const { id } = await jumpLeaderClock(cluster, clocks);
-  await eventually('a trim', async () => (await fetchTrimIndex(cluster.client(id))) > 0, { timeoutMs: 120_000 });
+  await eventually('a trim', async () => (await fetchTrimIndex(cluster.client(id))) > 0);
   const { lost, ok } = await readAll(traffic);
   expect(lost).toBeGreaterThan(0);
   expect(ok).toBe(false);
@@ -123,7 +123,7 @@ test("after a leadership transfer, spans expire by the new leader's clock and ne
   const { cluster, clocks } = await start({ settings: { QUORATE_RETENTION: `${retentionMs / 1_000}s` } });
   const traffic = new TrafficGenerator(cluster, 33, { retentionMs });
   traffic.start();
-  await eventually('a trim', async () => (await fetchTrimIndex(cluster.client('n1'))) > 0, { timeoutMs: 120_000 });
+  await eventually('a trim', async () => (await fetchTrimIndex(cluster.client('n1'))) > 0);
   const { id } = await jumpLeaderClock(cluster, clocks);
   const successor = cluster.clientsExcept(id)[0] as QuorateClient;
   await traffic.waitForAcks(50);
@@ -134,8 +134,7 @@ test("after a leadership transfer, spans expire by the new leader's clock and ne
       .catch(() => undefined);
     return response?.status === 200 && (await cluster.leader()).id === successor.id;
   });
-  for (const client of cluster.clients)
-    await eventually('a trim', async () => (await fetchTrimIndex(client)) > before, { timeoutMs: 120_000 });
+  for (const client of cluster.clients) await eventually('a trim', async () => (await fetchTrimIndex(client)) > before);
   expect(await runClusterStatus(successor)).toContain(`clock alarm on ${id}: `);
   await traffic.stop();
   expect(checkHistory(restoreExpiredSpans(traffic.recorder.history(), retentionMs))).toMatchObject({ ok: true });

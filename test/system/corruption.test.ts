@@ -235,9 +235,7 @@ async function runRow(row: CorruptionRow): Promise<void> {
     });
   };
   spawn(row.mayCrash === true ? maxCrashes : 0);
-  await eventually(`${victim} to become ready or exit`, async () => exitStatus ?? fixture.victim.isReady(), {
-    timeoutMs: 60_000,
-  });
+  await eventually(`${victim} to become ready or exit`, async () => exitStatus ?? fixture.victim.isReady());
   const serving = exitStatus === null ? fixture.ids : others;
   await traffic.waitForAcks(20, others);
   if (serving.length > others.length) await traffic.waitForAcks(20, [victim]);

@@ -129,7 +129,7 @@ test('stores about a quarter of the OTLP bytes, and writes less than half', () =
 test('packs store an eighth of the OTLP bytes, and a lookup reads only the pack that holds its trace', async () => {
   // The scrub would read packs too.
   const settings = { QUORATE_SCRUB_BYTES_PER_SECOND: '0' };
-  const cluster = await startTestCluster({ nodes: 1, extendDeadlines: true, settings });
+  const cluster = await startTestCluster({ nodes: 1, settings });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
   const workload = new OtlpWorkload({ seed: 5, batches: exports, spansPerBatch: 512, startMs: 1_750_000_000_000 });
   for (let index = 0; index < exports; index += 1)

@@ -123,7 +123,7 @@ test.each([
 );
 
 test('verify passes after a kill in each step of packing, and the node then packs every span', async () => {
-  const cluster = await startTestCluster({ nodes: 1, extendDeadlines: true });
+  const cluster = await startTestCluster({ nodes: 1 });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
   // Enough for three packs, which are written together and then replace their entries one at a time.
   const batches = 64;

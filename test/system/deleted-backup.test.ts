@@ -21,60 +21,54 @@ async function quorate(...args: readonly string[]): Promise<string> {
   return stdout;
 }
 
-test(
-  'a deleted trace is purged from the archive and the backup, and stays deleted after a restore',
-  { timeout: 400_000 },
-  async () => {
-    const location = join(createTestDirectory('deleted-archive'), 'archive');
-    const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '3s' };
-    const cluster = await startTestCluster({ nodes: 1, settings });
-    const [node] = cluster.nodes;
-    const [client] = cluster.clients;
-    if (node === undefined || client === undefined) throw new Error('the cluster has no nodes');
-    const { url } = client;
-    const [backup, oldBackup, deletionList] = ['backup', 'old', 'list'].map((name) =>
-      join(cluster.directory, name),
-    ) as [string, string, string];
+test('a deleted trace is purged from the archive and the backup, and stays deleted after a restore', async () => {
+  const location = join(createTestDirectory('deleted-archive'), 'archive');
+  const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '3s' };
+  const cluster = await startTestCluster({ nodes: 1, settings });
+  const [node] = cluster.nodes;
+  const [client] = cluster.clients;
+  if (node === undefined || client === undefined) throw new Error('the cluster has no nodes');
+  const { url } = client;
+  const [backup, oldBackup, deletionList] = ['backup', 'old', 'list'].map((name) => join(cluster.directory, name)) as [
+    string,
+    string,
+    string,
+  ];
 
-    for (const body of [createKeywordExport(deleted, secret), createKeywordExport(kept, harmless)])
-      expect(await client.export(body)).toMatchObject({ outcome: 'ok' });
-    await quorate('backup', '--url', url, '--to', backup);
-    cpSync(backup, oldBackup, { recursive: true });
-    // The directory is created with the first file.
-    const areBothArchived = async (): Promise<boolean> =>
-      existsSync(location) && (await findStoredKeywords(location, [secret, harmless])).length === 2;
-    await eventually('both are archived', areBothArchived, { timeoutMs: 60_000 });
+  for (const body of [createKeywordExport(deleted, secret), createKeywordExport(kept, harmless)])
+    expect(await client.export(body)).toMatchObject({ outcome: 'ok' });
+  await quorate('backup', '--url', url, '--to', backup);
+  cpSync(backup, oldBackup, { recursive: true });
+  // The directory is created with the first file.
+  const areBothArchived = async (): Promise<boolean> =>
+    existsSync(location) && (await findStoredKeywords(location, [secret, harmless])).length === 2;
+  await eventually('both are archived', areBothArchived);
 
-    await quorate('trace', 'delete', deleted, '--url', url);
-    const isArchivePurged = async (): Promise<boolean> =>
-      /archive .*purged at/.test(await quorate('deletions', '1', '--url', url));
-    await eventually('the archive to be purged', isArchivePurged, { timeoutMs: 90_000 });
-    expect(await findStoredKeywords(location, [secret, harmless])).toEqual([harmless]);
-    expect(await quorate('backup', '--url', url, '--to', backup)).toContain('Purged deleted traces from 1 file.');
-    expect(await findStoredKeywords(backup, [secret, harmless])).toEqual([harmless]);
-    await quorate('backup', 'verify', backup);
-    await quorate('deletions', '--export', deletionList, '--url', url);
+  await quorate('trace', 'delete', deleted, '--url', url);
+  const isArchivePurged = async (): Promise<boolean> =>
+    /archive .*purged at/.test(await quorate('deletions', '1', '--url', url));
+  await eventually('the archive to be purged', isArchivePurged);
+  expect(await findStoredKeywords(location, [secret, harmless])).toEqual([harmless]);
+  expect(await quorate('backup', '--url', url, '--to', backup)).toContain('Purged deleted traces from 1 file.');
+  expect(await findStoredKeywords(backup, [secret, harmless])).toEqual([harmless]);
+  await quorate('backup', 'verify', backup);
+  await quorate('deletions', '--export', deletionList, '--url', url);
 
-    await node.kill('SIGKILL');
-    for (const sourceFlags of [
-      ['--from', backup],
-      ['--from', oldBackup, '--deletions', deletionList],
-    ]) {
-      rmSync(node.data, { recursive: true });
-      await quorate('restore', '--data', node.data, ...sourceFlags);
-      await node.start();
-      expect([await client.fetchSpanIds(deleted), await client.fetchSpanIds(kept)]).toMatchObject([
-        [],
-        [kept.slice(16)],
-      ]);
-      const isNodePurged = async (): Promise<boolean> =>
-        /n1 +purged/.test(await quorate('deletions', '1', '--url', url));
-      await eventually('the restored node to be purged', isNodePurged, { timeoutMs: 90_000 });
-      expect(await node.stop()).toBe('exit code 0');
-      expect(await findStoredKeywords(node.data, [secret, harmless])).toEqual([harmless]);
-    }
-  },
-);
+  await node.kill('SIGKILL');
+  for (const sourceFlags of [
+    ['--from', backup],
+    ['--from', oldBackup, '--deletions', deletionList],
+  ]) {
+    rmSync(node.data, { recursive: true });
+    await quorate('restore', '--data', node.data, ...sourceFlags);
+    await node.start();
+    expect([await client.fetchSpanIds(deleted), await client.fetchSpanIds(kept)]).toMatchObject([[], [kept.slice(16)]]);
+    const isNodePurged = async (): Promise<boolean> => /n1 +purged/.test(await quorate('deletions', '1', '--url', url));
+    await eventually('the restored node to be purged', isNodePurged);
+    expect(await node.stop()).toBe('exit code 0');
+    expect(await findStoredKeywords(node.data, [secret, harmless])).toEqual([harmless]);
+  }
+});
 
 test('a deleted trace is purged from all nodes, the archive and the backup while leaders are killed under load', async () => {
   const location = join(createTestDirectory('deleted-under-load'), 'archive');

@@ -21,21 +21,15 @@ import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
 import { createKeywordExport } from '../support/keyword-export.ts';
 
-const waitOptions = { timeoutMs: 60_000 };
-
 const send = async (client: QuorateClient, body: Buffer): Promise<void> =>
-  void (await eventually('an ack', async () => (await client.export(body)).outcome === 'ok', waitOptions));
+  void (await eventually('an ack', async () => (await client.export(body)).outcome === 'ok'));
 
 /** Deletes a trace through a node. Retries, because the leader may be killed meanwhile. */
 async function deleteTrace(client: QuorateClient, traceId: string): Promise<void> {
-  await eventually(
-    `trace ${traceId} is deleted`,
-    async () => {
-      await runCli(['trace', 'delete', traceId, '--url', client.url]);
-      return (await client.fetchSpanIds(traceId).catch(() => undefined))?.length === 0;
-    },
-    waitOptions,
-  );
+  await eventually(`trace ${traceId} is deleted`, async () => {
+    await runCli(['trace', 'delete', traceId, '--url', client.url]);
+    return (await client.fetchSpanIds(traceId).catch(() => undefined))?.length === 0;
+  });
 }
 
 /** Waits until `quorate deletions` reports that all nodes have purged the first `deletions` deletions. */
@@ -49,7 +43,7 @@ async function waitUntilPurged({ clients, ids }: TestCluster, deletions: number)
     return all.flatMap(({ nodes }) => nodes.map(({ id, state }) => `${id} ${state}`).toSorted());
   };
   const clean = Array.from({ length: deletions }, () => ids.map((id) => `${id} clean`)).flat();
-  await expect.poll(fetchStates, { timeout: waitOptions.timeoutMs }).toEqual(clean);
+  await expect.poll(fetchStates).toEqual(clean);
 }
 
 /**
@@ -124,10 +118,8 @@ test('two traces deleted under load while leaders are killed are purged everywhe
   await cluster.startAll();
   for (const client of cluster.clients) {
     for (const [traceId, marker] of Object.entries(markers))
-      await eventually(
-        'the span to be rejected as deleted',
-        async () => /^200 .*deleted/s.test((await client.export(createKeywordExport(traceId, marker))).detail),
-        waitOptions,
+      await eventually('the span to be rejected as deleted', async () =>
+        /^200 .*deleted/s.test((await client.export(createKeywordExport(traceId, marker))).detail),
       );
     expect(await client.fetchSpanIds(large.traceId)).toHaveLength(500);
   }
@@ -174,7 +166,7 @@ test('deletes a trace stored by release a611b5d after an upgrade, and leaves all
       (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
     );
   };
-  await eventually(`format level ${supportedFormatLevels.newest} on every node`, isLevelRaised, waitOptions);
+  await eventually(`format level ${supportedFormatLevels.newest} on every node`, isLevelRaised);
   await deleteTrace(first, secret);
   await waitUntilPurged(cluster, 1);
   for (const client of cluster.clients) expect(await fetchAllTraces(client)).toEqual(before);

@@ -10,10 +10,13 @@ import { connect } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../support/cluster.ts';
 import { type CommitEvent, streamEvents } from '../support/event-stream-client.ts';
+import { useProductionDeadlines } from '../support/fixtures.ts';
 import { NatsServer } from '../support/nats-server.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+
+useProductionDeadlines();
 
 /** Set `KILL_SECONDS=300` for a longer run. */
 const seconds = Number(process.env['KILL_SECONDS'] ?? 60);
@@ -121,7 +124,7 @@ test(
     const fetchLastSequence = async (): Promise<number> => (await manager.streams.info('EVENTS')).state.last_seq;
     // Requests fail until the NATS client has reconnected.
     const hasAll = async (): Promise<boolean> => (await fetchLastSequence()) >= expected.length;
-    await eventually('all events in the stream', async () => hasAll().catch(() => false), { timeoutMs: 60_000 });
+    await eventually('all events in the stream', async () => hasAll().catch(() => false));
     const published: string[] = [];
     const consumer = await jetstream(admin).consumers.get('EVENTS');
     while (published.length < expected.length) {
@@ -173,7 +176,6 @@ test('a stream buffers exports while the cluster has no quorum, and the nodes in
     await eventually(
       `the spans of ${traceId}`,
       async () => (await cluster.client(first).fetchSpanIds(traceId)).length === spanIds.length,
-      { timeoutMs: 60_000 },
     );
   await eventually('only the invalid message to remain in the stream', async () => (await countPending()) <= 1);
 });

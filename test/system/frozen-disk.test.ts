@@ -10,9 +10,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { TestCluster } from '../support/cluster.ts';
+import { useProductionDeadlines } from '../support/fixtures.ts';
 import { LoopDisk } from '../support/loop-disk.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
+
+useProductionDeadlines();
 
 const rounds = 2;
 /** Longer than the write deadline. */

@@ -51,7 +51,7 @@ class Fixture {
     this.#cluster = await LocalCluster.prepare({ data: this.directory, onUnexpectedExit, onLine });
     this.#clients = this.#cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
     await this.#cluster.startAll();
-    await eventually('the ballast', async () => this.ballastBytes === ballastBytes, { timeoutMs: 60_000 });
+    await eventually('the ballast', async () => this.ballastBytes === ballastBytes);
   }
 
   get ids(): readonly string[] {
@@ -92,25 +92,21 @@ class Fixture {
    * writes.
    */
   async fillUntilExit(): Promise<void> {
-    await eventually(
-      `${victim} to run out of disk space during a write`,
-      async () => {
-        const exited = this.victim.exited.then(() => true);
-        this.fillDisk(0);
-        const write = async (): Promise<void> => {
-          while ((await this.exportThroughVictim())?.status === 200);
-        };
-        const rejected = Promise.all(Array.from({ length: 8 }, write)).then(async () => delay(1_000, false));
-        if (await Promise.race([exited, rejected])) return true;
-        this.removeFillerFiles();
-        await eventually(
-          'the victim to accept exports again',
-          async () => (await this.exportThroughVictim())?.status === 200,
-        );
-        return false;
-      },
-      { timeoutMs: 120_000 },
-    );
+    await eventually(`${victim} to run out of disk space during a write`, async () => {
+      const exited = this.victim.exited.then(() => true);
+      this.fillDisk(0);
+      const write = async (): Promise<void> => {
+        while ((await this.exportThroughVictim())?.status === 200);
+      };
+      const rejected = Promise.all(Array.from({ length: 8 }, write)).then(async () => delay(1_000, false));
+      if (await Promise.race([exited, rejected])) return true;
+      this.removeFillerFiles();
+      await eventually(
+        'the victim to accept exports again',
+        async () => (await this.exportThroughVictim())?.status === 200,
+      );
+      return false;
+    });
   }
 
   /**
@@ -246,7 +242,7 @@ test('a disk that fills completely twice causes no crash loop or data loss, and 
   await traffic.waitForAcks(50, [victim]);
   await traffic.finish();
   expect(fixture.exits).toHaveLength(exitCount);
-  await eventually('the ballast again', async () => fixture.ballastBytes === ballastBytes, { timeoutMs: 60_000 });
+  await eventually('the ballast again', async () => fixture.ballastBytes === ballastBytes);
 }, 300_000);
 
 test('a node that is waiting for disk space stops cleanly on request', async () => {

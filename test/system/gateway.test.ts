@@ -3,13 +3,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import type { LocalProcess } from '../../cluster/local-process.ts';
 import type { NodeEnvironment, TestCluster } from '../support/cluster.ts';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { GatewayFleet } from '../support/gateways.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SdkSender, senderKinds } from '../support/sdk-sender.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
+
+useProductionDeadlines();
 
 /** Set `KILL_SECONDS=300` for a longer run. */
 const killSeconds = Number(process.env['KILL_SECONDS'] ?? 30);

@@ -60,6 +60,6 @@ test('a graceful stop of all nodes under load exits with 0 and loses no acknowle
   const exitStatuses = await Promise.all(cluster.nodes.map(async (node) => node.stop()));
   expect(exitStatuses).toEqual(['exit code 0', 'exit code 0', 'exit code 0']);
   await cluster.startAll();
-  await eventually('acks after the restart', async () => traffic.countAcks() > 250, { timeoutMs: 40_000 });
+  await eventually('acks after the restart', async () => traffic.countAcks() > 250);
   await traffic.finish();
 });

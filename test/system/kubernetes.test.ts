@@ -11,10 +11,12 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { derivePod, type StatefulSet } from '../cluster/pod.ts';
 import type { NodeEnvironment, TestCluster } from '../support/cluster.ts';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+
+useProductionDeadlines();
 
 const manifest = join(import.meta.dirname, '../../cluster/k8s/statefulset.yaml');
 const statefulSet = parse(readFileSync(manifest, 'utf8')) as StatefulSet;

@@ -1,8 +1,10 @@
 /** Real processes that communicate through proxies with the latency of a multi-region cluster. */
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { LinkProxies } from '../support/link-proxies.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
+
+useProductionDeadlines();
 
 test('with round trips of 100 ms and jitter, all nodes serve linearizable traffic without an election', async () => {
   const links = new LinkProxies({ roundTripMs: 100 });

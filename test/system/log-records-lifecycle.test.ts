@@ -51,7 +51,7 @@ async function expectRecords(url: string, expectedTraces: readonly string[]): Pr
 }
 
 test('deleted records are purged from the log, packs, index and backup, and the others survive reindex and restore', async () => {
-  const cluster = await startTestCluster({ nodes: 1, extendDeadlines: true });
+  const cluster = await startTestCluster({ nodes: 1 });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
   const [{ url }, backup] = [client, join(cluster.directory, 'backup')];
   const workload = new OtlpWorkload({ seed: 7, batches: 4, spansPerBatch: 256, startMs: Date.now() });
@@ -93,7 +93,7 @@ test('deleted records are purged from the log, packs, index and backup, and the 
 });
 
 test('records that a node acknowledges alone in ap mode survive its crash, and reach the other nodes', async () => {
-  const cluster = await startTestCluster({ nodes: 3, extendDeadlines: true, settings: { QUORATE_MODE: 'ap' } });
+  const cluster = await startTestCluster({ nodes: 3, settings: { QUORATE_MODE: 'ap' } });
   const [owner, others] = [cluster.node('n1'), [cluster.node('n2'), cluster.node('n3')]];
   // `uncopied.spans` counts unreplicated log records too.
   const countUnreplicated = async (): Promise<number | undefined> => {

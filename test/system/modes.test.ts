@@ -8,11 +8,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { modes } from '../../src/raft/types.ts';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { LinkProxies } from '../support/link-proxies.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { testSeed, SeededRandom } from '../support/seeded-random.ts';
+
+useProductionDeadlines();
 
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 const partitions = 50;

@@ -88,9 +88,7 @@ async function readPublished({ manager }: Fixture, stream = 'EVENTS'): Promise<s
 }
 
 async function expectPublishedOnce(fixture: Fixture, events: number): Promise<void> {
-  await eventually(`${events} events`, async () => (await readPublished(fixture)).length >= events, {
-    timeoutMs: 30_000,
-  });
+  await eventually(`${events} events`, async () => (await readPublished(fixture)).length >= events);
   await new Promise((resolve) => setTimeout(resolve, 1_500));
   const payloads = await readPublished(fixture);
   expect(payloads).toHaveLength(events);

@@ -3,9 +3,11 @@
  * the error responses.
  */
 import { expect, test } from 'vitest';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
+
+useProductionDeadlines();
 
 test('the history is linearizable when the quorum is lost and restored under load', async () => {
   const cluster = await startTestCluster();

@@ -17,7 +17,7 @@ const controlEntryBytesMax = 1024;
 
 /** Returns a cluster whose node n3 has packed its log and is stopped, and one trace of each export. */
 async function prepareCluster() {
-  const cluster = await startTestCluster({ extendDeadlines: true });
+  const cluster = await startTestCluster();
   const workload = new OtlpWorkload({ seed: 7, batches: exportCount, spansPerBatch: 512, startMs: Date.now() });
   const random = new SeededRandom(1);
   const traces = Array.from({ length: exportCount }, () => createSmallExport(random, { spans: 2 }));

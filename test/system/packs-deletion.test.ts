@@ -27,7 +27,7 @@ function createExport(idByte: number, value: string): Buffer {
 }
 
 test.each(['1s', 'off'])('with --pack-after %s, no pack contains a deleted secret', async (packAfter) => {
-  const cluster = await startTestCluster({ nodes: 1, extendDeadlines: true });
+  const cluster = await startTestCluster({ nodes: 1 });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
   const values = [...secrets, keptValue];
   const workload = new OtlpWorkload({ seed: 7, batches: values.length, spansPerBatch: 256, startMs: Date.now() });

@@ -12,7 +12,7 @@ import { findStoredKeywords } from '../support/stored-bytes.ts';
 const [password, keptValue] = ['9f86d081884c7d659a2feaa0c55ad015', '60303ae22b998861bce3b28f33eec1be'];
 
 test('a pack keeps the body of a log record, except for the redacted field', async () => {
-  const cluster = await startTestCluster({ nodes: 1, extendDeadlines: true });
+  const cluster = await startTestCluster({ nodes: 1 });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
   await node.stop();
   node.environment = { ...node.environment, QUORATE_REDACT: 'password' };

@@ -3,11 +3,13 @@
  * leader.
  */
 import { expect, test } from 'vitest';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
+
+useProductionDeadlines();
 
 test('the history is linearizable when the leader is paused for longer than an election timeout, five times', async () => {
   const cluster = await startTestCluster();

@@ -1,11 +1,13 @@
 /** Tests the linearizability checker itself: it must reject stale reads from real nodes. */
 import { expect, test } from 'vitest';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { assertLinearizable, checkHistory, HistoryRecorder } from '../support/history.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
+
+useProductionDeadlines();
 
 test('ordinary traffic detects nodes that serve reads without consulting the leader', async () => {
   const cluster = await startTestCluster({

@@ -26,12 +26,12 @@ test('verifies a proof offline, even after another trace in the same file was de
     expect([early.code, early.stderr]).toEqual([1, expect.stringMatching(/can be proven after (?:\S+ )?\d\d:\d\d,/)]);
 
     const hasCheckpoint = async (): Promise<boolean> => (await quorate('checkpoint')).code === 0;
-    await eventually('a file with proofs', hasCheckpoint, { timeoutMs: 90_000 });
+    await eventually('a file with proofs', hasCheckpoint);
     writeFileSync(checkpoints, (await quorate('checkpoint')).stdout);
     expect((await quorate('trace', 'delete', deleted.traceId)).code).toBe(0);
     const isPurged = async (): Promise<boolean> =>
       /archive +1 file, purged/.test((await quorate('deletions', '1')).stdout);
-    await eventually('the archive to be purged', isPurged, { timeoutMs: 90_000 });
+    await eventually('the archive to be purged', isPurged);
     expect((await quorate('trace', 'prove', deleted.traceId)).stderr).toContain(`trace ${deleted.traceId} not found`);
     writeFileSync(proof, (await quorate('trace', 'prove', kept.traceId)).stdout);
   } finally {

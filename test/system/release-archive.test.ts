@@ -14,7 +14,7 @@ import { type Release, unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { trimLog } from '../support/trim-log.ts';
 
-test.each<Release>(['0.5.0', '0.7.0', '0.9.0', '0.10.0', '1.0.0-rc.1'])(
+test.each<Release>(['0.5.0', '0.7.0', '0.9.0', '0.10.0', '1.0.0-rc.1', '5dcdaf9c'])(
   'an archive written by %s keeps its traces and holds after the upgrade',
   async (release) => {
     const { program, remove } = unpackRelease(release);
@@ -46,7 +46,7 @@ test.each<Release>(['0.5.0', '0.7.0', '0.9.0', '0.10.0', '1.0.0-rc.1'])(
       );
 
     const oldTraceId = await store();
-    await eventually('an archived trace', async () => (await fetchArchiveStatus()).spans >= 2, { timeoutMs: 60_000 });
+    await eventually('an archived trace', async () => (await fetchArchiveStatus()).spans >= 2);
     await promisify(execFile)(program, ['trace', 'hold', oldTraceId, '--ticket', 'case 12', '--url', client.url]);
     const { archivedTo } = await fetchArchiveStatus();
     await store();
@@ -60,7 +60,7 @@ test.each<Release>(['0.5.0', '0.7.0', '0.9.0', '0.10.0', '1.0.0-rc.1'])(
     expect(await runCli(['trace', 'get', oldTraceId, '--url', client.url])).toMatchObject({ code: 0, stderr: '' });
     expect((await runCli(['trace', 'holds', '--url', client.url])).stdout).toContain('case 12');
     await store();
-    await eventually('more files', async () => (await fetchArchiveStatus()).spans >= 4, { timeoutMs: 60_000 });
+    await eventually('more files', async () => (await fetchArchiveStatus()).spans >= 4);
     expect(computeChecksums()).toMatchObject(before);
   },
   240_000,

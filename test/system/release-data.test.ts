@@ -107,13 +107,12 @@ test('counts stay complete while a 0.3.1 cluster is upgraded under load and its 
     const counted = await countCalls(client, 'small', startMs);
     return counted !== undefined && counted >= before;
   };
-  const waitOptions = { timeoutMs: 60_000 };
   for (const node of cluster.nodes) {
-    await eventually('more acks', async () => acked > 50, waitOptions);
+    await eventually('more acks', async () => acked > 50);
     expect(await node.stop()).toBe('exit code 0');
     node.program = currentProgramPath;
     await node.start();
-    await eventually(`${node.id} counts all`, () => countsAllAcked(cluster.client(node.id)), waitOptions);
+    await eventually(`${node.id} counts all`, () => countsAllAcked(cluster.client(node.id)));
   }
   const isLevelRaised = async (): Promise<boolean> => {
     const states = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));

@@ -7,7 +7,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
 import { createKeywordExport } from '../support/keyword-export.ts';
 
-const releases: readonly Release[] = ['0.6.0', '0.7.0', '0.9.0', '0.10.0', '1.0.0-rc.1'];
+const releases: readonly Release[] = ['0.6.0', '0.7.0', '0.9.0', '0.10.0', '1.0.0-rc.1', '5dcdaf9c'];
 
 test.each(releases)('a deletion made by %s stays in effect after the upgrade', async (release) => {
   const { program, remove } = unpackRelease(release);
@@ -22,7 +22,7 @@ test.each(releases)('a deletion made by %s stays in effect after the upgrade', a
   });
   const isPurged = async (): Promise<boolean> =>
     /DSR-812 +nowhere/.test((await runCli(['deletions', '--url', client.url])).stdout);
-  await eventually('the node to be purged', isPurged, { timeoutMs: 60_000 });
+  await eventually('the node to be purged', isPurged);
   expect(await node.stop()).toBe('exit code 0');
   expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
 
@@ -30,5 +30,5 @@ test.each(releases)('a deletion made by %s stays in effect after the upgrade', a
   await node.start();
   expect((await client.export(createKeywordExport(deleted, 'Ada'))).detail).toMatch(/^200 .*deleted/s);
   expect([await client.fetchSpanIds(deleted), await client.fetchSpanIds(kept)]).toEqual([[], [kept.slice(16)]]);
-  await eventually('the upgraded node to report the purge', isPurged, { timeoutMs: 60_000 });
+  await eventually('the upgraded node to report the purge', isPurged);
 });

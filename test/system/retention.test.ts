@@ -9,15 +9,16 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { TestCluster } from '../support/cluster.ts';
 import { countPartlyExpiredReads } from '../support/expiry.ts';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { createSmallExport, type SmallExport, createWideExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
 
+useProductionDeadlines();
+
 const quorate = join(import.meta.dirname, '../../bin/quorate');
 const MB = 1_000_000;
-const waitOptions = { timeoutMs: 120_000 };
 
 function run(...args: readonly string[]): Promise<{ code: number; out: string; err: string }> {
   return new Promise((resolve) => {
@@ -54,7 +55,7 @@ class Writer {
 
   async send(request: SmallExport, targets = this.#cluster.clients): Promise<void> {
     const client = targets[this.sent.length % targets.length] as QuorateClient;
-    await eventually('an ack', async () => (await client.export(request.body)).outcome === 'ok', waitOptions);
+    await eventually('an ack', async () => (await client.export(request.body)).outcome === 'ok');
     this.sent.push(request);
   }
 
@@ -64,14 +65,10 @@ class Writer {
     condition: () => Promise<boolean>,
     targets = this.#cluster.clients,
   ): Promise<void> {
-    await eventually(
-      description,
-      async () => {
-        await this.write(4, 1_000, targets);
-        return condition();
-      },
-      waitOptions,
-    );
+    await eventually(description, async () => {
+      await this.write(4, 1_000, targets);
+      return condition();
+    });
   }
 
   /** Asserts that each node returns the newest `count` exports in full. */
@@ -112,7 +109,7 @@ test('reclaims log space during writes, even after kill -9 during a trim (invari
     // In every second round, kill a node mid-trim: it has its new base, but has not deleted the entries below it.
     const victim = round % 2 === 1 ? cluster.ids[(round - 1) / 2] : undefined;
     if (victim !== undefined) {
-      await eventually('a trim', async () => haveAllTrimmed([cluster.client(victim)], before), waitOptions);
+      await eventually('a trim', async () => haveAllTrimmed([cluster.client(victim)], before));
       await cluster.node(victim).kill('SIGKILL');
       await cluster.node(victim).start();
     }
@@ -160,7 +157,7 @@ test('reads that race with trims and kills are either complete or marked as part
   const waitForTrims = async (count: number, targets: readonly QuorateClient[]): Promise<void> => {
     for (let n = 0; n < count; n += 1) {
       const before = Math.max(...(await Promise.all(targets.map(fetchTrimIndex))));
-      await eventually('a trim', async () => haveAllTrimmed(targets, before), waitOptions);
+      await eventually('a trim', async () => haveAllTrimmed(targets, before));
     }
   };
   await waitForTrims(4, cluster.clients);

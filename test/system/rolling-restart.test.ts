@@ -2,11 +2,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { TestCluster } from '../support/cluster.ts';
-import { startTestCluster } from '../support/fixtures.ts';
+import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { type BufferedResponse, HttpClient } from '../support/http.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+
+useProductionDeadlines();
 
 const writersPerNode = 2;
 
@@ -42,7 +44,7 @@ class RetryingClients {
 
   async waitForAcks(count: number): Promise<void> {
     const target = this.acked.size + count;
-    await eventually(`${count} more acks`, async () => this.acked.size >= target, { timeoutMs: 60_000 });
+    await eventually(`${count} more acks`, async () => this.acked.size >= target);
   }
 
   async #write(first: QuorateClient, second: QuorateClient): Promise<void> {

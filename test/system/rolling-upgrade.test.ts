@@ -8,10 +8,13 @@ import { currentProgramPath } from '../../cluster/local-process.ts';
 import { tenantHeader } from '../../src/common/tenants.ts';
 import { minFormatLevelForTenants, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { TestCluster } from '../support/cluster.ts';
+import { useProductionDeadlines } from '../support/fixtures.ts';
 import { deriveTraceId, postSpans, toNs } from '../support/json-spans.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
+
+useProductionDeadlines();
 
 /** Reads the pages of one search alternately from two nodes. */
 async function expectSharedPageTokens(oldUrl: string, newUrl: string): Promise<void> {
@@ -41,6 +44,7 @@ const releases: readonly Release[] = [
   '0.9.0',
   '0.10.0',
   '1.0.0-rc.1',
+  '5dcdaf9c',
 ];
 
 test.each(releases)(

@@ -58,76 +58,66 @@ async function paginate(clients: readonly QuorateClient[], random: SeededRandom)
   return traceIds;
 }
 
-test(
-  'five paginating clients see no duplicate or missing traces while the leader is killed',
-  { timeout: 300_000 },
-  async () => {
-    const cluster = await TestCluster.start();
-    onTestFinished(() => cluster.stop());
-    const writers = new Writers(cluster.clients);
-    onTestFinished(() => writers.stop());
-    await eventually('traces to search', async () => writers.acked.length > 1_000);
+test('five paginating clients see no duplicate or missing traces while the leader is killed', async () => {
+  const cluster = await TestCluster.start();
+  onTestFinished(() => cluster.stop());
+  const writers = new Writers(cluster.clients);
+  onTestFinished(() => writers.stop());
+  await eventually('traces to search', async () => writers.acked.length > 1_000);
 
-    let activeReaders = readers;
-    const scans = Array.from({ length: readers }, async (_, index) => {
-      const random = new SeededRandom(100 + index);
-      for (let round = 0; round < scansPerReader; round += 1) {
-        const expected = [...writers.acked];
-        const traceIds = await paginate(cluster.clients, random);
-        const seen = new Set(traceIds);
-        expect(traceIds.length - seen.size, 'duplicate traces').toBe(0);
-        expect(expected.filter((traceId) => !seen.has(traceId))).toEqual([]);
-      }
-      activeReaders -= 1;
-    });
-    let kills = 0;
-    const killing = (async () => {
-      while (activeReaders > 0) {
-        const { id } = await cluster.leader();
-        await cluster.node(id).kill();
-        kills += 1;
-        await delay(500);
-        await cluster.node(id).start();
-        await delay(500);
-      }
-    })();
-    await Promise.all(scans);
-    await killing;
-    expect(kills).toBeGreaterThan(1);
-  },
-);
-
-test(
-  'spans stored by 0.2.0 are searchable immediately, and are summarized in the background',
-  { timeout: 300_000 },
-  async () => {
-    const { program: oldProgram, remove } = unpackRelease('0.2.0');
-    onTestFinished(remove);
-    const cluster = await TestCluster.start({ program: oldProgram });
-    onTestFinished(() => cluster.stop());
-    const workload = new OtlpWorkload({ seed: 5, batches: 20, spansPerBatch: 512, startMs: 1_750_000_000_000 });
-    const [first, ...others] = cluster.clients;
-    if (first === undefined) throw new Error('the cluster has no nodes');
-    for (let round = 0; round < 10; round += 1)
-      await Promise.all(Array.from({ length: 8 }, (_, offset) => first.export(workload.body(8 * round + offset))));
-    const random = new SeededRandom(9);
-    const { body, traceId } = createSmallExport(random, { spans: 2 });
-    expect((await first.export(body)).outcome).toBe('ok');
-
-    for (const node of cluster.nodes) await node.stop();
-    for (const node of cluster.nodes) node.program = currentProgramPath;
-    await Promise.all(cluster.nodes.map((node) => node.start()));
-    const initialResults = await searchAllPages(first, 'service:payment error');
-    expect(initialResults.length).toBeGreaterThan(20);
-    expect((await searchAllPages(first, 'service:small')).map(({ traceId: id }) => id)).toEqual([traceId]);
-    for (const client of [first, ...others]) {
-      await eventually('all blocks to be summarized', async () => (await fetchSummaryStart(client)) === null, {
-        timeoutMs: 60_000,
-      });
-      expect(await searchAllPages(client, 'service:payment error')).toEqual(initialResults);
+  let activeReaders = readers;
+  const scans = Array.from({ length: readers }, async (_, index) => {
+    const random = new SeededRandom(100 + index);
+    for (let round = 0; round < scansPerReader; round += 1) {
+      const expected = [...writers.acked];
+      const traceIds = await paginate(cluster.clients, random);
+      const seen = new Set(traceIds);
+      expect(traceIds.length - seen.size, 'duplicate traces').toBe(0);
+      expect(expected.filter((traceId) => !seen.has(traceId))).toEqual([]);
     }
-  },
-);
+    activeReaders -= 1;
+  });
+  let kills = 0;
+  const killing = (async () => {
+    while (activeReaders > 0) {
+      const { id } = await cluster.leader();
+      await cluster.node(id).kill();
+      kills += 1;
+      await delay(500);
+      await cluster.node(id).start();
+      await delay(500);
+    }
+  })();
+  await Promise.all(scans);
+  await killing;
+  expect(kills).toBeGreaterThan(1);
+});
+
+test('spans stored by 0.2.0 are searchable immediately, and are summarized in the background', async () => {
+  const { program: oldProgram, remove } = unpackRelease('0.2.0');
+  onTestFinished(remove);
+  const cluster = await TestCluster.start({ program: oldProgram });
+  onTestFinished(() => cluster.stop());
+  const workload = new OtlpWorkload({ seed: 5, batches: 20, spansPerBatch: 512, startMs: 1_750_000_000_000 });
+  const [first, ...others] = cluster.clients;
+  if (first === undefined) throw new Error('the cluster has no nodes');
+  for (let round = 0; round < 10; round += 1)
+    await Promise.all(Array.from({ length: 8 }, (_, offset) => first.export(workload.body(8 * round + offset))));
+  const random = new SeededRandom(9);
+  const { body, traceId } = createSmallExport(random, { spans: 2 });
+  expect((await first.export(body)).outcome).toBe('ok');
+
+  for (const node of cluster.nodes) await node.stop();
+  for (const node of cluster.nodes) node.program = currentProgramPath;
+  await Promise.all(cluster.nodes.map((node) => node.start()));
+  const initialResults = await searchAllPages(first, 'service:payment error');
+  expect(initialResults.length).toBeGreaterThan(20);
+  expect((await searchAllPages(first, 'service:small')).map(({ traceId: id }) => id)).toEqual([traceId]);
+  for (const client of [first, ...others]) {
+    await eventually('all blocks to be summarized', async () => (await fetchSummaryStart(client)) === null);
+    expect(await searchAllPages(client, 'service:payment error')).toEqual(initialResults);
+  }
+});
 
 async function searchAllPages(client: QuorateClient, q: string): Promise<SearchPage['traces'][number][]> {
   const traces: SearchPage['traces'][number][] = [];

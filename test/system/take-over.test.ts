@@ -15,7 +15,7 @@ import { sha256Hex } from '../../src/platform/digest.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { createCleanEnvironment, runCli } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
-import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
+import { startTestCluster, createTestDirectory, useProductionDeadlines } from '../support/fixtures.ts';
 import { sendLogs } from '../support/json-logs.ts';
 import { deriveTraceId } from '../support/json-spans.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
@@ -23,6 +23,8 @@ import { unpackRelease } from '../support/release.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { trimLog } from '../support/trim-log.ts';
 import { createKeywordExport } from '../support/keyword-export.ts';
+
+useProductionDeadlines();
 
 const toTraceId = (trace: number): string => deriveTraceId(String(trace));
 const toMarker = (trace: number): string => `Ada-Lovelace-${trace}`;

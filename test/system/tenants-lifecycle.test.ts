@@ -84,7 +84,7 @@ async function expectProvenance(url: string, stage: string): Promise<void> {
 }
 
 test('tenant and writer survive a crash, packing, reindex, and backup and restore', async () => {
-  const cluster = await startTestCluster({ nodes: 1, extendDeadlines: true, settings: createAuthSettings() });
+  const cluster = await startTestCluster({ nodes: 1, settings: createAuthSettings() });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
   const [{ url }, backup] = [client, join(cluster.directory, 'backup')];
   await sendFromAllSources(url);
@@ -113,7 +113,7 @@ test('tenant and writer survive a crash, packing, reindex, and backup and restor
 
 test('tenant and writer survive the local log of ap mode, its replication, and a recovery', async () => {
   const settings = { ...createAuthSettings(), QUORATE_MODE: 'ap' };
-  const cluster = await startTestCluster({ nodes: 3, extendDeadlines: true, settings });
+  const cluster = await startTestCluster({ nodes: 3, settings });
   const [owner, survivor] = [cluster.node('n1'), cluster.node('n2')];
   const others = [survivor, cluster.node('n3')];
   await Promise.all(others.map((node) => node.kill('SIGKILL')));

@@ -66,7 +66,7 @@ class StrictClients {
 
   async waitForRequests(requests: number): Promise<void> {
     const target = this.completed + requests;
-    await eventually(`${requests} more requests`, async () => this.completed >= target, { timeoutMs: 60_000 });
+    await eventually(`${requests} more requests`, async () => this.completed >= target);
   }
 
   async stop(): Promise<void> {

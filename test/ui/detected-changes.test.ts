@@ -1,5 +1,5 @@
 /** Tests the list of detected changes on the home page, which must not present stale results as current. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { DetectedChange } from '../../src/common/api-types.ts';
 import {
   describeChangeContext,
@@ -7,6 +7,9 @@ import {
   describeOmissions,
   describeScanProgress,
 } from '../../ui/views/traces/recent-changes.tsx';
+
+// Times are formatted relative to the current day.
+vi.setSystemTime('2026-12-24T12:30:00Z');
 
 const nowMs = Date.UTC(2026, 11, 24, 3, 47, 9);
 /** `isReading` means that the node is still scanning the log. The tests add `looked`, the range scanned so far. */

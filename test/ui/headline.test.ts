@@ -1,7 +1,10 @@
 /** Tests the headline of the traces view, which must count traces, like the list below it. */
 import type { RankedTrace } from '../../src/common/api-types.ts';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { buildTraceHeadline, type HeadlineInput } from '../../ui/views/traces/headline.ts';
+
+// Times are formatted relative to the current day.
+vi.setSystemTime('2026-12-24T12:30:00Z');
 
 const hourMs = 3_600_000;
 const createTraceAt = (ms: number, errors = 0): RankedTrace => ({

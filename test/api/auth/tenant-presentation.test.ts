@@ -9,6 +9,7 @@ import { selectTenants } from '../../../src/api/auth/tenant-access.ts';
 import { limits } from '../../../src/common/limits.ts';
 import type { Permissions } from '../../../src/config/client-roles.ts';
 import { TestGateway } from '../../gateway/test-gateway.ts';
+import { getFixtureStartMs } from '../../support/fixture-time.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { deriveSpanId, deriveTraceId, getJson, type JsonSpan, sendSpans, toNs } from '../../support/json-spans.ts';
 import { createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
@@ -16,7 +17,7 @@ import { asClient } from '../../support/tenants.ts';
 import { TestNode } from '../test-node.ts';
 
 const directory = createTestDirectory('tenant-presentation', afterAll);
-const startMs = Date.now() - 60_000;
+const startMs = getFixtureStartMs(1);
 const createSpan = (trace: string, id: string, values = {}): JsonSpan => ({
   trace,
   id,

@@ -10,6 +10,7 @@ import { selectTenants } from '../../../src/api/auth/tenant-access.ts';
 import type { Permissions } from '../../../src/config/client-roles.ts';
 import { splitByScope } from '../../../src/otlp/logs/scoped-spans.ts';
 import { type Provenance, readProvenance } from '../../../src/otlp/provenance.ts';
+import { getFixtureStartMs } from '../../support/fixture-time.ts';
 import { deriveTraceId, getJson, type JsonSpan, postSpans, sendSpans, toNs } from '../../support/json-spans.ts';
 import { createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
 import { asClient } from '../../support/tenants.ts';
@@ -17,7 +18,7 @@ import { TestNode } from '../test-node.ts';
 
 type RequestHeaders = Record<string, string>;
 
-const startMs = Date.now() - 600_000;
+const startMs = getFixtureStartMs(10);
 const createSpan = (trace: string, service: string, attributes = {}): JsonSpan => ({
   trace,
   id: service,

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCli } from '../../cli/run-quorate.ts';
+import { getFixtureStartMs } from '../../support/fixture-time.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { type JsonLogRecord, sendLogs } from '../../support/json-logs.ts';
 import { deriveTraceId, getJson, sendSpans, toNs } from '../../support/json-spans.ts';
@@ -10,7 +11,7 @@ import { TestNode } from '../test-node.ts';
 import { postJson, previewDeletion } from './deletion-client.ts';
 
 const directory = createTestDirectory('record-deletion', afterAll);
-const timeNs = toNs(Date.now() - 60_000);
+const timeNs = toNs(getFixtureStartMs(1));
 let node: TestNode;
 
 const createRecord = (trace: string, fields: Partial<JsonLogRecord> = {}): JsonLogRecord => ({

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Shop } from '../../../demo/shop.ts';
 import { sdkFormatNames } from '../../support/agents/sdk-formats.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
+import { getFixtureStartMs } from '../../support/fixture-time.ts';
 import { deriveTraceId, sendSpans, toNs } from '../../support/json-spans.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { TestNode } from '../test-node.ts';
@@ -67,7 +68,7 @@ test("read_trace with a span ID shows the span's event and resource attributes",
 test('read_conversation shows why a voucher was issued, whichever SDK sent the spans', async () => {
   const random = new SeededRandom(7);
   for (const format of sdkFormatNames) {
-    const generator = new ConversationGenerator(format, random, { startMs: Date.now() - 600_000 });
+    const generator = new ConversationGenerator(format, random, { startMs: getFixtureStartMs(10) });
     for (const { body } of generator.generateAllTurns()) {
       const headers = { 'content-type': 'application/json' };
       const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
@@ -124,7 +125,7 @@ test('an empty result states what was searched, and suggests another query', asy
 });
 
 test('compare_traces reports the first step in which two runs differ', async () => {
-  const generator = new ConversationGenerator('semconv', new SeededRandom(8), { startMs: Date.now() - 600_000 });
+  const generator = new ConversationGenerator('semconv', new SeededRandom(8), { startMs: getFixtureStartMs(10) });
   const traces = generator.generateAllTurns();
   for (const { body } of traces) {
     const headers = { 'content-type': 'application/json' };

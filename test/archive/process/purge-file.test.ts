@@ -102,7 +102,7 @@ test('an accepted file that cannot be decoded fails with its cause, and leaves n
   await expect(worker.purge({ file, deletedTraces: [], cleanTo: asIndex(20), accepted })).rejects.toThrow(
     'the file is corrupt',
   );
-  await expect.poll(() => readdirSync(join(location, 'unfinished')), { timeout: 30_000 }).toEqual([]);
+  await expect.poll(() => readdirSync(join(location, 'unfinished'))).toEqual([]);
   expect(await worker.hasFiles([file])).toBe(false);
   rmSync(path);
 });

@@ -7,11 +7,12 @@ import type { TurnOverview, UsageResponse } from '../../../src/common/api-types.
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { modelName } from '../../support/agents/sdk-formats.ts';
 import { ConversationGenerator, type TurnTrace } from '../../support/agents/conversation-generator.ts';
+import { getFixtureStartMs } from '../../support/fixture-time.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { FederatedCells } from './federated-cells.ts';
 
 let cells: FederatedCells;
-const conversation = new ConversationGenerator('semconv', new SeededRandom(5), { startMs: Date.now() - 600_000 });
+const conversation = new ConversationGenerator('semconv', new SeededRandom(5), { startMs: getFixtureStartMs(10) });
 let traces: readonly TurnTrace[];
 
 beforeAll(async () => {

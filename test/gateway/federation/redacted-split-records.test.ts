@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestNode } from '../../api/test-node.ts';
 import { restartWithArchiveOnly } from '../../support/archived-node.ts';
 import { isDeep } from '../../support/depth.ts';
+import { getFixtureStartMs } from '../../support/fixture-time.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { sendLogs } from '../../support/json-logs.ts';
 import { sendSpans, toNs } from '../../support/json-spans.ts';
@@ -25,7 +26,7 @@ const deployments = isDeep ? ['cp', 'ap', 'tenant', 'archive'] : ['cp'];
 describe.each(deployments)('%s', (deployment) => {
   const directory = createTestDirectory('redacted-split-records', afterAll);
   const headers = deployment === 'tenant' ? { 'x-scope-orgid': 'prod' } : {};
-  const timeNs = toNs(Date.now() - 60_000);
+  const timeNs = toNs(getFixtureStartMs(1));
   let spanCell: TestNode;
   let recordCell: TestNode;
   /** Stores the same data as both cells together. */

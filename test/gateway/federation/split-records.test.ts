@@ -7,12 +7,13 @@ import { createGap } from '../../../src/api/deletion/gaps.ts';
 import type { DeletionGap, DeletionGapReason } from '../../../src/common/api-types.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../../src/otlp/logs/stored-record.ts';
 import { TestNode } from '../../api/test-node.ts';
+import { getFixtureStartMs } from '../../support/fixture-time.ts';
 import { sendLogs } from '../../support/json-logs.ts';
 import { deriveTraceId, getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { ProxiedCells, requestJson } from '../proxied-cells.ts';
 import { TestGateway } from '../test-gateway.ts';
 
-const startMs = Date.now() - 600_000;
+const startMs = getFixtureStartMs(10);
 const at = (offsetMs: number): bigint => toNs(startMs + offsetMs);
 /** A time range that contains the spans, but ends before their log records. */
 const range = { from: new Date(startMs - 1_000).toISOString(), to: new Date(startMs + 1_000).toISOString() };

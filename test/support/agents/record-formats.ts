@@ -1,4 +1,5 @@
 /** Builds log records in the formats of GenAI instrumentations that report messages as logs, not as span attributes. */
+import { getFixtureStartMs } from '../fixture-time.ts';
 import type { JsonLogRecord, PlainAttributes, PlainValue } from '../json-logs.ts';
 import { type JsonSpan, toNs } from '../json-spans.ts';
 
@@ -7,7 +8,7 @@ export interface RecordedTrace {
   readonly records: readonly JsonLogRecord[];
 }
 
-const startMs = Date.now() - 600_000;
+const startMs = getFixtureStartMs(10);
 /** Returns the Unix time in nanoseconds at `offsetMs` after the start of the test traces. */
 export const at = (offsetMs: number): bigint => toNs(startMs + offsetMs);
 

@@ -25,7 +25,6 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/interop/archive': ['docs/archive.md'],
   'test/interop/chart': ['cluster/chart/', 'cluster/k8s/'],
   'test/interop/collector': exporterInputs,
-  'test/interop/exporter-retries': exporterInputs,
   'test/interop/kubernetes': ['cluster/k8s/'],
   'test/interop/linearizability': ['test/interop/linearizability', 'src/raft/', 'src/replication/'],
   'test/interop/openapi': ['src/api/v1/'],

@@ -130,9 +130,7 @@ test.each<[string, NonNullable<Variant['tokenError']>]>([
 
 test('logs at startup that the provider was reached', async () => {
   const { issuer, logLines } = await start({});
-  await expect
-    .poll(() => logLines.find((line) => line.includes('discovery succeeded')), { timeout: 30_000 })
-    .toContain(issuer);
+  await expect.poll(() => logLines.find((line) => line.includes('discovery succeeded'))).toContain(issuer);
 });
 
 test.each(['invalid_client', 'unauthorized_client'])(
