@@ -13,9 +13,12 @@ import { sleep } from '../../platform/timers.ts';
 export const maxLightLoad = 0.15;
 
 const sampleIntervalMs = 25;
+const sampleTimeConstantMs = 100;
 /** A probe first waits for the I/O that queries have in flight. */
 const drainMs = 2;
 const probeMs = 4;
+/** All probes count equally, so that one that a garbage collection or another process prolongs does not dominate. */
+const probeWeight = 0.15;
 /** While probes find the load light, only one in this many samples is followed by one, so they cost about 4%. */
 const samplesPerLightProbe = 8;
 
@@ -24,31 +27,17 @@ interface Reading {
   readonly busyMs: number;
 }
 
-/** An exponentially weighted moving average of the load, in which each interval counts by its length. */
-class LoadAverage {
-  value = 0;
-  readonly #timeConstantMs: number;
-
-  constructor(timeConstantMs: number) {
-    this.#timeConstantMs = timeConstantMs;
-  }
-
-  /** Returns the load in the added interval. */
-  add(start: Reading, end: Reading): number {
-    const elapsedMs = end.atMs - start.atMs;
-    const load = Math.min(1, Math.max(0, (end.busyMs - start.busyMs) / elapsedMs));
-    this.value = load + (this.value - load) * Math.exp(-elapsedMs / this.#timeConstantMs);
-    return load;
-  }
-}
+const computeLoad = (start: Reading, end: Reading): number =>
+  Math.min(1, Math.max(0, (end.busyMs - start.busyMs) / (end.atMs - start.atMs)));
 
 export class LoadEstimator {
   /** Resolves when the current probe ends. No query may start a quantum until then. */
   probe: Promise<void> | null = null;
   readonly #clock: Clock;
   readonly #meter: EventLoopMeter;
-  readonly #upperBound = new LoadAverage(100);
-  readonly #probedLoad = new LoadAverage(30);
+  /** Exponentially weighted moving averages of the samples, and of the probes. */
+  #upperBound = 0;
+  #probedLoad = 0;
   #lastSample: Reading;
   #samplesUntilProbe = samplesPerLightProbe;
 
@@ -61,16 +50,17 @@ export class LoadEstimator {
   /** Returns the load, between 0 and 1, and starts a probe if one is due. Queries call this between quanta. */
   estimate(nowMs: number): number {
     if (this.probe === null && nowMs - this.#lastSample.atMs >= sampleIntervalMs) this.#sample();
-    return Math.min(this.#upperBound.value, this.#probedLoad.value);
+    return Math.min(this.#upperBound, this.#probedLoad);
   }
 
   #sample(): void {
     const sample = this.#read();
-    this.#upperBound.add(this.#lastSample, sample);
+    const weight = 1 - Math.exp((this.#lastSample.atMs - sample.atMs) / sampleTimeConstantMs);
+    this.#upperBound += weight * (computeLoad(this.#lastSample, sample) - this.#upperBound);
     this.#lastSample = sample;
-    if (this.#upperBound.value <= maxLightLoad) {
+    if (this.#upperBound <= maxLightLoad) {
       this.#samplesUntilProbe = samplesPerLightProbe;
-      this.#probedLoad.value = Math.min(this.#probedLoad.value, maxLightLoad);
+      this.#probedLoad = Math.min(this.#probedLoad, maxLightLoad);
       return;
     }
     this.#samplesUntilProbe -= 1;
@@ -81,8 +71,9 @@ export class LoadEstimator {
     await sleep(this.#clock, drainMs);
     const start = this.#read();
     await sleep(this.#clock, probeMs);
-    const load = this.#probedLoad.add(start, this.#read());
-    this.#samplesUntilProbe = Math.max(load, this.#probedLoad.value) > maxLightLoad ? 1 : samplesPerLightProbe;
+    const load = computeLoad(start, this.#read());
+    this.#probedLoad += probeWeight * (load - this.#probedLoad);
+    this.#samplesUntilProbe = Math.max(load, this.#probedLoad) > maxLightLoad ? 1 : samplesPerLightProbe;
     this.probe = null;
   }
 

@@ -138,6 +138,22 @@ test.each([1, 4])('does not count the quanta or I/O callbacks of %d searches as 
   expect(await node.time(Promise.all(searches))).toBeLessThan(2_000 * 1.05);
 });
 
+test('does not mistake an occasional long pause for load', async () => {
+  const node = new SimulatedNode();
+  let pausedMs = 0;
+  // A garbage collection falls into the first probe, which is the first time that the search sets a timer.
+  const { clock } = node.platform;
+  const { after } = clock;
+  let timerCount = 0;
+  clock.after = (delayMs, callback) => {
+    if (delayMs > 0 && (timerCount += 1) === 2) after(0, () => node.block((pausedMs = 60)));
+    return after(delayMs, callback);
+  };
+  const elapsedMs = await node.time(node.searchInJobs(300, 1, 1));
+  expect(pausedMs).toBe(60);
+  expect(elapsedMs - pausedMs).toBeLessThan(600 * 1.04);
+});
+
 test.each(['a background job', 'an exempt query'])('does not count %s as load', async (kind) => {
   const node = new SimulatedNode();
   const runner = new BackgroundRunner({
