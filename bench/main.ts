@@ -12,6 +12,7 @@ import { getCommit, getMachineInfo } from './harness/measure.ts';
 import { Testbed } from './harness/testbed.ts';
 import { spansPerBatch } from './load/load-messages.ts';
 import { packsParts, parsePacksFlags } from './packs/packs.ts';
+import { parsePeersFlags, peersParts } from './peers/peers.ts';
 import {
   type BenchResult,
   type Section,
@@ -30,14 +31,16 @@ const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/ma
   --seconds 10      the duration of each phase; phases of the load matrix last half as long
   --only SECTIONS   the sections to run, from ${sectionNames.join(',')}; the default is all
   --spans 2000000   the minimum number of spans to store before measuring lookups and restarts; the deletion section deletes half.
-                    Other defaults: 10000000 for search and archive, 1000000 for packs and for the backlog in latency, 200000 for tenants
-  --parts PARTS     the parts of the packs section to run, from ${packsParts.join(',')}; the default is all
-  --recording FILE  a recording for the packs section to store instead of generated spans (see bench/README.md)
-  --baseline DIR    another checkout for the packs and tenants sections to compare with; the default is this one with packing off
+                    Other defaults: 10000000 for search and archive, 1000000 for packs, peers and for the backlog in latency, 200000 for tenants
+  --parts PARTS     the parts to run: ${packsParts.join(',')} for packs, and ${peersParts.join(',')} for peers; the default is all
+  --recording FILE  a recording for the packs and peers sections to store instead of generated spans (see bench/README.md)
+  --baseline DIR    another checkout for the packs, peers and tenants sections to compare with; for packs and tenants, the default is this one with packing off
+  --victoria-traces FILE  a VictoriaTraces binary for the peers section to compare with
+  --queries TEXT    runs only the queries of the peers section whose label contains the text
   --kills 10        the number of leaders to kill
   --nodes 3         the number of nodes in the cluster
   --dir DIR         the directory for the data (default: the temp directory); must be on the disk to be measured.
-                    If set, the search section keeps its store there for reuse by the next run
+                    If set, the search and peers sections keep their stores there for reuse by the next run
   --json FILE       the file for the JSON result (default: in bench/results/local/); the text report is written next to it`;
 
 const { values } = parseArgs({
@@ -46,9 +49,11 @@ const { values } = parseArgs({
     seconds: { type: 'string', default: '10' },
     only: { type: 'string', default: sectionNames.join() },
     spans: { type: 'string' },
-    parts: { type: 'string', default: packsParts.join() },
+    parts: { type: 'string' },
     recording: { type: 'string' },
     baseline: { type: 'string' },
+    'victoria-traces': { type: 'string' },
+    queries: { type: 'string' },
     kills: { type: 'string', default: '10' },
     nodes: { type: 'string', default: '3' },
     dir: { type: 'string' },
@@ -71,7 +76,15 @@ for (const name of selectedNames)
   if (!sectionNames.includes(name))
     exitWithUsageError(`--only must be a comma-separated list of ${sectionNames.join(', ')}, not ${name}.`);
 if (selectedNames.has('latency') && nodeCount < 3) exitWithUsageError('The latency section needs --nodes 3 or more.');
-const packs = parsePacksFlags(values);
+const knownParts: readonly string[] = [
+  ...(selectedNames.has('packs') || !selectedNames.has('peers') ? packsParts : []),
+  ...(selectedNames.has('peers') ? peersParts : []),
+];
+const { parts = knownParts.join() } = values;
+if (!parts.split(',').every((part) => knownParts.includes(part)))
+  exitWithUsageError(`--parts must be a comma-separated list of ${knownParts.join(', ')}, not ${parts}.`);
+const packs = parsePacksFlags({ ...values, parts });
+const peers = parsePeersFlags({ ...values, parts });
 const startedAt = new Date().toISOString();
 const etcd = selectedNames.has('load') ? getEtcdVersion() : undefined;
 if (selectedNames.has('ui') && isBrowserMissing())
@@ -102,7 +115,7 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
     nodes: nodeCount,
     spansPerBatch,
   };
-  const context = { testbed, rounds, seconds, spans, kills, persistentDirectory: values.dir, packs };
+  const context = { testbed, rounds, seconds, spans, kills, persistentDirectory: values.dir, packs, peers };
   const results = await runSections(standaloneSections, context);
   for (const [key, section] of sections)
     if (selectedNames.size === 1 && key in results && section.getWorkload !== undefined)

@@ -7,6 +7,7 @@ import type { MachineInfo } from './harness/measure.ts';
 import type { RunOptions } from './harness/phases.ts';
 import type { SectionContext, SharedClusterContext } from './harness/section-context.ts';
 import { measurePacks, type PacksSettings, renderPacks } from './packs/packs.ts';
+import { measurePeers, type PeersSettings, renderPeers } from './peers/peers.ts';
 import { spansPerBlock } from './search/search-store.ts';
 import { measureSearches, renderSearches } from './search/searches.ts';
 import { measureArchive, renderArchive } from './sections/archive.ts';
@@ -29,9 +30,10 @@ import { measureTenants, renderTenants } from './sections/tenants.ts';
 import { measureUi, renderUi } from './sections/ui.ts';
 
 export interface StandaloneContext extends SectionContext {
-  /** The value of `--dir`, in which the search section keeps its store for the next run. */
+  /** The value of `--dir`, in which the search and peers sections keep their stores for the next run. */
   readonly persistentDirectory: string | undefined;
   readonly packs: PacksSettings;
+  readonly peers: PeersSettings;
 }
 
 interface Workload {
@@ -83,6 +85,13 @@ export const standaloneSections = {
     measure: ({ testbed, packs, spans = 1_000_000, ...options }) => measurePacks(testbed, packs, { ...options, spans }),
     render: renderPacks,
     getWorkload: ({ bytesPerSpan }) => ({ bytesPerSpan }),
+  }),
+  peers: defineStandalone({
+    name: 'peers',
+    measure: ({ testbed, peers, spans = 1_000_000, rounds, persistentDirectory }) =>
+      measurePeers(peers, { spans, rounds, persistentDirectory, temporaryDirectory: testbed.directory }),
+    render: renderPeers,
+    getWorkload: ({ bytesPerSpan }) => ({ nodes: 1, bytesPerSpan }),
   }),
   tenants: defineStandalone({
     name: 'tenants',

@@ -34,8 +34,6 @@ export interface PacksResult {
 export function parsePacksFlags(flags: { parts: string; recording?: string; baseline?: string }): PacksSettings {
   const { recording = null, baseline } = flags;
   const parts = flags.parts.split(',');
-  if (!parts.every((part) => packsParts.some((known) => known === part)))
-    exitWithUsageError(`--parts must be a comma-separated list of ${packsParts.join(', ')}, not ${flags.parts}.`);
   if (recording !== null && !existsSync(recording)) exitWithUsageError(`--recording: ${recording} does not exist.`);
   const baselineProgram = baseline === undefined ? currentProgramPath : resolve(baseline, 'bin/quorate');
   if (!existsSync(baselineProgram))

@@ -15,12 +15,17 @@ export interface SearchOutcome {
 }
 
 /** Follows truncated pages until the result is complete, or until `maxMs` has elapsed. */
-export async function runSearch(client: HttpClient, query: string, maxMs = Infinity): Promise<SearchOutcome> {
+export async function runSearch(
+  client: HttpClient,
+  query: string,
+  maxMs = Infinity,
+  parameters: Readonly<Record<string, string>> = {},
+): Promise<SearchOutcome> {
   const startedMs = performance.now();
   const traceIds: string[] = [];
   let pageCount = 0;
   for (let cursorParameter = ''; ;) {
-    const params = new URLSearchParams({ q: query, limit: `${searchLimit - traceIds.length}` });
+    const params = new URLSearchParams({ ...parameters, q: query, limit: `${searchLimit - traceIds.length}` });
     const page = await fetchJson<SearchPage>(
       client,
       `/api/v1/traces?${params.toString()}${cursorParameter}`,

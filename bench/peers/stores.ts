@@ -1,0 +1,174 @@
+/** The stores that the peers benchmark compares. Each is a single process that listens on loopback. */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { setTimeout as delay } from 'node:timers/promises';
+import { LocalCluster } from '../../cluster/local-cluster.ts';
+import type { LocalNode } from '../../cluster/local-node.ts';
+import { allocatePort } from '../../cluster/local-ports.ts';
+import { hourMs } from '../../src/common/units.ts';
+import { fetchPackingStatus, packLog } from '../../test/support/node-packing.ts';
+import { eventually } from '../../test/support/quorate-client.ts';
+import { requestTimeoutMs, runWorkers, sendChecked, withClient } from '../harness/clients.ts';
+import { getPid, readCpuUs, startCpuMeter } from '../harness/measure.ts';
+import type { Dialect } from './query-cases.ts';
+
+export const storeNames = ['Quorate', 'baseline', 'VictoriaTraces'] as const;
+export type StoreName = (typeof storeNames)[number];
+
+export interface Store {
+  readonly name: StoreName;
+  readonly dialect: Dialect;
+  readonly url: string;
+  readonly pid: number;
+  start(): Promise<void>;
+  stop(): Promise<void>;
+  /** Sends the exports, and resolves once the background work that they cause has ended. */
+  load(bodies: IterableIterator<Buffer>): Promise<void>;
+  /** Brings the remaining spans into their final format. Returns the CPU time that this took, in microseconds. */
+  finishLoading(): Promise<number>;
+}
+
+const exportsInFlight = 16;
+/** Longer than the polling intervals of background work. */
+const idleWindowMs = 1_500;
+const maxIdleCores = 0.06;
+
+async function sendExports(url: string, path: string, bodies: IterableIterator<Buffer>): Promise<void> {
+  const headers = { 'content-type': 'application/x-protobuf' };
+  await withClient(url, (client) => {
+    const send = async (body: Buffer): Promise<boolean> => {
+      const response = await client.send({ method: 'POST', path, headers, body, timeoutMs: requestTimeoutMs });
+      if (response.status === 200 || response.status === 503) return response.status === 200;
+      throw new Error(`an export returned ${response.status}: ${String(response.body)}`);
+    };
+    return runWorkers(exportsInFlight, bodies, (body) =>
+      eventually('an acknowledgment', () => send(body), { intervalMs: 100 }),
+    );
+  });
+}
+
+/** Resolves once the process uses almost no CPU time. */
+export async function waitUntilIdle(store: Store): Promise<void> {
+  const isIdle = async (): Promise<boolean> => {
+    const readUsedUs = startCpuMeter([store.pid]);
+    await delay(idleWindowMs);
+    return readUsedUs() <= maxIdleCores * idleWindowMs * 1_000;
+  };
+  await eventually(`${store.name} to become idle`, isIdle, { timeoutMs: hourMs, intervalMs: 0 });
+}
+
+export class QuorateStore implements Store {
+  readonly name: StoreName;
+  readonly dialect = 'quorate';
+  readonly #node: LocalNode;
+
+  private constructor(name: StoreName, node: LocalNode) {
+    this.name = name;
+    this.#node = node;
+  }
+
+  /** Does not start the node. If `packAfter` is null, the node uses its default. */
+  static async prepare(name: StoreName, program: string, data: string, packAfter: string | null) {
+    // The scrub would add its CPU time to every measurement.
+    const environment = { QUORATE_SCRUB_BYTES_PER_SECOND: '0', ...(packAfter && { QUORATE_PACK_AFTER: packAfter }) };
+    const node = (await LocalCluster.prepare({ nodes: 1, data, environment })).node('n1');
+    node.program = program;
+    return new QuorateStore(name, node);
+  }
+
+  get url(): string {
+    return this.#node.http;
+  }
+
+  get pid(): number {
+    return getPid(this.#node);
+  }
+
+  start(): Promise<void> {
+    return this.#node.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.#node.stop();
+  }
+
+  async load(bodies: IterableIterator<Buffer>): Promise<void> {
+    await sendExports(this.url, '/v1/traces', bodies);
+    await waitUntilIdle(this);
+  }
+
+  /** The newest entries are packed only after a restart, so the cost is the difference from a start without them. */
+  async finishLoading(): Promise<number> {
+    await packLog(this.#node, hourMs);
+    await waitUntilIdle(this);
+    const withPackingUs = readCpuUs(this.pid);
+    await this.stop();
+    await this.start();
+    await waitUntilIdle(this);
+    return Math.max(0, withPackingUs - readCpuUs(this.pid));
+  }
+
+  async hasPacks(): Promise<boolean> {
+    return (await fetchPackingStatus(this.#node)).packCount > 0;
+  }
+}
+
+export class VictoriaTracesStore implements Store {
+  readonly name = 'VictoriaTraces';
+  readonly dialect = 'victoriaTraces';
+  readonly #program: string;
+  readonly #data: string;
+  #address = '';
+  #process: ChildProcess | null = null;
+  #exited: Promise<unknown> = Promise.resolve();
+
+  constructor(program: string, data: string) {
+    this.#program = program;
+    this.#data = data;
+    process.once('exit', () => this.#process?.kill('SIGKILL'));
+  }
+
+  get url(): string {
+    return `http://${this.#address}`;
+  }
+
+  get pid(): number {
+    return getPid({ id: this.name, process: this.#process });
+  }
+
+  async start(): Promise<void> {
+    this.#address = `127.0.0.1:${await allocatePort()}`;
+    const flags = [`-httpListenAddr=${this.#address}`, `-storageDataPath=${this.#data}`, '-loggerLevel=ERROR'];
+    const child = spawn(this.#program, flags, { stdio: ['ignore', 'ignore', 'inherit'] });
+    this.#process = child;
+    this.#exited = new Promise((resolve) => child.on('error', resolve).on('close', resolve));
+    void this.#exited.then(() => (this.#process = null));
+    const isReadyOrGone = async (): Promise<boolean> =>
+      this.#process === null ||
+      this.#get('/health').then(
+        () => true,
+        () => false,
+      );
+    await eventually(`${this.name} to start`, isReadyOrGone, { intervalMs: 50 });
+    if (child.pid === undefined || child.exitCode !== null)
+      throw new Error(`${this.#program} did not start: ${String(await this.#exited)}`);
+  }
+
+  async stop(): Promise<void> {
+    this.#process?.kill('SIGTERM');
+    await this.#exited;
+  }
+
+  async load(bodies: IterableIterator<Buffer>): Promise<void> {
+    await sendExports(this.url, '/insert/opentelemetry/v1/traces', bodies);
+    await this.#get('/internal/force_flush');
+    await waitUntilIdle(this);
+  }
+
+  async finishLoading(): Promise<number> {
+    return 0;
+  }
+
+  #get(path: string): Promise<unknown> {
+    return withClient(this.url, (client) => sendChecked(client, { path }));
+  }
+}
