@@ -137,7 +137,7 @@ bench: install ## run the benchmarks, with a three-node etcd cluster as the base
 	@node bench/main.ts $(call flag,ROUNDS,--rounds) $(call flag,SECONDS,--seconds) $(call flag,SPANS,--spans) \
 	  $(call flag,KILLS,--kills) $(call flag,NODES,--nodes) $(call flag,ONLY,--only) $(call flag,DIR,--dir) \
 	  $(call flag,PARTS,--parts) $(call flag,RECORDING,--recording) $(call flag,BASELINE,--baseline) \
-	  $(call flag,VICTORIA_TRACES,--victoria-traces) $(call flag,QUERIES,--queries)
+	  $(call flag,VICTORIA_TRACES,--victoria-traces) $(if $(QUERIES),--queries '$(QUERIES)')
 
 bench-size: install ## run only the storage benchmarks, with 20 million spans; SPANS=n
 	@node bench/main.ts --only storage --spans $(or $(SPANS),20000000) $(call flag,ROUNDS,--rounds) $(call flag,DIR,--dir)
