@@ -37,6 +37,8 @@ import { Visibility } from '../../src/query/visibility.ts';
 import { logProgress } from '../harness/command-line.ts';
 import { type RoundStats, summarizeRounds } from '../harness/statistics.ts';
 import { formatRoundStats } from '../harness/table.ts';
+import { readNoDuplicates } from '../../test/query/no-duplicates.ts';
+import { WindowDuplicates } from '../../src/store/index/duplicate-marks.ts';
 
 const targetSpans = 3e9;
 const spansPerSecond = 5_000;
@@ -93,6 +95,7 @@ export async function measureReach(dataDir: string, spanCount: number): Promise<
           return log.read(copied.toSourceIndex(logIndex));
         },
         lookup: async () => [],
+        readDuplicates: readNoDuplicates,
       };
       const startCpuUsage = process.cpuUsage();
       hours.push(await measureHoursSearched(condition, searchedLog, platform));
@@ -233,7 +236,9 @@ async function copyWindows(
       filterShard: (shardNumber, limiter) => reader.readFilterShard({ number: windowNumber }, shardNumber, limiter),
       // Searches do not use rollups.
       rollups: async () => null,
-      resentSpans: [],
+      reroutedSpans: [],
+      duplicates: WindowDuplicates.fromStored(asIndex(0), []),
+      readDuplicateMarks: async () => [],
       hour: null,
       hasAllRollups: false,
     });

@@ -3,10 +3,14 @@ import type { HourlyRollups, RollupWindow } from '../../src/query/read-view.ts';
 import { unlimited } from '../../src/platform/semaphore.ts';
 import type { IndexedNode } from '../store/index/indexed-node.ts';
 import type { SearchableHour } from '../../src/store/index/searchable-window.ts';
+import { readNoDuplicates } from './no-duplicates.ts';
+import { SegmentCache } from '../../src/store/segments/segment-cache.ts';
+import { limits } from '../../src/common/limits.ts';
 
 /** Returns the windows, newest first. Reads of hourly rollups and of blocks are counted in `readCounts`. */
 export function getRollupWindows(node: IndexedNode, readCounts: { hours: number; blocks: number }): RollupWindow[] {
   const windows = node.indexer.getSearchableWindowsAfter(node.base).toReversed();
+  const segments = new SegmentCache(limits.columnCacheBytesMin);
   const rollupsByHour = new Map<object, HourlyRollups>();
   const getHourlyRollups = ({ ref, rollups }: SearchableHour): HourlyRollups => {
     const hour = rollupsByHour.get(ref) ?? {
@@ -22,7 +26,8 @@ export function getRollupWindows(node: IndexedNode, readCounts: { hours: number;
     log: '',
     ...window,
     ...window.stats,
-    resentSpans: window.resentSpans,
+    segments,
+    readDuplicates: readNoDuplicates,
     readRollups: () => window.rollups(unlimited),
     summary: () => window.summary(unlimited),
     filterShard: (shard) => window.filterShard(shard, unlimited),

@@ -11,6 +11,7 @@ import { createReadView, type PinnedLog } from '../../src/query/read-view.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { computeSpanHistogram } from '../../src/query/aggregate/span-histogram.ts';
+import { readNoDuplicates } from './no-duplicates.ts';
 
 test('counts each span once when a window that shares an hourly rollup has unpurged blocks', async () => {
   const node = new IndexedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
@@ -37,6 +38,7 @@ test('counts each span once when a window that shares an hourly rollup has unpur
       lastIndex: indexer.applied,
       read: (index) => log.read(index),
       lookup: async () => [],
+      readDuplicates: readNoDuplicates,
       listUnpurgedBlocks: async () => unpurged,
     };
     const view = createReadView({

@@ -16,6 +16,9 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { computeNaiveRollups } from './naive-rollups.ts';
 import { type NaiveSpan, parseNaiveSpans } from './naive-search.ts';
 import { Visibility } from '../../src/query/visibility.ts';
+import { readNoDuplicates } from './no-duplicates.ts';
+import { SegmentCache } from '../../src/store/segments/segment-cache.ts';
+import { getStartUpperBound } from '../../src/query/time-range.ts';
 
 type ViewPlatform = Pick<ReadView, 'clock' | 'codec' | 'executor'>;
 
@@ -34,6 +37,11 @@ export const createTestView = (
 ): ReadView => ({
   ...createReadView({ clock, codec, executor, visibility, logs: [], deadlineMs: Infinity }),
   rollupWindows: async () => windows,
+  windows: (time, contents) =>
+    windows.toReversed().flatMap((window) => {
+      const boundNs = getStartUpperBound(window.times, time, contents);
+      return boundNs === null ? [] : { ...window, boundNs, hasDeletedSpans: async () => false };
+    }),
 });
 
 export interface StoredExport {
@@ -80,15 +88,16 @@ export function createStoredWindows(options: StoredWindowsOptions): StoredWindow
     exports.push({ timeMs, spans: parseNaiveSpans(tracesToJson(request)) });
   }
   const windows: RollupWindow[] = [];
+  const segments = new SegmentCache(limits.columnCacheBytesMin);
   for (let blockIndex = 0; blockIndex < blockCount; blockIndex += blocksPerWindow) {
     const end = blockIndex + blocksPerWindow;
     const spans = exports.slice(blockIndex, end).flatMap((stored) => stored.spans);
-    windows.unshift(createWindow(entries.slice(blockIndex, end), spans));
+    windows.unshift(createWindow(entries.slice(blockIndex, end), spans, segments));
   }
   return { windows, exports };
 }
 
-function createWindow(entries: readonly Entry[], spans: readonly NaiveSpan[]): RollupWindow {
+function createWindow(entries: readonly Entry[], spans: readonly NaiveSpan[], segments: SegmentCache): RollupWindow {
   const [first, last] = [entries[0], entries.at(-1)];
   if (first === undefined || last === undefined) throw new Error('a window must have at least one entry');
   const summary = new WindowSummary();
@@ -103,7 +112,9 @@ function createWindow(entries: readonly Entry[], spans: readonly NaiveSpan[]): R
     timeMs: last.timeMs,
     times: { near: summary.near, far: summary.far },
     readRollups: async () => computeNaiveRollups(spans),
-    resentSpans: [],
+    segments,
+    reroutedSpans: [],
+    readDuplicates: readNoDuplicates,
     hour: null,
     // Round-trips the summary through its on-disk encoding.
     summary: async () => WindowSummary.decode(summary.encode(realCodec), realCodec),

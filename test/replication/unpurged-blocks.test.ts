@@ -13,6 +13,7 @@ import type { SearchableWindow } from '../../src/store/index/searchable-window.t
 import { MutableTombstoneSet } from '../../src/store/tombstone-set.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
+import { readNoDuplicates } from '../query/no-duplicates.ts';
 
 test('reads share one sorted list of unpurged blocks until it changes, and a returned list is never modified', () =>
   new SimulatedMachine(1).run(async ({ platform }) => {
@@ -69,6 +70,7 @@ test('a query examines a logarithmic number of unpurged blocks for each index wi
       lastIndex: asIndex(windowCount * blocksPerWindow),
       read: async () => null,
       lookup: async () => [],
+      readDuplicates: readNoDuplicates,
       listUnpurgedBlocks: async () => countedBlocks,
     };
     const view = createReadView({ ...platform, deadlineMs: Infinity, visibility: Visibility.all, logs: [log] });

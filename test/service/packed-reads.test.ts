@@ -8,7 +8,7 @@ import { parseGroupKey } from '../../src/query/language/group-key.ts';
 import { everySpan, type TraceCondition } from '../../src/query/language/query.ts';
 import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import { allTime, type TimeRangeNs } from '../../src/query/time-range.ts';
-import { listBaseMetrics, measureSpans } from '../../src/query/traceql/metrics.ts';
+import { listBaseMetrics, measureTraces, SpanMetric } from '../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../src/query/traceql/parse.ts';
 import type { SearchPageRequest } from '../../src/service/searches.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
@@ -217,10 +217,12 @@ async function compareMetrics(pair: NodePair, random: SeededRandom, count: numbe
     const stepNs = random.pick([45n, 300n]) * 1_000_000_000n;
     const afterNs = pair.pickTimeRange(random, recentTime).fromNs;
     const grid = { afterNs, firstNs: afterNs + stepNs, stepNs, count: random.between(2, 16) };
-    for (const { spans, metric } of listBaseMetrics(parseTraceql(text))) {
+    for (const base of listBaseMetrics(parseTraceql(text))) {
       const timeSeries = await pair.compare(text, pickServices(random), async ({ searches }) => {
-        const { series } = await searches.withSearchView(Infinity, 'stale', (view) =>
-          measureSpans(spans, metric, grid, view),
+        const { series } = await searches.withSearchView(
+          Infinity,
+          'stale',
+          (view) => SpanMetric.from(base)?.scan(view, grid) ?? measureTraces(base, grid, view),
         );
         // Packs add floating-point numbers in another order.
         return series.toTimeSeries(null).map(({ labels, samples }) => ({

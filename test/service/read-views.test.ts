@@ -51,7 +51,6 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
             getSearchableWindowsAfter: (above: LogIndex) => local.node.indexer.getSearchableWindowsAfter(above),
             end: local.node.log.last,
             tryRead: (index: LogIndex) => local.node.log.read(index),
-            exports: local.node.indexer.exports,
             lookup: () => Promise.resolve([]),
           },
         };

@@ -4,7 +4,6 @@ import { asNodeId } from '../../src/raft/types.ts';
 import { createOperationGrouping, serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
-import type { RollupLabels, Rollup } from '../../src/store/blocks/rollups.ts';
 import { epochMs } from '../sim/platform/clock.ts';
 import { randomExport } from '../store/blocks/random-spans.ts';
 import { computeReferenceRollups } from '../store/blocks/reference-rollups.ts';
@@ -43,19 +42,13 @@ class RecordingCluster {
 
   /** Returns all rollups of a node, or null while it reports that some spans have not been counted yet. */
   async readCounts({ runningStore }: ClusterNode): Promise<RollupCountsByKey | null> {
-    const [labels, rows]: [(RollupLabels | null)[], Rollup[]] = [[], []];
-    const addRollup = (seriesLabels: RollupLabels | null, { minute, longestUs, buckets, counts }: Rollup): boolean =>
-      rows.push({ minute, longestUs, buckets, counts, series: labels.push(seriesLabels) - 1 }) > 0;
-    const aggregator = {
-      spanCount: 0,
-      addRollup,
-      addUnlabeled: (row: Rollup) => addRollup(null, row),
-      result: () => null,
-    };
-    const { summarisedFrom } = await this.cluster.scheduler.complete(
-      runningStore.statistics.aggregateRollups(null, minuteSteps, aggregator),
+    const { rollups } = await this.cluster.scheduler.complete(
+      runningStore.statistics.withRollupView(null, async (view) => {
+        const windows = await view.rollupWindows(allTime);
+        return { rollups: await Promise.all(windows.map((window) => window.readRollups())) };
+      }),
     );
-    return summarisedFrom === null ? sumRollups([{ labels, rows }]) : null;
+    return rollups.every((windowRollups) => windowRollups !== null) ? sumRollups(rollups) : null;
   }
 
   get expectedCounts(): RollupCountsByKey {

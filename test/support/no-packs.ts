@@ -1,5 +1,6 @@
 /** Stands in for the packs and the packer of a node that has packed nothing. */
 import { PackCatalog } from '../../src/store/packs/pack-catalog.ts';
+import { SegmentCache } from '../../src/store/segments/segment-cache.ts';
 
 export const noPacks = {
   packs: {
@@ -10,4 +11,6 @@ export const noPacks = {
     eraseDroppedPacks: async (): Promise<void> => undefined,
   },
   packer: { repackGaps: async (): Promise<void> => undefined },
+  // With no capacity, nothing is shared between the tests that use this object.
+  segments: new SegmentCache(0),
 };

@@ -2,7 +2,7 @@
  * A query with several span sets is counted on a sample of whole traces. Those counts are not scaled up, so the
  * response's accuracy field, `counted`, must report them as lower bounds.
  */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { GroupsResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
 import type { HistogramResult } from '../../../src/query/aggregate/span-histogram.ts';
@@ -11,7 +11,6 @@ import { sendSpans, toNs } from '../../support/json-spans.ts';
 import { TestNode } from '../test-node.ts';
 
 const traceCount = 2 * limits.sampleTracesMax;
-const { countedSpansMax } = limits;
 let node: TestNode;
 
 beforeAll(async () => {
@@ -26,7 +25,6 @@ beforeAll(async () => {
   });
   await sendSpans(node.url, spans);
 });
-afterEach(() => void Object.assign(limits, { countedSpansMax }));
 afterAll(() => node.stop());
 
 /** Appends the query to `path`, which must end in "?" or "&". */
@@ -36,18 +34,13 @@ async function fetchSample<Body>(path: string): Promise<Body> {
   return (await response.json()) as Body;
 }
 
-describe.each([
-  ['can be counted', countedSpansMax],
-  ['are too many to count', 0],
-])('if the spans of the first condition %s', (_, maxSpans) => {
+describe('a sample of traces', () => {
   test('a histogram reports its total as the lower bound', async () => {
-    Object.assign(limits, { countedSpansMax: maxSpans });
     const { counts, counted } = await fetchSample<HistogramResult>('traces/histogram?');
     expect(counted).toEqual({ atLeast: sumCounts(counts), atMost: traceCount });
   });
 
   test.each(['pool', 'tags'])('groups by %s count each sampled span once in the lower bound', async (key) => {
-    Object.assign(limits, { countedSpansMax: maxSpans });
     const { groups, counted } = await fetchSample<GroupsResponse>(`groups?by=${key}&`);
     expect(counted).toEqual({ atLeast: sumCounts(groups[0]?.calls ?? []), atMost: traceCount });
   });

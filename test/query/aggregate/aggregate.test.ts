@@ -34,13 +34,10 @@ import {
   type NaiveSpan,
 } from '../naive-search.ts';
 import { createTestView, frozenClockPlatform, createStoredWindows } from '../stored-windows.ts';
-import {
-  type AttributeValueList,
-  listAttributeNames,
-  listAttributeValues,
-} from '../../../src/query/aggregate/attribute-values.ts';
+import { type AttributeValueList, listAttributeValues } from '../../../src/query/aggregate/attribute-values.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import { allTime } from '../../../src/query/time-range.ts';
+import { listAttributeNames } from '../../../src/query/aggregate/attribute-names.ts';
 
 const startMs = 29_000_000 * minuteMs + 12_345;
 const { windows, exports } = createStoredWindows({

@@ -4,11 +4,12 @@
  */
 import { expect, test } from 'vitest';
 import { mergeDurations, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
-import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-values.ts';
-import { mergeGroups } from '../../../src/query/aggregate/grouped-spans.ts';
+import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-names.ts';
+import { groupAggregation } from '../../../src/query/aggregate/grouped-spans.ts';
 import { mergeCountAccuracy } from '../../../src/query/aggregate/merge.ts';
 import { type CallSeries, mergeRates } from '../../../src/query/aggregate/call-rates.ts';
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
+import { createSingleStep } from '../../../src/query/scan/time-steps.ts';
 
 test("orders an attribute's types as a single node does, regardless of the order of the cells", () => {
   const cells = [['integer'], ['bool', 'text'], ['integer', 'double']].map((types) => ({
@@ -65,6 +66,7 @@ test('the bounds of merged groups include the spans outside the listed groups', 
     counted,
     summarisedFrom: null,
   });
-  const { counted } = mergeGroups([cell('all'), cell({ atLeast: 98, atMost: 100 })], 10);
+  const request = { key: { kind: 'service' }, steps: createSingleStep(0, 1), limit: 10 } as const;
+  const { counted } = groupAggregation.merge([cell('all'), cell({ atLeast: 98, atMost: 100 })], request);
   expect(counted).toEqual({ atLeast: 198, atMost: 200 });
 });

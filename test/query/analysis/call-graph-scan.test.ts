@@ -12,13 +12,9 @@ import {
 import { CallGraphScanner } from '../../../src/query/analysis/call-graph-scan.ts';
 import type { PackSource, ReadView, RollupWindow } from '../../../src/query/read-view.ts';
 import { allTime, type TimeRangeNs } from '../../../src/query/time-range.ts';
-import { estimateMetricScanBytes, listBaseMetrics } from '../../../src/query/traceql/metrics.ts';
-import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import { emptyLog, type Entry } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
-import { emptyTimeRange } from '../../../src/store/blocks/block-summary.ts';
-import { removeTracesSync } from '../../../src/store/blocks/trace-removal.ts';
 import { writePack } from '../../../src/store/packs/pack-writer.ts';
 import { Pack } from '../../../src/store/packs/pack.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
@@ -26,6 +22,13 @@ import { bytesField, fixed64Field, messageField, varintField } from '../../suppo
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { createTestView, frozenClockPlatform } from '../stored-windows.ts';
+import { readNoDuplicates } from '../no-duplicates.ts';
+import { SegmentCache } from '../../../src/store/segments/segment-cache.ts';
+import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
+import { WindowSummary } from '../../../src/store/index/window-summary.ts';
+import { RollupAccumulator } from '../../../src/store/index/rollup-accumulator.ts';
+import { loadBlockAggregates } from '../../../src/store/index/rollup-source.ts';
+import { type TombstoneSet } from '../../../src/store/tombstone-set.ts';
 
 interface Span {
   readonly trace: number;
@@ -149,7 +152,18 @@ for (let trace = 1; trace <= traceCount; trace += 1) generateTrace(trace);
 const entries = createEntries();
 const records = split(entries, entriesPerPack).map((run) => runSync(writePack(run, realCodec)));
 const packs = records.map((record) => new Pack(record, realCodec));
-const totalBytes = entries.reduce((sum, { payload }) => sum + payload.length, 0);
+
+const indexedRuns = await Promise.all(
+  split(entries, entriesPerWindow).map(async (run) => {
+    const [summary, accumulator] = [new WindowSummary(), new RollupAccumulator()];
+    for (const entry of run) {
+      const block = await loadBlockAggregates(entry, new Summarizer(), frozenClockPlatform);
+      summary.add(entry.index, block.summary);
+      accumulator.add(block.rollups);
+    }
+    return { run, summary, rollups: accumulator.snapshot()() };
+  }),
+);
 
 /** Returns windows in which `isPacked` decides which packs exist. Packed entries cannot be read individually. */
 function createWindows(isPacked: (pack: number) => boolean): RollupWindow[] {
@@ -157,21 +171,25 @@ function createWindows(isPacked: (pack: number) => boolean): RollupWindow[] {
   const source: PackSource = {
     find: (index) => (isPacked(toPackNumber(index)) ? (packs[toPackNumber(index)] ?? null) : null),
     open: async (index, arena) => new Pack(records[toPackNumber(index)] as Uint8Array, realCodec, arena),
+    openWithDeleted: ({ first }, arena) => source.open(first, arena),
   };
-  return split(entries, entriesPerWindow)
-    .map((run): RollupWindow => ({
+  const segments = new SegmentCache(limits.columnCacheBytesMin);
+  return indexedRuns
+    .map(({ run, summary, rollups }): RollupWindow => ({
       log: '',
       first: (run[0] as Entry).index,
       last: (run.at(-1) as Entry).index,
       bytes: run.reduce((sum, { payload }) => sum + payload.length, 0),
       timeMs: 0,
-      times: { near: emptyTimeRange, far: emptyTimeRange },
-      resentSpans: [],
+      times: { near: summary.near, far: summary.far },
+      segments,
+      reroutedSpans: [],
+      readDuplicates: readNoDuplicates,
       hour: null,
       packs: source,
-      readRollups: async () => null,
-      summary: async () => null,
-      filterShard: async () => null,
+      readRollups: async () => rollups,
+      summary: async () => summary,
+      filterShard: async (shard) => summary.getFilterShard(shard),
       read: async (index) => (source.find(index) === null ? (entries[index - 1] ?? null) : null),
     }))
     .toReversed();
@@ -211,8 +229,8 @@ function expectSentCalls(
   expect(sample).toEqual({ spans: spanCount, of: spanCount });
 }
 
-const { exactMapBytesMax } = limits;
-afterEach(() => void Object.assign(limits, { exactMapBytesMax }));
+const { exactMapSpansMax } = limits;
+afterEach(() => void Object.assign(limits, { exactMapSpansMax }));
 
 test.each([
   { title: 'all spans', time: allTime, services: null },
@@ -232,41 +250,35 @@ test.each([
   expect(packs.every((pack) => pack.rows.rowShape.some((shape) => pack.isVerbatim(shape)))).toBe(true);
 });
 
-test('omits deleted traces, whose packs are read as entries', async () => {
+test('omits deleted traces', async () => {
   const evenTraces = {
-    has: (bytes: Uint8Array, offset = 0) => (bytes[offset + 15] as number) % 2 === 0,
+    has: (bytes: Uint8Array, offset: number) => (bytes[offset + 15] as number) % 2 === 0,
     hasFingerprint: () => true,
   };
-  const windows = packed.map((window): RollupWindow => ({
-    ...window,
-    packs: { ...(window.packs as PackSource), open: async () => null },
-    read: async (index) => {
-      const entry = entries[index - 1] as Entry;
-      return { ...entry, payload: removeTracesSync(entry.payload, evenTraces, realCodec) };
-    },
-  }));
-  expectSentCalls(await scan(createTestView(windows)), allTime, ({ trace }) => trace % 2 === 1);
+  const view = { ...createTestView(mixed), getTombstones: () => evenTraces as unknown as TombstoneSet };
+  expectSentCalls(await scan(view), allTime, ({ trace }) => trace % 2 === 1);
 });
 
-test('accepts packed data of a size that would exceed the scan limit if it were unpacked', async () => {
-  Object.assign(limits, { exactMapBytesMax: totalBytes / 4 });
-  expect(await scan(createTestView(unpacked))).toBeNull();
-  expect(await scan(createTestView(packed))).not.toBeNull();
+test('limits the spans that the client can see, rather than those in the store', async () => {
+  Object.assign(limits, { exactMapSpansMax: spans.length / 2 });
+  expect(await scan(createTestView(packed))).toBeNull();
+  const visibility = Visibility.forServices(new Set(['mail']));
+  expect(await scan(createTestView(packed, frozenClockPlatform, visibility))).not.toBeNull();
 });
 
 test('gives up well before a deadline that it cannot meet', async () => {
   let readCount = 0;
-  const windows = unpacked.map((window): RollupWindow => ({
+  const windows = createWindows(() => false).map((window): RollupWindow => ({
     ...window,
     read: (index) => {
       readCount += 1;
       return window.read(index);
     },
   }));
-  // Each block is read twice, and each read takes a millisecond.
+  // Each read takes a millisecond.
   const view = { ...createTestView(windows), clock: { monotonicMs: () => readCount } };
-  expect(await scan({ ...view, deadlineMs: 1.8 * entries.length })).toBeNull();
-  expect(readCount).toBeLessThan(1.4 * entries.length);
+  expect(await scan({ ...view, deadlineMs: 0.8 * entries.length })).toBeNull();
+  expect(readCount).toBeLessThan(0.6 * entries.length);
 });
 
 test('limits the number of concurrent scans', async () => {
@@ -298,18 +310,4 @@ test('a gateway keeps the counts of its cells exact only if no trace is split an
   const estimate = { ...olderGraph, edges: graph.edges.map((edge) => ({ ...edge, about: true as const })) };
   const { edges, backends } = mergeCallGraphs([graph, estimate], 1);
   expect([listMarkers(edges), listMarkers(backends)]).toEqual([[true], [true]]);
-});
-
-test('a TraceQL metric has a lower estimated cost over packs, unless it needs whole traces', () => {
-  const grid = { firstNs: baseNs, stepNs: 10_000_000_000n, count: 7, afterNs: baseNs - 1n };
-  const estimateSpeedups = (query: string, windows: readonly RollupWindow[]): number[] => {
-    const scanWindows = windows.map((window) => ({ ...window, boundNs: 0n, hasDeletedSpans: async () => false }));
-    const view = { ...createTestView(windows), windows: () => scanWindows };
-    return listBaseMetrics(parseTraceql(query)).map(({ spans: stage, metric }) =>
-      Math.round(totalBytes / estimateMetricScanBytes(stage, metric, grid, view)),
-    );
-  };
-  expect(estimateSpeedups('{ kind = server } | rate() by (name)', unpacked)).toEqual([1]);
-  expect(estimateSpeedups('{ kind = server } | rate() by (name)', packed)).toEqual([12]);
-  expect(estimateSpeedups('{ kind = server } | rate() by (rootName)', packed)).toEqual([1]);
 });

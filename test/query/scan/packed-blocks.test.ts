@@ -43,6 +43,7 @@ test('reading a trace that has spans in many packs keeps only a few of them open
     read: async () => null,
     packs: {
       find: (index) => ({ first: index, last: index }),
+      openWithDeleted: async () => null,
       open: async (index) => {
         const pack = new TrackedPack(packEntries(entries.filter((entry) => entry.index === index)), realCodec);
         maxUnreadPacks = Math.max(maxUnreadPacks, unreadPacks.add(pack).size);
@@ -74,7 +75,8 @@ test('a scan does not read a local block from a pack of the Raft log that appear
     frameMask: allFrames,
     boundNs: 1n,
   });
-  const packs = { find: () => (isPacked ? pack : null), open: async () => (isPacked ? pack : null) };
+  const open = async (): Promise<Pack | null> => (isPacked ? pack : null);
+  const packs = { find: () => (isPacked ? pack : null), open, openWithDeleted: open };
   const raftBlock = toBlock({ log: '', read: async () => raftEntries[0] ?? null, packs });
   const localBlock = toBlock({ log: 'local', read: async () => localEntries[0] ?? null });
   // A scan reads `scanConcurrency` blocks at a time. Local blocks fill one batch, so the Raft block starts the next.

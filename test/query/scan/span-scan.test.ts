@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { scanSpans } from '../../../src/query/scan/span-scan.ts';
 import { IndexedNode, nowMs } from '../../store/index/indexed-node.ts';
 import { bytesField, fixed64Field, messageField } from '../../support/protobuf-writer.ts';
-import { countResentSpans } from '../../../src/query/aggregate/resent-spans.ts';
-import { createReadView } from '../../../src/query/read-view.ts';
+import { createReadView, type PinnedLog } from '../../../src/query/read-view.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
+import { readNoDuplicates } from '../no-duplicates.ts';
 
 const msToNs = (ms: number): bigint => BigInt(ms) * 1_000_000n;
 const createExport = (id: number, startMs: number): Uint8Array =>
@@ -18,22 +18,21 @@ const createExport = (id: number, startMs: number): Uint8Array =>
     ]),
   ]);
 
-test('does not read resent exports that are outside the time range or cannot match', async () => {
+test('does not read blocks that are outside the time range or cannot match', async () => {
   const node = new IndexedNode(35, { windowMs: 100 });
   await node.start();
   const hourMs = 3_600_000;
   // The first export comes from a client whose clock is behind.
-  for (const id of [1, 1, 2, 2, 3, 3]) await node.append([createExport(id, nowMs - (id === 1 ? 5 * hourMs : 0))]);
+  for (const id of [1, 2, 3]) await node.append([createExport(id, nowMs - (id === 1 ? 5 * hourMs : 0))]);
   const blocksRead: number[] = [];
-  const log = {
-    ...{
-      name: '',
-      afterIndex: node.base,
-      lastIndex: node.log.last.index,
-      windows: node.indexer.getSearchableWindowsAfter(node.base),
-    },
+  const log: PinnedLog = {
+    name: '',
+    afterIndex: node.base,
+    lastIndex: node.log.last.index,
+    windows: node.indexer.getSearchableWindowsAfter(node.base),
     lookup: () => Promise.resolve([]),
-    read: (index: Parameters<typeof node.log.read>[0]) => {
+    readDuplicates: readNoDuplicates,
+    read: (index) => {
       blocksRead.push(index);
       return node.log.read(index);
     },
@@ -45,12 +44,14 @@ test('does not read resent exports that are outside the time range or cannot mat
     logs: [log],
     deadlineMs: Infinity,
   });
-  const count = (operation: string): Promise<number> =>
-    node.machine.wait(
-      countResentSpans({ condition: { kind: 'operation', test: { kind: 'equals', text: operation } }, time }, view),
-    );
-  expect([await count('job 2'), blocksRead]).toEqual([1, [4]]);
-  expect([await count('job 1'), blocksRead]).toEqual([0, [4]]);
+  const count = async (text: string): Promise<number> => {
+    let spanCount = 0;
+    const condition = { kind: 'operation', test: { kind: 'equals', text } } as const;
+    await node.machine.wait(scanSpans({ condition, time, isDistinct: true }, view, () => (spanCount += 1)));
+    return spanCount;
+  };
+  expect([await count('job 2'), blocksRead]).toEqual([1, [2]]);
+  expect([await count('job 1'), blocksRead]).toEqual([0, [2]]);
 });
 
 test("does not reveal the start times of other services' spans to a restricted client", async () => {
@@ -64,6 +65,7 @@ test("does not reveal the start times of other services' spans to a restricted c
     lastIndex: node.log.last.index,
     windows,
     lookup: () => Promise.resolve([]),
+    readDuplicates: readNoDuplicates,
   };
   const logs = [{ ...log, read: (index: Parameters<typeof node.log.read>[0]) => node.log.read(index) }];
   const request = { condition: { kind: 'root' }, time: { fromNs: 0n, toNs: msToNs(nowMs) } } as const;

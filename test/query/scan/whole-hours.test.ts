@@ -5,14 +5,13 @@ import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
 import { createDefaultSteps, createStepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
 import { WholeHours } from '../../../src/query/scan/whole-hours.ts';
-import { MetricAggregator, toMinuteSteps } from '../../../src/query/traceql/metrics.ts';
+import { SpanMetric } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import type { Metric } from '../../../src/query/traceql/ast.ts';
 import { isDeep } from '../../support/depth.ts';
 import { IndexedNode, nowMs } from '../../store/index/indexed-node.ts';
 import { getRollupWindows } from '../node-windows.ts';
 import { createTestView } from '../stored-windows.ts';
-import { addRollups } from '../../../src/query/aggregate/aggregate.ts';
 
 const smallWindows = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
 const [minuteMs, hourMs] = [60_000, 3_600_000];
@@ -27,16 +26,11 @@ async function countWithTraceql(
   const [afterNs, stepNs] = [BigInt(fromMs) * 1_000_000n, BigInt(stepMs) * 1_000_000n];
   const grid = { firstNs: afterNs + stepNs, stepNs, count, afterNs };
   const { spans, metric } = parseTraceql('{} | count_over_time()');
-  const aggregator = new MetricAggregator(spans, metric as Metric, grid);
-  const steps = toMinuteSteps(grid);
-  const request = { condition: everySpan.spans, time: steps.time, steps };
-  await addRollups(createTestView(windows, platform), windows, request, aggregator);
-  return (
-    aggregator
-      .result()
-      .toTimeSeries(null)[0]
-      ?.samples.map(({ value }) => value) ?? []
+  const result = await SpanMetric.from({ spans, metric: metric as Metric })?.readRollups(
+    createTestView(windows, platform),
+    grid,
   );
+  return result?.series.toTimeSeries(null)[0]?.samples.map(({ value }) => value) ?? [];
 }
 
 /** Returns the number of spans in each step, according to a full scan. */

@@ -29,6 +29,7 @@ import { naiveSearch, getSpanService, type NaiveSpan, computeNaiveSummary } from
 import { RandomLog } from '../random-log.ts';
 import { generateTraceCondition } from '../random-query.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
+import { readNoDuplicates } from '../no-duplicates.ts';
 
 interface PageScope {
   /** The page covers the log entries in (above, upTo]. */
@@ -116,6 +117,7 @@ class Searcher {
       lastIndex,
       read: async (index) => this.#log.entries[index - 1] ?? null,
       lookup: (fingerprint) => this.#index.lookup(fingerprint),
+      readDuplicates: readNoDuplicates,
     };
     let work = 0;
     // Each clock read advances the time, so that a page can end at any point.

@@ -5,7 +5,8 @@ import { runSync } from '../../../src/platform/executor.ts';
 import type { SpanSlice } from '../../../src/query/scan/span-slice.ts';
 import type { Expression } from '../../../src/query/traceql/ast.ts';
 import { TraceqlError } from '../../../src/query/traceql/lexer.ts';
-import { listBaseMetrics, MetricAggregator } from '../../../src/query/traceql/metrics.ts';
+import { createSpanMeasurer } from '../../../src/query/traceql/metric-aggregator.ts';
+import { listBaseMetrics } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { compileStages, type SpanSet } from '../../../src/query/traceql/pipeline.ts';
 import { decodeStoredSpan } from '../../../src/query/traceql/span-decoder.ts';
@@ -84,12 +85,11 @@ test.for(['{} | by(event.rows)', '{ event.rows > 0 } | max(event.rows) > 0'])(
 );
 
 test('a metric skips the events that lack the measured attribute', () => {
-  const series = listBaseMetrics(parseTraceql('{} | sum_over_time(event.rows)')).flatMap(({ spans, metric }) => {
-    const aggregator = new MetricAggregator(spans, metric, { firstNs: 10n, stepNs: 10n, count: 1, afterNs: 0n });
-    aggregator.addDecodedSpan({ span: decodeStoredSpan(spanWithEvents), treeSpan: null, event: null, link: null });
-    return aggregator.result().toTimeSeries(null);
-  });
-  expect(series.flatMap(({ samples }) => samples)).toEqual([{ atNs: 10n, value: 7 }]);
+  const context = { span: decodeStoredSpan(spanWithEvents), treeSpan: null, event: null, link: null };
+  const values = listBaseMetrics(parseTraceql('{} | sum_over_time(event.rows)')).map(
+    ({ spans, metric }) => createSpanMeasurer(spans, metric)(context)?.value,
+  );
+  expect(values).toEqual([7]);
 });
 
 test('a condition on both events and links tests a limited number of pairs', () => {

@@ -13,6 +13,7 @@ import { PackedLogStore } from '../../../src/store/packs/packed-log-store.ts';
 import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
+import { SegmentCache } from '../../../src/store/segments/segment-cache.ts';
 
 const entries: Entry[] = [];
 while (entries.length < 8) entries.push(makeEntryAfter(entries.at(-1) ?? emptyLog, { kind: 'noop' }));
@@ -39,6 +40,7 @@ function runPacker({ ageMs, corruptIndex, unpurgedIndex = corruptIndex, pollCoun
     const packer = new Packer({
       platform,
       packs,
+      segments: new SegmentCache(0),
       logger: silentLogger,
       // Keep every pack, even if it is larger than its entries.
       limits: { ...limits, packSavingsPercentMin: -1_000 },

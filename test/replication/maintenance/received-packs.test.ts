@@ -13,6 +13,7 @@ import { simCodec } from '../../sim/platform/codec.ts';
 import { encodeTestExport } from '../../store/export-fixtures.ts';
 import { allTraces, formatRecord, LogBuilder, packEntries, unpackEntries } from '../../store/packs/pack-fixtures.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
+import { SegmentCache } from '../../../src/store/segments/segment-cache.ts';
 
 function createLog(): LogBuilder {
   const log = new LogBuilder(simCodec);
@@ -35,6 +36,7 @@ function packAfterTransfer(stored: readonly Entry[], last: number): Promise<stri
     const { installed } = await packRange({ first: asIndex(1), last: asIndex(last) }, true, {
       packs,
       receivedPacks,
+      segments: new SegmentCache(0),
       codec: simCodec,
       // The negative savings threshold keeps every pack, even if it is larger than its entries.
       limits: { ...limits, packEntriesMax: 3, packSavingsPercentMin: -1_000 },

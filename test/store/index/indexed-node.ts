@@ -204,29 +204,6 @@ export class IndexedNode {
     }));
   }
 
-  /** For each entry, the number of spans in exports that also occur earlier in the retained log. */
-  get expectedResentSpans(): Record<number, number> {
-    const lastEntryByRequest = new Map<string, number>();
-    const spansByEntry: Record<number, number> = {};
-    for (const [i, requests] of this.exports.entries())
-      for (const request of requests) {
-        const key = Buffer.from(request).toString('latin1');
-        const previousEntry = lastEntryByRequest.get(key) ?? 0;
-        if (previousEntry > this.base)
-          spansByEntry[i + 1] = (spansByEntry[i + 1] ?? 0) + walkExportSync(request, limits).spanCount;
-        lastEntryByRequest.set(key, i + 1);
-      }
-    return spansByEntry;
-  }
-
-  /** The index's counterpart to `expectedResentSpans`. */
-  get indexedResentSpans(): Record<number, number> {
-    const spansByEntry: Record<number, number> = {};
-    for (const { resentSpans } of this.indexer.getSearchableWindowsAfter(this.base))
-      for (const { block, spans } of resentSpans) spansByEntry[block] = (spansByEntry[block] ?? 0) + spans;
-    return spansByEntry;
-  }
-
   /** Reads the counts from the index's current windows. */
   readCounts(): Promise<RollupCountsByKey> {
     return this.readWindowCounts(this.indexer.getSearchableWindowsAfter(this.base));

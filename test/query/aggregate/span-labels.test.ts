@@ -1,11 +1,11 @@
-/** Rollups built from scanned spans must equal the reference rollups, and thus those stored for whole minutes. */
+/** A scanned span must have the labels that it has in the reference rollups, and thus in the stored ones. */
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { visitBlockSpans } from '../../../src/query/scan/block-spans.ts';
-import { ScannedRollups } from '../../../src/query/aggregate/scanned-rollups.ts';
+import { getClassLabels } from '../../../src/query/aggregate/span-labels.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
@@ -16,14 +16,21 @@ import { bytesField, messageField, varintField } from '../../support/protobuf-wr
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
+import { sumCounts } from '../../../src/query/counts.ts';
 
-function scanRollups(request: Uint8Array): ScannedRollups {
+function scanLabels(request: Uint8Array): RollupLabels[] {
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 4_000 });
   builder.add(request, walkExportSync(request, limits));
-  const rollups = new ScannedRollups();
+  const labels: RollupLabels[] = [];
   const block = new BlockReader(builder.seal(1, 1).payload, realCodec);
-  runSync(visitBlockSpans(block, Visibility.all, ({ scope, bytes, fields }) => rollups.add(scope, bytes, fields)));
-  return rollups;
+  runSync(
+    visitBlockSpans(
+      block,
+      Visibility.all,
+      (span) => void labels.push(getClassLabels({ ...span, kind: 'span' }) as RollupLabels),
+    ),
+  );
+  return labels;
 }
 
 test('matches the reference for random exports with versions, called addresses and fields in any order', () => {
@@ -31,17 +38,13 @@ test('matches the reference for random exports with versions, called addresses a
   for (let remaining = isDeep ? 1_000 : 40; remaining > 0; remaining -= 1) {
     const options = { nowMs: 1_750_000_000_000, serviceCount: 3, versionCount: 3, operationCount: 4, addressCount: 40 };
     const request = randomExport(random, 60, options);
-    const { labels, rows } = scanRollups(request);
-    const actual = Array.from(rows, ({ series, minute, buckets, counts }) => {
-      const { kind, status, isRoot, ...names } = labels[series] as RollupLabels;
-      const name = getRollupKey({ ...names, minute, bits: formatLabelBits(kind, status, isRoot) });
-      return [name, Array.from(buckets, (bucket, index) => [bucket, counts[index]])] as const;
-    });
-    const expected = [...computeReferenceRollups([request])].map(
-      ([name, { buckets }]) => [name, [...buckets].toSorted(([a], [b]) => a - b)] as const,
+    const actual = scanLabels(request).map(({ kind, status, isRoot, ...names }) =>
+      getRollupKey({ ...names, minute: 0, bits: formatLabelBits(kind, status, isRoot) }),
     );
-    expect(new Map(actual)).toEqual(new Map(expected));
-    expect(actual).toHaveLength(expected.length);
+    const expected = [...computeReferenceRollups([request]).values()].flatMap((row) =>
+      Array.from({ length: sumCounts([...row.buckets.values()]) }, () => getRollupKey({ ...row, minute: 0 })),
+    );
+    expect(actual.toSorted()).toEqual(expected.toSorted());
   }
 });
 
@@ -51,7 +54,7 @@ test('assigns a span with an overlong address to the overflow series, as stored 
     encodeAttribute(9, 'server.address', 'a'.repeat(129)),
   ]);
   const resource = messageField(1, [encodeAttribute(1, 'service.name', 'shop')]);
-  expect(scanRollups(messageField(1, [resource, messageField(2, [span])])).labels).toEqual([
+  expect(scanLabels(messageField(1, [resource, messageField(2, [span])]))).toEqual([
     {
       ...{ service: 'shop', version: '', operation: '', to: '' },
       isTruncated: true,

@@ -1,0 +1,35 @@
+/** A selector finds the spans of a segment that may match. It must yield regularly, so as not to block the event loop. */
+import { expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
+import { runSync } from '../../../src/platform/executor.ts';
+import { realCodec } from '../../../src/platform/real/codec.ts';
+import { compileSegmentSelector } from '../../../src/query/filter/segment-selector.ts';
+import type { SpanCondition } from '../../../src/query/language/query.ts';
+import { buildSegment, SegmentCache } from '../../../src/store/segments/segment-cache.ts';
+import { SegmentReader } from '../../../src/store/segments/segment.ts';
+import { encodeTestExport, makeTraceId } from '../../store/export-fixtures.ts';
+import { LogBuilder } from '../../store/packs/pack-fixtures.ts';
+
+function createReader(resourceCount: number): SegmentReader {
+  const span = { scope: 's', text: 'GET', startNs: 1, endNs: 2 };
+  const spans = Array.from({ length: resourceCount }, (_, n) => ({ ...span, trace: n + 1, resource: `pod ${n}` }));
+  const { entries } = new LogBuilder().appendBlock([encodeTestExport(spans)]);
+  const { segment } = runSync(buildSegment(entries, realCodec, 0));
+  const columns = new SegmentCache(limits.columnCacheBytesMin).beginScan();
+  return new SegmentReader(segment, { codec: realCodec, arena: undefined, openPack: async () => null, columns });
+}
+
+const countYields = (condition: SpanCondition, reader: SegmentReader): number =>
+  [...compileSegmentSelector(condition)(reader)].length;
+
+test('a selector yields between the operands of a long list', () => {
+  const operands = Array.from({ length: 400 }, (_, n): SpanCondition => {
+    return { kind: 'trace-id', id: Buffer.from(makeTraceId(n + 1)).toString('hex') };
+  });
+  expect(countYields({ kind: 'or', operands }, createReader(2))).toBeGreaterThanOrEqual(operands.length - 1);
+});
+
+test('a selector yields while it matches a pattern against many resources', () => {
+  const condition: SpanCondition = { kind: 'attribute', key: null, test: { kind: 'pattern', pattern: '[a-z]+\\d' } };
+  expect(countYields(condition, createReader(1_000))).toBeGreaterThanOrEqual(10);
+});
