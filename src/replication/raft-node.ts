@@ -59,6 +59,8 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly packAfterMs?: number | null;
   /** The memory for columns and for packs in memory. Defaults to the minimum in `limits`. */
   readonly columnCacheBytes?: number;
+  /** Replaces the cache of that size, so that the simulator can inspect it. */
+  readonly segments?: SegmentCache;
   /** The free disk space below which the node accepts no data. Defaults to the values in `limits`. */
   readonly freeSpaceMin?: FreeSpaceThreshold;
   readonly tuning?: Partial<Tuning>;
@@ -130,7 +132,7 @@ export class RaftNode {
       diskMonitor,
       log,
       packs,
-      segments: new SegmentCache(options.columnCacheBytes ?? limits.columnCacheBytesMin),
+      segments: options.segments ?? new SegmentCache(options.columnCacheBytes ?? limits.columnCacheBytesMin),
       hardState,
       logReader,
       filteredLog: new FilteredLog({ platform, logReader, packs, getTombstones: () => this.#tombstones }),

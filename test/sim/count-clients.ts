@@ -1,17 +1,22 @@
 /**
- * Simulated clients that send spans across several minutes, and query their counts on any node (invariant Q6 in
- * invariants.ts).
+ * Simulated clients that send and resend spans across several minutes, and query their counts on any node, from
+ * rollups and by scanning (invariants Q6 and Q8 in invariants.ts).
  */
+import type { CountAccuracy } from '../../src/common/api-types.ts';
 import { serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
-import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
+import { everySpan, matchName, type SpanCondition } from '../../src/query/language/query.ts';
+import { createStepsWithin, type TimeSteps } from '../../src/query/scan/time-steps.ts';
+import type { Consistency } from '../../src/service/consistency.ts';
 import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
+import { findAccuracyError, isSampled } from './count-accuracy.ts';
 import {
   allMinutes,
   type CountedExport,
   countedServices,
   type CountedSpans,
   type CountedRange,
+  serviceAttribute,
 } from './counted-spans.ts';
 import type { SimRandom } from './platform/random.ts';
 
@@ -24,11 +29,30 @@ export interface CountClientsOptions extends ClientOptions {
   readonly hasLargeBlocks: boolean;
 }
 
+/** The rollups lack attributes, so grouping by one always scans. */
+type CountSource = 'rollups' | 'scan';
+
+interface CountResponse {
+  readonly consistency: Consistency;
+  readonly series: readonly { readonly name: string; readonly calls: readonly number[] }[];
+  readonly counted: CountAccuracy;
+  /** Set if the counts cover only part of the time range. */
+  readonly summarisedFrom: number | null;
+}
+
+/** Each of these conditions selects all counted spans, through different columns. */
+const scanConditions: readonly SpanCondition[] = [
+  everySpan,
+  { kind: 'or', operands: countedServices.map((service) => matchName('service', service)) },
+  { kind: 'attribute', key: serviceAttribute, test: { kind: 'exists' } },
+  { kind: 'operation', test: { kind: 'prefix', text: 'name ' } },
+];
+
 export class CountClients {
   readonly #options: CountClientsOptions;
   /** Exports that got no response, and that clients will resend. */
   readonly #pendingRetries: CountedExport[] = [];
-  readonly counts = { responses: 0 };
+  readonly counts = { responses: 0, deduplicated: 0, bounded: 0 };
 
   constructor(options: CountClientsOptions) {
     this.#options = options;
@@ -47,20 +71,21 @@ export class CountClients {
     if (targets.length === 0) return;
     const target = random.pick(targets);
     if (random.below(3) > 0) await this.#send(client, target);
-    else await this.#count(client, target, pickTimeRange(random));
+    else await this.#count(client, target, pickTimeRange(random), random.pick(['rollups', 'scan']));
   }
 
   async #send(client: string, target: ClientTarget): Promise<void> {
     const { random, awaitResponse, spans, reportViolation, recordOperation, scheduler, hasLargeBlocks } = this.#options;
     const retry = random.below(3) === 0 ? this.#pendingRetries.shift() : undefined;
-    const request = retry ?? spans.createExport(random, hasLargeBlocks && random.below(8) === 0);
+    const resent = retry ?? (random.below(4) === 0 ? spans.createRebatchedExport(random) : null);
+    const request = resent ?? spans.createExport(random, hasLargeBlocks && random.below(8) === 0);
     const startMs = scheduler.nowMs;
     spans.onSend(request, target.id);
     const result = await awaitResponse(target, target.store.write(request.body));
     if (result === null) this.#pendingRetries.push(request);
     else if (result.mode === 'cp' && !spans.isCommitted(request))
       reportViolation(
-        `R12: ${target.id} acknowledged ${request.spans} counted spans, but not all of them are committed`,
+        `R12: ${target.id} acknowledged ${request.spans.length} counted spans, but not all of them are committed`,
       );
     recordOperation({
       client,
@@ -75,11 +100,22 @@ export class CountClients {
   async countAll(target: ClientTarget): Promise<true | null> {
     const { random } = this.#options;
     for (const time of [allMinutes, pickTimeRange(random), pickTimeRange(random)])
-      if ((await this.#count(finalCheckClient, target, time)) === null) return null;
-    return true;
+      if ((await this.#count(finalCheckClient, target, time, 'rollups')) === null) return null;
+    return (await this.#count(finalCheckClient, target, pickTimeRange(random), 'scan')) && true;
   }
 
-  async #count(client: string, target: ClientTarget, time: CountedRange): Promise<true | null> {
+  /** A final check that all duplicates get marked. Resolves to null unless the node reports an exact count. */
+  async countExactly(target: ClientTarget): Promise<true | null> {
+    return (await this.#count(finalCheckClient, target, allMinutes, 'scan')) === 'all' ? true : null;
+  }
+
+  /** Resolves to null if the node rejects the query, or does not finish it. */
+  async #count(
+    client: string,
+    target: ClientTarget,
+    time: CountedRange,
+    source: CountSource,
+  ): Promise<CountAccuracy | null> {
     const { awaitResponse, apObserver, random, spans, reportViolation, recordOperation, scheduler } = this.#options;
     const startMs = scheduler.nowMs;
     const isFinalCheck = client === finalCheckClient;
@@ -89,33 +125,59 @@ export class CountClients {
       all: spans.takeSnapshot(null),
       applied: spans.takeSnapshot({ id: target.id, applied: replica?.applied ?? 0, base: retention.trimmedTo }),
     };
-    const response = await awaitResponse(
-      target,
-      target.store.statistics.computeCallRates(consistency, createStepsWithin(time, minuteMs), serviceGrouping),
-    );
-    // `summarisedFrom` is set if the counts cover only part of the time range.
-    const isComplete = response !== null && response.result.summarisedFrom === null;
+    const steps = createStepsWithin(time, minuteMs);
+    const response = await awaitResponse(target, this.#query(target, consistency, steps, source));
+    const isComplete = response !== null && response.summarisedFrom === null && !isSampled(response.counted);
     recordOperation({ client, node: target.id, action: 'count', startMs, outcome: isComplete ? 'ok' : 'refused' });
     if (!isComplete) return null;
     this.counts.responses += 1;
-    const { fromMs, series } = response.result;
+    const { series, counted } = response;
     const isStale = response.consistency === 'stale';
     const bounds = spans.computeBounds(isStale ? snapshots.applied : snapshots.all, time, isStale && !isFinalCheck);
-    const firstMinute = fromMs / minuteMs;
-    const actual = new Map(
-      series
-        .filter((entry) => countedServices.some((service) => service === entry.name))
-        .flatMap((entry) => entry.calls.map((calls, step) => [`${entry.name} ${firstMinute + step}`, calls] as const)),
+    const firstMinute = steps.fromMs / minuteMs;
+    const actual = new Map<string, number>(
+      series.flatMap(({ name, calls }) =>
+        calls.map((count, step) => [`${name} ${firstMinute + step}`, count] as const),
+      ),
     );
+    const description = `${target.id} (${response.consistency}, ${source}, ${time.fromNs} to ${time.toNs})`;
+    let [total, copies] = [0, 0];
     for (const key of new Set([...actual.keys(), ...bounds.atLeast.keys()])) {
-      const [count, min, max] = [actual, bounds.atLeast, bounds.atMost].map((counts) => counts.get(key) ?? 0);
-      if (count === undefined || min === undefined || max === undefined || (count >= min && count <= max)) continue;
-      const [from, to] = [time.fromNs, time.toNs];
-      reportViolation(
-        `Q6: ${target.id} counted ${count} spans for service and minute "${key}" between ${from} and ${to}, expected ${min} to ${max}`,
-      );
+      const [count, min, max] = [actual.get(key) ?? 0, bounds.atLeast.get(key) ?? 0, bounds.atMost.get(key) ?? 0];
+      if (count < min || count > max)
+        reportViolation(
+          `Q6: ${description} counted ${count} spans for service and minute "${key}", expected ${min} to ${max}`,
+        );
+      total += count;
+      copies += Math.max(0, count - (bounds.distinctAtMost.get(key) ?? 0));
     }
-    return true;
+    const error = findAccuracyError(counted, total, copies);
+    if (error !== null) reportViolation(`Q8: ${description} ${error}`);
+    if (counted !== 'all') this.counts.bounded += 1;
+    else if (bounds.hasCopies) this.counts.deduplicated += 1;
+    return counted;
+  }
+
+  async #query(
+    { store: { statistics } }: ClientTarget,
+    requestedConsistency: Consistency | null,
+    steps: TimeSteps,
+    source: CountSource,
+  ): Promise<CountResponse> {
+    if (source === 'rollups') {
+      const { consistency, result } = await statistics.computeCallRates(requestedConsistency, steps, serviceGrouping);
+      return { ...result, consistency };
+    }
+    const request = { key: { attribute: serviceAttribute }, steps, limit: countedServices.length };
+    const query = { kind: 'some', spans: this.#options.random.pick(scanConditions) } as const;
+    const { consistency, result } = await statistics.groupSpans(requestedConsistency, request, query);
+    const series = [
+      ...result.groups.map(({ value, calls }) => ({ name: value, calls })),
+      // No other spans start in these minutes, so any count here is a violation.
+      { name: 'others', calls: result.others?.calls ?? [] },
+      { name: 'without', calls: result.without?.calls ?? [] },
+    ];
+    return { ...result, series, consistency };
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * The reference model for span statistics (invariant Q6 in invariants.ts). It generates spans that start within a few
- * minutes, including late spans and spans in the first nanosecond of a minute, and tracks the committed entries that
- * contain them. It finds spans by scanning payloads for their IDs, and shares no code with what it checks.
+ * The reference model for span statistics (invariants Q6 and Q8 in invariants.ts). It generates spans that start within
+ * a few minutes, including late spans and spans in the first nanosecond of a minute, and tracks the committed entries
+ * that contain them. It finds spans by scanning payloads for their IDs, and shares no code with what it checks.
  */
 import type { Entry } from '../../src/raft/types.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
@@ -11,6 +11,8 @@ import { epochMs } from './platform/clock.ts';
 import type { SimRandom } from './platform/random.ts';
 
 export const countedServices = ['counted one', 'counted two'] as const;
+/** Every counted span repeats its service in this attribute, which the rollups lack. */
+export const serviceAttribute = 'counted';
 
 const minuteNs = 60_000_000_000n;
 const firstMinute = BigInt(epochMs) / 60_000n;
@@ -23,7 +25,8 @@ const wideExportSpans = 1_100;
 
 export interface CountedExport {
   readonly body: Buffer;
-  readonly spans: number;
+  /** The numbers of its spans. A number can occur twice. */
+  readonly spans: readonly number[];
 }
 
 /** Inclusive bounds, in nanoseconds since the Unix epoch. */
@@ -40,8 +43,14 @@ export const allMinutes: CountedRange = {
 
 /** Bounds of a correct count, keyed by `service minute`. */
 export interface CountedBounds {
+  /** The distinct spans that must be counted. */
   readonly atLeast: ReadonlyMap<string, number>;
+  /** The distinct spans that may be counted. */
+  readonly distinctAtMost: ReadonlyMap<string, number>;
+  /** Like `distinctAtMost`, including their copies. */
   readonly atMost: ReadonlyMap<string, number>;
+  /** Whether one of the spans that must be counted is stored more than once. */
+  readonly hasCopies: boolean;
 }
 
 /** The state of the log when a query started. */
@@ -67,7 +76,7 @@ export interface QueriedNode {
 
 export class CountedSpans {
   /** Indexed by span number. */
-  readonly #spans: { readonly service: string; readonly startNs: bigint }[] = [];
+  readonly #spans: { readonly service: string; readonly startNs: bigint; readonly encoded: Buffer }[] = [];
   /** For each span, the node that it was sent to on each attempt. */
   readonly #recipients: string[][] = [];
   /** Every commit of a span, in log order: the span's number and the entry's index. */
@@ -88,45 +97,58 @@ export class CountedSpans {
 
   /** Creates an export. If `isWide`, its spans have more distinct names than a block keeps. */
   createExport(random: SimRandom, isWide: boolean): CountedExport {
-    const spans = isWide ? wideExportSpans : 1 + random.below(4);
     const traceId = random.bytes(16);
     const service = random.pick(countedServices);
-    const encoded = Array.from({ length: spans }, (_, name) => {
+    const spans = Array.from({ length: isWide ? wideExportSpans : 1 + random.below(4) }, (_, name) => {
       const offsetNs = random.pick([0n, 0n, BigInt(random.below(60_000)) * 1_000_000n, minuteNs - 1n]);
       const startNs = (firstMinute + random.pick(startMinutes)) * minuteNs + offsetNs;
       const id = Buffer.alloc(8);
       spanIdPrefix.copy(id);
       id.writeUInt32BE(this.#spans.length, spanIdPrefix.length);
-      this.#spans.push({ service, startNs });
-      this.#recipients.push([]);
-      return messageField(2, [
+      const encoded = messageField(2, [
         bytesField(1, traceId),
         bytesField(2, id),
         bytesField(5, `name ${name}`),
         fixed64Field(7, startNs),
         fixed64Field(8, startNs + 1_000n),
+        encodeAttribute(9, serviceAttribute, service),
       ]);
+      this.#recipients.push([]);
+      return this.#spans.push({ service, startNs, encoded }) - 1;
     });
-    const resource = messageField(1, [encodeAttribute(1, 'service.name', service)]);
-    return { body: messageField(1, [resource, messageField(2, encoded)]), spans };
+    return this.#encodeExport(spans);
+  }
+
+  /** Batches a few recent or old spans anew, as a collector does after a restart. Returns null if there are none. */
+  createRebatchedExport(random: SimRandom): CountedExport | null {
+    const { length } = this.#spans;
+    if (length === 0) return null;
+    const choices = Math.min(length, random.pick([8, Infinity]));
+    return this.#encodeExport(Array.from({ length: 1 + random.below(4) }, () => length - 1 - random.below(choices)));
+  }
+
+  #encodeExport(spans: readonly number[]): CountedExport {
+    const spansByService = Map.groupBy(
+      spans.flatMap((span) => this.#spans[span] ?? []),
+      ({ service }) => service,
+    );
+    const resourceSpans = [...spansByService].map(([service, group]) => {
+      const resource = messageField(1, [encodeAttribute(1, 'service.name', service)]);
+      const encodedSpans = group.map(({ encoded }) => encoded);
+      return messageField(1, [resource, messageField(2, encodedSpans)]);
+    });
+    return { body: Buffer.concat(resourceSpans), spans };
   }
 
   /** Called each time that a client sends the export. */
-  onSend({ body }: CountedExport, node: string): void {
-    for (let offset = body.indexOf(spanIdPrefix); offset >= 0; offset = body.indexOf(spanIdPrefix, offset + 1)) {
-      const span = body.readUInt32BE(offset + spanIdPrefix.length);
-      this.#recipients[span]?.push(node);
-    }
+  onSend({ spans }: CountedExport, node: string): void {
+    for (const span of spans) this.#recipients[span]?.push(node);
   }
 
   /** Returns whether all spans of this export are committed. */
-  isCommitted({ body }: CountedExport): boolean {
-    const first = body.readUInt32BE(body.indexOf(spanIdPrefix) + spanIdPrefix.length);
-    const last = body.readUInt32BE(body.lastIndexOf(spanIdPrefix) + spanIdPrefix.length);
-    const committedSpans = new Set(
-      this.#committed.map(({ span }) => span).filter((span) => span >= first && span <= last),
-    );
-    return committedSpans.size === last - first + 1;
+  isCommitted({ spans }: CountedExport): boolean {
+    const committedSpans = new Set(this.#committed.map(({ span }) => span));
+    return spans.every((span) => committedSpans.has(span));
   }
 
   /** Returns the snapshot for a stale query to `node`. Null stands for a linearizable query. */
@@ -142,23 +164,28 @@ export class CountedSpans {
    * counted too.
    */
   computeBounds(snapshot: QuerySnapshot, { fromNs, toNs }: CountedRange, includesLocal: boolean): CountedBounds {
-    const [atLeast, atMost] = [new Map<string, number>(), new Map<string, number>()];
-    const add = (counts: Map<string, number>, spanNumber: number, count: number): void => {
-      const { service, startNs } = this.#spans[spanNumber] ?? { service: '', startNs: -1n };
-      if (startNs < fromNs || startNs > toNs) return;
-      const key = `${service} ${startNs / minuteNs}`;
-      counts.set(key, (counts.get(key) ?? 0) + count);
-    };
     const trimmed = Math.max(0, ...this.#trims.map(({ upTo }) => upTo));
-    const mayRemainInLocalLog = (span: number): boolean =>
-      snapshot.nodeBehindTrim !== null && this.#recipients[span]?.includes(snapshot.nodeBehindTrim) === true;
-    for (const { span, entry } of this.#committed) {
-      if (entry > trimmed && entry <= snapshot.applied) add(atLeast, span, 1);
+    const entriesBySpan = Map.groupBy(this.#committed, ({ span }) => span);
+    const createCounts = (): Map<string, number> => new Map();
+    const [atLeast, distinctAtMost, atMost] = [createCounts(), createCounts(), createCounts()];
+    let hasCopies = false;
+    for (const [span, { service, startNs }] of this.#spans.entries()) {
+      if (startNs < fromNs || startNs > toNs) continue;
+      const [copies, recipients] = [entriesBySpan.get(span) ?? [], this.#recipients[span] ?? []];
+      const minCopies = copies.filter(({ entry }) => entry > trimmed && entry <= snapshot.applied).length;
+      const expiredCopies = copies.filter(({ entry }) => entry <= snapshot.trimmed).length;
+      const mayRemainInLocalLog = snapshot.nodeBehindTrim !== null && recipients.includes(snapshot.nodeBehindTrim);
       // A span can be stored once for each time that it is sent.
-      if (includesLocal && entry <= snapshot.trimmed && !mayRemainInLocalLog(span)) add(atMost, span, -1);
-      if (!includesLocal && entry > snapshot.trimmed) add(atMost, span, 1);
+      const maxCopies = includesLocal
+        ? recipients.length - (mayRemainInLocalLog ? 0 : expiredCopies)
+        : copies.length - expiredCopies;
+      const key = `${service} ${startNs / minuteNs}`;
+      const add = (counts: Map<string, number>, count: number) => counts.set(key, (counts.get(key) ?? 0) + count);
+      add(atLeast, Math.min(1, minCopies));
+      add(distinctAtMost, Math.min(1, maxCopies));
+      add(atMost, maxCopies);
+      hasCopies ||= minCopies > 1;
     }
-    if (includesLocal) for (const [span, nodes] of this.#recipients.entries()) add(atMost, span, nodes.length);
-    return { atLeast, atMost };
+    return { atLeast, distinctAtMost, atMost, hasCopies };
   }
 }

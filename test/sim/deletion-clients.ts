@@ -6,6 +6,7 @@
 import { toError, QuorateError } from '../../src/common/errors.ts';
 import { traceIdBytes } from '../../src/otlp/constants.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
+import type { Consistency } from '../../src/service/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { parseTraceKey } from '../support/trace-keys.ts';
@@ -14,6 +15,7 @@ import { sendExport } from './export-request.ts';
 import { scanTraceKeys } from './deleted-traces.ts';
 import type { RecordGenerator } from './log-records.ts';
 import type { SimRandom } from './platform/random.ts';
+import { groupBySpanId } from './span-id-groups.ts';
 import type { SimTenants } from './tenants.ts';
 
 /** A node's durable identity and commit index. */
@@ -222,48 +224,55 @@ export class DeletionClients {
     const isFinalCheck = client === finalCheckClient;
     const isStale = (isHidden || isFinalCheck) && (apObserver !== null || random.below(2) === 0);
     const consistency = isStale ? 'stale' : 'linearizable';
-    const isSearch = random.below(3) === 0;
+    // The final check counts once for all traces of a tenant.
+    const method = random.pick(
+      isFinalCheck ? (['lookup', 'lookup', 'search'] as const) : (['lookup', 'search', 'count'] as const),
+    );
     const { tenant, traceId } = parseTraceKey(trace.key);
     const reader = this.#options.tenants.getReadApi(target.store, tenant);
-    const result = isSearch
-      ? await this.#search(target, reader, random.pick(trace.attributes), consistency)
-      : await awaitResponse(
-          target,
-          reader.read(Buffer.from(traceId, 'hex'), consistency, { contents: 'both' }).then((page) => {
-            page.release();
-            return { isVisible: page.trace !== null };
-          }),
-        );
+    const queries = {
+      lookup: () => this.#lookUp(reader, traceId, consistency),
+      search: () => this.#search(reader, random.pick(trace.attributes), consistency),
+      count: () => this.#count(reader, trace, consistency),
+    };
+    const isVisible = await awaitResponse(target, queries[method]());
     recordOperation({
       client,
       node: target.id,
       action: 'read',
       startMs,
-      outcome: result === null ? 'refused' : 'ok',
+      outcome: isVisible === null ? 'refused' : 'ok',
     });
-    if (result === null) return null;
+    if (isVisible === null) return null;
     this.counts.lookups += 1;
-    if (result.isVisible)
+    if (isVisible)
       reportViolation(
-        `Y1: a ${consistency} ${isSearch ? 'search' : 'lookup'} on ${target.id} returned trace ${trace.key}, which entry ${trace.deletedBy} deleted`,
+        `Y1: a ${consistency} ${method} on ${target.id} returned trace ${trace.key}, which entry ${trace.deletedBy} deleted`,
       );
     return true;
   }
 
-  #search(
-    target: ClientTarget,
+  async #lookUp(reader: NodeReadApi, traceId: string, consistency: Consistency): Promise<boolean> {
+    const page = await reader.read(Buffer.from(traceId, 'hex'), consistency, { contents: 'both' });
+    page.release();
+    return page.trace !== null;
+  }
+
+  /** Scans all spans of the tenant, so that the index cannot rule out the blocks of the trace. */
+  async #count(reader: NodeReadApi, { attributes }: TrackedTrace, consistency: Consistency): Promise<boolean> {
+    const { countsById } = await groupBySpanId(reader, consistency);
+    return attributes.some(({ id }) => countsById.has(id));
+  }
+
+  async #search(
     reader: NodeReadApi,
     { key, id }: TrackedTrace['attributes'][number],
-    consistency: 'stale' | 'linearizable',
-  ): Promise<{ readonly isVisible: boolean } | null> {
+    consistency: Consistency,
+  ): Promise<boolean> {
     const test = { kind: 'equals', text: id, isString: true } as const;
     const traces = { kind: 'some', spans: { kind: 'attribute', key, test } } as const;
     const request = { query: { traces, lastMs: null }, time: allTime, limit: 2, after: null, timeBudgetMs: 400 };
-    const page = reader.searches.readPage(request, consistency);
-    return this.#options.awaitResponse(
-      target,
-      page.then((response) => ({ isVisible: response.traces.length > 0 })),
-    );
+    return (await reader.searches.readPage(request, consistency)).traces.length > 0;
   }
 
   /** Returns the IDs of the spans and log records that these clients have sent to the trace. */
@@ -277,8 +286,16 @@ export class DeletionClients {
 
   /** The final check: queries the node for every deleted trace. Resolves to null if the node rejects a read. */
   async checkAllHidden(target: ClientTarget): Promise<true | null> {
-    for (const trace of this.#deleted)
-      if ((await this.#checkHidden(finalCheckClient, target, trace)) === null) return null;
+    const deleted = this.#deleted;
+    for (const trace of deleted) if ((await this.#checkHidden(finalCheckClient, target, trace)) === null) return null;
+    const { awaitResponse, reportViolation, tenants } = this.#options;
+    for (const [tenant, traces] of Map.groupBy(deleted, ({ key }) => parseTraceKey(key).tenant)) {
+      const groups = await awaitResponse(target, groupBySpanId(tenants.getReadApi(target.store, tenant), 'stale'));
+      if (groups === null) return null;
+      for (const { key, attributes, deletedBy } of traces)
+        if (attributes.some(({ id }) => groups.countsById.has(id)))
+          reportViolation(`Y1: a stale count on ${target.id} included trace ${key}, which entry ${deletedBy} deleted`);
+    }
     return true;
   }
 }

@@ -85,7 +85,9 @@ export const invariants = {
   Q5: 'Every page but the last reports that more pages follow, and how far the search has progressed. The next page makes further progress.',
 
   // Statistics
-  Q6: 'On every node, the count for each minute and service includes all spans that were acknowledged and have not expired. Exports without a response may be counted too, and resent ones twice.',
+  Q6: 'On every node, the count for each minute and service includes all spans that were acknowledged and have not expired. Exports without a response may be counted too. This holds for rollups and for scans.',
+  Q8: 'A count that is reported as exact includes a resent span once, however its copies were batched. Otherwise, the reported bounds contain the number of distinct spans. Once the faults have ended, a scan on an undamaged node is exact (rule S7).',
+  Q9: 'The columns and the packs that a node holds in memory never exceed the capacity of its column cache.',
 
   // Change events
   Q7: 'Each change is published once: while its `notice` entry is in the log and less than three hours old, no other entry reports it. Every node has one event, in log order, for each remaining `notice` entry that is newer than the last deletion in its tenant.',
@@ -138,10 +140,11 @@ export const invariants = {
   V5: 'If a request to place or release a hold succeeds, the committed log reflected it at some point during the request.',
 
   // Deletion
-  Y1: 'Once the deletion of a trace is acknowledged, no linearizable read returns the trace, nor does any read on a node that was connected. This holds even if clients resend the trace.',
+  Y1: 'Once the deletion of a trace is acknowledged, no linearizable read returns or counts the trace, nor does any read on a node that was connected. This holds even if clients resend the trace.',
   Y2: 'Once a node reports that it has purged a deletion, none of its files has a span of the deleted traces. This includes the unpacked contents of packs that are unlisted, or deleted but not compacted.',
   Y3: 'A trim references the latest `erase` entry that it removes, or a later one, so a node that starts from the base finds all deletions.',
   Y4: "A deletion applies to one tenant. Another tenant's trace with the same ID stays readable, and its new spans are accepted.",
+  Y5: 'Once a node reports that it has purged a deletion, no pack in its segment cache has a span of the deleted traces.',
 
   // Liveness
   L1: 'When the faults end for a majority, its nodes become ready and converge, accept writes, and serve every read within a bounded time, regardless of the other nodes. When the faults end for all nodes, all nodes do so.',

@@ -125,7 +125,7 @@ export function tryDecodeInfo(record: Uint8Array, inPlaceChanges: number): PackI
 const unpackedPacks = new WeakMap<Uint8Array, PackOnDisk>();
 const rebuilder = new EntryRebuilder(simCodec);
 
-function unpack({ first, last }: EntryRange, record: Uint8Array): PackOnDisk {
+export function unpack({ first, last }: EntryRange, record: Uint8Array): PackOnDisk {
   const pack = unpackedPacks.get(record) ?? { first, last, entries: tryRebuild({ first, last }, record) };
   unpackedPacks.set(record, pack);
   return pack;

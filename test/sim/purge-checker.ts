@@ -1,7 +1,7 @@
 /**
- * Checks each node's reports about purged traces against the log on its disk (invariants Y2 and Y3 in invariants.ts). A
- * deletion is a tombstone in a log entry of the kind `erase`. `cleanTo` is a node's purge watermark: the log index up
- * to which it has purged all deletions.
+ * Checks each node's reports about purged traces against the log on its disk and its segment cache (invariants Y2, Y3
+ * and Y5 in invariants.ts). A deletion is a tombstone in a log entry of the kind `erase`. `cleanTo` is a node's purge
+ * watermark: the log index up to which it has purged all deletions.
  */
 import { asIndex, type Entry, type LogIndex, type NodeId } from '../../src/raft/types.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
@@ -11,6 +11,7 @@ import { DeletedTraces } from './deleted-traces.ts';
 import type { DiskView } from './disk-view.ts';
 import type { EntryOnDisk } from './entry-on-disk.ts';
 import { createViolation } from './invariant-checker.ts';
+import type { ObservedSegmentCache } from './observed-segments.ts';
 import type { PackOnDisk } from './pack-view.ts';
 
 export class PurgeChecker {
@@ -84,7 +85,7 @@ export class PurgeChecker {
    * Checks a report that `node` sends. Spans can be resent after their deletion, so entries after `cleanTo` are checked
    * only once the node has applied them.
    */
-  onMessageSent(node: NodeId, peerMessage: PeerMessage): void {
+  onMessageSent(node: NodeId, peerMessage: PeerMessage, segments: ObservedSegmentCache | undefined): void {
     const disk = this.#disks.get(node);
     if (peerMessage.kind !== 'report' || peerMessage.clean.cleanTo === 0 || disk === undefined) return;
     const { cleanTo } = peerMessage.clean;
@@ -102,6 +103,7 @@ export class PurgeChecker {
     }
     this.#checked.set(node, { cleanTo, last });
     this.checkPacks(node, cleanTo);
+    this.#checkPackContents(node, cleanTo, segments?.listPacks() ?? [], 'memory');
   }
 
   /**
@@ -109,13 +111,17 @@ export class PurgeChecker {
    * form than blocks, so their unpacked entries are searched.
    */
   checkPacks(node: NodeId, cleanTo: LogIndex): void {
-    for (const pack of this.#disks.get(node)?.packVersions ?? []) {
+    this.#checkPackContents(node, cleanTo, this.#disks.get(node)?.packVersions ?? [], 'disk');
+  }
+
+  #checkPackContents(node: NodeId, cleanTo: LogIndex, packs: readonly PackOnDisk[], location: 'disk' | 'memory'): void {
+    for (const pack of packs) {
       if (this.#checkedPacks.get(pack) === cleanTo) continue;
       for (const { index, payload } of pack.entries ?? []) {
         const trace = this.#deleted.describeDeletedTrace([payload], cleanTo);
         if (trace === null || (this.#everDamaged.has(node) && this.hasPurged(node, index))) continue;
         throw createViolation(
-          `Y2: ${node} reports that it has purged up to entry ${cleanTo}, but entry ${index} in its ${describePack(pack)} contains ${trace}`,
+          `${location === 'disk' ? 'Y2' : 'Y5'}: ${node} reports that it has purged up to entry ${cleanTo}, but entry ${index} in its ${describePack(pack)} (${location}) contains ${trace}`,
         );
       }
       this.#checkedPacks.set(pack, cleanTo);

@@ -1,17 +1,20 @@
 /**
  * Simulated clients that check searches (invariants Q3 and Q4 in invariants.ts): a search for an acknowledged span or
  * log record finds its trace, and pages fetched from different nodes contain every trace once. Expired spans may be
- * missing. No search finds a trace of another tenant (invariant R14).
+ * missing. No search finds a trace of another tenant (invariant R14). A scan of the same spans counts each of
+ * them once (invariants Q6 and Q8).
  */
 import type { SpanCondition, TraceCondition } from '../../src/query/language/query.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { SearchService, SearchPageRequest } from '../../src/service/searches.ts';
 import { parseTraceKey, toTraceKey } from '../support/trace-keys.ts';
 import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
+import { findAccuracyError } from './count-accuracy.ts';
 import { type Contents, toSetName } from './export-request.ts';
 import type { RecordGenerator } from './log-records.ts';
 import type { SimRandom } from './platform/random.ts';
-import type { SimTenants } from './tenants.ts';
+import { groupBySpanId } from './span-id-groups.ts';
+import { readSpanTenant, type SimTenants } from './tenants.ts';
 
 export interface SearchClientsOptions extends ClientOptions {
   readonly random: SimRandom;
@@ -79,14 +82,15 @@ export class SearchClients {
     return this.#options.random.below(8) === 0;
   }
 
-  /** Runs either a search for one span or a listing of all traces, on a random node. */
+  /** Runs a search for one span, a listing of all traces or a count of all spans, on a random node. */
   async runRandomSearch(client: string): Promise<void> {
     const { random, getTargets, tenants } = this.#options;
     const target = this.#pick(getTargets());
     if (target === undefined) return;
-    await (random.below(4) === 0
-      ? this.listAll(client, tenants.pickTenant(), target, getTargets)
-      : this.#findSpan(client, target));
+    const choice = random.below(5);
+    if (choice === 0) await this.listAll(client, tenants.pickTenant(), target, getTargets);
+    else if (choice === 1) await this.groupAll(client, tenants.pickTenant(), target);
+    else await this.#findSpan(client, target);
   }
 
   #pick(targets: readonly ClientTarget[]): ClientTarget | undefined {
@@ -169,11 +173,7 @@ export class SearchClients {
     const { random, filterExpired, reportViolation, sent, apObserver, tenants } = this.#options;
     // In the final check, the cluster may be in AP mode, but every local log has been replicated.
     const requestedConsistency = client === finalCheckClient && apObserver !== null ? null : 'linearizable';
-    const committedBefore = new Map(
-      [...this.#committed.spans]
-        .filter(([trace]) => parseTraceKey(trace).tenant === tenant)
-        .map(([trace, spanIds]) => [trace, [...spanIds]]),
-    );
+    const committedBefore = this.#copyCommittedSpans(tenant);
     const limit = 1 + random.below(8);
     const result = await this.#search(client, first, anyTrace, {
       tenant,
@@ -210,6 +210,42 @@ export class SearchClients {
         );
     }
     return true;
+  }
+
+  /**
+   * Counts each span of a tenant. Unlike those of count-clients.ts, these spans are resent by other writers, and share
+   * trace IDs with other tenants. Resolves to null if the node rejects the query, or does not finish it.
+   */
+  async groupAll(client: string, tenant: string, target: ClientTarget): Promise<true | null> {
+    const { awaitResponse, filterExpired, reportViolation, recordOperation, apObserver, scheduler, tenants } =
+      this.#options;
+    const startMs = scheduler.nowMs;
+    const consistency = client === finalCheckClient && apObserver !== null ? null : 'linearizable';
+    const committedIds = [...this.#copyCommittedSpans(tenant).values()].flat();
+    const result = await awaitResponse(target, groupBySpanId(tenants.getReadApi(target.store, tenant), consistency));
+    const isComplete = result?.isComplete === true;
+    recordOperation({ client, node: target.id, action: 'count', startMs, outcome: isComplete ? 'ok' : 'refused' });
+    if (!isComplete) return null;
+    const { countsById, counted } = result;
+    const description = `a scan of tenant ${tenant} on ${target.id}`;
+    for (const spanId of committedIds)
+      if (!countsById.has(spanId) && filterExpired([spanId]).length === 0)
+        reportViolation(`Q6: ${description} did not count span ${spanId}, which was already acknowledged`);
+    for (const spanId of countsById.keys())
+      if (readSpanTenant(Buffer.from(spanId, 'hex'), 0) !== tenant)
+        reportViolation(`R14: ${description} counted span ${spanId}, which belongs to another tenant`);
+    const total = countsById.values().reduce((sum, count) => sum + count, 0);
+    const error = findAccuracyError(counted, total, total - countsById.size);
+    if (error !== null) reportViolation(`Q8: ${description} ${error}`);
+    return true;
+  }
+
+  #copyCommittedSpans(tenant: string): Map<string, string[]> {
+    return new Map(
+      [...this.#committed.spans]
+        .filter(([trace]) => parseTraceKey(trace).tenant === tenant)
+        .map(([trace, spanIds]) => [trace, [...spanIds]]),
+    );
   }
 
   /** Fetches all pages of a search. Returns null if a node rejects a page or times out. */

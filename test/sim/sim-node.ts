@@ -9,6 +9,7 @@ import { TraceStore } from '../../src/service/trace-store.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
 import { type DiskObserver, DiskView } from './disk-view.ts';
 import { type SimLinks, type TransportObserver, ObservedTransport } from './links.ts';
+import { ObservedSegmentCache, type SegmentEvent } from './observed-segments.ts';
 import { ClockSkew, SimClock } from './platform/clock.ts';
 import { simCodec } from './platform/codec.ts';
 import { SimDiskState } from './platform/disk-state.ts';
@@ -46,6 +47,7 @@ export interface SimRetention {
 
 export interface NodeObserver extends TransportObserver, DiskObserver {
   onApplied(node: NodeId, boot: string, entry: Entry): void;
+  onSegmentEvent(event: SegmentEvent): void;
   /** Called when the node has stopped because of an error. */
   onFatal(node: SimNode, error: Error): void;
 }
@@ -57,6 +59,7 @@ export interface Boot {
   readonly process: SimProcess;
   readonly disk: SimDisk;
   readonly isPacking: boolean;
+  readonly segments: ObservedSegmentCache;
   /** Null until the data directory has been opened. */
   store: TraceStore | null;
 }
@@ -97,6 +100,14 @@ function drawPacking(random: SimRandom): Partial<Tuning> & { readonly packAfterM
     packPollMs: 250,
     // The simulated codec does not compress, so a pack can be larger than its entries.
     packSavingsPercentMin: random.pick([-1_000, -1_000, 25, 40]),
+  };
+}
+
+/** The smallest cache holds hardly anything, and the smallest key table only the spans of the last two blocks. */
+function drawScanning(random: SimRandom): Pick<Tuning, 'recentSpanKeysMin'> & { readonly columnCacheBytes: number } {
+  return {
+    columnCacheBytes: random.pick([8_192, 65_536, 262_144, limits.columnCacheBytesMin]),
+    recentSpanKeysMin: random.pick([1, 16, 128, limits.recentSpanKeysMin]),
   };
 }
 
@@ -155,7 +166,9 @@ export class SimNode {
     const disk = new SimDisk(this.disk, process, bootRandom.fork('disk'));
     const { packAfterMs, ...packTuning } = drawPacking(bootRandom.fork('packs'));
     const isPacking = hasPacks && packAfterMs !== null;
-    const boot: Boot = { name, process, disk, isPacking, store: null };
+    const { columnCacheBytes, ...scanTuning } = drawScanning(bootRandom.fork('scans'));
+    const segments = new ObservedSegmentCache(columnCacheBytes, (event) => observer.onSegmentEvent(event));
+    const boot: Boot = { name, process, disk, isPacking, segments, store: null };
     this.#boot = boot;
     const fail = (error: Error): void => {
       if (!process.alive) return;
@@ -167,6 +180,7 @@ export class SimNode {
     const tuning = {
       ...smallTuning,
       ...packTuning,
+      ...scanTuning,
       ...(hasLargeBlocks ? { blockRawBytesTarget: limits.blockRawBytesTarget } : {}),
       archiveMarginMs: (archiveOptions?.settings.keep.length ?? 0) > 0 ? 500 : 0,
     };
@@ -196,6 +210,7 @@ export class SimNode {
       tuning,
       retention,
       packAfterMs: isPacking ? packAfterMs : null,
+      segments,
       archive: archiveOptions,
       mode,
       formats: this.formats,

@@ -27,6 +27,7 @@ import { Journal, type TimedEvent } from './journal.ts';
 import type { SimLinks } from './links.ts';
 import { MessageLinks } from './message-links.ts';
 import { Nemesis } from './nemesis.ts';
+import { segmentEvents } from './observed-segments.ts';
 import { checkEntriesPreserved, checkPackAllowed } from './pack-checker.ts';
 import { listIndexes } from './pack-view.ts';
 import { fromByteKey } from './platform/sorted-byte-map.ts';
@@ -112,6 +113,8 @@ export const coverageMarks = [
   'search',
   'paged search',
   'counted spans',
+  'resent span counted once',
+  'count with bounds',
   'published change',
   'archived file',
   'deleted trace',
@@ -129,6 +132,7 @@ export const coverageMarks = [
   'pack restored to catalog',
   'new member catch-up from packs',
   'pack transferred',
+  ...segmentEvents,
 ] as const;
 export type CoverageMark = (typeof coverageMarks)[number];
 
@@ -418,7 +422,7 @@ class Simulation {
         onSend: (from, _to, message) =>
           this.#captureViolation(() => {
             this.#checker.onMessageSent(from, message);
-            this.#purgeChecker.onMessageSent(from, message);
+            this.#purgeChecker.onMessageSent(from, message, this.#getNode(id).boot?.segments);
           }),
         onDeliver: (from, to, message, sentMs) => {
           this.#recordCounter(from, to, message);
@@ -440,6 +444,7 @@ class Simulation {
             this.#checker.onApplied(node, boot, entry);
             this.#apChecker?.onApplied(node, boot, entry);
           }),
+        onSegmentEvent: (event) => this.#marks.add(event),
         onFatal: (node, error) => this.#onFatal(node, error),
       },
     });
@@ -573,6 +578,8 @@ class Simulation {
       ['search', this.#workload.searches.counts.searches > 0],
       ['paged search', this.#workload.searches.counts.pagedSearches > 0],
       ['counted spans', this.#workload.countClients.counts.responses > 0],
+      ['resent span counted once', this.#workload.countClients.counts.deduplicated > 0],
+      ['count with bounds', this.#workload.countClients.counts.bounded > 0],
       ['published change', this.#workload.changes.counts.published > 0],
       ['archived file', this.#archive.fileCount > 0],
       ['deleted trace', this.#workload.deletions.counts.lookups > 0],
@@ -626,11 +633,18 @@ class Simulation {
       const { searches, countClients, changes, deletions, tenants } = this.#workload;
       // A node that is being replaced can leave the cluster now, and then rejects every page.
       const others = (): readonly ClientTarget[] => toTargets(nodes).filter((other) => this.#isMember(other));
-      for (const tenant of tenants.names)
+      for (const tenant of tenants.names) {
         await this.#retryFinalCheck(node, 'search', (target) =>
           searches.listAll(finalCheckClient, tenant, target, others),
         );
+        await this.#retryFinalCheck(node, 'group spans', (target) =>
+          searches.groupAll(finalCheckClient, tenant, target),
+        );
+      }
       await this.#retryFinalCheck(node, 'count spans', (target) => countClients.countAll(target));
+      // An entry that the node could not read leaves it with bounds until it restarts.
+      if (!this.#atlas.everDamaged.has(node.id))
+        await this.#retryFinalCheck(node, 'count spans exactly', (target) => countClients.countExactly(target));
       await this.#retryFinalCheck(node, 'list its events', (target) => changes.checkEvents(target));
       await this.#retryFinalCheck(node, 'query deleted traces', (target) => deletions.checkAllHidden(target));
       for (const contents of this.#hasRecords ? (['spans', 'records'] as const) : (['spans'] as const))
@@ -842,6 +856,10 @@ class Simulation {
     const activityCount = boot?.process.activityCount ?? 0;
     if (previous !== undefined && previous.boot === boot && previous.activityCount === activityCount) return;
     this.#lastInspected.set(id, { boot, activityCount });
+    if (boot !== null && boot.segments.usedBytes > boot.segments.capacityBytes)
+      throw createViolation(
+        `Q9: the column cache of ${id} holds ${boot.segments.usedBytes} bytes, but its capacity is ${boot.segments.capacityBytes}`,
+      );
     const status = boot?.store?.cluster.replicaStatus;
     const state = boot === null ? 'down' : boot.process.paused ? 'paused' : (status?.role ?? 'starting');
     if (this.#states.get(id) !== state) {
