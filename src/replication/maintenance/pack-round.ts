@@ -16,7 +16,7 @@ import { describePack, type EntryRange } from '../../store/packs/pack-format.ts'
 import { verifyPack } from '../../store/packs/pack-verifier.ts';
 import { writePack } from '../../store/packs/pack-writer.ts';
 import type { PackCandidate, PackedLogStore } from '../../store/packs/packed-log-store.ts';
-import { measureRawBytes, type SegmentCache } from '../../store/segments/segment-cache.ts';
+import { measureRawBytes, raftLogName, type SegmentCache } from '../../store/segments/segment-cache.ts';
 import { CorruptEntryError } from '../../store/storage-errors.ts';
 import { type BackgroundRunner, StoppedError } from './background-runner.ts';
 import { computeContentKey, type ReceivedPacks } from './received-packs.ts';
@@ -28,7 +28,7 @@ export interface PackRoundDeps {
   readonly packs: Pick<PackedLogStore, 'beginPacking' | 'install'>;
   readonly runner: BackgroundRunner;
   readonly receivedPacks: Pick<ReceivedPacks, 'findNext' | 'isReceiving'>;
-  readonly segments: Pick<SegmentCache, 'findNextPrepared' | 'onPackInstalled'>;
+  readonly segments: Pick<SegmentCache, 'findNextPrepared' | 'onPackInstalled' | 'discardThrough'>;
   /**
    * Whether a block still has spans of deleted traces. Such a block must not be packed, because the purger would unpack
    * it again.
@@ -88,7 +88,11 @@ export async function packRange(
     roundBytes += candidate.info.entryBytes;
     first = asIndex(candidate.info.last + 1);
   }
-  const installed = await packs.install(candidates);
+  const installed = await packs.install(candidates).catch((error: unknown) => {
+    // Queries must stop reading a prepared pack that may not reproduce its entries.
+    if (error instanceof PackWriterError) segments.discardThrough(raftLogName, range.last);
+    throw error;
+  });
   for (const { info, record } of candidates)
     if (record !== null && installed.includes(info)) segments.onPackInstalled(info, record);
   return { installed, blockedIndex, isCorrupt };

@@ -1,0 +1,125 @@
+/** The oracle of the differential test: a list of distinct spans, which it evaluates one by one. */
+import type { ReadAccess } from '../../../src/otlp/services.ts';
+import type { SpanCondition, TraceCondition } from '../../../src/query/language/query.ts';
+import type { TimeRangeNs } from '../../../src/query/time-range.ts';
+import {
+  getSpanService,
+  matchesSpanCondition,
+  type NaiveResult,
+  naiveSearch,
+  type NaiveSpan,
+} from '../../query/naive-search.ts';
+
+export interface StoredSpan {
+  readonly span: NaiveSpan;
+  readonly tenant: string;
+  /** The clients that sent a copy. An anonymous one is ''. */
+  readonly writers: Set<string>;
+}
+
+/** A span whose events include its log records. */
+export interface JoinedSpan extends StoredSpan {
+  readonly withoutRecords: NaiveSpan;
+}
+
+type NaiveEvent = NonNullable<NaiveSpan['events']>[number];
+
+/** The `passes` function of every generated `predicate` condition tests this. */
+export const hasEvenKind = ({ kind = 0 }: { readonly kind?: number }): boolean => kind % 2 === 0;
+
+export const getStartNs = (span: NaiveSpan): bigint => BigInt(span.startTimeUnixNano ?? 0);
+
+export class NaiveStore {
+  /** Keyed by tenant and content, so a copy adds nothing. */
+  readonly #spans = new Map<string, StoredSpan>();
+  /** Keyed by tenant, trace ID and span ID, and then by content. */
+  readonly #records = new Map<string, Map<string, NaiveEvent>>();
+  readonly #deletedTraces = new Set<string>();
+
+  /** Includes the deleted spans. */
+  get sentSpans(): StoredSpan[] {
+    return [...this.#spans.values()];
+  }
+
+  addSpan(span: NaiveSpan, tenant: string, writer: string): void {
+    const attributes = span.attributes?.toSorted((a, b) => ((a.key ?? '') < (b.key ?? '') ? -1 : 1));
+    const key = JSON.stringify([tenant, { ...span, attributes }]);
+    const stored = this.#spans.get(key) ?? { span, tenant, writers: new Set() };
+    this.#spans.set(key, stored);
+    stored.writers.add(writer);
+  }
+
+  addRecord({ span: { traceId, spanId }, tenant }: StoredSpan, event: NaiveEvent): void {
+    const key = [tenant, traceId, spanId].join();
+    this.#records.set(key, (this.#records.get(key) ?? new Map<string, NaiveEvent>()).set(JSON.stringify(event), event));
+  }
+
+  deleteTrace(traceId: string, tenant: string): void {
+    this.#deletedTraces.add([tenant, traceId].join());
+  }
+
+  listVisible({ services, tenants = new Set(['default']) }: ReadAccess): JoinedSpan[] {
+    return this.sentSpans
+      .filter(({ span, tenant }) => tenants.has(tenant) && !this.#deletedTraces.has([tenant, span.traceId].join()))
+      .filter(({ span }) => services?.has(getSpanService(span)) ?? true)
+      .map(({ span, tenant, writers }) => {
+        const records = this.#records.get([tenant, span.traceId, span.spanId].join())?.values() ?? [];
+        return {
+          span: { ...span, events: [...(span.events ?? []), ...records] },
+          withoutRecords: span,
+          tenant,
+          writers,
+        };
+      });
+  }
+}
+
+/** A span that several clients sent matches if any of its copies does. */
+export const matchesStoredSpan = (stored: StoredSpan, condition: SpanCondition): boolean =>
+  [...stored.writers].some((writer) => matchesCopy(stored, writer, condition));
+
+/** Adds the kinds of conditions that the reference search lacks. */
+function matchesCopy(stored: StoredSpan, writer: string, condition: SpanCondition): boolean {
+  const { span, tenant } = stored;
+  const matches = (operand: SpanCondition): boolean => matchesCopy(stored, writer, operand);
+  switch (condition.kind) {
+    case 'and':
+      return condition.operands.every(matches);
+    case 'or':
+      return condition.operands.some(matches);
+    case 'not':
+      return !matches(condition.operands);
+    case 'predicate':
+      return matches(condition.operands) && hasEvenKind(span);
+    case 'tenant-set':
+      return condition.tenants.has(tenant);
+    case 'tenant':
+    case 'writer': {
+      const name = condition.kind === 'tenant' ? tenant : writer;
+      return matchesSpanCondition({ ...span, name }, { kind: 'operation', test: condition.test });
+    }
+    default:
+      return matchesSpanCondition(span, condition);
+  }
+}
+
+/** Evaluates each span condition here, and passes its outcome to the reference search as an attribute. */
+export function searchStoredSpans(
+  spans: readonly StoredSpan[],
+  query: TraceCondition,
+  time: TimeRangeNs,
+): NaiveResult[] {
+  const conditions: SpanCondition[] = [];
+  const rewrite = (condition: TraceCondition): TraceCondition => {
+    if ('operands' in condition) return { ...condition, operands: condition.operands.map(rewrite) };
+    if (condition.kind === 'duration') return condition;
+    const key = String(conditions.push(condition.spans) - 1);
+    return { ...condition, spans: { kind: 'attribute', key, test: { kind: 'exists' } } };
+  };
+  const traces = rewrite(query);
+  const labeledSpans = spans.map((stored) => ({
+    ...stored.span,
+    attributes: conditions.flatMap((condition, key) => (matchesStoredSpan(stored, condition) ? { key: `${key}` } : [])),
+  }));
+  return naiveSearch(labeledSpans, { traces }, time);
+}
