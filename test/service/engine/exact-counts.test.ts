@@ -1,0 +1,227 @@
+/** Counts that are reported as exact must be exact: for long names, resent spans, and tenants of unequal size. */
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
+import { CallGraphSampler } from '../../../src/query/analysis/call-graph-sampler.ts';
+import { sumCounts } from '../../../src/query/counts.ts';
+import { formatQuery } from '../../../src/query/language/format-query.ts';
+import { DuplicateMarker } from '../../../src/replication/maintenance/duplicate-marker.ts';
+import { duplicatesKey } from '../../../src/store/index/index-records.ts';
+import { getUint32 } from '../../../src/store/record.ts';
+import { matchesSpanCondition, type NaiveSpan, parseNaiveSpans } from '../../query/naive-search.ts';
+import { generateSpanCondition } from '../../query/random-query.ts';
+import { epochMs } from '../../sim/platform/clock.ts';
+import { toByteKey } from '../../sim/platform/sorted-byte-map.ts';
+import { UnusualExports } from '../../store/packs/unusual-exports.ts';
+import { isDeep } from '../../support/depth.ts';
+import { toKeyValues } from '../../support/json-logs.ts';
+import { addRawSpans, type RawSpans } from '../../support/raw-spans.ts';
+import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
+import type { ClusterNode } from '../store-cluster.ts';
+import { EngineCluster, inMemoryNode, type NodeSettings, openNode, packingNode } from './engine-cluster.ts';
+import { getStartNs } from './naive-store.ts';
+import {
+  countGroups,
+  createResource,
+  createSpan,
+  getBounds,
+  lastHour,
+  listNumbers,
+  minuteSteps,
+  readGroups,
+  toSpanId,
+} from './plain-spans.ts';
+
+/** Sends the exports to a single node, followed by enough entries for them to reach the storage state. */
+async function startWithExports(
+  [state, settings]: readonly [string, NodeSettings],
+  exports: readonly (readonly NaiveSpan[])[],
+): Promise<[EngineCluster, ClusterNode]> {
+  const cluster = await EngineCluster.launch([settings]);
+  const [node] = cluster.nodes;
+  for (const spans of exports) await cluster.send(node, spans);
+  const entryCount = cluster.listStates(node).length;
+  await cluster.write(node, listNumbers(10, 1));
+  await cluster.runUntilDone(() => cluster.listStates(node)[entryCount - 1] === state);
+  await cluster.settle();
+  return [cluster, node];
+}
+
+const states = [
+  ['open', openNode],
+  ['in memory', inMemoryNode],
+  ['packed', packingNode],
+] as const;
+
+describe.each(states)('spans that are %s', (...state) => {
+  test('are in their proper groups if the name of their service is too long for the index', async () => {
+    const services = ['s'.repeat(128), 's'.repeat(129)];
+    const exports = services.map((service, trace) => [
+      { ...createSpan(trace), kind: 2, status: { code: 2 }, resource: createResource(service) },
+    ]);
+    const [cluster, node] = await startWithExports(state, exports);
+    const expected = {
+      status: { error: 2 },
+      kind: { server: 2 },
+      service: Object.fromEntries(services.map((service) => [service, 1])),
+    };
+    for (const [by, counts] of Object.entries(expected)) {
+      expect(await countGroups(cluster, node, by)).toEqual({ counts, counted: 'all' });
+      expect((await readGroups(cluster, node, by)).others).toBeNull();
+    }
+  });
+
+  const [span, other] = [createSpan(0, { amount: '19', unit: 'EUR' }), createSpan(1, { amount: '20' })];
+  const reordered = { ...span, attributes: toKeyValues({ unit: 'EUR', amount: '19' }) };
+  const changed = { ...span, attributes: toKeyValues({ amount: '91', unit: 'EUR' }) };
+
+  test.each([
+    [
+      'an export is repeated',
+      [
+        [span, other],
+        [span, other],
+      ],
+      { 19: 1, 20: 1 },
+    ],
+    ['a span is resent in another batch', [[span, other], [span]], { 19: 1, 20: 1 }],
+    ['an export has a span twice', [[span, other, span]], { 19: 1, 20: 1 }],
+    ['a copy has its attributes in another order', [[span], [reordered]], { 19: 1 }],
+    ['different spans share an ID', [[span, changed]], { 19: 1, 91: 1 }],
+    ['different spans share an ID and are resent', [[span, changed], [changed], [span]], { 19: 1, 91: 1 }],
+    ['a span is sent by two services', [[span], [{ ...span, resource: createResource('cart') }]], { 19: 2 }],
+  ])('count once each if %s', async (_, exports, counts) => {
+    const [cluster, node] = await startWithExports(state, exports);
+    expect(await countGroups(cluster, node, 'amount')).toEqual({ counts, counted: 'all' });
+    // The rollups include the copies.
+    const distinctCount = Object.values(counts).reduce((a, b) => a + b);
+    expect(getBounds(await countGroups(cluster, node, 'service'))).toEqual([distinctCount, exports.flat().length]);
+  });
+});
+
+test.each([states[0], states[2]])(
+  'a directory without duplicate marks reports bounds, and gains its marks in the background (%s)',
+  async (...state) => {
+    const originals = listNumbers(30).map((trace) => [createSpan(trace, { amount: '19' })]);
+    const [cluster, node] = await startWithExports(state, [...originals, originals.slice(3, 10).flat()]);
+    const listMarkKeys = (): Uint8Array[] =>
+      node.disk
+        .entries('index')
+        .map(([key]) => key)
+        .filter((key) => Buffer.compare(key, duplicatesKey(getUint32(key, 0))) === 0);
+    const markKeys = listMarkKeys();
+    expect(markKeys.length).toBeGreaterThan(3);
+
+    const poll = vi.spyOn(DuplicateMarker.prototype, 'poll').mockReturnValue();
+    onTestFinished(() => poll.mockRestore());
+    const deletions = markKeys.map((key) => ({ key: toByteKey(key), value: undefined }));
+    await cluster.restart(node, {}, () => node.disk.keyValue('index').apply(deletions, true));
+    for (const by of ['amount', 'service']) {
+      const [atLeast, atMost] = getBounds(await countGroups(cluster, node, by));
+      expect(atLeast).toBeLessThanOrEqual(30);
+      expect(atMost).toBe(37);
+    }
+
+    poll.mockRestore();
+    await cluster.runUntilDone(() => listMarkKeys().length >= markKeys.length);
+    // The marks are now read from disk.
+    await cluster.restart(node);
+    expect(await countGroups(cluster, node, 'amount')).toEqual({ counts: { 19: 30 }, counted: 'all' });
+    expect(getBounds(await countGroups(cluster, node, 'service'))).toEqual([30, 37]);
+  },
+);
+
+test.each(states)('a copy counts once its original has expired (%s)', async (state, settings) => {
+  const retention = { ageMs: 60_000, bytes: null };
+  const cluster = await EngineCluster.launch([{ ...settings, retention }]);
+  const [node] = cluster.nodes;
+  const send = (trace: number, amount: string): Promise<void> => cluster.send(node, [createSpan(trace, { amount })]);
+  await send(0, 'resent');
+  for (const trace of listNumbers(10, 1)) await send(trace, 'old');
+  await cluster.runFor(40_000);
+  for (const _ of listNumbers(2)) await send(0, 'resent');
+  for (const trace of listNumbers(10, 11)) await send(trace, 'new');
+  await cluster.runUntilDone(() => cluster.listStates(node)[16] === state);
+  expect(await countGroups(cluster, node, 'amount')).toEqual({
+    counts: { resent: 1, old: 10, new: 10 },
+    counted: 'all',
+  });
+  const { log } = cluster.getRaftNode(node).context;
+  await cluster.runUntilDone(() => (log.base?.position.index ?? 0) > 3);
+  expect(await countGroups(cluster, node, 'amount')).toMatchObject({ counts: { resent: 1, new: 10 }, counted: 'all' });
+});
+
+test('counts of spans with unusual encodings agree with lookups in every storage state', async () => {
+  const random = new SeededRandom(testSeed);
+  const generator = new UnusualExports(random, epochMs - minuteMs, 40);
+  const cluster = await EngineCluster.launch(states.map(([, settings]) => settings));
+  const requests = listNumbers(isDeep ? 200 : 20).map(() => generator.next(random.pick([1, 10, 40])));
+  const sent: RawSpans = new Map();
+  for (const [position, request] of requests.entries()) {
+    addRawSpans(sent, Buffer.from(request));
+    for (const copy of [request, random.pick(requests.slice(0, position + 1))].slice(0, random.between(1, 2)))
+      await cluster.scheduler.complete(random.pick(cluster.nodes).runningStore.write(copy));
+    await cluster.runFor(limits.tickMs);
+  }
+  await cluster.settle();
+  const spans: NaiveSpan[] = [];
+  for (const traceId of sent.keys()) {
+    const read = cluster.nodes[0].runningStore.read(Buffer.from(traceId, 'hex'), 'stale');
+    const { trace } = await cluster.scheduler.complete(read);
+    if (trace !== null) spans.push(...parseNaiveSpans(tracesToJson(trace)));
+  }
+  const recentSpans = spans.filter((span) => getStartNs(span) >= lastHour.fromNs && getStartNs(span) <= lastHour.toNs);
+  expect(recentSpans.length).toBeGreaterThan(100);
+  // No span has this attribute, so all matches are in `without`.
+  const request = { key: { attribute: 'absent' }, steps: minuteSteps, limit: 1 };
+  for (let run = 0; run < (isDeep ? 1_000 : 60); run += 1) {
+    const condition = generateSpanCondition(random, random.pick(recentSpans), random.below(3));
+    const query = { kind: 'some', spans: condition } as const;
+    const expected = recentSpans.filter((span) => matchesSpanCondition(span, condition)).length;
+    for (const { id, runningStore } of cluster.nodes) {
+      const { result } = await cluster.scheduler.complete(runningStore.statistics.groupSpans('stale', request, query));
+      const label = `${formatQuery({ traces: query, lastMs: null })} on ${id}`;
+      expect([sumCounts(result.without?.calls ?? []), result.counted], label).toEqual([expected, 'all']);
+    }
+  }
+});
+
+test.each(states)("a small tenant's service map is exact beside a large tenant (%s)", async (state, settings) => {
+  const cluster = await EngineCluster.launch([settings]);
+  const [node] = cluster.nodes;
+  const [web, flask] = [createResource('web'), createResource('flask')];
+  // The client spans have no peer address, so only their children identify the callee.
+  const createCall = (trace: number, isFailed: boolean): NaiveSpan[] => {
+    const span = { ...createSpan(trace), status: { code: isFailed ? 2 : 0 } };
+    const server = { ...span, kind: 2, spanId: toSpanId(1e6 + trace), parentSpanId: toSpanId(trace), resource: flask };
+    return [{ ...span, kind: 3, resource: web }, server];
+  };
+  for (const batch of listNumbers(14)) {
+    const calls = listNumbers(3, 3 * batch).flatMap((trace) => createCall(trace, trace % 7 === 0));
+    await cluster.send(node, calls, { tenant: 'small' });
+    await cluster.send(
+      node,
+      listNumbers(100, 100 * batch).flatMap((trace) => createCall(trace, false)),
+      { tenant: 'large' },
+    );
+    if (batch === 0) await cluster.send(node, calls, { tenant: 'small' });
+  }
+  await cluster.runUntilDone(() => cluster.listStates(node)[20] === state);
+  // The store then has more spans than an exact map allows, but the small tenant does not.
+  const { exactMapSpansMax } = limits;
+  Object.assign(limits, { exactMapSpansMax: 1_000 });
+  onTestFinished(() => void Object.assign(limits, { exactMapSpansMax }));
+  const { statistics } = node.runningStore.getScopedReadApi({ services: null, tenants: new Set(['small']) });
+  const sampler = vi.spyOn(CallGraphSampler.prototype, 'sample');
+  onTestFinished(() => sampler.mockRestore());
+  const { result } = await cluster.scheduler.complete(
+    statistics.readServiceMap('stale', lastHour, { at: null, hops: 1 }),
+  );
+  expect(result.edges.map(({ calls, errors, about }) => ({ calls, errors, about }))).toEqual([
+    { calls: 42, errors: 6 },
+  ]);
+  expect(result.sample.spans).toBe(result.sample.of);
+  // A sample of so few blocks could be complete too.
+  expect(sampler).not.toHaveBeenCalled();
+});
