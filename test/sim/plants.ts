@@ -36,6 +36,7 @@ const replica = 'src/replication/replica/replica.ts';
 const packedLog = 'src/store/packs/packed-log-store.ts';
 const packRound = 'src/replication/maintenance/pack-round.ts';
 const packer = 'src/replication/maintenance/packer.ts';
+const segmentScan = 'src/query/scan/segment-scan.ts';
 const inbox = 'src/replication/replica/inbox.ts';
 
 export const plantedBugs: readonly PlantedBug[] = [
@@ -573,9 +574,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'the windows of a failed index flush are dropped',
     from: 'rule A5',
     file: 'src/store/index/trace-index.ts',
-    find: '      throw error;\n    }\n    this.#windows.stored.push(...storedWindows);',
+    find: '      throw error;\n    }\n    for (const { duplicates } of markedWindows)',
     replace:
-      '      this.#windows.full = this.#windows.full.slice(windows.length);\n      throw error;\n    }\n    this.#windows.stored.push(...storedWindows);',
+      '      this.#windows.full = this.#windows.full.slice(windows.length);\n      throw error;\n    }\n    for (const { duplicates } of markedWindows)',
     // Q3 applies because the pages of one search come from several nodes, whose indexes then differ.
     caughtBy: ['R7', 'L5', 'Q3', 'Q6'],
   },
@@ -1052,10 +1053,57 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a span in the first nanosecond of a minute is counted in the previous minute',
     from: 'rule S5',
     // The equivalent for whole minutes is in WebAssembly, and is covered by test/store/blocks/block-rollups.test.ts.
-    file: 'src/query/aggregate/scanned-rollups.ts',
-    find: 'Number(fields.startNs / nsPerMinute)',
-    replace: 'Number((fields.startNs - 1n) / nsPerMinute)',
+    file: 'src/query/scan/step-grid.ts',
+    find: 'const step = (offset / stepNs) | 0;',
+    replace: 'const step = ((offset - 1) / stepNs) | 0;',
     caughtBy: ['Q6'],
+  },
+  {
+    id: 'marks-ignored',
+    name: 'a scan ignores duplicate marks',
+    from: 'rule S7',
+    file: segmentScan,
+    find: 'const copies = duplicates === null ? [] :',
+    replace: 'const copies = duplicates === null || !selectsCopies ? [] :',
+    caughtBy: ['Q8'],
+  },
+  {
+    id: 'old-copies-missed',
+    name: 'duplicates are found only through the table of recent span keys',
+    from: 'rule S7',
+    file: 'src/store/index/duplicate-finder.ts',
+    find: 'if (previous > 0 || (startsNs[position] as number) <= olderMaxNs)',
+    replace: 'if (previous > 0)',
+    caughtBy: ['Q8'],
+  },
+  {
+    id: 'copy-of-expired-hidden',
+    name: 'a resent span stays hidden after its original has expired',
+    from: 'rule S7',
+    file: 'src/query/scan/duplicate-filter.ts',
+    find: '(originals[mark] as number) > state.expiredThrough',
+    replace: '(originals[mark] as number) > 0',
+    caughtBy: ['Q6'],
+  },
+  {
+    id: 'deleted-slots-counted',
+    name: 'a scan does not hide the deleted spans of a segment',
+    from: 'invariant Y1',
+    file: segmentScan,
+    find: 'for (const slot of deleted) selected[slot] = no;',
+    replace: '',
+    caughtBy: ['Y1'],
+    needs: ['deletions'],
+  },
+  {
+    id: 'segment-survives-purge',
+    name: 'a purge leaves deleted traces in the segment cache',
+    from: 'invariant Y5',
+    file: 'src/replication/maintenance/trace-purger.ts',
+    find: 'await platform.executor.run(this.#options.segments.discardDeleted(tombstones));',
+    replace: '',
+    caughtBy: ['Y5'],
+    needs: ['deletions'],
   },
   {
     id: 'pack-faulty-writer',
