@@ -1,8 +1,9 @@
 /** A simulated cluster whose nodes keep their spans in different storage states, and expose those states to tests. */
-import { vi } from 'vitest';
+import { onTestFinished, vi } from 'vitest';
 import { limits, type RetentionLimits, type Tuning } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { asIndex, type LogIndex, type Mode } from '../../../src/raft/types.ts';
+import { TracePurger } from '../../../src/replication/maintenance/trace-purger.ts';
 import { RaftNode } from '../../../src/replication/raft-node.ts';
 import type { ExportSource } from '../../../src/service/ingest.ts';
 import { raftLogName, type SegmentCache } from '../../../src/store/segments/segment-cache.ts';
@@ -123,14 +124,11 @@ export class EngineCluster extends StoreCluster {
     return this.scheduler.complete(node.runningStore.deletions.deleteTraces(command));
   }
 
-  /** Keeps the running nodes from purging, until the returned function is called. */
+  /** Keeps all nodes from purging, until the returned function is called. */
   suspendPurges(): () => void {
-    const spies = this.runningNodes.map((node) =>
-      vi.spyOn(this.getRaftNode(node).requireGroup().purger, 'poll').mockReturnValue(),
-    );
-    return () => {
-      for (const spy of spies) spy.mockRestore();
-    };
+    const spy = vi.spyOn(TracePurger.prototype, 'poll').mockReturnValue();
+    onTestFinished(() => spy.mockRestore());
+    return () => spy.mockRestore();
   }
 
   isPurged(node: ClusterNode, deletion: number): boolean {
