@@ -148,7 +148,8 @@ export class Visibility {
 
   /** Whether all spans of an index series are visible. An unlabeled series (null) can mix tenants and services. */
   allowsLabels(labels: Pick<SeriesLabels, 'tenant' | 'service'> | null): boolean {
-    return labels === null ? !this.isRestricted : this.allowsService(labels.service, labels.tenant);
+    if (labels === null) return this.#tenants === 'all' && !this.isRestricted;
+    return this.allowsService(labels.service, labels.tenant);
   }
 
   /** Returns a condition that the index can use to skip the blocks without visible spans. */

@@ -1,11 +1,13 @@
 /** Counts that are reported as exact must be exact: for long names, resent spans, and tenants of unequal size. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { minuteMs } from '../../../src/common/units.ts';
+import { minuteMs, nsPerMinute } from '../../../src/common/units.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { CallGraphSampler } from '../../../src/query/analysis/call-graph-sampler.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
+import { type BaseMetric, listBaseMetrics, SpanMetric } from '../../../src/query/traceql/metrics.ts';
+import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { DuplicateMarker } from '../../../src/replication/maintenance/duplicate-marker.ts';
 import { duplicatesKey } from '../../../src/store/index/index-records.ts';
 import { getUint32 } from '../../../src/store/record.ts';
@@ -150,6 +152,21 @@ test.each(states)('a copy counts once its original has expired (%s)', async (sta
   const { log } = cluster.getRaftNode(node).context;
   await cluster.runUntilDone(() => (log.base?.position.index ?? 0) > 3);
   expect(await countGroups(cluster, node, 'amount')).toMatchObject({ counts: { resent: 1, new: 10 }, counted: 'all' });
+});
+
+test('a node without tenants does not count the spans of another tenant whose service name is long', async () => {
+  const cluster = await EngineCluster.launch([openNode]);
+  const [node] = cluster.nodes;
+  const spans = [{ ...createSpan(0), resource: createResource('s'.repeat(129)) }];
+  for (const tenant of ['default', 'prod']) await cluster.send(node, spans, { tenant });
+  const { statistics } = node.runningStore.getScopedReadApi({ services: null });
+  const metric = SpanMetric.from(listBaseMetrics(parseTraceql('{} | count_over_time()'))[0] as BaseMetric);
+  const stepNs = 60n * nsPerMinute;
+  const grid = { afterNs: lastHour.fromNs, firstNs: lastHour.fromNs + stepNs, stepNs, count: 1 };
+  const { result } = await cluster.scheduler.complete(
+    statistics.withRollupView('stale', async (view) => ({ result: await metric?.readRollups(view, grid) })),
+  );
+  expect(result?.series.toTimeSeries(null)).toMatchObject([{ samples: [{ value: 1 }] }]);
 });
 
 test('counts of spans with unusual encodings agree with lookups in every storage state', async () => {
