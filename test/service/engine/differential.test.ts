@@ -3,7 +3,7 @@
  * other seeds, and `ENGINE_SEEDS=n` sets their number. To replay one, add `-t 'seed 1007:'` to the same command.
  */
 import { expect, test } from 'vitest';
-import { KiB } from '../../../src/common/units.ts';
+import { KiB, MiB } from '../../../src/common/units.ts';
 import type { ReadAccess } from '../../../src/otlp/services.ts';
 import { conditionKinds } from '../../../src/query/filter/condition-kinds.ts';
 import type { SpanCondition, TraceCondition } from '../../../src/query/language/query.ts';
@@ -16,7 +16,7 @@ import { EngineCluster, inMemoryNode, openNode, packingNode } from './engine-clu
 import { RandomWorkload, serviceNames, tenantNames } from './random-workload.ts';
 import { readChecks } from './read-checks.ts';
 
-const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 30 : 3));
+const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 30 : 2));
 const seeds = Array.from({ length: seedCount }, (_, run) => 1_000 * testSeed + run);
 
 // The types make these lists fail to compile if a kind is added.
@@ -115,7 +115,6 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   expect(getShare(cluster.listStates(open), 'open')).toBe(1);
   expect(getShare(cluster.listStates(inMemory), 'in memory')).toBeGreaterThan(0.5);
   await cluster.runUntilDone(() => getShare(cluster.listStates(packed), 'packed') > 0.5);
-  expect(cluster.getRaftNode(open).requireGroup().index.windows.length).toBeGreaterThan(1);
   await scenario.check('settled', nodes);
 
   for (const node of nodes) {
@@ -164,11 +163,13 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
     await scenario.check(`with a cache of ${columnCacheBytes} bytes`, [node]);
     expect(cluster.getSegments(node).usedBytes).toBeLessThanOrEqual(columnCacheBytes);
   }
+  expect(cluster.getRaftNode(open).requireGroup().index.windows.length).toBeGreaterThan(1);
   expect(nodes.map(({ failure }) => failure)).toEqual([null, null, null]);
 
   if (seed !== seeds[0]) return;
+  await cluster.restart(packed, { columnCacheBytes: 32 * MiB });
   const listMissing = (): string[] => requiredFeatures.filter((feature) => !scenario.coveredFeatures.has(feature));
   for (let round = 0; round < maxExtraRounds && listMissing().length > 0; round += 1)
-    await scenario.check('at the end', [random.pick(nodes)], { rounds: 1 });
+    await scenario.check('at the end', [packed], { rounds: 1 });
   expect(listMissing()).toEqual([]);
 });

@@ -23,6 +23,7 @@ const clearedVariables = [
   'DURATIONS',
   'DEEP',
   'SIM_SEEDS',
+  'ENGINE_SEEDS',
   'PROGRAM',
   'UPDATE',
   'CHANGED_FILES',
