@@ -579,6 +579,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       '      this.#windows.full = this.#windows.full.slice(windows.length);\n      throw error;\n    }\n    for (const { duplicates } of markedWindows)',
     // Q3 applies because the pages of one search come from several nodes, whose indexes then differ.
     caughtBy: ['R7', 'L5', 'Q3', 'Q6'],
+    faultMs: 15_000,
   },
   {
     id: 'configuration-not-rolled-back',
