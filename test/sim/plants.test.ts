@@ -34,7 +34,7 @@ describe('planted bugs are caught', { concurrent: true }, () => {
   });
 });
 
-describe('a recorded seed that misses its bug', () => {
+describe.runIf(isDeep)('a recorded seed that misses its bug', () => {
   const bug = plantedBugs.find(({ id }) => id === 'ack-before-sync');
   if (bug === undefined) throw new Error('this bug is no longer planted');
   // The simulator rejects seed 0, so it never catches a bug.
