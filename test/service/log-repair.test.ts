@@ -196,9 +196,11 @@ describe('several corrupt entries', () => {
     const { cluster, followers, oldIndex } = await startClusterWithTraces();
     const [victim, healthy] = followers;
     victim.crash();
-    victim.loseEntry(oldIndex);
     await cluster.start(victim);
     await cluster.waitUntilCaughtUp();
+    // The search for duplicates reads the newest entries after a restart, and would find the loss first.
+    await cluster.scheduler.run({ untilMs: cluster.scheduler.nowMs + 2_000, afterEvent: () => false });
+    victim.loseEntry(oldIndex);
     expect(victim.store?.cluster.logRepairs.damaged).toBe(0);
     for (let flips = 0; flips < 200; flips += 1) victim.disk.flipBit('index');
     await expect(cluster.read(victim, 5)).rejects.toMatchObject({ code: 'not-ready' });

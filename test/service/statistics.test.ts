@@ -106,9 +106,9 @@ test('counts a resent export in atMost but not in atLeast, on every node and aft
 });
 
 test.each([
-  ['excludes', 20_000, 'all'],
-  ['includes', 40_000, { atLeast: 2, atMost: 3 }],
-])('bounds the count exactly if a range that ends within a minute %s a resent span', async (_, toMs, accuracy) => {
+  ['excludes', 20_000, 1],
+  ['includes', 40_000, 2],
+])('counts exactly if a range that ends within a minute %s a resent span', async (_, toMs, calls) => {
   const cluster = await startCluster('cp');
   const [node] = cluster.nodes;
   for (const startSeconds of [10, 30, 30]) {
@@ -118,7 +118,7 @@ test.each([
   }
   const steps = createStepsWithin({ fromNs: 0n, toNs: BigInt(toMs) * nsPerMs }, minuteMs);
   const rates = await awaitResult(cluster, node.runningStore.statistics.computeCallRates(null, steps, serviceGrouping));
-  expect(rates.counted).toEqual(accuracy);
+  expect(rates).toMatchObject({ counted: 'all', series: [{ calls: [calls] }] });
 });
 
 test('searches the index once for all resent blocks in a partly covered minute', async () => {

@@ -1,7 +1,7 @@
 /**
- * The list of exports that contributed spans to a block. If a client resends an export within minutes, its spans are
- * counted twice in the rollups, and the index uses this list to report how many (src/store/index/recent-exports.ts). A
- * resent export is never dropped: a matching fingerprint is not proof, and a lost span is worse than a duplicate.
+ * The list of exports that contributed spans to a block. The index uses it to count the spans that a gateway had first
+ * sent to another cell (src/store/index/rerouted-spans.ts). Versions before 1.0 also use its fingerprints to detect
+ * resent exports, so they are still written.
  *
  * A gateway batches small exports, and may batch them differently on a retry. In a request from a gateway, the spans of
  * each resource therefore count as a separate export.

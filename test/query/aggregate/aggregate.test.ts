@@ -38,6 +38,8 @@ import { type AttributeValueList, listAttributeValues } from '../../../src/query
 import { Visibility } from '../../../src/query/visibility.ts';
 import { allTime } from '../../../src/query/time-range.ts';
 import { listAttributeNames } from '../../../src/query/aggregate/attribute-names.ts';
+import { SegmentCache } from '../../../src/store/segments/segment-cache.ts';
+import { type ReadView, type RollupWindow } from '../../../src/query/read-view.ts';
 
 const startMs = 29_000_000 * minuteMs + 12_345;
 const { windows, exports } = createStoredWindows({
@@ -339,9 +341,31 @@ describe('sampling', () => {
     }),
   }));
 
-  test('samples if too many spans may match, reports the fraction, and is approximately correct', async () => {
+  /** Returns a view in which each block takes the given share of a scan's time to read. */
+  function createSlowView(sharePerBlock: number, blockBytes = 1e6): ReadView {
+    let nowMs = 0;
+    const segments = new SegmentCache(0);
+    const slowWindows = largeWindows.map((window): RollupWindow => ({
+      ...window,
+      segments,
+      bytes: blockBytes * (window.last - window.first + 1),
+      read: (index) => {
+        nowMs += sharePerBlock * limits.searchStreamMs;
+        return window.read(index);
+      },
+    }));
+    return createTestView(slowWindows, { ...frozenClockPlatform, clock: { monotonicMs: () => nowMs } });
+  }
+
+  test('counts all spans of a large store if the scan finishes in time', async () => {
     const query = parseQuery('thread>=0').traces;
-    const { counts, counted, sample } = await computeSpanHistogram(createTestView(largeWindows), query, alignedSteps);
+    const { counts, counted, sample } = await computeSpanHistogram(createSlowView(1 / 200), query, alignedSteps);
+    expect([sumAll(counts), counted, sample]).toEqual([spans.filter(createPredicate('thread>=0')).length, 'all', null]);
+  });
+
+  test('samples if the scan times out, reports the fraction, and is approximately correct', async () => {
+    const query = parseQuery('thread>=0').traces;
+    const { counts, counted, sample } = await computeSpanHistogram(createSlowView(1 / 25), query, alignedSteps);
     const { share } = counted as { readonly share: number };
     expect(share).toBeGreaterThan(0.05);
     expect(share).toBeLessThan(0.25);
@@ -349,35 +373,20 @@ describe('sampling', () => {
     const { length } = spans.filter(createPredicate('thread>=0'));
     expect(Math.abs(sumAll(counts) / length - 1)).toBeLessThan(0.25);
     // The sample is deterministic.
-    expect(await computeSpanHistogram(createTestView(largeWindows), query, alignedSteps)).toMatchObject({
-      counts,
-      counted,
-    });
+    expect(await computeSpanHistogram(createSlowView(1 / 25), query, alignedSteps)).toMatchObject({ counts, counted });
   });
 
-  test('a timeout during a sampling round returns the groups of the previous round unchanged', async () => {
-    const query = parseQuery('thread>=0').traces;
+  test('returns an estimate even if the first block exceeds the deadline', async () => {
     const request = { key: { field: 'status' }, steps: alignedSteps, limit: 10 } as const;
-    const groupWithTimeoutAfter = async (clockReadCount: number) => {
-      let nowMs = 0;
-      const clock = { monotonicMs: () => (nowMs += limits.searchStreamMs / clockReadCount) };
-      return groupSpans(createTestView(largeWindows, { ...frozenClockPlatform, clock }), query, request);
-    };
-    const [atRoundStart, inRound] = [await groupWithTimeoutAfter(1), await groupWithTimeoutAfter(2)];
-    expect(inRound.counted).toEqual(atRoundStart.counted);
-    expect(inRound.groups.length).toBeGreaterThan(0);
-    expect(inRound.groups).toEqual(atRoundStart.groups);
+    const { groups, counted } = await groupSpans(createSlowView(2), parseQuery('thread>=0').traces, request);
+    expect(groups.length).toBeGreaterThan(0);
+    expect(counted).toEqual({ share: expect.closeTo(1 / 150, 4) });
   });
 
   test('returns complete counts for the newest steps on a timeout, instead of a smaller sample', async () => {
-    let nowMs = 0;
-    const clock = { monotonicMs: () => (nowMs += limits.searchStreamMs / 20) };
     const query = parseQuery('thread>=0').traces;
-    const { counts, uncountedWindows } = await computeSpanHistogram(
-      createTestView(blocks.windows, { ...frozenClockPlatform, clock }),
-      query,
-      alignedSteps,
-    );
+    const view = createSlowView(1 / 60, 100_000);
+    const { counts, uncountedWindows } = await computeSpanHistogram(view, query, alignedSteps);
     const complete = await computeSpanHistogram(createTestView(blocks.windows), query, alignedSteps);
     expect(sumAll(complete.counts)).toBe(spans.filter(createPredicate('thread>=0')).length);
     const first = Math.ceil(

@@ -270,12 +270,14 @@ test('gives up well before a deadline that it cannot meet', async () => {
   let readCount = 0;
   const windows = createWindows(() => false).map((window): RollupWindow => ({
     ...window,
+    // Large blocks make small segments.
+    bytes: 8 * window.bytes,
     read: (index) => {
       readCount += 1;
       return window.read(index);
     },
   }));
-  // Each read takes a millisecond.
+  // Each read takes a millisecond. The schedule is checked after each segment.
   const view = { ...createTestView(windows), clock: { monotonicMs: () => readCount } };
   expect(await scan({ ...view, deadlineMs: 0.8 * entries.length })).toBeNull();
   expect(readCount).toBeLessThan(0.6 * entries.length);

@@ -31,6 +31,7 @@ import { isDeep } from '../../support/depth.ts';
 import { computeNaiveRollups } from '../naive-rollups.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import { createTestView } from '../stored-windows.ts';
+import { readNoDuplicates } from '../no-duplicates.ts';
 
 const executor = openRealExecutor();
 const minutes = { first: roundStartMs / minuteMs, end: roundStartMs / minuteMs + roundMinutes };
@@ -139,7 +140,12 @@ async function findDifferences(traces: readonly BankTrace[], q: string): Promise
       resource: { attributes: [{ key: 'service.name', value: { stringValue: root.resource.service } }] },
     })),
   );
-  const window = { readRollups: async () => rollups, resentSpans: [], hour: null } as unknown as RollupWindow;
+  const window = {
+    readRollups: async () => rollups,
+    readDuplicates: readNoDuplicates,
+    reroutedSpans: [],
+    hour: null,
+  } as unknown as RollupWindow;
   const time = { fromMs: minutes.first * minuteMs, toMs: minutes.end * minuteMs };
   const baselines = await computeBaselines(createTestView([window]), time, query);
   const slow = buildSlowCallCondition(baselines.operations);

@@ -59,11 +59,9 @@ test('reads only the blocks that contain a service with an overlong name', async
   expect(result.groups.map(({ value, calls }) => [value, sumCounts(calls)])).toEqual([
     ['cart', countByService('cart')],
     [fittingName, countByService(fittingName)],
+    [longName, countByService(longName)],
   ]);
-  expect([sumCounts(result.others?.calls ?? []), sumCounts(result.others?.errors ?? [])]).toEqual([
-    countByService(longName),
-    errors,
-  ]);
+  expect([sumCounts(result.groups[2]?.errors ?? []), result.others]).toEqual([errors, null]);
   expect(result.counted).toBe('all');
   // Blocks with names that are close to the limit may also be read.
   expect(readCounts.blocks).toBeLessThanOrEqual(countByService(longName) + countByService(fittingName));

@@ -15,6 +15,7 @@ import { Pack } from '../../../src/store/packs/pack.ts';
 import { encodeTestExport, makeTraceId } from '../../store/export-fixtures.ts';
 import { LogBuilder, packEntries } from '../../store/packs/pack-fixtures.ts';
 import { createTestView } from '../stored-windows.ts';
+import { SegmentCache } from '../../../src/store/segments/segment-cache.ts';
 
 /** Returns a log with one block per name. Each block has a single span with that name, and all belong to trace 1. */
 function createLog(names: readonly string[]): LogBuilder {
@@ -70,7 +71,7 @@ test('a scan does not read a local block from a pack of the Raft log that appear
   const pack = new Pack(packEntries(raftEntries), realCodec);
   let isPacked = false;
   const toBlock = (source: LogBlockSource): CandidateBlock => ({
-    window: source as ViewWindow,
+    window: { ...source, segments: new SegmentCache(0) } as ViewWindow,
     index: pack.first,
     frameMask: allFrames,
     boundNs: 1n,
