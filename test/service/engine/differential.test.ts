@@ -14,7 +14,7 @@ import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
 import type { ClusterNode } from '../store-cluster.ts';
 import { EngineCluster, inMemoryNode, openNode, packingNode } from './engine-cluster.ts';
 import { RandomWorkload, serviceNames, tenantNames } from './random-workload.ts';
-import { readChecks } from './read-checks.ts';
+import { checkHistogram, checkSearch, readChecks } from './read-checks.ts';
 
 const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 30 : 2));
 const seeds = Array.from({ length: seedCount }, (_, run) => 1_000 * testSeed + run);
@@ -63,7 +63,11 @@ class Scenario {
   }
 
   /** Runs each kind of read once per round and node. */
-  async check(state: string, nodes: readonly ClusterNode[], { rounds = 2, isSettled = true } = {}): Promise<void> {
+  async check(
+    state: string,
+    nodes: readonly ClusterNode[],
+    { rounds = 2, isSettled = true, checks = readChecks } = {},
+  ): Promise<void> {
     const [cluster, random, { oracle }] = [this.#cluster, this.#random, this.workload];
     const joinedSpans = oracle.listVisible({ services: null, tenants: new Set(tenantNames) });
     const examples = [...joinedSpans, ...oracle.sentSpans].map(({ span }) => span);
@@ -80,7 +84,7 @@ class Scenario {
           description: `${state}, on ${node.id}, tenants ${tenants}, services ${services}`,
           cover: (feature: string) => void this.coveredFeatures.add(feature),
         };
-        for (const check of readChecks) {
+        for (const check of checks) {
           // Reads convert the blocks of the open node. Some later reads start afresh, and some reuse those segments.
           if (node === cluster.nodes[0] && random.below(2) === 0)
             cluster.getSegments(node).discardThrough(raftLogName, Infinity);
@@ -169,7 +173,11 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   if (seed !== seeds[0]) return;
   await cluster.restart(packed, { columnCacheBytes: 32 * MiB });
   const listMissing = (): string[] => requiredFeatures.filter((feature) => !scenario.coveredFeatures.has(feature));
-  for (let round = 0; round < maxExtraRounds && listMissing().length > 0; round += 1)
-    await scenario.check('at the end', [packed], { rounds: 1 });
+  for (let round = 0; round < maxExtraRounds && listMissing().length > 0; round += 1) {
+    const lacksOnlySpanKinds = listMissing().every((feature) => feature.startsWith('span condition'));
+    const lacksOnlyKinds = listMissing().every((feature) => feature.includes('condition'));
+    const checks = lacksOnlySpanKinds ? [checkHistogram] : lacksOnlyKinds ? [checkHistogram, checkSearch] : readChecks;
+    await scenario.check('at the end', [packed], { rounds: 1, checks });
+  }
   expect(listMissing()).toEqual([]);
 });

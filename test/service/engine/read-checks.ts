@@ -124,7 +124,7 @@ function pickTimeRange({ random, examples }: Trial): TimeRangeNs {
 const describeRead = ({ description }: Trial, read: string, { fromNs, toNs }: TimeRangeNs): string =>
   `${description}: ${read}, from ${fromNs} to ${toNs}`;
 
-async function checkSearch(trial: Trial): Promise<void> {
+export async function checkSearch(trial: Trial): Promise<void> {
   const { random, api, spans, examples, cover } = trial;
   const { traceId } = random.pick(examples);
   const example = examples.filter((span) => span.traceId === traceId);
@@ -197,7 +197,7 @@ function checkAccuracy({ cover }: Trial, counted: CountAccuracy, { condition, ma
   return false;
 }
 
-async function checkHistogram(trial: Trial): Promise<void> {
+export async function checkHistogram(trial: Trial): Promise<void> {
   const selection = pickSelection(trial, 'histogram');
   const { query, steps, matches, label } = selection;
   const { result } = await trial.api.statistics.computeHistogram('stale', steps, query);
