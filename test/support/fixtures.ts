@@ -8,7 +8,7 @@ import { restoreLimits } from './time-limits.ts';
 
 /**
  * Gives the nodes, gateways and clients of this test file the deadlines of production, instead of extended ones. Call it
- * at the top of a file that waits for a deadline, or tests failover or load shedding.
+ * at the top of a file that waits for a deadline, or depends on the timing of failover or load shedding.
  */
 export function useProductionDeadlines(): void {
   restoreLimits();

@@ -9,8 +9,12 @@ import { dirname, join } from 'node:path';
 import { assessRelevance } from './pipeline/relevance.ts';
 
 /** Every test depends on these files without referring to them. */
-const globalInputs =
-  /^(package(-lock)?\.json|vitest\.config\.ts|test\/support\/(unit-setup|bundle-cli|seed-fast-check|extended-search-budgets)\.ts)$/;
+const globalInputs = [
+  /^(package(-lock)?\.json|vitest\.config\.ts)$/,
+  /^src\/store\/\w+\/wasm\//,
+  /^test\/support\/(unit-setup|bundle-cli|seed-fast-check|extended-search-budgets)\.ts$/,
+  /^test\/support\/(ui-loader|compare-bytes|record-cpu-time|response-validation)\.ts$/,
+];
 
 /** The files that refer to each file. */
 export type Dependents = ReadonlyMap<string, readonly string[]>;
@@ -47,7 +51,7 @@ export function selectAffectedFiles(
   dependents: Dependents,
 ): { readonly selected: readonly string[]; readonly omitted: readonly string[] } {
   const distances = measureDistances(dependents, changedFiles);
-  const isGlobal = changedFiles.some((path) => globalInputs.test(path));
+  const isGlobal = changedFiles.some((path) => globalInputs.some((input) => input.test(path)));
   const mirrorDirectories = new Set(
     changedFiles.map((path) => join('test', dirname(path).replace(/^(src|test)\b/, ''))),
   );

@@ -43,7 +43,7 @@ if (values.full !== true && omitted.length > 0) {
       Array.from(groups, ([directory, group]) => `${directory} ${group.length}`).join(', '),
   );
 }
-const slowJobs = listJobs().filter((job) => assessRelevance(job, changedFiles) === 'direct');
+const slowJobs = listJobs().filter((job) => job.stage !== 'test' && assessRelevance(job, changedFiles) === 'direct');
 if (slowJobs.length > 0) console.log(`not running these slower jobs: ${slowJobs.map(({ id }) => id).join(', ')}`);
 
 const checkedFiles = changedFiles.some((path) => checkInputs.test(path)) ? [] : changedFiles.filter(existsSync);

@@ -1,4 +1,5 @@
 /** Counts the spans selected by a TraceQL metric on one node. */
+import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMinute } from '../../common/units.ts';
 import type { ReadView } from '../../query/read-view.ts';
@@ -60,6 +61,12 @@ export const createSpanCounter =
       return { rollups: result, isScanPreferred: hasDuplicates && (await spanMetric.canScanAll(view, grid)) };
     });
     if (rollups === null) return scan((view) => spanMetric.scan(view, grid));
-    const scanned = isScanPreferred ? await scan((view) => spanMetric.scan(view, grid)) : null;
+    const scanned = isScanPreferred ? await scan((view) => spanMetric.scan(view, grid)).catch(ignoreOverload) : null;
     return scanned?.searchedToNs === null ? scanned : { ...rollups, ...freshness, isByMinute: true, wholeFromNs: null };
   };
+
+/** For an optional scan, which can fail to get a permit or to finish. */
+function ignoreOverload(error: unknown): null {
+  if (error instanceof QuorateError && error.code === 'unavailable') return null;
+  throw error;
+}

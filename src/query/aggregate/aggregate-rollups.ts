@@ -167,6 +167,8 @@ export async function addRollups(
 
 /** In older blocks, and after the deadline, all possible duplicates are assumed to be in the result. */
 const maxInspectedBlocks = 500;
+/** With more unmarked windows, any span of the result is assumed to be a possible duplicate. */
+const maxInspectedUnmarkedWindows = 32;
 
 /** Returns an upper bound on the number of resent spans among those that `addRollups` took from rollups. */
 export async function countRollupDuplicates(
@@ -187,7 +189,7 @@ export async function countRollupDuplicates(
     if (window.unpurged !== undefined) continue;
     await duplicates.load(window);
     if (!duplicates.isMarked(window)) {
-      unmarkedWindows.push(window);
+      if (unmarkedWindows.push(window) > maxInspectedUnmarkedWindows) return Infinity;
       continue;
     }
     const affected = new Set(duplicates.listAffectedBlocks(window));

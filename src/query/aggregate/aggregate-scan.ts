@@ -239,7 +239,7 @@ export class AggregateScan<Result> {
     ) {
       for (const block of await this.spanScan.findCandidates(window)) blocks.push(block);
       windowBytes += window.bytes;
-      if (count >= minPlannedWindows && this.#view.clock.monotonicMs() >= planningEndMs) break;
+      if (this.#view.clock.monotonicMs() >= (count < minPlannedWindows ? this.#deadlineMs : planningEndMs)) break;
     }
     const ordered = blocks.toSorted((a, b) =>
       a.window.log === b.window.log ? a.index - b.index : a.window.log < b.window.log ? -1 : 1,

@@ -83,13 +83,16 @@ export async function listAttributeValues(
   const { key, service } = request;
   const blocks = await findListingBlocks(view, { time, service, key });
   const aggregator = attributeValueAggregation.create(request);
+  const windows = [...new Set(blocks.map((block) => block.window))];
+  // Waiting for duplicate marks must not use up the time of the scan.
+  await Promise.all(windows.map((window) => window.readDuplicates()));
   const startMs = clock.monotonicMs();
   const scan = new AggregateScan(
     { ...view, visibility: view.visibility.narrow(service === null ? null : [service]) },
     { condition: everySpan, contents: 'spans', grid: toSingleStepGrid(time), deadlineMs: startMs + limits.sampleMs },
     aggregator,
   );
-  for (const window of new Set(blocks.map((block) => block.window))) await scan.duplicates.load(window);
+  for (const window of windows) await scan.duplicates.load(window);
   const groups = listInSpreadOrder(groupBlocks(blocks, 'sample'));
   const isQuick = scan.estimateCost(groups) <= limits.countedBytesMax;
   const countBlocks = (groupCount: number): number =>

@@ -57,6 +57,8 @@ export interface SearchRequest {
 
 /** A search ends its page at `deadlineMs`, provided that it has advanced beyond the previous page. */
 export interface SearchOptions extends ReadView {
+  /** If no further page will be requested, the search can stop at its deadline without having made progress. */
+  readonly isOnlyPage?: boolean;
   /**
    * Called with the spans of each matching trace before it becomes a result, including some traces beyond the end of
    * the page. Returning false excludes the trace. `rankNs` is defined in ranking.ts, and `time` is the range of the
@@ -288,7 +290,8 @@ class SearchRun {
     let windowConcurrency = 1;
     for (let headItem = queue.first; headItem !== undefined; headItem = queue.first) {
       const endNs = this.#getReportableBound(headItem.boundNs, resultCount === 0 ? null : lastPosition);
-      const isTruncated = this.#isPastDeadline(resultCount > 0) && (resultCount > 0 || endNs < pageStartNs);
+      const canStop = this.#options.isOnlyPage === true || resultCount > 0 || endNs < pageStartNs;
+      const isTruncated = canStop && this.#isPastDeadline(resultCount > 0);
       if (resultCount === limit || isTruncated)
         return { ...this.#endPage(endNs, lastPosition), isTruncated: isTruncated && resultCount < limit };
       switch (headItem.kind) {

@@ -85,6 +85,8 @@ async function countSpans(
     { side: 'baseline', operands: [filter], time: { fromNs: time.fromNs, toNs: selectionRange.fromNs - 1n } },
     { side: 'baseline', operands: [filter], time: { fromNs: selectionRange.toNs + 1n, toNs: time.toNs } },
   ] as const;
+  // Waiting for duplicate marks must not use up the time of the first sample.
+  await Promise.all(options.windows(time).map((window) => window.readDuplicates()));
   let isSample = false;
   const samples = new Map<SpanSlice, { readonly side: Side; readonly weight: number }>();
   for (const segment of segments) {
@@ -170,7 +172,10 @@ async function countTraces(
           if (isSelected(span, treeSpan) === (side === 'selection')) counts.add(side, span, treeSpan, 1);
         }
     };
-    return sampleTraces({ traces: toCandidateCondition(sampledStage), time: timeRange, maxTraces, visit }, options);
+    return sampleTraces(
+      { traces: toCandidateCondition(sampledStage), time: timeRange, maxTraces, visit },
+      { ...options, isOnlyPage: true },
+    );
   };
   const selectedStage: Stage = { kind: 'pipeline', stages: [stage, { kind: 'filter', expression: selection }] };
   const samples = await Promise.all([

@@ -142,17 +142,22 @@ export async function measureTraces(
   const measure = createSpanMeasurer(stage, metric);
   const time = getGridTimeRange(grid);
   const searchTime = hasOnlySpanConditions(toCandidateCondition(stage)) ? time : withLookback(time);
-  const results = searchTraces(stage, { time: searchTime, limit: Infinity }, options, function* (_, sets) {
-    for (const { spans } of sets)
-      for (const [index, treeSpan] of spans.entries()) {
-        if (index % spansPerYield === 0) yield;
-        // Skip placeholders, which only hold the log records of missing spans.
-        const measurement = isRecordScope(treeSpan.slice.scope)
-          ? null
-          : measure(createContext(treeSpan.slice, treeSpan));
-        if (measurement !== null)
-          series.add(treeSpan.startNs, measurement.value, measurement.labels, measurement.weight);
-      }
-  });
+  const results = searchTraces(
+    stage,
+    { time: searchTime, limit: Infinity },
+    { ...options, isOnlyPage: true },
+    function* (_, sets) {
+      for (const { spans } of sets)
+        for (const [index, treeSpan] of spans.entries()) {
+          if (index % spansPerYield === 0) yield;
+          // Skip placeholders, which only hold the log records of missing spans.
+          const measurement = isRecordScope(treeSpan.slice.scope)
+            ? null
+            : measure(createContext(treeSpan.slice, treeSpan));
+          if (measurement !== null)
+            series.add(treeSpan.startNs, measurement.value, measurement.labels, measurement.weight);
+        }
+    },
+  );
   return { series, searchedToNs: clampProgress((await drainSearch(results)).searchedToNs, time) };
 }

@@ -45,6 +45,8 @@ type MarkedRange = Pick<SearchableWindow, 'last' | 'duplicates'>;
 
 /** Queries wait for this many windows, and not for a longer backfill. */
 const maxAwaitedWindows = 16;
+/** The backfill takes the newest run of windows first. A finder is efficient only within a run, in log order. */
+const backfillRunWindows = 64;
 /** A corrupt entry is read this many times, so that a peer can repair it, before its spans count as uncertain. */
 const maxReadAttempts = 5;
 const retryDelayMs = 1_000;
@@ -182,7 +184,7 @@ export class DuplicateMarker {
     const isBackfillTurn = oldestWindow !== undefined && (tailWindow === undefined || this.#wasTailLast);
     this.#wasTailLast = !isBackfillTurn;
     if (isBackfillTurn) {
-      const window = findContinuation(this.#backfillFinder) ?? oldestWindow;
+      const window = findContinuation(this.#backfillFinder) ?? olderWindows.at(-backfillRunWindows) ?? oldestWindow;
       if (this.#backfillFinder?.next !== this.#findNextEntry(window)) this.#backfillFinder = createFinder(window);
       return { window, finder: this.#backfillFinder };
     }

@@ -94,7 +94,8 @@ export async function packRange(
     throw error;
   });
   for (const { info, record } of candidates)
-    if (record !== null && installed.includes(info)) segments.onPackInstalled(info, record);
+    if (record === null) segments.onPackSkipped(info);
+    else if (installed.includes(info)) segments.onPackInstalled(info, record);
   return { installed, blockedIndex, isCorrupt };
 }
 

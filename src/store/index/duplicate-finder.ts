@@ -22,6 +22,7 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import type { EntryRange } from '../packs/pack-format.ts';
 import { type KeyedBlock, noKey } from '../segments/span-keys.ts';
 import type { BlockMarks, DuplicateMark } from './duplicate-marks.ts';
+import { type Interval, IntervalTree } from './interval-tree.ts';
 import { RecentSpanKeys } from './recent-span-keys.ts';
 
 export interface DuplicateSource {
@@ -33,12 +34,12 @@ export interface DuplicateSource {
   readonly readKeys: (index: LogIndex) => WaitingJob<KeyedBlock | null | 'unreadable'>;
 }
 
-/** A range of start times in an index window whose spans are not all in the table of recent keys. */
-interface OlderRange {
+/** A range of start times, in ns, in an index window whose spans are not all in the table of recent keys. */
+interface OlderRange extends Interval {
   readonly window: EntryRange;
-  readonly minNs: number;
-  readonly maxNs: number;
 }
+
+const matchAny = (): boolean => true;
 
 // Testing one window's Bloom filter costs one token, and reading a block costs one for every two of its spans.
 const tokensPerSpan = 4;
@@ -54,8 +55,8 @@ export class DuplicateFinder {
   next: LogIndex;
   readonly #source: DuplicateSource;
   readonly #recentKeys: RecentSpanKeys;
-  /** The ranges are in descending order of `maxNs`, and cover the entries before `before`. */
-  #older: { readonly before: LogIndex; readonly ranges: readonly OlderRange[] } | null = null;
+  /** The ranges cover the entries before `before`. */
+  #older: { readonly before: LogIndex; readonly ranges: IntervalTree<OlderRange> } | null = null;
   #tokens = maxTokens;
   /** The earlier blocks and the lookups of the current call of `mark`, which retains no span data afterward. */
   readonly #blocks = new BoundedCache<LogIndex, BlockContents | null | 'unreadable'>(maxCachedBlocks);
@@ -89,7 +90,8 @@ export class DuplicateFinder {
       const isComplete = yield* this.#searchEarlierBlocks(search, block, asIndex(previousBlocks.get(key) ?? 0));
       const { original, originalOfWriter } = search;
       if (original > 0) marks.push({ key, ordinal: contents.getOrdinal(position), original, originalOfWriter });
-      else if (!isComplete) uncertainCount += 1;
+      // Even a marked span is uncertain if its writer may have sent an earlier copy.
+      if (!isComplete) uncertainCount += 1;
       if (count % spansPerYield === 0 || original > 0) yield;
     }
     this.#blocks.clear();
@@ -101,18 +103,17 @@ export class DuplicateFinder {
   #addKeys(block: LogIndex, { keys, startsNs }: KeyedBlock): { position: number; previous: number }[] {
     this.#recentKeys.beginBlock(block, keys.length);
     const ranges = this.#olderRanges;
-    const olderMaxNs = ranges[0]?.maxNs ?? -1;
     const suspects = [];
     for (let position = 0; position < keys.length; position += 1) {
       const key = keys[position] as number;
       if (key === noKey) continue;
       const previous = this.#recentKeys.add(key, block);
-      if (previous > 0 || (startsNs[position] as number) <= olderMaxNs) suspects.push({ position, previous });
+      if (previous > 0 || ranges.some(startsNs[position] as number, matchAny)) suspects.push({ position, previous });
     }
     return suspects;
   }
 
-  get #olderRanges(): readonly OlderRange[] {
+  get #olderRanges(): IntervalTree<OlderRange> {
     const before = this.#recentKeys.first;
     if (this.#older?.before === before) return this.#older.ranges;
     const ranges = this.#source
@@ -123,13 +124,12 @@ export class DuplicateFinder {
           .filter(({ min, max }) => min <= max)
           .map(({ min, max }) => ({
             window: { first, last },
-            minNs: (min - timeMarginMs) * nsPerMsNumber,
-            maxNs: (max + timeMarginMs) * nsPerMsNumber,
+            min: (min - timeMarginMs) * nsPerMsNumber,
+            max: (max + timeMarginMs) * nsPerMsNumber,
           })),
-      )
-      .toSorted((a, b) => b.maxNs - a.maxNs);
-    this.#older = { before, ranges };
-    return ranges;
+      );
+    this.#older = { before, ranges: new IntervalTree(ranges) };
+    return this.#older.ranges;
   }
 
   /** `previous` is the newest earlier block with the span's key, or 0. Returns false if the search was cut short. */
@@ -162,14 +162,14 @@ export class DuplicateFinder {
   /** Returns null if there are too many ranges to test. */
   #findOlderWindows(startNs: number): EntryRange[] | null {
     const windows: EntryRange[] = [];
-    for (const { window, minNs, maxNs } of this.#olderRanges) {
-      if (maxNs < startNs) break;
-      if (this.#tokens <= 0) return null;
-      // Testing a range is far cheaper than testing a Bloom filter.
+    const isCutShort = this.#olderRanges.some(startNs, ({ window }) => {
+      if (this.#tokens <= 0) return true;
+      // Finding a range is far cheaper than testing a Bloom filter.
       this.#tokens -= 1 / 64;
-      if (minNs <= startNs) windows.push(window);
-    }
-    return windows;
+      windows.push(window);
+      return false;
+    });
+    return isCutShort ? null : windows;
   }
 
   /** Returns false if the block could not be searched. */

@@ -171,6 +171,18 @@ export class SegmentCache {
     }
   }
 
+  /** Records that entries stay unpacked. Their prepared packs no longer take the place of newer ones. */
+  onPackSkipped(range: EntryRange): void {
+    for (const segment of this.#segmentsByLog.get(raftLogName)?.listOverlapping(range) ?? []) {
+      const pack = this.#preparedPacks.get(segment);
+      if (pack === undefined) continue;
+      this.#preparedPacks.delete(segment);
+      this.#demandedPacks.set(segment, { ...pack, contentKey: null });
+      this.#preparedBytes -= pack.bytes;
+      this.#demandedBytes += pack.bytes;
+    }
+  }
+
   /** Discards the segments in memory that end at or before an entry, for example because it has expired. */
   discardThrough(log: string, index: number): void {
     for (let segment; (segment = this.findNextInMemory(log, 0)) !== null && segment.last <= index;)
