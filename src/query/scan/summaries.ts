@@ -84,11 +84,12 @@ export async function findListingBlocks(
       yield;
     }
   };
-  for (const rollupWindow of await view.rollupWindows(time)) {
-    const window = rollupWindow.unpurged ?? rollupWindow;
+  const addBlocks = async (window: RollupWindow): Promise<void> => {
     const summary = await window.summary();
-    if (summary !== null) await view.executor.run(findBlocks(window, summary));
-  }
+    if (summary !== null) await view.executor.run(findBlocks(window.unpurged ?? window, summary));
+  };
+  // The stored summary of a window that was not rebuilt also lists blocks that have only deleted spans.
+  for (const { unpurged } of await visitListedWindows(view, time, addBlocks)) await addBlocks(unpurged as RollupWindow);
   return candidates;
 }
 

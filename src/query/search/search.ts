@@ -374,17 +374,19 @@ class SearchRun {
     }
   }
 
-  /** Queues the blocks that the columns do not rule out, for the groups at the head of the queue. */
+  /** Queues the blocks that the columns do not rule out, from enough groups to fill a batch of reads. */
   *#expandGroups(): WaitingJob<void> {
-    for (let count = 0; count < groupsPerStep; count += 1) {
+    const blockItems: BlockItem[] = [];
+    for (let count = 0; count < groupsPerStep && blockItems.length < readConcurrency; count += 1) {
       const [item] = this.#popBatch('group', 1);
-      if (item === undefined) return;
+      if (item === undefined) break;
       const { scan, blocks } = item;
       for (const block of yield* scan.spanScan.filter(blocks)) {
         const boundNs = scan.toBoundNs(block.boundNs);
-        this.#queue.push({ kind: 'block', tieBreaker: kindOrder.block, boundNs, scan, block });
+        blockItems.push({ kind: 'block', tieBreaker: kindOrder.block, boundNs, scan, block });
       }
     }
+    for (const item of blockItems) this.#queue.push(item);
   }
 
   /** Queues the next page of traces from another cluster. */

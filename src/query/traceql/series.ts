@@ -145,10 +145,11 @@ export class MetricSeries {
 
   *encodeCounts(): SeriesJob<SeriesCounts> {
     const series: SeriesCounts['series'][number][] = [];
-    for (const { labels, steps } of this.#series.values()) {
+    for (const { labels, steps } of this.#listSeries()) {
       yield;
-      const cells = [...steps].map(([stepIndex, step]) => step.encode(stepIndex));
-      const details = [...steps.values()].map((step) => step.encodeDetails()).filter((item) => item !== null);
+      const sortedSteps = [...steps].sort(([a], [b]) => a - b);
+      const cells = sortedSteps.map(([stepIndex, step]) => step.encode(stepIndex));
+      const details = sortedSteps.map(([, step]) => step.encodeDetails()).filter((item) => item !== null);
       series.push({ labels, cells, ...(details.some(({ length }) => length > 0) && { details }) });
     }
     return { series, hasMore: this.warnings.has('dropped-spans') };
@@ -168,6 +169,11 @@ export class MetricSeries {
         this.#cost += (step.bucketCount - bucketCount) * costs.bucket;
       }
     }
+  }
+
+  /** Sorted by key, because the order of insertion depends on how a node stores its spans. */
+  #listSeries(): Series[] {
+    return [...this.#series.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 
   /** Returns undefined if the step is empty so far, and there is no room for it. */
@@ -199,8 +205,7 @@ export class MetricSeries {
     const { kind, groupByFields, seriesFilters } = this.#metric;
     const { firstNs, stepNs, count } = this.#grid;
     const isCount = kind === 'rate' || kind === 'count_over_time';
-    // Sort by key, because the order of insertion depends on which entries a node has packed.
-    const allSeries = [...this.#series.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+    const allSeries = this.#listSeries();
     // Report zeros rather than no series if nothing matched.
     if (allSeries.length === 0 && groupByFields.length === 0 && isCount)
       allSeries.push({ ...toSeriesKey([]), steps: new Map() });

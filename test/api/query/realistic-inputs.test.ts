@@ -79,7 +79,7 @@ test.for([
   for (const baseUrl of [url, cells.url]) expect((await get(baseUrl, path)).partial).toContain('limit');
 });
 
-test('the remote services include peers that sampling would miss', async () => {
+test('the remote services include the peers of every block', async () => {
   for (let block = 0; block < 130; block += 1)
     await sendSpans(url, [
       {
@@ -92,7 +92,7 @@ test('the remote services include peers that sampling would miss', async () => {
       },
     ]);
   const { text, partial } = await get(url, '/zipkin/api/v2/remoteServices?serviceName=busy');
-  expect([(JSON.parse(text) as string[]).length, partial]).toEqual([130, 'sample']);
+  expect([(JSON.parse(text) as string[]).length, partial]).toEqual([130, null]);
 });
 
 const selected = services.slice(0, 150);

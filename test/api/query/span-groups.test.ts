@@ -72,7 +72,7 @@ const fields: Readonly<Record<string, (span: NaiveSpan) => string | undefined>> 
   service: getSpanService,
   version: getSpanVersion,
   to: getCalledAddress,
-  operation: ({ name = '' }) => (Buffer.byteLength(name) > 128 ? name.slice(0, 128) : name),
+  operation: ({ name = '' }) => name,
   kind: ({ kind = 0 }) => kinds[kind],
   status: ({ status }) => ['unset', 'ok', 'error'][status?.code ?? 0],
 };

@@ -109,13 +109,20 @@ async function send(
 
 let singleNode: TestNode;
 let cells: FederatedCells;
+/** The distinct spans of each cell, by its URL. */
+const cellSpans = new Map<string, Set<Span>>();
+const addToCell = (url: string, spans: readonly Span[]): unknown =>
+  cellSpans.set(url, new Set([...(cellSpans.get(url) ?? []), ...spans]));
 beforeAll(async () => {
   [singleNode, cells] = await Promise.all([TestNode.start(), FederatedCells.start(2)]);
   const cellUrlByExport = new Map(exports.map((spans) => [spans, random.pick(cells.nodes).url]));
-  for (const [spans, url] of cellUrlByExport)
+  for (const [spans, url] of cellUrlByExport) {
+    addToCell(url, spans);
     await Promise.all([singleNode.url, url].map((target) => send(target, spans)));
+  }
   for (const spans of resentExports) {
     const { url } = random.pick(cells.nodes);
+    addToCell(url, spans);
     // A resend to another cell is marked as a failover, as a gateway would mark it.
     const headers: Record<string, string> = url === cellUrlByExport.get(spans) ? {} : { [failoverHeader]: '1' };
     await Promise.all([send(singleNode.url, spans), send(url, spans, headers)]);
@@ -129,8 +136,8 @@ const sumValues = (counts: readonly number[]): number => counts.reduce((sum, cou
 type CountsByName = Readonly<Record<string, number>>;
 
 /** Counts the stored spans by the name that `getName` returns, and skips those for which it returns null. */
-function countBy(getName: (span: Span) => string | null): CountsByName {
-  const names = storedSpans.flatMap((span) => getName(span) ?? []);
+function countBy(getName: (span: Span) => string | null, spans = storedSpans): CountsByName {
+  const names = spans.flatMap((span) => getName(span) ?? []);
   return Object.fromEntries([...Map.groupBy(names, (name) => name)].map(([name, { length }]) => [name, length]));
 }
 
@@ -226,7 +233,12 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
           sumValues(samples.map(({ value = 0 }) => value)),
         ]),
       ),
-    ).toEqual(countBy(({ service }) => service));
+    ).toEqual(
+      countBy(
+        ({ service }) => service,
+        url() === cells.url ? [...cellSpans.values()].flatMap((spans) => [...spans]) : uniqueSpans,
+      ),
+    );
   });
 
   test('the MCP tools match a full scan', async () => {

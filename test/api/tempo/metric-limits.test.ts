@@ -90,8 +90,6 @@ describe.for(targets)('on a %s', (target) => {
   test.for([
     [`${byUser} | topk(1)`, { metricPointsMax: 100 }, 'too many series'],
     [`(${byUser} | topk(1)) * (${odd} | rate())`, { metricPointsMax: 100 }, 'too many series'],
-    ['{} | rate()', { countedBytesMax: 1 }, 'sample'],
-    ['{} | rate() > 100000', { countedBytesMax: 1 }, 'sample'],
     [`${odd} | compare({ span.rank = 1 })`, { statisticsPointsMax: 1 }, 'distinct values'],
   ] as const)('%s is marked as partial with the limits %j', async ([q, overrides, reason]) => {
     overrideLimits(overrides);
@@ -125,13 +123,15 @@ describe.for(targets)('on a %s', (target) => {
 });
 
 test.for([
-  [{ searchedToNs: oldNs }, 'timed out'],
-  [{ repeated: 3 }, 'counted twice'],
-] as const)('a result is marked as partial if a cell reports %o', async ([report, reason]) => {
+  ['{} | rate()', { searchedToNs: oldNs }, 'timed out'],
+  ['{} | rate()', { repeated: 3 }, 'counted twice'],
+  ['{} | rate()', { isSample: true }, 'sample'],
+  ['{} | rate() > 100000', { isSample: true }, 'sample'],
+] as const)('%s is marked as partial if a cell reports %o', async ([q, report, reason]) => {
   const packr = new Packr({ useRecords: false });
   client.cells.responseTransforms.set(0, (body) => packr.pack({ ...decodeCellCounts(body), ...report }));
   onTestFinished(() => client.cells.responseTransforms.clear());
-  const { status, message } = await client.query('gateway', '{} | rate()');
+  const { status, message } = await client.query('gateway', q);
   expect([status, message]).toEqual(['PARTIAL', expect.stringContaining(reason)]);
 });
 

@@ -304,7 +304,7 @@ describe('time ranges and metrics', () => {
   });
 });
 
-test('estimates sub-minute steps if there are too many spans, and marks the response as sampled', async () => {
+test('counts sub-minute steps exactly, even if a longer step would use rollups', async () => {
   const { countedBytesMax } = limits;
   const busyNode = await TestNode.start();
   const endMs = Math.floor(nowMs / minuteMs) * minuteMs;
@@ -336,13 +336,8 @@ test('estimates sub-minute steps if there are too many spans, and marks the resp
     const body = JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans: manySpans }] }] });
     await fetch(`${busyNode.url}/v1/traces`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
     expect(await count('10s')).toEqual([null, 2, 1_000]);
-    // The spans exceed this limit, but a query is sampled only if they exceed four times the limit.
-    Object.assign(limits, { countedBytesMax: 8_192 });
-    expect(await count('10s')).toEqual([null, 2, 1_000]);
     Object.assign(limits, { countedBytesMax: 1 });
-    const [partial, series, total] = await count('10s');
-    expect([partial, series]).toEqual(['sample', 2]);
-    expect(Math.abs(Number(total) - 1_000)).toBeLessThan(50);
+    expect(await count('10s')).toEqual([null, 2, 1_000]);
   } finally {
     Object.assign(limits, { countedBytesMax });
     await busyNode.stop();
