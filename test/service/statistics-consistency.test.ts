@@ -13,7 +13,6 @@ import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './stor
 
 const allTraces = { kind: 'some', spans: { kind: 'and', operands: [] } } as const;
 const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
-const minuteSteps = { ...createStepsBetween(epochMs, epochMs + minuteMs, minuteMs), time: allTime };
 const exportOptions = { nowMs: epochMs, serviceCount: 3, versionCount: 2, operationCount: 4, addressCount: 6 };
 
 /** A cluster, together with the exports that were sent to it. */

@@ -135,8 +135,10 @@ export class AggregateScan<Result> {
   /** Blocks that may have unmarked duplicates are scanned separately, to learn how many of their spans count. */
   *#scanGroup(group: BlockGroup): WaitingJob<void> {
     const { duplicates, spanScan } = this;
-    if (group.every((block) => duplicates.countUncertain(block) === 0))
-      return yield* spanScan.visitGroup(group, this.#sink);
+    if (group.every((block) => duplicates.countUncertain(block) === 0)) {
+      yield* spanScan.visitGroup(group, this.#sink);
+      return;
+    }
     const parts = Map.groupBy(group, (block) => {
       const uncertainCount = duplicates.countUncertain(block);
       return uncertainCount === 0 || uncertainCount === Infinity ? uncertainCount : block;

@@ -27,7 +27,7 @@ const withDeadline = (view: ReadView, request: AggregateRequest): AggregateReque
 });
 
 /** Whether a result covers all spans, apart from possible duplicates. */
-export const isComplete = ({ sample, uncountedWindows }: Aggregated<unknown>): boolean =>
+const isComplete = ({ sample, uncountedWindows }: Aggregated<unknown>): boolean =>
   sample === null && uncountedWindows.length === 0;
 
 /**

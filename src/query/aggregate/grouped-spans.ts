@@ -117,7 +117,7 @@ class SeriesAccumulator {
   add(step: number, spans: SpanSummary, isError: boolean): void {
     this.spanCount += spans.count;
     addToCount(this.#calls, step, spans.count);
-    if (isError) addToCount((this.#errors ??= new Map()), step, spans.count);
+    if (isError) addToCount((this.#errors ??= new Map<number, number>()), step, spans.count);
     this.#durations.add(spans);
   }
 
@@ -125,7 +125,8 @@ class SeriesAccumulator {
     this.spanCount += other.spanCount;
     this.#durations.add(other.#durations);
     for (const [step, spanCount] of other.#calls) addToCount(this.#calls, step, spanCount);
-    for (const [step, spanCount] of other.#errors ?? []) addToCount((this.#errors ??= new Map()), step, spanCount);
+    for (const [step, spanCount] of other.#errors ?? [])
+      addToCount((this.#errors ??= new Map<number, number>()), step, spanCount);
   }
 
   toSeries(stepCount: number, scale: number): SpanSeries {

@@ -78,7 +78,10 @@ export class SegmentScan {
     for (let [block] = remaining; block !== undefined; [block] = remaining) {
       let segment: Segment | null = isPackUnavailable ? null : findSegment(block);
       isPackUnavailable = false;
-      if (segment === null && options.visitBlocks !== undefined) return yield* options.visitBlocks(remaining);
+      if (segment === null && options.visitBlocks !== undefined) {
+        yield* options.visitBlocks(remaining);
+        return;
+      }
       segment ??= yield* this.#build(remaining);
       const { first, last } = segment ?? { first: block.index, last: block.index };
       const covered = remaining.filter(({ index }) => index >= first && index <= last);

@@ -160,7 +160,10 @@ export class SpanScan {
   /** With `selectsCopies`, a distinct scan visits only the copies that it would otherwise hide. */
   *visitGroup(group: readonly CandidateBlock[], sink: SpanSink, selectsCopies = false): WaitingJob<void> {
     const joined = this.#getJoinedScan && (yield* waitFor(this.#getJoinedScan()));
-    if (joined === null) return yield* this.#visitStored(group, sink, selectsCopies);
+    if (joined === null) {
+      yield* this.#visitStored(group, sink, selectsCopies);
+      return;
+    }
     const joinedFields = new SpanFields();
     const addSpan: SpanVisitor = (scope, storedBytes, storedFields) => {
       const span = joinSpan(joined.joiner, scope, storedBytes, storedFields);

@@ -28,7 +28,7 @@ export interface PackRoundDeps {
   readonly packs: Pick<PackedLogStore, 'beginPacking' | 'install'>;
   readonly runner: BackgroundRunner;
   readonly receivedPacks: Pick<ReceivedPacks, 'findNext' | 'isReceiving'>;
-  readonly segments: Pick<SegmentCache, 'findNextPrepared' | 'onPackInstalled' | 'discardThrough'>;
+  readonly segments: Pick<SegmentCache, 'findNextPrepared' | 'onPackInstalled' | 'onPackSkipped' | 'discardThrough'>;
   /**
    * Whether a block still has spans of deleted traces. Such a block must not be packed, because the purger would unpack
    * it again.

@@ -5,7 +5,7 @@
  */
 import type { SeriesLabels } from './series-labels.ts';
 
-export { toCoarseBucket, toFineBucket, fineBucketCount } from '../../common/duration-buckets.ts';
+export { toFineBucket, fineBucketCount } from '../../common/duration-buckets.ts';
 
 /** The labels of a series in a rollup, which also distinguishes service versions and remote addresses. */
 export interface RollupLabels extends SeriesLabels {

@@ -337,10 +337,3 @@ export function hashServiceName(name: Uint8Array): number {
   for (const byte of name) hash = Math.imul(hash ^ byte, 0x01000193);
   return mix32(hash) || 1;
 }
-
-/** Returns the power-of-two bucket of a duration (see `durationBucketCount`). */
-export function getDurationBucket(durationNs: number): number {
-  if (durationNs <= 1) return 0;
-  const high = Math.floor((durationNs - 1) / 0x1_0000_0000);
-  return high > 0 ? 64 - Math.clz32(high) : 32 - Math.clz32(durationNs - 1);
-}

@@ -9,7 +9,7 @@ import type { Pack } from '../packs/pack.ts';
 import type { Column, ColumnSpec } from './segment.ts';
 
 /** Defines a column that takes too little time to build to need a yield. */
-export const defineColumn = <Value extends Column>(key: string, build: (pack: Pack) => Value): ColumnSpec<Value> => ({
+const defineColumn = <Value extends Column>(key: string, build: (pack: Pack) => Value): ColumnSpec<Value> => ({
   key,
   *build(pack) {
     yield;
@@ -18,7 +18,7 @@ export const defineColumn = <Value extends Column>(key: string, build: (pack: Pa
 });
 
 /** Visits the spans that a pack stores whole. Their rows have no span ID, parent or times. */
-export function visitVerbatimRows(pack: Pack, visit: (row: number, bytes: Buffer, fields: SpanFields) => void): void {
+function visitVerbatimRows(pack: Pack, visit: (row: number, bytes: Buffer, fields: SpanFields) => void): void {
   if (!pack.hasVerbatimSpans) return;
   const { rowCount, rowShape } = pack.rows;
   const [buffer, fields] = [new FieldBuffer(256), new SpanFields()];

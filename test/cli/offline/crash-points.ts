@@ -55,6 +55,7 @@ export class CrashPointCluster {
             onSend: ignore,
             onDeliver: ignore,
             onWritten: ignore,
+            onSegmentEvent: ignore,
             onPacksChanged: ignore,
             onApplied: ignore,
             onFatal,

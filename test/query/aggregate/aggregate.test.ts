@@ -14,7 +14,7 @@ import {
 import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
-import type { RollupWindow } from '../../../src/query/read-view.ts';
+import type { ReadView, RollupWindow } from '../../../src/query/read-view.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/keywords.ts';
 import { CallGraphSampler } from '../../../src/query/analysis/call-graph-sampler.ts';
@@ -39,7 +39,6 @@ import { Visibility } from '../../../src/query/visibility.ts';
 import { allTime } from '../../../src/query/time-range.ts';
 import { listAttributeNames } from '../../../src/query/aggregate/attribute-names.ts';
 import { SegmentCache } from '../../../src/store/segments/segment-cache.ts';
-import { type ReadView, type RollupWindow } from '../../../src/query/read-view.ts';
 
 const startMs = 29_000_000 * minuteMs + 12_345;
 const { windows, exports } = createStoredWindows({

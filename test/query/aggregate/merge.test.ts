@@ -66,7 +66,7 @@ test('the bounds of merged groups include the spans outside the listed groups', 
     counted,
     summarisedFrom: null,
   });
-  const request = { key: { kind: 'service' }, steps: createSingleStep(0, 1), limit: 10 } as const;
+  const request = { key: { field: 'service' }, steps: createSingleStep(0, 1), limit: 10 } as const;
   const { counted } = groupAggregation.merge([cell('all'), cell({ atLeast: 98, atMost: 100 })], request);
   expect(counted).toEqual({ atLeast: 198, atMost: 200 });
 });

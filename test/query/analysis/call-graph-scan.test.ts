@@ -28,7 +28,7 @@ import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { RollupAccumulator } from '../../../src/store/index/rollup-accumulator.ts';
 import { loadBlockAggregates } from '../../../src/store/index/rollup-source.ts';
-import { type TombstoneSet } from '../../../src/store/tombstone-set.ts';
+import type { TombstoneSet } from '../../../src/store/tombstone-set.ts';
 
 interface Span {
   readonly trace: number;
