@@ -208,7 +208,11 @@ export class AggregateScan<Result> {
     const isProgressDue = this.#createProgressTimer();
     const sampled = { share: 0, blockCount: 0 };
     for (;;) {
-      const { groups, windowBytes } = await this.#planRound(remainingWindows);
+      // A later round must not risk the sample so far: index reads fail after the deadline.
+      const { groups, windowBytes } = await this.#planRound(
+        remainingWindows,
+        sampled.share === 0 ? minPlannedWindows : 1,
+      );
       const groupBytes = sumBlockBytes(groups);
       const estimateAt = (count: number): Aggregated<Result> => {
         const scanned = groups.slice(0, count);
@@ -230,7 +234,10 @@ export class AggregateScan<Result> {
   }
 
   /** Removes windows from the end of the list, and returns their groups in an evenly spread order. */
-  async #planRound(remainingWindows: ViewWindow[]): Promise<{ groups: BlockGroup[]; windowBytes: number }> {
+  async #planRound(
+    remainingWindows: ViewWindow[],
+    minWindows: number,
+  ): Promise<{ groups: BlockGroup[]; windowBytes: number }> {
     const planningEndMs = this.#planningEndMs;
     const blocks: CandidateBlock[] = [];
     let windowBytes = 0;
@@ -241,7 +248,7 @@ export class AggregateScan<Result> {
     ) {
       for (const block of await this.spanScan.findCandidates(window)) blocks.push(block);
       windowBytes += window.bytes;
-      if (this.#view.clock.monotonicMs() >= (count < minPlannedWindows ? this.#deadlineMs : planningEndMs)) break;
+      if (count >= minWindows && this.#view.clock.monotonicMs() >= planningEndMs) break;
     }
     const ordered = blocks.toSorted((a, b) =>
       a.window.log === b.window.log ? a.index - b.index : a.window.log < b.window.log ? -1 : 1,
