@@ -1073,7 +1073,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'duplicates are found only through the table of recent span keys',
     from: 'rule S7',
     file: 'src/store/index/duplicate-finder.ts',
-    find: 'if (previous > 0 || (startsNs[position] as number) <= olderMaxNs)',
+    find: 'if (previous > 0 || ranges.some(startsNs[position] as number, matchAny))',
     replace: 'if (previous > 0)',
     caughtBy: ['Q8'],
   },

@@ -4,9 +4,10 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
+import { failoverHeader, gatewayHeader } from '../../../src/api/auth/authorizer.ts';
 
 const nowMs = Date.now();
-const services = ['shop', 'bank'];
+const services = ['shop', 'bank', 'mail'];
 let cells: FederatedCells;
 
 function encodeExport(service: string, spans: number): string {
@@ -27,10 +28,12 @@ beforeAll(async () => {
     ['shop', 3],
     ['bank', 2],
     ['shop', 3],
+    ['mail', 4],
   ] as const) {
     const response = await fetch(`${cells.nodes[0]?.url}/v1/traces`, {
       method: 'POST',
-      headers,
+      // A gateway may have sent this export to another cell too.
+      headers: service === 'mail' ? { ...headers, [gatewayHeader]: '1', [failoverHeader]: '1' } : headers,
       body: encodeExport(service, spans),
     });
     expect(response.status).toBe(200);
@@ -46,11 +49,12 @@ const buildMonitorPath = (service: string): string =>
   `/jaeger/api/metrics/calls?service=${service}&endTs=${nowMs}&lookback=600000&step=60000`;
 
 test.each([
-  ['TraceQL with resent spans', buildTraceQlPath('shop'), '3'],
+  ['TraceQL with resent spans, which a scan counts once', buildTraceQlPath('shop'), null],
+  ['TraceQL with rerouted spans', buildTraceQlPath('mail'), '4'],
   ['TraceQL without resent spans', buildTraceQlPath('bank'), null],
   ['Jaeger Monitor with resent spans', buildMonitorPath('shop'), '3'],
   ['Jaeger Monitor without resent spans', buildMonitorPath('bank'), null],
-])('sets the header only if spans were resent: %s', async (_, path, expected) => {
+])('sets the header only if spans may be counted twice: %s', async (_, path, expected) => {
   for (const url of [cells.nodes[0]?.url, cells.url]) {
     const response = await fetch(url + path);
     expect(response.status, await response.text()).toBe(200);
