@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 10 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 11 };
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -32,6 +32,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   8: '0.9.0',
   9: '0.10.0',
   10: '0.10.0',
+  11: '1.0.0',
 };
 
 /** The lowest level that supports `ap` mode. */
