@@ -35,6 +35,7 @@ export const archiveAcceptSettings = defineSettings({
 /** Settings of `quorate proof verify`. */
 export const proofSettings = defineSettings({
   checkpoint: {
+    kind: 'scalar',
     placeholder: 'FILE',
     description: "File containing the auditor's copy of the `quorate checkpoint` output.",
     parse: parseFile,
@@ -45,6 +46,7 @@ export const proofSettings = defineSettings({
 /** Settings of `quorate archive write`. */
 export const archiveWriteSettings = defineSettings({
   to: {
+    kind: 'scalar',
     placeholder: 'DIR|s3://BUCKET/PREFIX',
     description: 'Archive location. If it already contains archive files, only new spans are added.',
     parse: parseArchiveLocation,

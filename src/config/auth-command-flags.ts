@@ -8,6 +8,7 @@ import { InvalidValue, defineSettings } from './settings.ts';
 /** Settings of `quorate token create`. */
 export const tokenSettings = defineSettings({
   roles: {
+    kind: 'list',
     placeholder: 'ROLE,...',
     description: `Comma-separated roles to grant: ${allRoles.join(', ')}.`,
     parse: (text) => {
@@ -20,6 +21,7 @@ export const tokenSettings = defineSettings({
     requiredHint: `ROLE,... with one or more of ${allRoles.join(', ')}`,
   },
   tenants: {
+    kind: 'list',
     placeholder: 'TENANT,...|*',
     description: 'Comma-separated tenants in which the roles apply. `*` grants access to all tenants.',
     parse: (text) => {
@@ -31,6 +33,7 @@ export const tokenSettings = defineSettings({
     default: '<the default tenant>',
   },
   writes: {
+    kind: 'list',
     placeholder: 'SERVICE,...',
     description: 'Comma-separated services whose spans the client may write. Requires the write role.',
     parse: (text) => {
@@ -46,6 +49,7 @@ export const tokenSettings = defineSettings({
 /** Settings of `quorate certificates create`. */
 export const certificateSettings = defineSettings({
   ca: {
+    kind: 'scalar',
     placeholder: 'DIR',
     description:
       'Directory for the CA and the certificates that it signs. A new CA is created if the directory does not contain one. Each node and client gets its own subdirectory.',
@@ -53,12 +57,14 @@ export const certificateSettings = defineSettings({
     requiredHint: 'DIR, the CA directory, which is created if it does not exist',
   },
   node: {
+    kind: 'list',
     placeholder: 'ID=HOST,...',
     description: 'Node IDs and the hosts that clients use to reach them. Also accepts the value of --cluster.',
     parse: parseNodeHosts,
     default: '<none>',
   },
   client: {
+    kind: 'list',
     placeholder: 'NAME,...',
     description: 'Names of clients to issue certificates for, for example collector. Used with --client-certificates.',
     parse: (text) => {

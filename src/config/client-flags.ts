@@ -6,6 +6,7 @@ import { InvalidValue, defineSettings, type Settings } from './settings.ts';
 
 export const tenantSettings = {
   tenant: {
+    kind: 'scalar',
     placeholder: 'NAME',
     description:
       'Tenant to use, sent as the X-Scope-OrgID header. Read requests accept several tenants, as in "prod|staging".',
@@ -22,6 +23,7 @@ export const tenantSettings = {
 /** Settings of every command that connects to a running cluster. */
 export const connectionSettings = defineSettings({
   url: {
+    kind: 'scalar',
     placeholder: 'URL',
     description: 'URL of any node in the cluster.',
     parse: parseUrl,
@@ -35,6 +37,7 @@ export const jsonSetting = createBooleanSetting('Prints one JSON object instead 
 
 /** `--ticket`: the case reference that is recorded with a deletion or legal hold. Each command adds a description. */
 export const ticketSetting = {
+  kind: 'text' as const,
   placeholder: 'TICKET',
   syntax: 'ticket' as const,
   parse: (text: string) =>

@@ -14,6 +14,7 @@ export const removeMemberSettings = defineSettings({
 /** Settings of `quorate cluster transfer`. */
 export const transferSettings = defineSettings({
   to: {
+    kind: 'scalar',
     placeholder: 'ID',
     description: 'Node to transfer leadership to.',
     parse: parseNodeId,
@@ -33,6 +34,7 @@ export const okToStopSettings = defineSettings({
   ...connectionSettings,
   url: { ...connectionSettings.url, description: 'URL of the node to be stopped.' },
   wait: {
+    kind: 'scalar',
     placeholder: 'AGE',
     description: 'How long to wait for the node to become safe to stop. The command fails if this timeout expires.',
     parse: parseDurationMs,

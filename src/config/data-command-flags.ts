@@ -22,6 +22,7 @@ export const verifySettings = defineSettings({
     default: '<none>',
   },
   url: {
+    kind: 'scalar',
     placeholder: 'URL',
     description: 'URL of any node in a running cluster. Compares the data on all of its nodes.',
     parse: parseUrl,
@@ -56,12 +57,14 @@ export const exportSettings = defineSettings({
 /** Settings of `quorate import`. */
 export const importSettings = defineSettings({
   from: {
+    kind: 'scalar',
     placeholder: 'URL',
     description: 'URL of a running Jaeger, Tempo, Zipkin or Quorate server to import traces from, instead of files.',
     parse: parseUrl,
     default: '<none>',
   },
   'from-headers': {
+    kind: 'scalar',
     placeholder: 'FILE',
     description:
       'File containing HTTP headers for requests to --from, one per line, for example `X-Scope-OrgID: shop`.',
@@ -69,6 +72,7 @@ export const importSettings = defineSettings({
     default: '<none>',
   },
   last: {
+    kind: 'scalar',
     placeholder: 'AGE',
     description: 'How far back to import traces with --from, for example 24h or 7d.',
     parse: parseDurationMs,
@@ -81,6 +85,7 @@ export const importSettings = defineSettings({
 /** Settings of `quorate recover`. */
 export const recoverSettings = defineSettings({
   data: {
+    kind: 'list',
     placeholder: 'DIR,...',
     description:
       'Comma-separated data directories of the stopped nodes. List every surviving directory, or a copy of it.',
@@ -93,6 +98,7 @@ export const recoverSettings = defineSettings({
     requiredHint: 'DIR, the data directory of a stopped node',
   },
   keep: {
+    kind: 'scalar',
     placeholder: 'ID',
     description: 'Node whose data to keep.',
     parse: parseNodeId,
@@ -115,6 +121,7 @@ export const recoverSettings = defineSettings({
 /** Settings of `quorate backup`. */
 export const backupSettings = defineSettings({
   to: {
+    kind: 'scalar',
     placeholder: 'DIR',
     description: 'Backup directory. If it contains an earlier backup, only new data is added.',
     parse: (text) =>
@@ -129,6 +136,7 @@ export const backupSettings = defineSettings({
 /** Settings of `quorate restore`. */
 export const restoreSettings = defineSettings({
   from: {
+    kind: 'scalar',
     placeholder: 'DIR',
     description: 'Backup directory.',
     parse: parseDirectory,
@@ -140,6 +148,7 @@ export const restoreSettings = defineSettings({
     requiredHint: 'DIR, the data directory to create',
   },
   id: {
+    kind: 'scalar',
     placeholder: 'ID',
     description:
       'ID of the node that will use the restored data. Start the other nodes with empty data directories, and have them join this node.',
@@ -147,6 +156,7 @@ export const restoreSettings = defineSettings({
     default: 'n1',
   },
   until: {
+    kind: 'scalar',
     placeholder: 'TIME|INDEX',
     description:
       'Point in time to restore to: an age such as 2h, a timestamp such as "2026-12-21 13:52", or a log index.',
@@ -164,6 +174,7 @@ export const restoreSettings = defineSettings({
     default: '<the end of the backup>',
   },
   deletions: {
+    kind: 'scalar',
     placeholder: 'FILE',
     description:
       'File from `quorate deletions --export FILE`. The traces it lists are not restored, even if they were deleted after the backup was taken.',

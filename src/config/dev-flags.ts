@@ -22,6 +22,7 @@ export const devSettings = {
     default: '<~/.local/state/quorate/dev>',
   },
   'base-port': {
+    kind: 'scalar',
     placeholder: 'PORT',
     description:
       'gRPC port of the first node. HTTP uses the next port. The ports increase by 10 for each subsequent node.',

@@ -19,7 +19,7 @@ export function createChoiceSetting<const Choice extends string, const Default e
   const parse = (text: string): Choice | InvalidValue =>
     choices.find((choice) => choice === text.toLowerCase()) ??
     new InvalidValue(`is not valid. Use one of ${choices.join(', ')}`);
-  return { placeholder: choices.join('|'), description, parse, default: defaultText };
+  return { kind: 'scalar' as const, placeholder: choices.join('|'), description, parse, default: defaultText };
 }
 
 const trueWords = ['', 'true', 'yes', 'on', '1', 'y', 't', 'enabled'];
@@ -35,14 +35,14 @@ export function parseBoolean(text: string): boolean | InvalidValue {
 }
 
 export const createBooleanSetting = (description: string) =>
-  ({ placeholder: '', description, parse: parseBoolean, default: 'false' }) as const;
+  ({ kind: 'scalar', placeholder: '', description, parse: parseBoolean, default: 'false' }) as const;
 
 export const parseFile = (text: string): string | InvalidValue =>
   text === '' ? new InvalidValue('is empty. Specify a file path') : resolve(text);
 
 /** Creates the setting for an optional file. */
 export const createFileSetting = (description: string) =>
-  ({ placeholder: 'FILE', description, parse: parseFile, default: '<none>' }) as const;
+  ({ kind: 'scalar', placeholder: 'FILE', description, parse: parseFile, default: '<none>' }) as const;
 
 export const parseDirectory = (text: string): string | InvalidValue =>
   text === '' ? new InvalidValue('is empty. Specify a directory, for example ./data/n1') : resolve(text);

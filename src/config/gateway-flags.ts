@@ -46,6 +46,7 @@ function parseUrls(text: string): readonly string[] | InvalidValue {
 const { http, grpc, tls, auth } = nodeSettings;
 
 const createSignalUrlSetting = (signal: string, example: string, note: string) => ({
+  kind: 'scalar' as const,
   placeholder: 'URL',
   description: `OTLP/HTTP endpoint to forward ${signal} to, for example ${example}. ${note}`,
   parse: parseUrl,
@@ -68,6 +69,7 @@ function parseHeaders(text: string): Headers | InvalidValue {
 }
 
 const createSignalHeadersSetting = (signal: string) => ({
+  kind: 'list' as const,
   placeholder: 'NAME=VALUE,...',
   description: `HTTP headers for requests to --${signal}-to, in the format of OTEL_EXPORTER_OTLP_HEADERS.`,
   parse: parseHeaders,
@@ -76,6 +78,7 @@ const createSignalHeadersSetting = (signal: string) => ({
 
 export const gatewaySettings = {
   members: {
+    kind: 'list',
     placeholder: 'URL,...',
     description:
       'Node URLs, for example http://10.0.0.1:4318,http://10.0.0.2:4318. The gateway discovers the other members. List at least two, in case one is down at startup.',

@@ -14,11 +14,11 @@ function createCountLimitSetting(name: keyof ClientLimits, range: NumberRange, d
     const durationMs = name.endsWith('Ms') ? parseDurationMs(text) : null;
     return parseCount(typeof durationMs === 'number' ? String(durationMs) : text, range);
   };
-  return { placeholder: 'NUMBER', description, parse, default: String(limits[name]) };
+  return { kind: 'scalar' as const, placeholder: 'NUMBER', description, parse, default: String(limits[name]) };
 }
 function createSizeLimitSetting(name: keyof ClientLimits, range: NumberRange, description: string) {
   const parse = (text: string): number | InvalidValue => parseSizeInRange(text, range);
-  return { placeholder: 'SIZE', description, parse, default: formatBinarySize(limits[name]) };
+  return { kind: 'scalar' as const, placeholder: 'SIZE', description, parse, default: formatBinarySize(limits[name]) };
 }
 
 export const limitSettings = {

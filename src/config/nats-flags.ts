@@ -46,6 +46,7 @@ const parseSubject = (text: string): string | InvalidValue =>
 
 export const natsSettings = {
   nats: {
+    kind: 'list',
     placeholder: 'URL,...',
     description:
       'Publishes events about new spans to these NATS JetStream servers, for example nats://10.0.0.9:4222. Use tls:// for TLS. Use the same --nats flags on all nodes. See events.md.',
@@ -53,6 +54,7 @@ export const natsSettings = {
     default: '<none>',
   },
   'nats-subject': {
+    kind: 'scalar',
     placeholder: 'SUBJECT',
     description:
       'NATS subject to publish events on. It must belong to a JetStream stream, and be unique to this cluster.',
@@ -63,6 +65,7 @@ export const natsSettings = {
     'File containing NATS credentials: USER:PASSWORD, a token, or the contents of a .creds file.',
   ),
   'nats-ingest': {
+    kind: 'scalar',
     placeholder: 'SUBJECT',
     description: 'Ingests OTLP exports from the JetStream stream that captures this subject, for example otel.spans.',
     parse: parseSubject,

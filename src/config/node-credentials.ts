@@ -6,12 +6,14 @@ import { createFileSetting, parseFile, parseDirectory } from './flag-values.ts';
 export const credentialSettings = {
   'token-file': createFileSetting('File containing a bearer token, for nodes that use --auth.'),
   'ca-file': {
+    kind: 'scalar',
     placeholder: 'FILE',
     description: 'PEM file containing the CA certificate used to verify nodes that use --tls.',
     parse: parseFile,
     default: '<the public CAs>',
   },
   certificate: {
+    kind: 'scalar',
     placeholder: 'DIR',
     description:
       'Directory containing a client certificate (tls.crt and tls.key), for nodes that use --client-certificates.',

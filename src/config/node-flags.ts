@@ -39,22 +39,25 @@ export type Tool = (typeof tools)[number];
 function createToolPortSetting(name: string, defaultPort: number) {
   const parse = (text: string): number | InvalidValue => parseCount(text, { min: 1, max: 65_535 });
   const description = `Additional port that serves the ${name} API without the \`/${name.toLowerCase()}\` path prefix. The standard ${name} port is ${defaultPort}.`;
-  return { placeholder: 'PORT', description, parse, default: '<none>' };
+  return { kind: 'scalar' as const, placeholder: 'PORT', description, parse, default: '<none>' };
 }
 
 const bootstrapSettings = {
   id: {
+    kind: 'scalar',
     placeholder: 'ID',
     description: 'ID of this node, for example n1. It must be unique in the cluster and cannot be changed later.',
     parse: parseNodeId,
   },
   data: {
+    kind: 'scalar',
     placeholder: 'DIR',
     description:
       'Data directory, for example ./data/n1. It is created if it does not exist, and must not be shared with another node.',
     parse: parseDirectory,
   },
   cluster: {
+    kind: 'list',
     placeholder: 'ID=HOST:PORT,...',
     description:
       'Initial members of a new cluster, with their peer addresses. Use the same list on every node. Three or five nodes are recommended.',
@@ -62,6 +65,7 @@ const bootstrapSettings = {
     default: '<required, unless --join is given>',
   },
   join: {
+    kind: 'scalar',
     placeholder: 'HOST:PORT',
     description:
       'Joins a running cluster through the peer address of any member. The new node then waits until you add it with `quorate cluster add`.',
@@ -77,18 +81,21 @@ const bootstrapSettings = {
 
 const addressSettings = {
   http: {
+    kind: 'scalar',
     placeholder: 'HOST:PORT',
     description: 'Listen address for OTLP/HTTP, the web UI and the API. `localhost` binds both 127.0.0.1 and ::1.',
     parse: parseAddress,
     default: 'localhost:4318',
   },
   grpc: {
+    kind: 'scalar',
     placeholder: 'HOST:PORT',
     description: 'Listen address for OTLP/gRPC.',
     parse: parseAddress,
     default: 'localhost:4317',
   },
   peer: {
+    kind: 'scalar',
     placeholder: 'HOST:PORT',
     description:
       'Listen address for traffic from other nodes. If you specify a hostname, the node listens on all interfaces. Required with --join, where it is also the address that the other nodes connect to.',
@@ -97,6 +104,7 @@ const addressSettings = {
       "<this node's port in --cluster, on all interfaces, or on loopback if --cluster lists a loopback address for this node>",
   },
   advertise: {
+    kind: 'scalar',
     placeholder: 'HOST',
     description:
       'Host that clients and the CLI use to reach this node, for example n1.example.com. With --join, the other nodes also use it.',
@@ -107,6 +115,7 @@ const addressSettings = {
 
 const clientSettings = {
   'cors-origins': {
+    kind: 'list',
     placeholder: 'ORIGIN,...|*',
     description:
       'Browser origins that may send and read spans (CORS), for example https://shop.example. `*` allows all origins.',
@@ -114,6 +123,7 @@ const clientSettings = {
     default: '<none>',
   },
   'max-connection-age': {
+    kind: 'scalar',
     placeholder: 'AGE',
     description:
       'Approximate maximum age of a client connection. When a connection reaches this age, the client reconnects, which spreads the load to new nodes.',
@@ -130,6 +140,7 @@ export const authSettings = {
     'Lets every client select any tenant with the X-Scope-OrgID header. Use it behind a proxy that authenticates clients and sets the header. Cannot be combined with --auth. See tenants.md.',
   ),
   'tenant-bytes-per-second': {
+    kind: 'scalar',
     placeholder: 'SIZE',
     description:
       'Per-tenant ingest rate limit on this node, in decompressed bytes per second. Requires --tenant-header. If you use --auth, set "tenantLimits" in the auth file instead.',
@@ -151,6 +162,7 @@ const redactionSettings = {
     'Which OTLP log records to store with their traces. `events` stores exception and event records that belong to a span, `all` stores every record that has a trace ID, and `off` stores none. Log records can contain sensitive data, such as LLM prompts. See logs.md.',
   ),
   redact: {
+    kind: 'list',
     placeholder: 'KEY,...',
     description:
       'Attributes to remove before spans are stored, for example user.email,http.request.header.*. Use the same --redact flags on all nodes.',
@@ -158,6 +170,7 @@ const redactionSettings = {
     default: '<none>',
   },
   'redact-hash': {
+    kind: 'list',
     placeholder: 'KEY,...',
     description:
       'Attributes whose values are replaced with a keyed hash. Equal values produce equal hashes. Requires --redact-key-file.',
@@ -172,6 +185,7 @@ const redactionSettings = {
     'Removes all text from GenAI spans and from all log records before they are stored, including error messages and custom attributes. Numeric values are kept, as are the names of models, agents, tools, users and conversations. See agents.md.',
   ),
   'redact-keep': {
+    kind: 'list',
     placeholder: 'KEY,...',
     description:
       'Additional attributes that --redact-prompts keeps on GenAI spans and log records, for example tenant.id,app.*.',
@@ -190,12 +204,14 @@ function parsePackAfter(text: string): number | 'off' | InvalidValue {
 
 const storageSettings = {
   retention: {
+    kind: 'scalar',
     placeholder: 'AGE',
     description: 'How long spans are kept, for example 7d or 90m. Use the same value on all nodes.',
     parse: parseDurationMs,
     default: '<forever>',
   },
   'retention-bytes': {
+    kind: 'scalar',
     placeholder: 'BYTES',
     description:
       'Raft log size above which the oldest spans expire, for example 50GB. Use the same value on all nodes.',
@@ -203,6 +219,7 @@ const storageSettings = {
     default: '<no limit>',
   },
   'pack-after': {
+    kind: 'scalar',
     placeholder: 'AGE|off',
     description:
       'Age at which this node rewrites spans as packs, which take about a third of the space and are faster to search. If set to `off`, the node stops writing new packs but still reads existing ones.',
@@ -210,6 +227,7 @@ const storageSettings = {
     default: '5m',
   },
   'column-cache': {
+    kind: 'scalar',
     placeholder: 'BYTES',
     description:
       "Memory for the columns that queries read, including those of recent spans, for example 512MiB. A million spans need about 25 MiB, and 30 MiB more until they are packed. The default is 10% of the machine's memory or of the container's limit, from 32MiB to 2GiB.",
@@ -217,6 +235,7 @@ const storageSettings = {
     default: '<10% of memory>',
   },
   archive: {
+    kind: 'scalar',
     placeholder: 'DIR|s3://BUCKET/PREFIX',
     description:
       'Archives spans as Parquet files in an S3 bucket, or in a directory that all nodes share. Spans do not expire until they are archived. Use the same value on all nodes. See archive.md.',
@@ -224,6 +243,7 @@ const storageSettings = {
     default: '<none>',
   },
   'archive-every': {
+    kind: 'scalar',
     placeholder: 'AGE',
     description:
       'How often a new archive file is written. A file is written earlier if enough spans have accumulated. Use the same value on all nodes.',
@@ -231,6 +251,7 @@ const storageSettings = {
     default: '1h',
   },
   'archive-keep': {
+    kind: 'list',
     placeholder: 'SERVICE=AGE,...',
     description:
       'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, but spans that arrive more than a minute apart can expire separately. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
@@ -241,6 +262,7 @@ const storageSettings = {
     'Records hashes of archived traces, so that `quorate trace prove` can show an auditor that a trace has not changed since a checkpoint. Applies only to new archive files, and requires --archive. Use the same value on all nodes. See proofs.md.',
   ),
   duckdb: {
+    kind: 'scalar',
     placeholder: 'FILE',
     description:
       'Path to the DuckDB executable used for archive searches. DuckDB is included in every package except the npm package.',
@@ -248,6 +270,7 @@ const storageSettings = {
     default: '<the bundled DuckDB, or duckdb on the PATH>',
   },
   'free-space-min': {
+    kind: 'scalar',
     placeholder: 'PERCENT|BYTES',
     description:
       'Minimum free disk space, for example 5% or 2GiB. The node rejects exports when free space falls below this threshold. The threshold is at least 64MiB, or one-eighth of the disk size if the disk is smaller than 512MiB.',
@@ -258,6 +281,7 @@ const storageSettings = {
 
 export const telemetrySettings = {
   'self-traces': {
+    kind: 'scalar',
     placeholder: 'self|URL',
     description:
       "Emits spans for this node's own lookups, searches, slow exports and cluster changes, at up to ten spans per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.",

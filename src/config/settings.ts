@@ -15,6 +15,8 @@ export class ConfigError extends Error {
 
 /** The definition of one flag, which also serves as an environment variable and a config file key. */
 export interface Setting<Value> {
+  /** Whether the value is one token or path, a list of items, or free text in which punctuation is significant. */
+  readonly kind: 'scalar' | 'list' | 'text';
   /** The form of the value in usage text, such as `HOST:PORT`. Empty for a boolean flag. */
   readonly placeholder: string;
   readonly description: string;
@@ -111,7 +113,7 @@ export function readSettings<Table extends Settings>(
       const location = `${configPath}, line ${findLine(name)}`;
       rejectUnknownSettings([name], names, (key) => `"${key}"`, ` (in ${location})`);
       const setting = table[name] as Setting<unknown>;
-      const text = jsonToSettingText(value, setting.placeholder);
+      const text = jsonToSettingText(value, setting);
       if (text === undefined)
         throw new ConfigError(
           `--${name}: ${JSON.stringify(value)} (from ${location}) has the wrong type. Use a string in double quotes.`,
@@ -300,7 +302,7 @@ function stripComments(rawText: string, syntax: keyof typeof commentPatterns = '
  * Converts a config file value to flag syntax. Returns null if the value leaves the setting unset, and undefined if its
  * type does not fit `placeholder`.
  */
-function jsonToSettingText(value: unknown, placeholder: string): string | null | undefined {
+function jsonToSettingText(value: unknown, { kind, placeholder }: Setting<unknown>): string | null | undefined {
   const isBoolean = placeholder === '';
   if (typeof value === 'string') return normalizeValue(value);
   if (typeof value === 'number') return String(value);
@@ -313,7 +315,7 @@ function jsonToSettingText(value: unknown, placeholder: string): string | null |
     : Object.entries(value as object).flatMap(([name, nested]) =>
         [nested].flat().map((item) => `${name}=${String(item)}`),
       );
-  const isList = Array.isArray(value) ? placeholder.includes(',...') : placeholder.startsWith('ID=');
+  const isList = Array.isArray(value) ? kind === 'list' : placeholder.startsWith('ID=');
   const areAllScalars = parts.every(
     (part) => ['string', 'number'].includes(typeof part) && !String(part).includes(','),
   );

@@ -29,6 +29,7 @@ export interface PeerTlsConfig {
 
 export const tlsSettings = {
   tls: {
+    kind: 'scalar',
     placeholder: 'DIR',
     description:
       'Enables TLS on --http and --grpc. The directory must contain tls.crt and tls.key, plus ca.crt if --client-certificates is set. Certificates are reloaded automatically.',
@@ -46,6 +47,7 @@ export const tlsSettings = {
     'Whether clients must present a certificate signed by ca.crt. With `optional`, clients can also connect without one. With `required`, clients without a certificate can access only the health probes and the static files of the web UI.',
   ),
   'peer-tls': {
+    kind: 'scalar',
     placeholder: 'DIR',
     description:
       'Enables mutual TLS 1.3 between nodes. The directory must contain tls.crt (issued for the --id of this node), tls.key and ca.crt (the only trusted CA). Certificates are reloaded automatically.',
@@ -58,6 +60,7 @@ export const tlsSettings = {
     'Whether peers must use TLS. `require` rejects nodes without --peer-tls. `prefer` accepts them, and is intended only for migrating a running cluster to TLS.',
   ),
   'peer-san': {
+    kind: 'scalar',
     placeholder: 'PATTERN',
     description:
       'Accepts peer certificates whose SAN matches this pattern, for example spiffe://mesh/*/quorate, in addition to those issued for the node ID. `*` matches any text. A certificate that matches the pattern is valid for any node.',

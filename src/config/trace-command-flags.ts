@@ -32,12 +32,14 @@ export const traceGetSettings = defineSettings({
 /** Settings of `quorate trace search`. */
 export const searchSettings = defineSettings({
   limit: {
+    kind: 'scalar',
     placeholder: 'NUMBER',
     description: 'Maximum number of traces (or groups, with --by) to show.',
     parse: (text) => parseCount(text, { min: 1, max: 1_000_000 }),
     default: '20',
   },
   by: {
+    kind: 'scalar',
     placeholder: 'KEY',
     description:
       'Counts the matching spans, grouped by an attribute or by `service`, `version`, `operation`, `to` (the destination of a call), `kind` or `status`. Covers the last hour by default.',
@@ -55,12 +57,14 @@ export const searchSettings = defineSettings({
     parse: (text): boolean => parseBoolean(text) === true,
   },
   from: {
+    kind: 'scalar',
     placeholder: 'TIME',
     description: 'Start of the time range: an age such as 1h, or a timestamp such as "2026-12-21 13:52".',
     parse: parseTime,
     default: '<no lower bound>',
   },
   to: {
+    kind: 'scalar',
     placeholder: 'TIME',
     description: 'End of the time range, in the same format as --from.',
     parse: parseTime,
@@ -80,6 +84,7 @@ export const tailSettings = defineSettings({
 /** Settings of `quorate trace delete`. */
 export const deleteSettings = defineSettings({
   where: {
+    kind: 'text',
     placeholder: 'CONDITION',
     syntax: 'query',
     description:
@@ -91,6 +96,7 @@ export const deleteSettings = defineSettings({
     default: '<none>',
   },
   ticket: {
+    kind: 'text',
     placeholder: 'TEXT',
     syntax: 'ticket',
     description:
@@ -99,6 +105,7 @@ export const deleteSettings = defineSettings({
     default: '<none>',
   },
   confirm: {
+    kind: 'scalar',
     placeholder: 'NUMBER',
     description: 'Skips the confirmation prompt if exactly this many traces match. Intended for scripts.',
     parse: (text) => parseCount(text, { min: 1, max: limits.deletionTracesMax }),
@@ -125,6 +132,7 @@ export const deletionsSettings = defineSettings({
 /** Settings of `quorate services`. */
 export const servicesSettings = defineSettings({
   last: {
+    kind: 'scalar',
     placeholder: 'AGE',
     description: 'Lookback period for the statistics, for example 15m or 24h.',
     parse: parseDurationMs,
