@@ -12,7 +12,7 @@ import type { ApiOptions, QueryDeps, StatusOptions } from './api-options.ts';
 import { tenantRoutes } from './auth/tenant-routes.ts';
 import { compressResponse } from './http/compression.ts';
 import { deletionRoutes } from './deletion/deletion-routes.ts';
-import { createNodeDeletionBackend } from './deletion/node-deletion-backend.ts';
+import { createNodeDeletionBackend } from '../service/deletion/node-deletion-backend.ts';
 import { jaegerV1Routes } from './jaeger/v1-routes.ts';
 import { jaegerV3Routes } from './jaeger/v3-routes.ts';
 import { mcpRoutes } from './mcp/mcp-routes.ts';

@@ -1,4 +1,5 @@
 /** Tenant names, and the request header that selects tenants (docs/tenants.md). The web UI shares this file. */
+import { badRequest } from './errors.ts';
 
 /** The tenant of all spans that were stored without one. */
 export const defaultTenant = 'default';
@@ -28,4 +29,17 @@ export interface TenantList {
   readonly canSelectAny: boolean;
   /** The tenants that a read with the same headers covers. Empty if they cannot be read together. */
   readonly selected: readonly string[];
+}
+
+export const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);
+
+/** Returns the tenant that a write or an admin request applies to. Throws `bad-request` if there are several. */
+export function requireOneTenant({
+  tenants = defaultTenants,
+}: {
+  readonly tenants?: ReadonlySet<string> | undefined;
+}): string {
+  const [tenant] = tenants;
+  if (tenant !== undefined && tenants.size === 1) return tenant;
+  throw badRequest('this request applies to a single tenant: name it in the X-Scope-OrgID header, or with --tenant');
 }

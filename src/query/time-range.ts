@@ -73,3 +73,6 @@ export const toRecordTimeRange = ({ fromNs }: TimeRangeNs): TimeRangeNs => ({
   fromNs: fromNs > recordSkewNs ? fromNs - recordSkewNs : 0n,
   toNs: allTime.toNs,
 });
+
+/** The latest time that OTLP can represent. */
+export const maxTimestampNs = (1n << 64n) - 1n;

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { createGap } from '../../src/api/deletion/gaps.ts';
+import { createGap } from '../../src/service/deletion/gaps.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { createTestDirectory } from '../support/fixtures.ts';

@@ -6,10 +6,10 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { type DeletionList, encodeDeletions } from '../../store/log/deletion-list.ts';
 import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { requireOneTenant } from '../auth/tenant-access.ts';
 import { sendStream } from '../http/streaming.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { requireOneTenant } from '../../common/tenants.ts';
 
 export async function backupRoutes(server: FastifyInstance, { clock, cluster }: ApiOptions): Promise<void> {
   const serve = createRouter(server, clock);

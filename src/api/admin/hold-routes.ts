@@ -7,10 +7,10 @@ import { QuorateError, toError } from '../../common/errors.ts';
 import { getHoldTenant, selectTenantHolds, selectTraceHolds, toHeldTrace } from '../../store/log/hold-list.ts';
 import type { StatusOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
-import { requireOneTenant } from '../auth/tenant-access.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { getActorName } from './ticket.ts';
+import { requireOneTenant } from '../../common/tenants.ts';
 
 export type { Hold } from '../../store/log/archive-record.ts';
 

@@ -9,9 +9,9 @@ import { QuorateError } from '../../common/errors.ts';
 import type { PageCursor } from '../../service/lookup.ts';
 import type { TraceReadApi, TraceReadResult } from '../../service/trace-store.ts';
 import type { StatusOptions } from '../api-options.ts';
-import { requireOneTenant } from '../auth/tenant-access.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { requireOneTenant } from '../../common/tenants.ts';
 
 /** Returns the identities of a trace's stored spans and log records, or null if it has neither. */
 async function readIdentities(reads: Pick<TraceReadApi, 'read'>, traceId: Uint8Array) {

@@ -7,12 +7,12 @@ import {
   isTenantName,
   maxTenants,
   tenantHeader,
+  defaultTenants,
+  requireOneTenant,
 } from '../../common/tenants.ts';
 import { type GrantedRole, type Permissions, roles as allRoles } from '../../config/client-roles.ts';
 import type { ServiceSet } from '../../otlp/services.ts';
 import { anonymousPrincipal, type Authorizer, type Principal, type RequestMetadata } from './authorizer.ts';
-
-export const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);
 
 /**
  * Returns the principal of one request on a server with tenants. `grants` are the client's entries in the `--auth`
@@ -65,13 +65,6 @@ export const tenantHeaderAuthorizer: Authorizer = {
   authorize: (request, role) =>
     role === 'open' ? anonymousPrincipal : selectTenants(anonymousPrincipal, [allPermissions], role, request),
 };
-
-/** Returns the tenant that a write or an admin request applies to. Throws `bad-request` if there are several. */
-export function requireOneTenant({ tenants = defaultTenants }: Pick<Principal, 'tenants'>): string {
-  const [tenant] = tenants;
-  if (tenant !== undefined && tenants.size === 1) return tenant;
-  throw badRequest('this request applies to a single tenant: name it in the X-Scope-OrgID header, or with --tenant');
-}
 
 /** Returns the services for which `grants` give the role in `tenant`, or null if they impose no restriction. */
 export function findServices(grants: readonly Permissions[], role: 'read' | 'write', tenant: string): ServiceSet {

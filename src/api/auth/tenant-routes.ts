@@ -1,11 +1,10 @@
 /** `GET /api/v1/tenants`: the tenants that the client may select. It never reveals any other tenant. */
 import type { FastifyInstance } from 'fastify';
-import { anyTenant, type TenantList } from '../../common/tenants.ts';
+import { anyTenant, type TenantList, defaultTenants } from '../../common/tenants.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import type { Principal } from './authorizer.ts';
-import { defaultTenants } from './tenant-access.ts';
 
 export const describeTenants = ({
   grantedTenants = defaultTenants,

@@ -4,22 +4,23 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
-import { getReportedGaps, summarizeGaps } from './gaps.ts';
+import { getReportedGaps, summarizeGaps } from '../../service/deletion/gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionResult } from '../../common/api-types.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel } from '../http/streaming.ts';
-import type { DeletionBackend } from './deletion-backend.ts';
+import type { DeletionBackend } from '../../service/deletion/deletion-backend.ts';
+import { createRouter, checkRouteAccess } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
+import { traceIdBytes } from '../../otlp/constants.ts';
 import {
   accumulateMatches,
   collectTotals,
   type ResolvedDeletion,
   resolveDeletion,
   pickTotals,
-} from './deletion-request.ts';
-import { createRouter, checkRouteAccess } from '../v1/route.ts';
-import { routes } from '../v1/routes.ts';
-import { traceIdBytes } from '../../otlp/constants.ts';
+} from '../../service/deletion/deletion-resolver.ts';
+import type { Principal } from '../auth/authorizer.ts';
 
 export async function deletionRoutes(
   server: FastifyInstance,
@@ -27,7 +28,7 @@ export async function deletionRoutes(
     clock,
     deletionBackend,
     authorizer,
-  }: Pick<ApiOptions, 'clock' | 'authorizer'> & { readonly deletionBackend: DeletionBackend },
+  }: Pick<ApiOptions, 'clock' | 'authorizer'> & { readonly deletionBackend: DeletionBackend<Principal> },
 ): Promise<void> {
   // The CLI sends the IDs of the previewed traces as a binary body, because JSON would be twice as large.
   server.addContentTypeParser('application/octet-stream', { parseAs: 'buffer' }, (_request, ids, done) =>

@@ -21,7 +21,7 @@ import { createOperationGrouping, serviceGrouping, type CallSeries } from '../..
 import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import { TurnCollector } from '../../query/analysis/trace-turns.ts';
-import { allTime, type TimeRangeMs } from '../../query/time-range.ts';
+import { allTime, type TimeRangeMs, maxTimestampNs } from '../../query/time-range.ts';
 import { version } from '../../common/version.ts';
 import { asQuorateError } from '../http/error-responses.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -31,7 +31,7 @@ import { findGroups } from '../query/span-groups.ts';
 import { parseTraceId } from '../query/parameters.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
 import type { TraceSpanReader } from '../query/span-reader.ts';
-import { maxTimestampNs, parseRange } from '../query/time-range.ts';
+import { parseRange } from '../query/time-range.ts';
 import { FullTraceReader } from '../query/full-trace-reader.ts';
 import { addAgentTools } from './agent-tools.ts';
 import { formatTraceDiff } from './compare-traces.ts';

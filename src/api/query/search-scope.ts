@@ -3,7 +3,8 @@ import { isTraceIdLookup } from '../../query/language/trace-id-conditions.ts';
 import { narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
 import type { Query } from '../../query/language/query.ts';
 import type { SearchPageRequest } from '../../service/searches.ts';
-import { maxTimestampNs, resolveRange } from './time-range.ts';
+import { resolveRange } from './time-range.ts';
+import { maxTimestampNs } from '../../query/time-range.ts';
 
 interface SearchParameters {
   readonly q: Query;

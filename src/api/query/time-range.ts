@@ -8,7 +8,7 @@ import {
   createDefaultSteps,
 } from '../../query/scan/time-steps.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
-import type { TimeRangeMs, TimeRangeNs } from '../../query/time-range.ts';
+import { type TimeRangeMs, type TimeRangeNs, maxTimestampNs } from '../../query/time-range.ts';
 
 /** Nanoseconds since the Unix epoch, with `fromNs < toNs`. */
 export type RequestedRange = TimeRangeNs;
@@ -23,8 +23,6 @@ export const toRangeMs = ({ fromNs, toNs }: RequestedRange): TimeRangeMs => ({
 export const maxSteps = 1_440;
 /** Unix times in nanoseconds have at least 17 digits from April 1970 on. */
 const minNsDigits = 17;
-/** The latest time that OTLP can represent. */
-export const maxTimestampNs = (1n << 64n) - 1n;
 
 /** Like `resolveRange`, for unparsed parameters. */
 export function parseRange(

@@ -10,7 +10,7 @@ import type { Principal } from '../auth/authorizer.ts';
 import type { RawParameters } from '../query/parameters.ts';
 import type * as schemas from './schemas/index.ts';
 import type { Json } from './schemas/object.ts';
-import { requireOneTenant } from '../auth/tenant-access.ts';
+import { requireOneTenant } from '../../common/tenants.ts';
 
 /** A path or query parameter. */
 export interface RouteField<Value = unknown> {

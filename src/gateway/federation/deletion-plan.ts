@@ -5,7 +5,7 @@
  */
 import { buffer } from 'node:stream/consumers';
 import type { Principal } from '../../api/auth/authorizer.ts';
-import { createGap } from '../../api/deletion/gaps.ts';
+import { createGap } from '../../service/deletion/gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletionPreview, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';

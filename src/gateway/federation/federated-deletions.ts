@@ -15,11 +15,10 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
-import type { DeletionBackend, DeletionMatches } from '../../api/deletion/deletion-backend.ts';
-import { createGap, getReportedGaps, assertGapsCannotChangeMatches } from '../../api/deletion/gaps.ts';
-import { findFileGaps } from '../../api/deletion/location-gaps.ts';
-import { DeletionSearchPlan } from '../../api/deletion/search-plan.ts';
-import { maxTimestampNs } from '../../api/query/time-range.ts';
+import type { DeletionBackend, DeletionMatches } from '../../service/deletion/deletion-backend.ts';
+import { createGap, getReportedGaps, assertGapsCannotChangeMatches } from '../../service/deletion/gaps.ts';
+import { findFileGaps } from '../../service/deletion/location-gaps.ts';
+import { DeletionSearchPlan } from '../../service/deletion/search-plan.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { deduplicateFaults } from '../../common/archive-faults.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
@@ -44,7 +43,7 @@ import type { SpanCondition, TraceCondition } from '../../query/language/query.t
 import { includePlaceholderSpans, toRecordCondition } from '../../query/language/record-condition.ts';
 import { splitByTraceIds } from '../../query/language/trace-id-conditions.ts';
 import { sumCounts } from '../../query/counts.ts';
-import { toRecordTimeRange } from '../../query/time-range.ts';
+import { toRecordTimeRange, maxTimestampNs } from '../../query/time-range.ts';
 import { getUpstreamCredentials } from '../credentials.ts';
 import { isPermanent } from '../upstream-errors.ts';
 import {
@@ -84,7 +83,7 @@ const inexactEvaluationReasons = new Set<DeletionGapReason>([
   'pattern-limit',
 ]);
 
-export function createFederatedDeletions(options: FederatedDeletionOptions): DeletionBackend {
+export function createFederatedDeletions(options: FederatedDeletionOptions): DeletionBackend<Principal> {
   const { cells, clock, executor, token, reads } = options;
   const createAdmin = (client: Principal): CellAdmin => new CellAdmin(cells, getUpstreamCredentials(client, token));
 

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { findArchiveGaps } from '../../../src/api/deletion/location-gaps.ts';
+import { findArchiveGaps } from '../../../src/service/deletion/location-gaps.ts';
 import type { DeletionResult } from '../../../src/common/api-types.ts';
 import { decodeDeletions } from '../../../src/store/log/deletion-list.ts';
 import { startArchivedNode, writeFakeDuckDb } from '../../support/archived-node.ts';

@@ -3,7 +3,7 @@
  * `uncopied` lists the nodes with unreplicated spans, and `gaps` the reasons why the result may be incomplete.
  */
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { createGap } from '../../../src/api/deletion/gaps.ts';
+import { createGap } from '../../../src/service/deletion/gaps.ts';
 import type { DeletionGap, DeletionGapReason } from '../../../src/common/api-types.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../../src/otlp/logs/stored-record.ts';
 import { TestNode } from '../../api/test-node.ts';

@@ -3,20 +3,15 @@
  * gap in the deletion's coverage. `uncopied` lists the nodes that may have unreplicated spans.
  */
 import { expect, test } from 'vitest';
-import {
-  accumulateMatches,
-  collectTotals,
-  parseDeletionRequest,
-  resolveDeletion,
-  parseDeletionCondition,
-} from '../../../src/api/deletion/deletion-request.ts';
-import type { DeletionBackend } from '../../../src/api/deletion/deletion-backend.ts';
-import { createNodeDeletionBackend } from '../../../src/api/deletion/node-deletion-backend.ts';
+import { parseDeletionRequest, parseDeletionCondition } from '../../../src/api/deletion/deletion-request.ts';
+import type { DeletionBackend } from '../../../src/service/deletion/deletion-backend.ts';
+import { createNodeDeletionBackend } from '../../../src/service/deletion/node-deletion-backend.ts';
 import type { Principal } from '../../../src/api/auth/authorizer.ts';
 import type { DeletionPreview, DeletionGap, DeletionResult } from '../../../src/common/api-types.ts';
 import type { Mode } from '../../../src/raft/types.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, createSingleSpanExport, type ClusterFixture, StoreCluster } from '../store-cluster.ts';
+import { accumulateMatches, collectTotals, resolveDeletion } from '../../../src/service/deletion/deletion-resolver.ts';
 
 const admin: Principal = { name: 'ada', services: null, quota: null };
 const { signal } = new AbortController();

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { DeletionSearchPlan } from '../../../src/api/deletion/search-plan.ts';
+import { DeletionSearchPlan } from '../../../src/service/deletion/search-plan.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { canSearchAsSet } from '../../../src/query/search/trace-set-search.ts';

@@ -5,7 +5,7 @@
  */
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { pluralize } from '../../../common/format.ts';
-import { getReportedGaps, summarizeGaps } from '../../../api/deletion/gaps.ts';
+import { getReportedGaps, summarizeGaps } from '../../../service/deletion/gaps.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
 import { deleteSettings } from '../../../config/trace-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { createGap } from '../../../../src/api/deletion/gaps.ts';
+import { createGap } from '../../../../src/service/deletion/gaps.ts';
 import type { Deletion, DeletionResult } from '../../../../src/common/api-types.ts';
 import { type CliResult, runCli } from '../../run-quorate.ts';
 

@@ -1,10 +1,9 @@
 /** The gaps of a deletion that come from where spans are stored: on other nodes, in the archive and in backups. */
 import { describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import type { Archive } from '../../archive/archive.ts';
-import type { SearchBarrier } from '../../service/deletion/deletions.ts';
+import type { SearchBarrier } from './deletions.ts';
 import type { NodePurgeStatus, DeletionGap } from '../../common/api-types.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
-import { maxTimestampNs } from '../query/time-range.ts';
+import { type TimeRangeNs, maxTimestampNs } from '../../query/time-range.ts';
 import { createGap } from './gaps.ts';
 
 /** A cluster has no record of its backups, so every result has this gap. */

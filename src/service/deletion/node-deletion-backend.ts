@@ -9,14 +9,11 @@ import { limits } from '../../common/limits.ts';
 import { includePlaceholderSpans } from '../../query/language/record-condition.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
-import type { SearchService } from '../../service/searches.ts';
-import type { CompletedDeletion } from '../../service/deletion/deletions.ts';
-import { findTracesToDelete } from '../../service/deletion/traces-to-delete.ts';
+import type { SearchService } from '../searches.ts';
+import type { CompletedDeletion, DeletionService } from './deletions.ts';
+import { findTracesToDelete } from './traces-to-delete.ts';
 import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
-import type { ApiOptions } from '../api-options.ts';
-import type { Principal } from '../auth/authorizer.ts';
-import { requireOneTenant } from '../auth/tenant-access.ts';
-import type { DeletionBackend } from './deletion-backend.ts';
+import type { DeletionBackend, DeletionClient } from './deletion-backend.ts';
 import { assertGapsCannotChangeMatches } from './gaps.ts';
 import {
   backupsGap,
@@ -27,13 +24,27 @@ import {
   findTimeGaps,
 } from './location-gaps.ts';
 import { DeletionSearchPlan } from './search-plan.ts';
+import { requireOneTenant } from '../../common/tenants.ts';
+import type { TraceService } from '../trace-store.ts';
+import type { ClusterAdmin } from '../../replication/cluster-admin.ts';
+import type { Archive } from '../../archive/archive.ts';
+import type { RedactionRules } from '../../otlp/redaction/redaction-rules.ts';
 
-type Options = Pick<ApiOptions, 'archive' | 'cluster' | 'deletions' | 'redaction' | 'store'>;
+interface Options {
+  readonly store: Pick<TraceService, 'id' | 'getScopedReadApi'>;
+  readonly cluster: Pick<ClusterAdmin, 'status'>;
+  readonly archive: Pick<Archive, 'status' | 'files' | 'integrity' | 'loadFiles' | 'getPurgeProgress'>;
+  readonly deletions: Pick<
+    DeletionService,
+    'completedDeletions' | 'deleteTraces' | 'getNodeStatuses' | 'listLaggingNodes' | 'prepareSearch'
+  >;
+  readonly redaction: RedactionRules | null;
+}
 
 export function createNodeDeletionBackend({ archive, cluster, store, deletions, redaction }: Options): DeletionBackend {
-  const listTenantDeletions = (client: Principal): CompletedDeletion[] =>
+  const listTenantDeletions = (client: DeletionClient): CompletedDeletion[] =>
     deletions.completedDeletions.filter((deletion) => getDeletionTenant(deletion) === requireOneTenant(client));
-  const addProgress = ({ index: entryIndex, ...deletion }: CompletedDeletion, client: Principal): Deletion => ({
+  const addProgress = ({ index: entryIndex, ...deletion }: CompletedDeletion, client: DeletionClient): Deletion => ({
     ...deletion,
     nodes: deletions.getNodeStatuses(deletion.deletion),
     archive: maskFailure(archive.getPurgeProgress(entryIndex), client),
@@ -109,7 +120,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
  * Masks trace IDs in the purge error for restricted clients. The error can name a legal hold file, whose name contains
  * the ID of a trace that may belong to another tenant.
  */
-const maskFailure = (status: Deletion['archive'], client: Principal): Deletion['archive'] =>
+const maskFailure = (status: Deletion['archive'], client: DeletionClient): Deletion['archive'] =>
   status?.failure != null && Visibility.forClient(client).isRestricted
     ? { ...status, failure: maskLegalHoldFileNames(status.failure) }
     : status;

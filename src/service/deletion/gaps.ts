@@ -7,7 +7,7 @@
 import type { DeletionCoverage, DeletionGap, DeletionGapReason } from '../../common/api-types.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
-import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
+import { canMissingDataPreventMatch } from '../partial-match.ts';
 
 /** Whether a gap can leave a match readable in the cluster or its archive. */
 const mayRemainReadableByReason: Readonly<Record<DeletionGapReason, boolean>> = {
