@@ -1,6 +1,6 @@
 /** HTTP client for the node that served this page. It uses only the public API (docs/http.md). */
 
-import { listMissingCells } from '../src/common/partial-reasons.ts';
+import { listMissingCells } from '../src/common/gap-encoding.ts';
 import { type ServerSentEvent, readServerSentEvents } from '../src/common/server-sent-events.ts';
 import { tenantHeader } from '../src/common/tenants.ts';
 import { proxyPath } from './proxy-path.ts';

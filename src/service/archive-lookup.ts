@@ -25,6 +25,7 @@ import {
 } from '../archive/file-name.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
+import { type Gap, toFaultGaps } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
 import { encodeScopedSpans, splitByScope } from '../otlp/logs/scoped-spans.ts';
 import { isRecordScope } from '../otlp/logs/stored-record.ts';
@@ -149,6 +150,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     if (files.length === 0) return page;
     // A block that has expired from the log counts as expired only if no file has it.
     const hasExpiredSpans = (page.expiredBlocks ?? []).some((block) => !files.some((file) => coversAny(file, [block])));
+    const gaps = page.gaps.filter(({ kind }) => kind !== 'expired' || hasExpiredSpans);
     const candidateFiles = selectCandidateFiles(files, page, lookup);
     // Skip other tenants' copies of traces under a hold: a fault in one would reveal that they hold this trace ID.
     const isSelected = ({ name }: ArchivedFile): boolean =>
@@ -167,8 +169,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     if (locations.length === 0 && after === null)
       return {
         ...page,
-        expired: hasExpiredSpans,
-        ...describeMissingSpans(page.trace, { traceLocations, skipped: [], lookup }),
+        gaps: [...gaps, ...findReadGaps(page.trace, { traceLocations, skipped: [], lookup })],
       };
     uncheckedFiles = null;
     // The cursor must not depend on the kind of content, because a client can change that between pages.
@@ -197,8 +198,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       trace: pageTrace,
       next,
       isArchived: archivePage.slices.length > 0,
-      ...describeMissingSpans(pageTrace, { traceLocations, skipped: archivePage.skipped, lookup }),
-      expired: hasExpiredSpans,
+      gaps: [...gaps, ...findReadGaps(pageTrace, { traceLocations, skipped: archivePage.skipped, lookup })],
       release: () => {
         releasePermit();
         page.release();
@@ -212,7 +212,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     }
     if (page.trace !== null && after === null)
       return uncheckedFiles === null || selectFilesWithPossibleSpans(page.trace, uncheckedFiles, lookup).length > 0
-        ? { ...page, lacksArchive: true }
+        ? { ...page, gaps: [...page.gaps, { kind: 'archive-unreachable' }] }
         : page;
     page.release();
     if (error instanceof ArchiveFileError)
@@ -249,23 +249,23 @@ interface MissingSpanInputs {
   readonly lookup: ArchiveLookupRequest;
 }
 
-/** Marks a page that may lack spans. Throws if `trace` is null, because "not found" might then be wrong. */
-function describeMissingSpans(
+/** Throws instead of returning gaps if `trace` is null, because "not found" might then be wrong. */
+function findReadGaps(
   trace: Uint8Array | null,
   { traceLocations: { uncheckedFiles, error }, skipped, lookup }: MissingSpanInputs,
-): Pick<TraceLookupPage, 'lacksArchive' | 'skippedFiles'> {
+): readonly Gap[] {
   const relevantFileNames = new Set(
     selectFilesWithPossibleSpans(trace, uncheckedFiles, lookup).map(({ name }) => toParquetKey(name)),
   );
   if (error !== null && relevantFileNames.size > 0 && error.faults.length === 0) {
     if (trace === null) throw error;
-    return { lacksArchive: true };
+    return [{ kind: 'archive-unreachable' }];
   }
   const indexFaults = (error?.faults ?? []).filter(({ name }) => relevantFileNames.has(name));
   const faults = deduplicateFaults([...skipped, ...indexFaults]);
-  if (faults.length === 0) return {};
+  if (faults.length === 0) return [];
   if (trace === null) throw new ArchiveFileError(faults);
-  return { lacksArchive: true, skippedFiles: lookup.visibility.maskFaults(faults) };
+  return toFaultGaps(lookup.visibility.maskFaults(faults));
 }
 
 /** The assumed maximum clock skew between clients and nodes. */

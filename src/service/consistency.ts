@@ -3,27 +3,30 @@
  * never a silently incomplete result.
  */
 import { toError, QuorateError } from '../common/errors.ts';
+import { type Gap, mergeGaps } from '../common/gaps.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { Clock } from '../platform/clock.ts';
 import { DiskError } from '../platform/disk-error.ts';
-import type { LogIndex, Mode, NodeId } from '../raft/types.ts';
+import type { LogIndex, Mode } from '../raft/types.ts';
 import { CorruptionError } from '../store/storage-errors.ts';
 
 export type Consistency = 'linearizable' | 'stale';
 
-/** Describes how current the result of a read is. */
+/** Describes how current and how complete the result of a read is. */
 export interface Freshness {
   /** The last log entry that this node had applied. */
   readonly applied: LogIndex;
   readonly mode: Mode;
   readonly consistency: Consistency;
-  /**
-   * For a linearizable read, the members that may have acknowledged spans in mode ap that are not in the Raft log yet
-   * (rule H7 in docs/protocol.md).
-   */
-  readonly undrainedMembers: readonly NodeId[];
+  readonly gaps: readonly Gap[];
 }
+
+/** Adds `freshness` to a result, and keeps any gaps that the result already has. */
+export const withFreshness = <Result extends object>(
+  result: Result & { readonly gaps?: readonly Gap[] },
+  freshness: Freshness,
+): Result & Freshness => ({ ...result, ...freshness, gaps: mergeGaps(result.gaps ?? [], freshness.gaps) });
 
 /** The result of an aggregation or listing, with its freshness. */
 export interface AggregationResult<Result extends object> extends Freshness {
@@ -61,7 +64,7 @@ export async function readWithConsistency<Result extends object>(
   const { platform, logger, limits } = node.context;
   const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
   const consistency = requestedConsistency ?? (localWrites.appliedMode === 'ap' ? 'stale' : 'linearizable');
-  const { applied, undrainedMembers } =
+  const { applied, gaps } =
     consistency === 'linearizable' ? await linearize(group, deadlineMs) : await awaitLocalReplay(group, deadlineMs);
   try {
     const result = await withDeadline(
@@ -70,7 +73,7 @@ export async function readWithConsistency<Result extends object>(
       platform.clock,
       onLateResult,
     );
-    return { ...result, applied, mode: localWrites.mode, consistency, undrainedMembers };
+    return withFreshness<Result>(result, { applied, mode: localWrites.mode, consistency, gaps });
   } catch (error) {
     if (error instanceof QuorateError) throw error;
     if (node.stoppingError !== null) throw node.stoppingError;
@@ -118,10 +121,7 @@ function withDeadline<Result>(
  * index, so it is checked again after the wait. Spans that this node acknowledged in mode ap must be in the Raft log by
  * then (rule H7).
  */
-async function linearize(
-  group: LogGroup,
-  deadlineMs: number,
-): Promise<Pick<Freshness, 'applied' | 'undrainedMembers'>> {
+async function linearize(group: LogGroup, deadlineMs: number): Promise<Pick<Freshness, 'applied' | 'gaps'>> {
   const { replica, localWrites } = group;
   for (;;) {
     const { modeEpoch } = localWrites;
@@ -132,10 +132,10 @@ async function linearize(
       );
     // Capture the undrained members before obtaining the read index, because spans that a member replicates later may
     // be missing from the result.
-    const { undrainedMembers } = group;
+    const gaps = group.undrainedMembers.map((member): Gap => ({ kind: 'unreplicated', member }));
     await replica.linearize();
     await localWrites.waitUntilDrained(deadlineMs);
-    if (localWrites.modeEpoch === modeEpoch) return { applied: replica.status.applied, undrainedMembers };
+    if (localWrites.modeEpoch === modeEpoch) return { applied: replica.status.applied, gaps };
   }
 }
 
@@ -143,10 +143,7 @@ async function linearize(
  * Waits until this node has reapplied the entries that it had before it restarted, so that in mode ap it returns
  * everything that it has acknowledged. A node that lost the tail of its log serves what remains.
  */
-async function awaitLocalReplay(
-  group: LogGroup,
-  deadlineMs: number,
-): Promise<Pick<Freshness, 'applied' | 'undrainedMembers'>> {
+async function awaitLocalReplay(group: LogGroup, deadlineMs: number): Promise<Pick<Freshness, 'applied' | 'gaps'>> {
   const { localWrites, replica } = group;
   const hasCompleteLog = replica.status.lostTail === null;
   if (localWrites.modeEpoch > 0 && hasCompleteLog && !(await group.waitUntilReplayed(deadlineMs)))
@@ -156,5 +153,5 @@ async function awaitLocalReplay(
     );
   // Without this wait, blocks that are in both the local log and the Raft log would be counted twice.
   await localWrites.waitUntilProgressKnown(deadlineMs);
-  return { applied: replica.status.applied, undrainedMembers: [] };
+  return { applied: replica.status.applied, gaps: [] };
 }

@@ -13,8 +13,8 @@
  * page reports. Blocks above it are pinned until the lookup ends. Only a base received from another node can remove
  * them, in which case the lookup restarts.
  */
-import type { FileFault } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
+import type { Gap } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
 import { SpanCollection } from '../otlp/span-collection.ts';
 import { mergeSpans } from '../otlp/trace-merge.ts';
@@ -96,18 +96,14 @@ export interface TraceLookupPage {
   readonly next: PageCursor | null;
   /** The base of the log when this page was read. Blocks at or below it are omitted. */
   readonly base: LogIndex;
-  /** True if any expired block after the cursor held this trace, or another trace with the same fingerprint. */
-  readonly expired: boolean;
+  /** Has `expired` if an expired block after the cursor held this trace, or another with the same fingerprint. */
+  readonly gaps: readonly Gap[];
   /** The log indexes of the expired blocks that may have held the trace. Absent if there are none. */
   readonly expiredBlocks?: readonly LogIndex[];
   /** The log indexes of the blocks that may hold the trace, but that `maxIndex` excluded. Absent if there are none. */
   readonly laterBlocks?: readonly LogIndex[];
   /** True if some spans of the page came from the archive. */
   readonly isArchived?: boolean;
-  /** True if the archive may have more of the trace, but could not be read. */
-  readonly lacksArchive?: boolean;
-  /** Present if `lacksArchive` is caused only by these unreadable files, and the rest of the archive was read. */
-  readonly skippedFiles?: readonly FileFault[];
   /**
    * Must be called once `trace` is no longer needed. Until then, a large trace holds a permit that other large lookups
    * wait for.
@@ -199,7 +195,7 @@ async function lookUpAfterBase(
     return {
       ...(await lookup.readPage()),
       base,
-      expired: expiredBlocks.length > 0,
+      gaps: expiredBlocks.length > 0 ? [{ kind: 'expired' }] : [],
       ...(expiredBlocks.length > 0 ? { expiredBlocks } : {}),
       ...(laterBlocks.length > 0 ? { laterBlocks: laterBlocks.map(({ index }) => index) } : {}),
     };
@@ -265,7 +261,7 @@ class TraceLookup {
     this.#plan = plan;
   }
 
-  async readPage(): Promise<Omit<TraceLookupPage, 'base' | 'expired'>> {
+  async readPage(): Promise<Omit<TraceLookupPage, 'base' | 'gaps'>> {
     try {
       let trace: Uint8Array | null = null;
       while (trace === null) trace = await this.#run(this.#processBatch(await this.#readBatch()));

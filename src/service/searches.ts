@@ -6,9 +6,10 @@
  */
 import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
 import { type FileContentKind, selectFiles } from '../archive/file-name.ts';
-import { type FileFault, deduplicateFaults } from '../common/archive-faults.ts';
+import type { FileFault } from '../common/archive-faults.ts';
 import { badRequest, QuorateError } from '../common/errors.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
+import { type Gap, listFaults, mergeGaps, toFaultGaps } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
 import { nsPerMsNumber } from '../common/units.ts';
 import { AggregatorSink } from '../query/aggregate/aggregator-sink.ts';
@@ -56,10 +57,8 @@ export interface SearchPageEnd {
   readonly searchedToNs: bigint | null;
   /** The page ended early, so more traces may match although it has fewer than `limit`. */
   readonly isTruncated: boolean;
-  /** Part of the requested time range has expired and was not searched. */
-  readonly hasExpired: boolean;
-  /** Archive files that this page needed but could not read, so it may lack traces. Absent if there are none. */
-  readonly skippedFiles?: readonly FileFault[];
+  /** The archive files that this page could not read and, on the last page, the gaps of the time range. */
+  readonly gaps: readonly Gap[];
 }
 
 /** Yields the traces of a page as they are found. Call `return` to abandon it. */
@@ -76,8 +75,7 @@ export interface CombinedTrace {
   readonly slices: readonly Uint8Array[];
   /** True if some spans came from the archive. */
   readonly isArchived: boolean;
-  /** Unreadable files that may have more spans. */
-  readonly skippedFiles: readonly FileFault[];
+  readonly gaps: readonly Gap[];
 }
 
 export interface CombinedTraceOptions {
@@ -185,24 +183,24 @@ export class SearchService {
     read: (options: SearchOptions) => Promise<Result>,
   ): Promise<Result & Freshness> {
     return this.#views.withView(consistency, { kind: 'search', timeBudgetMs }, (view) =>
-      read({ ...view, isPartlyExpired: (time) => this.#isPartlyExpired([], time) }),
+      read({ ...view, findRangeGaps: (time) => this.#findRangeGaps([], time) }),
     );
   }
 
   /**
-   * Runs `read` on a view of the log entries that a paginated search covers, without the archive. `hasExpired` is true
-   * if part of the search's time range has expired.
+   * Runs `read` on a view of the log entries that a paginated search covers, without the archive. The result has the
+   * gaps of the search's time range.
    */
   withContinuationView<Result>(
     { snapshot, time }: SearchContinuation,
     timeBudgetMs: number,
     read: (view: ReadView) => Promise<Result>,
-  ): Promise<{ readonly result: Result; readonly hasExpired: boolean }> {
+  ): Promise<{ readonly result: Result; readonly gaps: readonly Gap[] }> {
     return readWithConsistency(this.#views.node, null, async (context) => {
       const request = { kind: 'search', timeBudgetMs, snapshot } as const;
       const { view, release } = await this.#views.open(context, request);
       try {
-        return { result: await read(view), hasExpired: this.#isPartlyExpired([], time) };
+        return { result: await read(view), gaps: this.#findRangeGaps([], time) };
       } finally {
         release();
       }
@@ -261,11 +259,13 @@ export class SearchService {
   }
 
   /**
-   * Whether `time` starts before the data in `files` and in the log. Uses the current base, because a search can miss
-   * entries that expire while it runs.
+   * Reports whether `time` starts before the data in `files` and in the log. Uses the current base, because a search
+   * can miss entries that expire while it runs.
    */
-  #isPartlyExpired(files: readonly ArchivedFile[], time: TimeRangeNs): boolean {
-    return this.#baseIndex > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
+  #findRangeGaps(files: readonly ArchivedFile[], time: TimeRangeNs): readonly Gap[] {
+    const hasExpired =
+      this.#baseIndex > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
+    return hasExpired ? [{ kind: 'expired' }] : [];
   }
 
   /** Like `readWithConsistency`, but gives an archive search a longer deadline. */
@@ -296,7 +296,8 @@ export class SearchService {
     if (signal === undefined || archive === null) return {};
     const options = { snapshot, requiresAllFiles: canMissingDataPreventMatch(query.traces) };
     const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
-      const { slices, isArchived, skippedFiles } = await readCombinedTrace(traceId, options);
+      const { slices, isArchived, gaps } = await readCombinedTrace(traceId, options);
+      const skippedFiles = listFaults(gaps);
       if (isArchived) archivedIds.add(Buffer.from(traceId).toString('hex'));
       for (const fault of skippedFiles) skipped.set(fault.name, fault);
       return skippedFiles.length === 0 || canMatchPartialTrace(query.traces, slices, skippedFiles) ? slices : [];
@@ -342,12 +343,11 @@ export class SearchService {
         await this.#requireNoNewFiles(files, { ...time, fromNs: end.searchedToNs ?? time.fromNs });
       const skipped = [...archiveState.skipped.values()];
       if (this.#archiveDeps.archive !== null) await requireStillArchived(this.#archiveDeps.archive, files, skipped);
-      const skippedFiles = deduplicateFaults(view.visibility.maskFaults(skipped));
+      const faultGaps = toFaultGaps(view.visibility.maskFaults(skipped));
       return {
         ...end,
         next: next === null ? null : encodePageToken(request.query, { snapshot, time, position: next }),
-        hasExpired: next === null && this.#isPartlyExpired(files, time),
-        ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
+        gaps: mergeGaps(next === null ? this.#findRangeGaps(files, time) : [], faultGaps),
       };
     } finally {
       release();
@@ -381,7 +381,7 @@ export async function sampleHistogram(
   return { steps, histogram: aggregator.result(1), sample };
 }
 
-const finalPageEnd: SearchPageEnd = { next: null, searchedToNs: null, isTruncated: false, hasExpired: false };
+const finalPageEnd: SearchPageEnd = { next: null, searchedToNs: null, isTruncated: false, gaps: [] };
 
 /**
  * Pushes the first result back onto the generator. A wrapping generator would not work: `return` skips the body of a

@@ -6,8 +6,9 @@ import type { ArchiveReader, ReadableArchive } from '../archive/archive-reader.t
 import { getAppliedArchiveState } from '../archive/archive-state.ts';
 import { Archive } from '../archive/archive.ts';
 import type { ArchiveOptions } from '../archive/archiver.ts';
-import { type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
+import { listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
+import { type Gap, mergeGaps, paginate, requireReachableArchive, toFaultGaps } from '../common/gaps.ts';
 import type { LogPolicy } from '../common/log-policy.ts';
 import type { Redactor } from '../otlp/redaction/redactor.ts';
 import type { ReadAccess } from '../otlp/services.ts';
@@ -258,33 +259,24 @@ export class TraceStore {
     { snapshot: { lastIndex, localEnds }, requiresAllFiles }: CombinedTraceOptions,
   ): Promise<CombinedTrace> {
     const slices: Uint8Array[] = [];
-    const skippedFiles: FileFault[] = [];
+    const options = { visibility, maxIndex: lastIndex, localEnds, requiresAllFiles, contents: 'both' } as const;
+    const readPage = (after: PageCursor | null) => this.read(traceId, 'stale', { ...options, after });
+    let gaps: readonly Gap[] = [];
     let isArchived = false;
-    let after: PageCursor | null = null;
-    do {
-      const page: TraceReadResult | null = await this.read(traceId, 'stale', {
-        after,
-        visibility,
-        maxIndex: lastIndex,
-        localEnds,
-        requiresAllFiles,
-        contents: 'both',
-      }).catch((error: unknown) => {
-        if (listSkippedFiles(error).length === 0) throw error;
-        skippedFiles.push(...listSkippedFiles(error));
-        return null;
-      });
-      // All later pages are missing too, not only `skippedFiles`, so the earlier pages must not be used for matching.
-      if (page === null) return { slices: [], isArchived, skippedFiles };
-      page.release();
-      if (page.lacksArchive === true && page.skippedFiles === undefined)
-        throw new QuorateError('unavailable', 'the archive is unavailable: retry later');
-      if (page.trace !== null) slices.push(page.trace);
-      skippedFiles.push(...(page.skippedFiles ?? []));
-      isArchived ||= page.isArchived === true;
-      after = page.next;
-    } while (after !== null);
-    return { slices, isArchived, skippedFiles };
+    try {
+      for await (const page of paginate(readPage)) {
+        page.release();
+        ({ gaps } = page);
+        requireReachableArchive(gaps);
+        if (page.trace !== null) slices.push(page.trace);
+        isArchived ||= page.isArchived === true;
+      }
+    } catch (error) {
+      if (listSkippedFiles(error).length === 0) throw error;
+      // All later pages are missing too, not only the faulty files, so the earlier pages must not be used for matching.
+      return { slices: [], isArchived, gaps: mergeGaps(gaps, toFaultGaps(listSkippedFiles(error))) };
+    }
+    return { slices, isArchived, gaps };
   }
 
   /** Returns the read operations for a client. Every result is computed as if no other tenants and services existed. */
@@ -386,7 +378,7 @@ const deletedTracePage: TraceLookupPage = {
   trace: null,
   next: null,
   base: emptyLog.index,
-  expired: false,
+  gaps: [],
   release: () => undefined,
 };
 

@@ -132,7 +132,7 @@ describe('quorate trace get', () => {
       createPage([2], `${path}9`, partial[1]),
       createPage([3], undefined, partial[2]),
     ];
-    const message = 'Part of this trace has expired. Only the remaining spans are shown.\n';
+    const message = 'Part of this trace has expired.\n';
     const json = await startMockNode(...responses);
     expect(await runCli(['trace', 'get', traceId, '--url', json.url, '--json'])).toEqual({
       code: 0,

@@ -1,10 +1,10 @@
 /**
  * Lookups of traces that have partly or entirely expired from the log, and are completed from the archive.
- * `lacksArchive` marks a result as partial: the archive may have more spans, but could not be read.
  */
 import { beforeEach, expect, test, vi } from 'vitest';
 import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
+import { hasGap } from '../../src/common/gaps.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { runToCompletion } from '../../src/otlp/walk.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -87,7 +87,7 @@ function lookUp({
     trace,
     next: null,
     base: asIndex(base),
-    expired: expiredIndexes.length > 0,
+    gaps: expiredIndexes.length > 0 ? [{ kind: 'expired' as const }] : [],
     expiredBlocks: expiredIndexes.map(asIndex),
     release: () => {},
   };
@@ -111,11 +111,13 @@ function lookUp({
 const listSpanNames = ({ trace }: TraceLookupPage): string[] =>
   (trace === null ? [] : decodeTrace(trace)).map(({ name }) => name.replace(/\.+$/, '')).toSorted();
 
+const lacksArchive = ({ gaps }: TraceLookupPage): boolean => hasGap(gaps, 'archive-unreachable', 'faulty-file');
+
 test('merges spans from three files and the log into one trace without duplicates', async () => {
   const logTrace = mergeTraceSync([encodeSpan('four'), encodeSpan('three')], traceIdA);
   const page = await lookUp({ trace: logTrace, expiredIndexes: [4, 12, 20] });
   expect(listSpanNames(page)).toEqual(['four', 'one', 'three', 'two']);
-  expect(page).toMatchObject({ next: null, expired: false, isArchived: true });
+  expect(page).toMatchObject({ next: null, gaps: [], isArchived: true });
 });
 
 test('returns only the visible spans to a restricted client, or no trace if there are none', async () => {
@@ -138,19 +140,21 @@ test('reads the archive for entries that the index no longer covers', async () =
   // The index covers the entries after 12, and shows that none of them has the trace.
   expect(listSpanNames(await lookUp({ trace, firstIndexedEntry: 13 }))).toEqual(['four', 'one', 'two']);
   archive.isDown = true;
-  expect(await lookUp({ trace })).toMatchObject({ lacksArchive: true });
+  expect(await lookUp({ trace })).toMatchObject({ gaps: [{ kind: 'archive-unreachable' }] });
 });
 
 test('reports spans that expired before archiving started as expired', async () => {
   archive = new FakeArchive([{ first: 10, last: 19, firstMs: 1, lastMs: 1, messages: [encodeSpan('two')] }]);
-  expect(await lookUp({ trace: encodeSpan('four'), expiredIndexes: [4, 12] })).toMatchObject({ expired: true });
-  expect(await lookUp({ trace: encodeSpan('four'), expiredIndexes: [12] })).toMatchObject({ expired: false });
+  expect(await lookUp({ trace: encodeSpan('four'), expiredIndexes: [4, 12] })).toMatchObject({
+    gaps: [{ kind: 'expired' }],
+  });
+  expect(await lookUp({ trace: encodeSpan('four'), expiredIndexes: [12] })).toMatchObject({ gaps: [] });
 });
 
 test('while the archive is down, marks a trace as partial, and fails instead of reporting it as not found', async () => {
   archive.isDown = true;
   const partial = await lookUp({ trace: encodeSpan('four'), expiredIndexes: [4] });
-  expect([listSpanNames(partial), partial.lacksArchive]).toEqual([['four'], true]);
+  expect([listSpanNames(partial), lacksArchive(partial)]).toEqual([['four'], true]);
   await expect(lookUp({ trace: null })).rejects.toMatchObject({
     code: 'unavailable',
     message: expect.stringContaining('the bucket cannot be reached') as string,
@@ -165,14 +169,14 @@ test('marks a trace as partial only if an unindexed file could contain more of i
   };
   // Spans from indexed files are still returned.
   const partial = await lookUp({ trace: encodeSpan('four') });
-  expect([listSpanNames(partial), partial.lacksArchive]).toEqual([['four', 'one'], true]);
+  expect([listSpanNames(partial), lacksArchive(partial)]).toEqual([['four', 'one'], true]);
   await expect(lookUp({ trace: null, traceId: traceIdB })).rejects.toMatchObject({ code: 'unavailable' });
 
   archive.locateTrace = () => Promise.reject(new UnindexedFilesError(new Error('the disk is full'), [], others));
   const twoHoursNs = 7_200_000_000_000n;
   const complete = await lookUp({ trace: encodeSpan('four', 'cart', 0, twoHoursNs) });
-  expect([listSpanNames(complete), complete.lacksArchive]).toEqual([['four'], undefined]);
-  expect(await lookUp({ trace: encodeSpan('four') })).toMatchObject({ lacksArchive: true });
+  expect([listSpanNames(complete), lacksArchive(complete)]).toEqual([['four'], false]);
+  expect(await lookUp({ trace: encodeSpan('four') })).toMatchObject({ gaps: [{ kind: 'archive-unreachable' }] });
 });
 
 test.each([
@@ -184,8 +188,8 @@ test.each([
 ])('if all files are required, marks a trace as partial when a file older than its root %s', async (_, createError) => {
   archive.locateTrace = (_traceId, files) => Promise.reject(createError(files));
   const trace = encodeSpan('four', 'cart', 0, 7_200_000_000_000n);
-  expect((await lookUp({ trace })).lacksArchive).toBeUndefined();
-  expect((await lookUp({ trace, requiresAllFiles: true })).lacksArchive).toBe(true);
+  expect(lacksArchive(await lookUp({ trace }))).toBe(false);
+  expect(lacksArchive(await lookUp({ trace, requiresAllFiles: true }))).toBe(true);
 });
 
 test.each([
@@ -198,7 +202,7 @@ test.each([
     const file = { ...archive.archivedFiles[0], name } as ArchivedFile;
     archive.locateTrace = () => Promise.reject(new UnindexedFilesError(new Error('the disk is full'), [], [file]));
     const trace = encodeSpan('four', 'cart', 0, 7_200_000_000_000n);
-    expect((await lookUp({ trace, requiresAllFiles: true })).lacksArchive).toBe(expected);
+    expect(lacksArchive(await lookUp({ trace, requiresAllFiles: true }))).toBe(expected);
   },
 );
 
@@ -312,7 +316,7 @@ test('skips and reports a corrupt file, and fails if the trace could only be in 
   archive.corruptFileNames.add('10');
   const partial = await lookUp({ trace: null });
   expect(listSpanNames(partial)).toEqual(['one', 'three']);
-  expect(partial).toMatchObject({ lacksArchive: true, skippedFiles: [{ name: 'spans/10.parquet' }] });
+  expect(partial).toMatchObject({ gaps: [{ kind: 'faulty-file', fault: { name: 'spans/10.parquet' } }] });
   await expect(lookUp({ trace: null, services: new Set(['payment']) })).rejects.toMatchObject({
     code: 'damaged',
     details: { skippedFiles: [{ name: 'spans/10.parquet' }] },
@@ -324,7 +328,7 @@ test('reports an unindexed file even if a filter has a false positive for anothe
   const fileProblem = { name: 'spans/10.parquet', problem: 'cold', reason: '' } as const;
   const error = new UnindexedFilesError(new ArchiveFileError([fileProblem]), [{ file: first, groups: [0] }], [second]);
   archive.locateTrace = () => Promise.reject(error);
-  expect(await lookUp({ trace: null })).toMatchObject({ lacksArchive: true, skippedFiles: [fileProblem] });
+  expect(await lookUp({ trace: null })).toMatchObject({ gaps: [{ kind: 'faulty-file', fault: fileProblem }] });
   await expect(lookUp({ trace: null, traceId: traceIdB })).rejects.toMatchObject({
     details: { skippedFiles: [fileProblem] },
   });
@@ -339,7 +343,9 @@ test('masks the ID of a held trace in file names for a restricted client', async
   archive.locateTrace = () => Promise.reject(new UnindexedFilesError(cause, [], [file]));
   const services = new Set(['cart']);
   const masked = [{ name: 'spans/keep=hold/date=2026-12-17/687f40c2-1-2-*.parquet' }];
-  expect(await lookUp({ trace: encodeSpan('four'), services })).toMatchObject({ skippedFiles: masked });
+  expect(await lookUp({ trace: encodeSpan('four'), services })).toMatchObject({
+    gaps: masked.map((fault) => ({ fault })),
+  });
   await expect(lookUp({ trace: null, services })).rejects.toMatchObject({
     message: expect.not.stringContaining('aaaa') as string,
     details: { skippedFiles: masked },

@@ -5,6 +5,7 @@
 import { expect, test, vi } from 'vitest';
 import { findOrderedTraces } from '../../src/api/query/ordered-traces.ts';
 import type { TraceLocation } from '../../src/archive/archive-reader.ts';
+import { isPermanentGap } from '../../src/common/gaps.ts';
 import { type Limits, limits } from '../../src/common/limits.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { allTime } from '../../src/query/time-range.ts';
@@ -119,13 +120,13 @@ test('a lookup continues in the archive if its remaining blocks expire between t
   await expireThrough(secondIndex);
   const lastPage = await cluster.scheduler.complete(store.read(makeTraceId(1), null, { after: firstPage.next }));
   expect([firstPage, lastPage].map(listTexts)).toEqual([['first'], ['second']]);
-  expect(lastPage).toMatchObject({ next: null, expired: false });
+  expect(lastPage).toMatchObject({ next: null, gaps: [] });
 });
 
 test.each([
   ['fails if it includes the archive', request, { code: 'unavailable' }],
   ['succeeds if they are outside its time range', { ...request, time: { fromNs: 0n, toNs: 9n } }, { next: null }],
-  ['reports the expiry if it covers only the log', logRequest, { hasExpired: true }],
+  ['reports the expiry if it covers only the log', logRequest, { gaps: [{ kind: 'expired' }] }],
 ])('a search whose index windows are dropped while it runs %s', async (_, pageRequest, expected) => {
   const { cluster, store, writeSpan, dropWindowOf } = await startCluster();
   const index = await writeSpan(1, 'only');
@@ -143,7 +144,7 @@ test('an archive search reports expiry if the archive has a gap after its oldest
   const { cluster, store, writeSpan, expireThrough } = await startCluster();
   await expireThrough(await writeSpan(1, 'oldest'));
   const hasExpired = async (): Promise<boolean> =>
-    (await cluster.scheduler.complete(store.searches.readPage(request, null))).end.hasExpired;
+    (await cluster.scheduler.complete(store.searches.readPage(request, null))).end.gaps.some(isPermanentGap);
   expect(await hasExpired()).toBe(false);
   vi.spyOn(store.archive, 'completeFromMs', 'get').mockReturnValue(1);
   expect(await hasExpired()).toBe(true);
@@ -154,7 +155,7 @@ test('an ordered search reports that part of its time range has expired', async 
   const findOldest = (): Promise<object> =>
     cluster.scheduler.complete(findOrderedTraces('oldest', logRequest, store, null));
   const index = await writeSpan(1, 'oldest');
-  expect(await findOldest()).toMatchObject({ hasExpired: false });
+  expect(await findOldest()).toMatchObject({ end: { gaps: [] } });
   await expireThrough(index);
-  expect(await findOldest()).toMatchObject({ hasExpired: true });
+  expect(await findOldest()).toMatchObject({ end: { gaps: [{ kind: 'expired' }] } });
 });

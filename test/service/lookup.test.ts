@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { hasGap } from '../../src/common/gaps.ts';
 import { limits } from '../../src/common/limits.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
@@ -271,15 +272,17 @@ describe('a trimmed log', () => {
     logBase.base = asIndex(20);
     const { options, read } = mockStore({ blocks, budget: { ...budget, maxBlocks: 1 }, logBase });
     const pages = await fetchAllPages(options);
-    expect(pages.map((page) => [...listSpanNames(page), page.next?.index ?? null, page.expired])).toEqual([
+    expect(
+      pages.map((page) => [...listSpanNames(page), page.next?.index ?? null, hasGap(page.gaps, 'expired')]),
+    ).toEqual([
       ['3', 30, true],
       ['4', null, false],
     ]);
     expect(read).toEqual([30, 40]);
     // Another block expires between two pages.
     logBase.base = asIndex(30);
-    expect(await fetchPage(options, 10)).toMatchObject({ next: null, expired: true });
-    expect(await fetchPage(options, 30)).toMatchObject({ next: null, expired: false });
+    expect(await fetchPage(options, 10)).toMatchObject({ next: null, gaps: [{ kind: 'expired' }] });
+    expect(await fetchPage(options, 30)).toMatchObject({ next: null, gaps: [] });
     expect(logBase.pinnedBases).toEqual([]);
   });
 
@@ -287,10 +290,14 @@ describe('a trimmed log', () => {
     const logBase = new MockLogBase();
     logBase.base = asIndex(40);
     const { options } = mockStore({ blocks, budget, logBase });
-    expect(await fetchPage(options)).toMatchObject({ trace: null, next: null, expired: true });
-    expect(await fetchPage(options, 20)).toMatchObject({ trace: new Uint8Array(0), next: null, expired: true });
+    expect(await fetchPage(options)).toMatchObject({ trace: null, next: null, gaps: [{ kind: 'expired' }] });
+    expect(await fetchPage(options, 20)).toMatchObject({
+      trace: new Uint8Array(0),
+      next: null,
+      gaps: [{ kind: 'expired' }],
+    });
     const emptyStore = mockStore({ blocks: [], budget, logBase });
-    expect(await fetchPage(emptyStore.options)).toMatchObject({ trace: null, expired: false });
+    expect(await fetchPage(emptyStore.options)).toMatchObject({ trace: null, gaps: [] });
   });
 
   test('pins the base, so blocks that expire during the lookup are still read', async () => {
@@ -305,7 +312,7 @@ describe('a trimmed log', () => {
       },
     };
     const page = await fetchPage({ ...options, log: trimming });
-    expect([listSpanNames(page), page.next, page.expired]).toEqual([['1', '2'], toCursor(20), false]);
+    expect([listSpanNames(page), page.next, hasGap(page.gaps, 'expired')]).toEqual([['1', '2'], toCursor(20), false]);
     expect([logBase.pinnedBases, logBase.pinCount]).toEqual([[], 1]);
   });
 
@@ -347,7 +354,7 @@ describe('a trimmed log', () => {
   ])('retries if the base moves during the lookup and an entry is %s', async (_, fail) => {
     const { options, logBase } = mockMovingBase(fail, [10, 30]);
     const page = await fetchPage(options);
-    expect([listSpanNames(page), page.next, page.expired]).toEqual([['4'], null, true]);
+    expect([listSpanNames(page), page.next, hasGap(page.gaps, 'expired')]).toEqual([['4'], null, true]);
     expect([logBase.pinnedBases, logBase.pinCount]).toEqual([[], 3]);
   });
 
@@ -547,7 +554,7 @@ describe('lookups through a trace store', () => {
     await node.runFor(2_000);
     expect(node.failure).toBeNull();
     const page = await node.machine.wait(store.read(traceId, 'linearizable'));
-    expect([listSpanNames(page), page.next, page.expired]).toEqual([['3'], null, true]);
+    expect([listSpanNames(page), page.next, hasGap(page.gaps, 'expired')]).toEqual([['3'], null, true]);
     expect(store.cluster.status.retention).toEqual({ ageMs: null, bytes: null, trimmedTo: 2, trimmedToMs: timeMs });
   });
 

@@ -41,9 +41,7 @@ test('releases the permit of a search whose results are abandoned', async () => 
   const { searches } = leader.runningStore;
   for (let remaining = limits.searchesAtOnce + 1; remaining > 0; remaining -= 1) {
     const { results } = await cluster.scheduler.complete(searches.streamPage(createRequest(), null));
-    await cluster.scheduler.complete(
-      results.return({ next: null, searchedToNs: null, isTruncated: true, hasExpired: false }),
-    );
+    await cluster.scheduler.complete(results.return({ next: null, searchedToNs: null, isTruncated: true, gaps: [] }));
   }
   const { results } = await cluster.scheduler.complete(searches.streamPage(createRequest({ limit: 9 }), null));
   const traces: number[] = [];

@@ -4,6 +4,7 @@
  * missing. No search finds a trace of another tenant (invariant R14). A scan of the same spans counts each of
  * them once (invariants Q6 and Q8).
  */
+import { selectGaps } from '../../src/common/gaps.ts';
 import type { SpanCondition, TraceCondition } from '../../src/query/language/query.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { SearchService, SearchPageRequest } from '../../src/service/searches.ts';
@@ -294,7 +295,7 @@ export class SearchClients {
       if (pages === 1) sentBefore = new Map([...sent].map(([trace, { length }]) => [trace, length]));
       for (const { traceId, spans } of page.traces) foundTraces.push({ key: toTraceKey({ tenant, traceId }), spans });
       if (page.consistency === 'stale') consistency = 'stale';
-      for (const node of page.undrainedMembers) undrainedMembers.add(node);
+      for (const { member } of selectGaps(page.gaps, 'unreplicated')) undrainedMembers.add(member);
       after = page.end.next;
       if (after === null) {
         this.counts.searches += 1;

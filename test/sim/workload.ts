@@ -6,6 +6,7 @@
  * Violations are named after the invariants in invariants.ts.
  */
 import { toError, QuorateError } from '../../src/common/errors.ts';
+import { selectGaps, hasGap } from '../../src/common/gaps.ts';
 import { defaultTenant } from '../../src/common/tenants.ts';
 import { type Provenance, readProvenance } from '../../src/otlp/provenance.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
@@ -460,9 +461,9 @@ export class SimWorkload {
       page.release();
       after = page.next;
       base = asIndex(Math.max(base, page.base));
-      expired ||= page.expired;
+      expired ||= hasGap(page.gaps, 'expired');
       if (page.consistency === 'stale') consistency = 'stale';
-      for (const node of page.undrainedMembers) undrainedMembers.add(node);
+      for (const { member } of selectGaps(page.gaps, 'unreplicated')) undrainedMembers.add(member);
     } while (after !== null);
     const items = listItems(mergeTraceSync(pages, traceId));
     return { items, pages: pages.length, base, expired, consistency, undrainedMembers };

@@ -97,6 +97,7 @@ export function summarizeCompleteness(
   else if (!mayLackOlderSpans)
     sentences.push(hasAllSpans ? `Complete as of ${time}` : `Includes all spans received by ${time}.`);
   if (isArchiveUnavailable) sentences.push('Older spans may be in the archive, which is unavailable.');
+  else if (source.hasLostSpans === true) sentences.push('Spans may have been in an archive file that was lost.');
   else if (source.hasExpired) sentences.push('Older spans may have expired.');
   if (undrainedMembers !== '') sentences.push(`${undrainedMembers} may have spans that are not replicated yet.`);
   if (orphanCount > 0) {

@@ -14,6 +14,8 @@ export interface TraceSource {
   readonly askedMs: number;
   /** Whether older spans of the trace may have expired. */
   readonly hasExpired: boolean;
+  /** Refines `hasExpired`: spans may have been in an archive file that was lost. */
+  readonly hasLostSpans?: boolean;
   /** Whether the archive was unavailable, and may hold more spans. */
   readonly lacksArchive?: boolean;
   /** After a mode switch, the members that may still hold unreplicated spans. */

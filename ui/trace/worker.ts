@@ -5,7 +5,8 @@
  * A log record can be on any page, so a trace with log records is decoded again after the last page, once they have
  * been joined to their spans. Joining preserves span order, so span indexes in the partial trace remain valid.
  */
-import { listPartialReasons } from '../../src/common/partial-reasons.ts';
+import { parseGapHeaders } from '../../src/common/gap-encoding.ts';
+import { type Gap, hasGap, isPermanentGap, paginate, selectGaps } from '../../src/common/gaps.ts';
 import { joinRecords } from '../../src/otlp/logs/record-joiner.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../src/otlp/logs/stored-record.ts';
 import { getErrorMessage, sendRequest, setAuthToken, setTenant } from '../api.ts';
@@ -44,7 +45,7 @@ function runQuery(query: WorkerQuery): WorkerResults[keyof WorkerResults] {
 async function loadTrace(firstPath: string): Promise<void> {
   const requestedAtMs = Date.now();
   try {
-    let previousSource: TraceSource | null = null;
+    let firstHeaders: Headers | null = null;
     let hasSentFirstBatch = false;
     let hasLogRecords = false;
     const decodePage = (page: Uint8Array, source: TraceSource): void => {
@@ -55,21 +56,16 @@ async function loadTrace(firstPath: string): Promise<void> {
           postTrace(source, false);
         }
     };
-    for (let pendingPage: Promise<FetchedPage> | null = fetchPage(firstPath); pendingPage !== null;) {
-      const { headers, bytes, nextPath }: FetchedPage = await pendingPage;
+    let pendingPage = fetchPage(firstPath);
+    for await (const { headers, bytes, next, gaps } of paginate(() => pendingPage)) {
       // Prefetch the next page while decoding this one.
-      pendingPage = nextPath === null ? null : fetchPage(nextPath);
+      if (next !== null) pendingPage = fetchPage(next);
       pages.push(bytes);
-      const pageSource = parseSourceHeaders(headers, requestedAtMs);
-      const source: TraceSource = {
-        ...(previousSource ?? pageSource),
-        hasExpired: pageSource.hasExpired || previousSource?.hasExpired === true,
-        lacksArchive: pageSource.lacksArchive || previousSource?.lacksArchive === true,
-      };
-      previousSource = source;
+      firstHeaders ??= headers;
+      const source = toTraceSource(firstHeaders, gaps, requestedAtMs);
       hasLogRecords ||= mayHaveRecords(bytes);
       if (!hasLogRecords) decodePage(bytes, source);
-      if (pendingPage !== null) continue;
+      if (next !== null) continue;
       if (hasLogRecords) {
         pages = runToCompletion(joinRecords(pages)) as Uint8Array<ArrayBuffer>[];
         columns = new SpanColumnTable();
@@ -86,8 +82,9 @@ async function loadTrace(firstPath: string): Promise<void> {
 interface FetchedPage {
   readonly headers: Headers;
   readonly bytes: Uint8Array<ArrayBuffer>;
-  /** Null on the last page. */
-  readonly nextPath: string | null;
+  /** The path of the next page, or null on the last page. */
+  readonly next: string | null;
+  readonly gaps: readonly Gap[];
 }
 
 async function fetchPage(pagePath: string): Promise<FetchedPage> {
@@ -96,18 +93,26 @@ async function fetchPage(pagePath: string): Promise<FetchedPage> {
   });
   const { headers } = response;
   const bytes = new Uint8Array(await response.arrayBuffer());
-  return { headers, bytes, nextPath: /<([^>]+)>; rel="next"/.exec(headers.get('link') ?? '')?.[1] ?? null };
+  return {
+    headers,
+    bytes,
+    gaps: parseGapHeaders(headers),
+    next: /<([^>]+)>; rel="next"/.exec(headers.get('link') ?? '')?.[1] ?? null,
+  };
 }
 
-function parseSourceHeaders(headers: Headers, requestedAtMs: number): TraceSource {
+function toTraceSource(headers: Headers, gaps: readonly Gap[], requestedAtMs: number): TraceSource {
   return {
     node: headers.get('quorate-node') ?? '',
     mode: headers.get('quorate-mode') ?? '',
     isLinearizable: headers.get('quorate-consistency') === 'linearizable',
     askedMs: requestedAtMs,
-    hasExpired: listPartialReasons(headers).includes('expired'),
-    lacksArchive: listPartialReasons(headers).includes('archive'),
-    unsettled: headers.get('quorate-unsettled') ?? '',
+    hasExpired: gaps.some(isPermanentGap),
+    ...(hasGap(gaps, 'lost') && { hasLostSpans: true }),
+    lacksArchive: hasGap(gaps, 'archive-unreachable', 'faulty-file'),
+    unsettled: selectGaps(gaps, 'unreplicated')
+      .map(({ member }) => member)
+      .join(', '),
   };
 }
 

@@ -4,10 +4,11 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { collectIdentities } from '../../archive/proofs/proof-coverage.ts';
-import { deduplicateFaults, type FileFault } from '../../common/archive-faults.ts';
+import { deduplicateFaults } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
+import { type Gap, listFaults, paginate, requireReachableArchive } from '../../common/gaps.ts';
 import type { PageCursor } from '../../service/lookup.ts';
-import type { TraceReadApi, TraceReadResult } from '../../service/trace-store.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -16,21 +17,18 @@ import { requireOneTenant } from '../../common/tenants.ts';
 /** Returns the identities of a trace's stored spans and log records, or null if it has neither. */
 async function readIdentities(reads: Pick<TraceReadApi, 'read'>, traceId: Uint8Array) {
   const [spanKeys, recordHashes] = [new Set<string>(), new Set<string>()];
-  const skippedFiles: FileFault[] = [];
-  let cursor: PageCursor | null = null;
-  do {
-    const page: TraceReadResult = await reads.read(traceId, null, { after: cursor, contents: 'both' });
+  const readPage = (after: PageCursor | null) => reads.read(traceId, null, { after, contents: 'both' });
+  let gaps: readonly Gap[] = [];
+  for await (const page of paginate(readPage)) {
     page.release();
     if (page.trace === null) return null;
-    if (page.lacksArchive === true && page.skippedFiles === undefined)
-      throw new QuorateError('unavailable', 'the archive is unavailable: retry later');
+    ({ gaps } = page);
+    requireReachableArchive(gaps);
     const identities = collectIdentities([page.trace]);
     for (const key of identities.spanKeys) spanKeys.add(key);
     for (const hash of identities.recordHashes) recordHashes.add(hash);
-    skippedFiles.push(...(page.skippedFiles ?? []));
-    cursor = page.next;
-  } while (cursor !== null);
-  return { spanKeys, recordHashes, skippedFiles };
+  }
+  return { spanKeys, recordHashes, gaps };
 }
 
 export async function proofRoutes(
@@ -58,7 +56,7 @@ export async function proofRoutes(
         `trace ${String(request.params['traceId'])} not found: the ID may be wrong, or the trace may have expired or been deleted`,
       );
     const { spanKeys, recordHashes } = stored;
-    const skippedFiles = deduplicateFaults([...proven.skippedFiles, ...stored.skippedFiles]);
+    const skippedFiles = deduplicateFaults([...proven.skippedFiles, ...listFaults(stored.gaps)]);
     const unprovenRecords = recordHashes.difference(proven.recordHashes).size;
     return {
       proof,

@@ -5,6 +5,7 @@
 import type { FastifyInstance } from 'fastify';
 import { type DurationHistogram, mergeDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { badRequest } from '../../common/errors.ts';
+import { mergeGaps } from '../../common/gaps.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import { getMaxDuplicates } from '../../query/aggregate/count-bounds.ts';
@@ -14,7 +15,8 @@ import { getStepsEndMs, createStepsBetween } from '../../query/scan/time-steps.t
 import type { AggregationResult } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { publicRoute, readRoute } from '../auth/authorizer.ts';
-import { buildFreshnessHeaders, buildResentSpansHeader } from '../query/freshness.ts';
+import { buildResentSpansHeader, setReadHeaders } from '../query/freshness.ts';
+import { findCoverageGaps, markGaps } from '../query/gap-responses.ts';
 import {
   type CompatibilityRequest,
   getRepeatedParameter,
@@ -23,7 +25,6 @@ import {
   type RawParameters,
   getRequiredParameter,
 } from '../query/parameters.ts';
-import { findPartialReasons, markPartial } from '../query/partial-list.ts';
 import { parseStep } from '../query/time-range.ts';
 import { listStoredServiceNames } from './service-names.ts';
 import { buildV1Body } from './v1-response.ts';
@@ -68,11 +69,9 @@ export async function jaegerMonitorRoutes(
         ),
       );
       const { result, ...freshness } = ratesByService.reduce((a, b) => mergeServiceRates(a, b, isByOperation));
-      void reply.headers({
-        ...buildFreshnessHeaders(store.id, freshness),
-        ...buildResentSpansHeader(getMaxDuplicates(result)),
-      });
-      markPartial(reply, ...findPartialReasons(result));
+      setReadHeaders(reply, store.id, freshness);
+      void reply.headers(buildResentSpansHeader(getMaxDuplicates(result)));
+      markGaps(reply, findCoverageGaps(result));
       const serviceLabel = { name: 'service_name', value: service };
       return {
         name: isByOperation ? name.replace('service', 'service_operation') : name,
@@ -132,7 +131,7 @@ function mergeServiceRates(a: ServiceRates, b: ServiceRates, isByOperation: bool
   return {
     ...(a.consistency === 'stale' ? a : b),
     applied: a.applied < b.applied ? a.applied : b.applied,
-    undrainedMembers: [...new Set([...a.undrainedMembers, ...b.undrainedMembers])],
+    gaps: mergeGaps(a.gaps, b.gaps),
     result: { ...a.result, ...mergeRates(results) },
   };
 }

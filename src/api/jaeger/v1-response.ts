@@ -1,6 +1,7 @@
 /** Response bodies of Jaeger's v1 HTTP API. Traces are streamed, because a response can hold a thousand of them. */
+import { describeGaps } from '../../common/gaps.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
-import { describeArchiveGap, type OpenedTrace, omittedLogRecordsMessage } from '../query/full-trace-reader.ts';
+import type { OpenedTrace } from '../query/full-trace-reader.ts';
 import { shortenTraceId, V1TraceEncoder, type V1TraceOptions } from './v1-trace.ts';
 
 export interface V1Error {
@@ -40,9 +41,7 @@ export async function* encodeV1Traces(
     encoder = new V1TraceEncoder(traceId, { isRaw, isPretty, isSinglePage: trace.isLastPage });
     yield prefix + encoder.prefix;
     for await (const page of trace.readPages()) yield* jsonCodec.toChunks(encoder.encodePage(page));
-    if (trace.isArchiveUnavailable) encoder.warnings.push(describeArchiveGap(trace.skippedFiles));
-    else if (trace.isPartlyExpired) encoder.warnings.push('part of this trace has expired');
-    if (trace.lacksRecords) encoder.warnings.push(omittedLogRecordsMessage);
+    encoder.warnings.push(...describeGaps(trace.gaps));
   }
   if (encoder !== null && warning !== null) encoder.warnings.push(warning);
   yield `${encoder?.suffix ?? prefix}],"total":0,"limit":0,"offset":0,"errors":${JSON.stringify(errors.length === 0 ? null : errors)}}`;

@@ -4,13 +4,13 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
+import { hasGap } from '../../common/gaps.ts';
 import { dayMs, nsPerUs } from '../../common/units.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { type Principal, readRoute } from '../auth/authorizer.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { setSearchHeaders } from '../query/unpaged-search.ts';
-import { buildFreshnessHeaders } from '../query/freshness.ts';
+import { setReadHeaders } from '../query/freshness.ts';
 import { openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import {
   getRepeatedParameter,
@@ -89,7 +89,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     const options = parseResponseOptions(query);
     const trace = await FullTraceReader.open(store.getScopedReadApi(principal), traceId, null);
     if (trace === null) throw new QuorateError('not-found', 'trace not found');
-    void reply.headers(buildFreshnessHeaders(store.id, trace.freshness));
+    setReadHeaders(reply, store.id, trace.freshness);
     return sendJsonStream(reply, encodeV1Traces([{ traceId, trace }], options, json), () => trace.release());
   });
 
@@ -99,9 +99,9 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     const traceIds = getRepeatedParameter(query, 'traceID').map(parseJaegerTraceId);
     const result =
       traceIds.length > 0 ? null : await findJaegerTraces(reads.searches, parseSearch(query, clock.nowMs()));
-    if (result !== null) setSearchHeaders(reply, store.id, result);
+    if (result !== null) setReadHeaders(reply, store.id, result);
     const traces = result === null ? openTraces(reads, traceIds, null, 'open') : openFoundTraces(reads, result);
-    const warning = result?.isTruncated === true ? truncationWarning : null;
+    const warning = hasGap(result?.gaps ?? [], 'not-searched') ? truncationWarning : null;
     return sendJsonStream(reply, encodeV1Traces(traces, { ...options, warning }, json), () => void traces.return());
   });
 }

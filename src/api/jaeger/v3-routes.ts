@@ -10,7 +10,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { readRoute } from '../auth/authorizer.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { setSearchHeaders } from '../query/unpaged-search.ts';
+import { setReadHeaders } from '../query/freshness.ts';
 import { parseRequestTime } from '../query/time-range.ts';
 import { type OpenedTrace, openFoundTraces, openTraces } from '../query/full-trace-reader.ts';
 import {
@@ -56,7 +56,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   server.get<CompatibilityRequest>('/trace-summaries', readRoute, async ({ query, principal }, reply) => {
     const { searches } = store.getScopedReadApi(principal);
     const result = await findJaegerTraces(searches, parseSearch(normalizeParameters(query)));
-    setSearchHeaders(reply, store.id, result);
+    setReadHeaders(reply, store.id, result);
     return { summaries: result.traces.map(toJaegerSummaryJson) };
   });
 
@@ -65,7 +65,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     const isRaw = getBooleanParameter(parameters, 'rawTraces');
     const reads = store.getScopedReadApi(principal);
     const result = await findJaegerTraces(reads.searches, parseSearch(parameters));
-    setSearchHeaders(reply, store.id, result);
+    setReadHeaders(reply, store.id, result);
     return sendTraces(reply, openFoundTraces(reads, result), isRaw);
   });
 

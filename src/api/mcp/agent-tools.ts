@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { pluralize } from '../../common/format.ts';
+import { describeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { dayMs, nsPerMs } from '../../common/units.ts';
 import { ConversationReader } from '../../otlp/agents/conversation.ts';
@@ -47,11 +48,11 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
   const findConversationTraces = async (id: string): Promise<{ readonly ids: string[]; readonly notes: string[] }> => {
     const query = { traces: buildConversationCondition(id), lastMs: null };
     const request = { query, time: allTime, limit: maxTraces, after: null, timeBudgetMs: limits.searchStreamMs };
-    const { traces, end: pageEnd } = await reads.searches.readPage(request, null);
+    const { traces, end: pageEnd, gaps } = await reads.searches.readPage(request, null);
     const coverageNote =
       pageEnd.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(pageEnd.searchedToNs)} were searched. `;
     const continuationHint = `${coverageNote}To continue, call find_traces with the query ${formatQuery(query)} and after=${pageEnd.next}, then call read_conversation with a traceId.`;
-    const expiryNotes = pageEnd.hasExpired ? ['Traces that have expired from the log were not searched.'] : [];
+    const gapNotes = describeGaps([...gaps, ...pageEnd.gaps], 'time range');
     if (traces.length === 0) {
       const nowMs = clock.nowMs();
       const explanation =
@@ -60,15 +61,18 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
           : continuationHint;
       throw new QuorateError(
         'not-found',
-        [`No traces found for conversation ${quoteName(id)}.`, ...expiryNotes, explanation ?? ''].join(' ').trim(),
+        [`No traces found for conversation ${quoteName(id)}.`, ...gapNotes, explanation ?? ''].join(' ').trim(),
       );
     }
     return {
       ids: traces.toSorted((a, b) => (a.startNs < b.startNs ? -1 : 1)).map(({ traceId }) => traceId),
       notes:
         pageEnd.next === null
-          ? expiryNotes
-          : [`Showing the newest ${pluralize(traces.length, 'trace')} of the conversation. ${continuationHint}`],
+          ? gapNotes
+          : [
+              `Showing the newest ${pluralize(traces.length, 'trace')} of the conversation. ${continuationHint}`,
+              ...gapNotes,
+            ],
     };
   };
 

@@ -7,6 +7,7 @@ import { z } from 'zod';
 import { formatCountAccuracy, formatDollars, formatDuration, pluralize } from '../../common/format.ts';
 import { mergeDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
+import { describeGaps } from '../../common/gaps.ts';
 import { sumCalls, sumErrors, groupOrderNames, groupOrders } from '../../common/group-orders.ts';
 import type { GroupsResponse, GroupStatistics, TurnOverview, MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
@@ -25,8 +26,8 @@ import { allTime, type TimeRangeMs, maxTimestampNs } from '../../query/time-rang
 import { version } from '../../common/version.ts';
 import { asQuorateError } from '../http/error-responses.ts';
 import { noPrices } from '../prices/prices.ts';
-import { findPartialReasons } from '../query/partial-list.ts';
 import { findDifferences } from '../query/difference-routes.ts';
+import { findCoverageGaps } from '../query/gap-responses.ts';
 import { findGroups } from '../query/span-groups.ts';
 import { parseTraceId } from '../query/parameters.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
@@ -174,7 +175,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       if (key === undefined) {
         const { attributes, ...coverage } = (await reads.statistics.listAttributeNames(null, time, service)).result;
         return formatList(
-          findPartialReasons(coverage).length > 0 ? 'Attributes (the list is incomplete):' : 'Attributes:',
+          findCoverageGaps(coverage).length > 0 ? 'Attributes (the list is incomplete):' : 'Attributes:',
           attributes.map(({ name }) => `- ${toSingleLine(name)}`),
           maxAttributes,
         );
@@ -208,18 +209,18 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         end.next === null
           ? []
           : [`${coverageNote}More traces may match. To continue, call again with after=${end.next}`];
-      const expiryNote = end.hasExpired ? ['Part of this time range has expired.'] : [];
+      const gapNotes = describeGaps(end.gaps, 'time range');
       if (traces.length > 0)
         return [
           ...traces.map((trace) => formatTraceSummary(trace, turnCollector.get(trace.traceId))),
           ...nextPageHint,
-          ...expiryNote,
+          ...gapNotes,
         ].join('\n');
       if (end.next !== null) return ['No traces found so far.', ...nextPageHint].join('\n');
-      if (cursor !== null) return ['There are no more traces.', ...expiryNote].join('\n');
-      if (isTraceIdLookup(query.traces)) return ['No matching traces.', ...expiryNote].join('\n');
+      if (cursor !== null) return ['There are no more traces.', ...gapNotes].join('\n');
+      if (isTraceIdLookup(query.traces)) return ['No matching traces.', ...gapNotes].join('\n');
       const explanation = await explainEmptyResult(reads, query, clock.nowMs());
-      return [`No matching traces in ${describeLookback(query)}.`, ...expiryNote, ...explanation].join('\n');
+      return [`No matching traces in ${describeLookback(query)}.`, ...gapNotes, ...explanation].join('\n');
     },
   );
 
@@ -333,7 +334,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       bytes,
       notes: [
         ...(!isTruncated ? [] : [`This trace is very large, so only its first ${spans.length} spans were read.`]),
-        ...(trace.gapMessage === null ? [] : [trace.gapMessage]),
+        ...describeGaps(trace.gaps),
       ],
     };
   };

@@ -6,7 +6,7 @@ import { summarizeDurations } from '../../common/duration-histogram.ts';
 import type { OperationBaseline } from '../../common/api-types.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { buildFreshnessHeaders } from './freshness.ts';
+import { setReadHeaders } from './freshness.ts';
 import { type RequestedRange, resolveRange } from './time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -24,7 +24,7 @@ export async function baselineRoutes(
       centerNs === null ? toEnclosingRangeMs(resolveRange(query, nowMs, lastMs)) : getSurroundingHour(centerNs);
     const { statistics } = store.getScopedReadApi(principal);
     const { result, ...freshness } = await statistics.computeBaselines(query.consistency, time, traces);
-    void reply.headers(buildFreshnessHeaders(store.id, freshness));
+    setReadHeaders(reply, store.id, freshness);
     return { ...result, operations: result.operations.map(withQuantiles) };
   });
 }

@@ -19,7 +19,7 @@ import { buildSlowCallCondition } from '../../query/aggregate/baselines.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { buildFreshnessHeaders } from './freshness.ts';
+import { setReadHeaders } from './freshness.ts';
 import { resolveRange, toRangeMs } from './time-range.ts';
 import { createRouter, type QueryParameters, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -38,7 +38,7 @@ export async function differenceRoutes(
   serve(routes.compareTraces, async ({ query, nowMs, principal }, reply) => {
     const reads = store.getScopedReadApi(principal);
     const { freshness, ...body } = await findDifferences(reads, query, nowMs, query.consistency);
-    void reply.headers(buildFreshnessHeaders(store.id, freshness));
+    setReadHeaders(reply, store.id, freshness);
     return body;
   });
 }

@@ -2,6 +2,7 @@
 import { badRequest } from '../../common/errors.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
+import { type HeaderSink, markGaps } from './gap-responses.ts';
 
 /** Returns null if the parameter is absent, so that the cluster's mode determines the default. Throws `bad-request`. */
 export function parseConsistency(consistency: unknown): Consistency | null {
@@ -17,15 +18,17 @@ export function parseConsistency(consistency: unknown): Consistency | null {
 export const buildResentSpansHeader = (spanCount: number): Record<string, string> =>
   spanCount === 0 ? {} : { 'quorate-repeated': String(spanCount) };
 
-export function buildFreshnessHeaders(
+/** Reports which node served a read, how current the result is, and its gaps. */
+export function setReadHeaders(
+  reply: HeaderSink,
   nodeId: NodeId,
-  { mode, consistency, applied: appliedIndex, undrainedMembers }: Freshness,
-): Record<string, string> {
-  return {
+  { mode, consistency, applied, gaps }: Freshness,
+): void {
+  void reply.headers({
     'quorate-node': nodeId,
     'quorate-mode': mode,
     'quorate-consistency': consistency,
-    'quorate-applied-index': String(appliedIndex),
-    ...(undrainedMembers.length === 0 ? {} : { 'quorate-unsettled': undrainedMembers.join(', ') }),
-  };
+    'quorate-applied-index': String(applied),
+  });
+  markGaps(reply, gaps);
 }

@@ -3,22 +3,14 @@
  * their spans. A log record can be on a later page than its span, so if a trace has several pages, its log records are
  * read in a separate pass.
  */
-import { ArchiveFileError, deduplicateFaults, describeFaults, type FileFault } from '../../common/archive-faults.ts';
-import { QuorateError } from '../../common/errors.ts';
+import { describeGaps, type Gap, mergeGaps, paginate } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { PageCursor } from '../../service/lookup.ts';
 import type { TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
+import { toGapError } from './gap-responses.ts';
 import { addSpanWarnings } from './span-warnings.ts';
-
-/** Returns the message for a trace whose archived spans could not be read. */
-export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =>
-  skippedFiles.length === 0
-    ? 'Part of this trace may be missing: the archive is unavailable.'
-    : `Part of this trace may be missing: ${describeFaults(skippedFiles)}.`;
-
-export const omittedLogRecordsMessage = 'This trace has too many log records, so the later ones are omitted.';
-const expiryMessage = 'Part of this trace has expired.';
 
 type TraceSource = Pick<TraceReadApi, 'read' | 'executor'>;
 
@@ -27,41 +19,32 @@ export class FullTraceReader {
   readonly #traceId: Uint8Array;
   #page: TraceReadResult;
   readonly #recordJoiner = new RecordJoiner({ mergesExceptions: true });
-  /** Whether the log records exceeded `joinedRecordBytesMax`, so that those on later pages were not read. */
-  lacksRecords = false;
-  /** Whether any page read so far reported that part of the trace has expired. */
-  isPartlyExpired = false;
-  /** Whether any page read so far reported that the archive may contain more spans, but could not be read. */
-  isArchiveUnavailable = false;
-  skippedFiles: readonly FileFault[] = [];
+  #gaps: readonly Gap[];
   #mustBeComplete = false;
 
   private constructor(source: TraceSource, traceId: Uint8Array, firstPage: TraceReadResult) {
     this.#source = source;
     this.#traceId = traceId;
     this.#page = firstPage;
-    this.#trackGaps(firstPage);
+    this.#gaps = firstPage.gaps;
   }
 
-  #trackGaps({ expired, lacksArchive, skippedFiles = [] }: TraceReadResult): void {
-    this.isPartlyExpired ||= expired;
-    this.isArchiveUnavailable ||= lacksArchive === true;
-    this.skippedFiles = deduplicateFaults([...this.skippedFiles, ...skippedFiles]);
+  /** Yields the pages of one pass over the trace, starting with the page that `open` has read. */
+  async *#paginate(contents: 'spans' | 'records'): AsyncGenerator<TraceReadResult, void, void> {
+    const firstPage = this.#page;
+    const readPage = async (after: PageCursor | null): Promise<TraceReadResult> =>
+      after === null ? firstPage : this.#source.read(this.#traceId, firstPage.consistency, { after, contents });
+    for await (const page of paginate(readPage)) {
+      this.#gaps = mergeGaps(this.#gaps, page.gaps).filter(({ kind }) => kind !== 'more-pages');
+      yield page;
+    }
   }
 
   #checkComplete(): void {
-    if (!this.#mustBeComplete || !(this.isArchiveUnavailable || this.lacksRecords)) return;
+    const error = this.#mustBeComplete ? toGapError(this.#gaps) : null;
+    if (error === null) return;
     this.release();
-    if (this.lacksRecords)
-      throw new QuorateError(
-        'too-large',
-        'this trace has too many log records for this API: use /api/v1/traces/TRACE_ID and /api/v1/traces/TRACE_ID/logs',
-        { limit: 'joinedRecordBytesMax' },
-      );
-    const prefix = 'part of this trace may be missing: ';
-    throw this.skippedFiles.length > 0
-      ? new ArchiveFileError(this.skippedFiles, prefix)
-      : new QuorateError('unavailable', `${prefix}the archive is unavailable; retry later`);
+    throw error;
   }
 
   /** Reads the first page. Returns null if nothing of the trace is stored. Rejects like `TraceStore.read`. */
@@ -85,17 +68,18 @@ export class FullTraceReader {
 
   async #readLogRecords(): Promise<void> {
     const { executor } = this.#source;
-    let page = this.#page;
-    for (;;) {
-      await executor.run(this.#recordJoiner.addAll(page.trace ?? new Uint8Array(0)));
-      if (page.next === null) break;
-      // A lookup that waits for a permit while it holds another could deadlock.
-      page.release();
-      this.lacksRecords = this.#recordJoiner.bytes > limits.joinedRecordBytesMax;
-      if (this.lacksRecords) break;
-      page = await this.#source.read(this.#traceId, page.consistency, { after: page.next, contents: 'records' });
+    for await (const page of this.#paginate('records')) {
+      try {
+        await executor.run(this.#recordJoiner.addAll(page.trace ?? new Uint8Array(0)));
+      } finally {
+        // A lookup that waits for a permit while it holds another could deadlock.
+        if (!this.isLastPage) page.release();
+      }
+      if (page.next !== null && this.#recordJoiner.bytes > limits.joinedRecordBytesMax) {
+        this.#gaps = [...this.#gaps, { kind: 'records-omitted' }];
+        return;
+      }
     }
-    if (page !== this.#page) page.release();
   }
 
   /**
@@ -118,21 +102,13 @@ export class FullTraceReader {
     return this.#page.next === null;
   }
 
-  /** A message that explains what is missing from the trace, or null if it is complete. */
-  get gapMessage(): string | null {
-    return this.#describeGaps()[0] ?? null;
-  }
-
-  #describeGaps(): string[] {
-    return [
-      ...(this.isArchiveUnavailable ? [describeArchiveGap(this.skippedFiles)] : []),
-      ...(this.lacksRecords ? [omittedLogRecordsMessage] : []),
-      ...(this.isPartlyExpired ? [expiryMessage] : []),
-    ];
+  /** The gaps of the pages that have been read so far. */
+  get gaps(): readonly Gap[] {
+    return this.#gaps;
   }
 
   get freshness(): Freshness {
-    return this.#page;
+    return { ...this.#page, gaps: this.#gaps };
   }
 
   /**
@@ -141,17 +117,15 @@ export class FullTraceReader {
    */
   async *readPages(): AsyncGenerator<Uint8Array, void, void> {
     try {
-      for (;;) {
-        const { trace, next: nextCursor, consistency } = this.#page;
+      for await (const page of this.#paginate('spans')) {
+        this.#page = page;
+        this.#checkComplete();
+        const { trace, next: nextCursor } = page;
         if (trace !== null)
           yield this.#recordJoiner.isEmpty
             ? trace
             : await this.#source.executor.run(this.#recordJoiner.joinAll(trace, { isLast: nextCursor === null }));
         this.release();
-        if (nextCursor === null) return;
-        this.#page = await this.#source.read(this.#traceId, consistency, { after: nextCursor });
-        this.#trackGaps(this.#page);
-        this.#checkComplete();
       }
     } finally {
       this.release();
@@ -162,7 +136,7 @@ export class FullTraceReader {
   async *readPagesWithWarnings(key: string): AsyncGenerator<Uint8Array, void, void> {
     const reportedWarnings: string[] = [];
     for await (const page of this.readPages()) {
-      const warnings = this.#describeGaps().filter((warning) => !reportedWarnings.includes(warning));
+      const warnings = describeGaps(this.#gaps).filter((warning) => !reportedWarnings.includes(warning));
       const markedPage =
         warnings.length === 0 ? null : await this.#source.executor.run(addSpanWarnings(page, key, warnings));
       if (markedPage !== null) reportedWarnings.push(...warnings);

@@ -3,6 +3,7 @@
  * or is marked as partial.
  */
 import { QuorateError } from '../../common/errors.ts';
+import type { Gap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { dayMs, hourMs, nsPerMs } from '../../common/units.ts';
 import { isIpAddress } from '../../otlp/address-keys.ts';
@@ -19,7 +20,7 @@ import {
 } from '../../query/aggregate/call-rates.ts';
 import { createSingleStep } from '../../query/scan/time-steps.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { findPartialReasons, type HeaderSink, markPartial, type PartialReason } from './partial-list.ts';
+import { findCoverageGaps, type HeaderSink, markGaps } from './gap-responses.ts';
 
 export interface ListedOperation {
   readonly name: string;
@@ -98,7 +99,7 @@ export class ListingService {
         const matches = search({ traces: { kind: 'some', spans }, time: allTime, limit: 1, after: null }, options);
         for await (const _ of matches) names.add(address);
         if (this.#clock.monotonicMs() >= options.deadlineMs) {
-          this.#markPartial('time');
+          this.#markGaps([{ kind: 'not-searched', reason: 'time' }]);
           break;
         }
       }
@@ -114,7 +115,7 @@ export class ListingService {
     if (time.fromNs >= time.toNs) return [];
     const { result } = await this.#statistics.readServiceMap(null, time, { at: null, hops: 1 });
     const { spans: sampledSpanCount, of } = result.sample;
-    this.#markPartial(...findPartialReasons({ ...result, sample: { blocks: sampledSpanCount, of } }));
+    this.#markGaps(findCoverageGaps({ ...result, sample: { blocks: sampledSpanCount, of } }));
     const nodes = new Map(result.nodes.map((node) => [node.name, node]));
     // These APIs show a broker as one service, regardless of its queue names.
     const getDisplayName = (name: string): string => nodes.get(name)?.system ?? name;
@@ -141,7 +142,7 @@ export class ListingService {
   }
 
   /** Reads the statistics for all time. If that times out, falls back to the last day. */
-  async #readAllTime<Result extends Parameters<typeof findPartialReasons>[0]>(
+  async #readAllTime<Result extends Parameters<typeof findCoverageGaps>[0]>(
     read: (fromMs: number, toMs: number) => Promise<{ readonly result: Result }>,
   ): Promise<Result> {
     // Align the range with the hourly rollups.
@@ -150,14 +151,14 @@ export class ListingService {
     const { result } = await read(0, toMs).catch(async (error: unknown) => {
       if (!(error instanceof QuorateError) || error.code !== 'unavailable') throw error;
       const recentResult = await read(Math.max(0, hourStartMs - dayMs), toMs);
-      this.#markPartial('time');
+      this.#markGaps([{ kind: 'not-searched', reason: 'time' }]);
       return recentResult;
     });
-    this.#markPartial(...findPartialReasons(result));
+    this.#markGaps(findCoverageGaps(result));
     return result;
   }
 
-  #markPartial(...reasons: readonly PartialReason[]): void {
-    if (this.#reply !== null) markPartial(this.#reply, ...reasons);
+  #markGaps(gaps: readonly Gap[]): void {
+    if (this.#reply !== null) markGaps(this.#reply, gaps);
   }
 }

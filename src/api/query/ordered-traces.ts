@@ -15,7 +15,7 @@ export async function findOrderedTraces(
   { query: { traces }, time, limit, visit }: SearchPageRequest,
   { searches, statistics }: TraceReadApi,
   consistency: Consistency | null,
-): Promise<OrderedTraces & Pick<SearchPageEnd, 'hasExpired'> & Freshness> {
+): Promise<Pick<OrderedTraces, 'traces'> & { readonly end: SearchPageEnd } & Freshness> {
   const criteria = { traces, time, limit };
   const rangeMs = { fromMs: Number(time.fromNs / nsPerMs), toMs: Number(time.toNs / nsPerMs) + 1 };
   const baselineDurations =
@@ -27,6 +27,7 @@ export async function findOrderedTraces(
     const result = await (baselineDurations === null
       ? findOldestTraces(criteria, fullRangeOptions)
       : findLongestTraces(criteria, baselineDurations, fullRangeOptions));
-    return { ...result, hasExpired: options.isPartlyExpired?.(time) === true };
+    const gaps = options.findRangeGaps?.(time) ?? [];
+    return { traces: result.traces, end: { next: null, searchedToNs: null, isTruncated: result.isTruncated, gaps } };
   });
 }

@@ -4,6 +4,8 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
+import { formatGapFields } from '../../common/gap-encoding.ts';
+import { isPermanentGap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
@@ -12,8 +14,9 @@ import { requireArchiveHeader } from '../../service/archive-lookup.ts';
 import type { TraceStream, SearchPageEnd, SearchPageRequest } from '../../service/searches.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
-import { buildFreshnessHeaders } from './freshness.ts';
 import { noPrices } from '../prices/prices.ts';
+import { setReadHeaders } from './freshness.ts';
+import { markGaps } from './gap-responses.ts';
 import { findOrderedTraces } from './ordered-traces.ts';
 import { createTraceDetails } from './trace-details.ts';
 import { createRouter, type ResponseBody } from '../v1/route.ts';
@@ -46,10 +49,9 @@ export async function searchRoutes(
     const reads = store.getScopedReadApi(request.principal);
     const { searches } = reads;
     if (order !== 'newest') {
-      const result = await findOrderedTraces(order, search, reads, consistency);
-      const { traces, isTruncated, hasExpired, ...freshness } = result;
-      const pageEnd = toPageEnd({ next: null, searchedToNs: null, isTruncated, hasExpired }, search);
-      void reply.headers(buildFreshnessHeaders(store.id, freshness));
+      const { traces, end, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
+      const pageEnd = toPageEnd(end, search);
+      setReadHeaders(reply, store.id, freshness);
       const rankedTraces = traces.map(formatTrace);
       if (!isStreaming) return { traces: rankedTraces, ...pageEnd };
       return reply
@@ -59,12 +61,17 @@ export async function searchRoutes(
     if (isStreaming) {
       const timeBudgetMs = Math.max(search.timeBudgetMs, limits.searchStreamMs);
       const page = await searches.streamPage({ ...search, timeBudgetMs }, consistency);
-      void reply.headers(buildFreshnessHeaders(store.id, page)).type(ndjsonContentType);
+      setReadHeaders(reply, store.id, page);
+      void reply.type(ndjsonContentType);
       return sendLines(reply, page.results, search, formatTrace);
     }
     const { traces, end: pageEnd, ...freshness } = await searches.readPage(search, consistency);
-    void reply.headers(buildFreshnessHeaders(store.id, freshness));
-    if ((pageEnd.skippedFiles ?? []).length > 0) void reply.header('quorate-partial', 'archive');
+    setReadHeaders(reply, store.id, freshness);
+    // Expiry is reported only in the body, because it applies to every search without a start time.
+    markGaps(
+      reply,
+      pageEnd.gaps.filter((gap) => !isPermanentGap(gap)),
+    );
     return { traces: traces.map(formatTrace), ...toPageEnd(pageEnd, search) };
   });
   serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal, request }) => {
@@ -98,9 +105,7 @@ function sendLines(
   formatTrace: TraceFormatter,
 ): FastifyReply {
   const cancel = (): void =>
-    void results
-      .return({ next: null, searchedToNs: null, isTruncated: true, hasExpired: false })
-      .catch(() => undefined);
+    void results.return({ next: null, searchedToNs: null, isTruncated: true, gaps: [] }).catch(() => undefined);
   if (search.archive === undefined) onDisconnect(reply, cancel);
   else search.archive.addEventListener('abort', cancel);
   return sendStream(reply, formatLines(results, search, formatTrace));
@@ -138,15 +143,14 @@ export function toTraceOverview(summary: TraceSummary): TraceOverview {
 }
 
 function toPageEnd(
-  { next, searchedToNs, isTruncated, hasExpired, skippedFiles = [] }: SearchPageEnd,
+  { next, searchedToNs, isTruncated, gaps }: SearchPageEnd,
   { query: { patternBytes } }: SearchPageRequest,
 ): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {
   return {
     searchedTo: searchedToNs === null ? null : String(searchedToNs),
     next,
     truncated: isTruncated,
-    ...(hasExpired ? { expired: true } : {}),
-    ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
+    ...formatGapFields(gaps),
     ...(patternBytes === undefined ? {} : { patternBytes }),
   };
 }

@@ -18,8 +18,8 @@ import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { AggregationResult } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjsonContentType, sendPartialResults } from '../http/streaming.ts';
+import { setReadHeaders } from './freshness.ts';
 import { computeSampleAccuracy } from './sample-accuracy.ts';
-import { buildFreshnessHeaders } from './freshness.ts';
 import { findGroups } from './span-groups.ts';
 import { resolveRange, resolveSteps, toRangeMs } from './time-range.ts';
 import { createRouter, type Route, type RouteInput } from '../v1/route.ts';
@@ -36,7 +36,8 @@ export async function statisticsRoutes(
     formatElement: ElementFormatter = (element) => element,
   ): Promise<FastifyReply> => {
     const json = await executor.run(serializeJson(result, formatElement));
-    return reply.headers(buildFreshnessHeaders(store.id, freshness)).type('application/json').send(json);
+    setReadHeaders(reply, store.id, freshness);
+    return reply.type('application/json').send(json);
   };
 
   const serveStatistics = <Declared extends Route>(
@@ -105,7 +106,7 @@ export async function statisticsRoutes(
       );
     }
     const { histogram, sample, ...result } = await searches.computeHistogram(traces, steps, consistency);
-    void reply.headers(buildFreshnessHeaders(store.id, result));
+    setReadHeaders(reply, store.id, result);
     // A sample may use longer steps than requested.
     const { fromMs, stepMs } = result.steps;
     if (sample.isComplete) return { fromMs, stepMs, ...histogram, counted: 'all' as const, searchedTo: null };

@@ -6,8 +6,8 @@
  * `GET /api/v1/traces/:traceId/logs` returns the trace's log records in the same way.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { formatSkippedHeader } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
+import { isPermanentGap } from '../../common/gaps.ts';
 import { streamLogsJson } from '../../otlp/json/json-encode.ts';
 import { restoreLogs } from '../../otlp/logs/restore-logs.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
@@ -20,9 +20,10 @@ import type { PageCursor } from '../../service/lookup.ts';
 import type { TraceReadResult } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
-import { buildFreshnessHeaders } from './freshness.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { setReadHeaders } from './freshness.ts';
+import { markGaps } from './gap-responses.ts';
 
 const protobufContentType = 'application/x-protobuf';
 
@@ -67,25 +68,24 @@ export async function traceRoutes(
       requiresAllFiles,
     });
     lookupDurations.add(clock.monotonicMs() - startMs);
-    const { trace, next: nextCursor, expired: hasExpired, lacksArchive, skippedFiles = [], release } = result;
+    const { trace, next: nextCursor, gaps, release } = result;
     // A large lookup holds its permit until the response has been sent.
     onDisconnect(reply, release);
-    void reply.headers(buildFreshnessHeaders(store.id, result));
-    if (trace === null && contents !== 'records') return result;
+    // A fully expired trace is indistinguishable from one that never existed.
+    const isNotFound = trace === null && contents !== 'records';
+    setReadHeaders(
+      reply,
+      store.id,
+      isNotFound ? { ...result, gaps: gaps.filter((gap) => !isPermanentGap(gap)) } : result,
+    );
     if (nextCursor !== null) {
       const carriedParameters = `${consistency === null ? '' : `&consistency=${consistency}`}${maxIndex === null ? '' : `&asOf=${maxIndex}`}`;
       void reply.header(
         'link',
         `</api/v1/traces/${traceId}${suffix}?after=${formatPageCursor(nextCursor)}${carriedParameters}>; rel="next"`,
       );
+      markGaps(reply, [{ kind: 'more-pages' }]);
     }
-    const partialReasons = [
-      ...(nextCursor === null ? [] : ['page']),
-      ...(hasExpired ? ['expired'] : []),
-      ...(lacksArchive === true ? ['archive'] : []),
-    ];
-    if (partialReasons.length > 0) void reply.header('quorate-partial', partialReasons.join(', '));
-    if (skippedFiles.length > 0) void reply.header('quorate-skipped-files', formatSkippedHeader(skippedFiles));
     return result;
   };
 

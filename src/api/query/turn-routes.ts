@@ -3,14 +3,16 @@
  * (docs/agents.md). Traces can be large, so each one is sent before the next is read.
  */
 import type { FastifyInstance } from 'fastify';
+import { formatGapFields } from '../../common/gap-encoding.ts';
 import { limits } from '../../common/limits.ts';
 import { ConversationReader } from '../../otlp/agents/conversation.ts';
 import { toTurnSteps } from '../../otlp/agents/turn.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
+import type { SearchPageEnd } from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { buildFreshnessHeaders } from './freshness.ts';
+import { setReadHeaders } from './freshness.ts';
 import { findOrderedTraces } from './ordered-traces.ts';
 import { maxReadBytes, type TraceSpanReader, type SpanReaderFactory, type DecodedSpans } from './span-reader.ts';
 import { toTraceOverview } from './search-routes.ts';
@@ -26,8 +28,7 @@ interface TurnPage {
   readonly traces: readonly TraceSummary[];
   /** Number of traces on earlier pages. */
   readonly offset: number;
-  readonly isTruncated: boolean;
-  readonly hasExpired: boolean;
+  readonly end: SearchPageEnd;
 }
 
 interface TurnOptions extends Pick<ApiOptions, 'clock' | 'json'>, QueryDeps {
@@ -51,14 +52,14 @@ export async function turnRoutes(
     const reader = readerFactory.open(principal.tenants);
     // Acquire the permit now: once the response has started, a timeout could only abort the connection.
     await reader.acquirePermit();
-    void reply.headers(buildFreshnessHeaders(store.id, result));
+    setReadHeaders(reply, store.id, result);
     return sendJsonStream(reply, serializePage(reads, { ...result, offset }, { reader, json }), () => reader.release());
   });
 }
 
 async function* serializePage(
   reads: TraceReadApi,
-  { traces, offset, isTruncated, hasExpired }: TurnPage,
+  { traces, offset, end }: TurnPage,
   { reader, json }: { readonly reader: TraceSpanReader } & Pick<ApiOptions, 'json'>,
 ): AsyncGenerator<string, void, void> {
   const conversationReader = new ConversationReader();
@@ -73,7 +74,7 @@ async function* serializePage(
     // The trace has expired since the search.
     if (trace === null) continue;
     const decoded = await reader.read(trace);
-    const isIncomplete = decoded.isTruncated || trace.gapMessage !== null;
+    const isIncomplete = decoded.isTruncated || trace.gaps.length > 0;
     yield separator;
     yield* json.toChunks(serializeTurn(summary, { ...decoded, isTruncated: isIncomplete }, conversationReader));
     separator = ',';
@@ -84,8 +85,12 @@ async function* serializePage(
   const hasMore = nextOffset < traces.length;
   const isAtLimit = nextOffset >= limits.searchResultsMax;
   const nextCursor = hasMore && !isAtLimit ? String(nextOffset) : null;
-  const expiredField = hasExpired ? ',"expired":true' : '';
-  yield `],"next":${JSON.stringify(nextCursor)},"truncated":${isTruncated || (hasMore && isAtLimit)}${expiredField}}`;
+  const trailer = {
+    next: nextCursor,
+    truncated: end.isTruncated || (hasMore && isAtLimit),
+    ...formatGapFields(end.gaps),
+  };
+  yield `],${JSON.stringify(trailer).slice(1)}`;
 }
 
 /** Serializes one element of the response's `turns`. */

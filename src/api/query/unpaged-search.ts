@@ -1,8 +1,7 @@
 /** Searches for compatibility APIs that have no pagination, and return all results in one response. */
-import type { FastifyReply } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
+import { type Gap, hasGap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
-import type { NodeId } from '../../raft/types.ts';
 import {
   type RankedSummary,
   search,
@@ -12,14 +11,10 @@ import {
 } from '../../query/search/search.ts';
 import type { Freshness } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { buildFreshnessHeaders } from './freshness.ts';
-import { markPartial } from './partial-list.ts';
 
 export interface UnpagedSearchResult extends Freshness {
   /** Newest first. */
   readonly traces: readonly RankedSummary[];
-  /** Whether the search timed out, so that more traces may match. */
-  readonly isTruncated: boolean;
 }
 
 /** `visit` receives the spans of each match. Rejects with `unavailable` if the search times out without any match. */
@@ -32,18 +27,13 @@ export async function searchUnpaged(
     const request = { ...criteria, limit: Math.min(limit, limits.searchResultsMax), after: null };
     const traces: RankedSummary[] = [];
     const { isTruncated } = await drainSearch(search(request, { ...view, visit }), (trace) => traces.push(trace));
-    return { traces, isTruncated };
+    const timeoutGaps: Gap[] = isTruncated ? [{ kind: 'not-searched', reason: 'search' }] : [];
+    return { traces, gaps: mergeGaps(timeoutGaps, view.findRangeGaps?.(criteria.time) ?? []) };
   });
-  if (result.isTruncated && result.traces.length === 0)
+  if (hasGap(result.gaps, 'not-searched') && result.traces.length === 0)
     throw new QuorateError(
       'unavailable',
       'search timed out before finding a match: narrow the time range, or specify a service or an operation',
     );
   return result;
-}
-
-/** Sets the headers that report the freshness of the result, and whether it is partial. */
-export function setSearchHeaders(reply: FastifyReply, nodeId: NodeId, result: UnpagedSearchResult): void {
-  void reply.headers(buildFreshnessHeaders(nodeId, result));
-  if (result.isTruncated) markPartial(reply, 'search');
 }

@@ -8,7 +8,7 @@ import type { UsageResponse } from '../../common/api-types.ts';
 import { toCallSelection } from '../../query/analysis/agent-usage.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
-import { buildFreshnessHeaders } from './freshness.ts';
+import { setReadHeaders } from './freshness.ts';
 import { resolveRange, resolveSteps } from './time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -33,7 +33,7 @@ export async function usageRoutes(
       request,
       query.consistency,
     );
-    void reply.headers(buildFreshnessHeaders(store.id, freshness));
+    setReadHeaders(reply, store.id, freshness);
     const response: UsageResponse = {
       usage,
       fromMs: steps.fromMs,

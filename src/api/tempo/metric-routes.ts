@@ -13,7 +13,8 @@ import type { MetricOperand } from '../../query/traceql/ast.ts';
 import type { Freshness } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { readRoute } from '../auth/authorizer.ts';
-import { buildFreshnessHeaders, buildResentSpansHeader } from '../query/freshness.ts';
+import { buildResentSpansHeader, setReadHeaders } from '../query/freshness.ts';
+import { markNotSearched } from '../query/gap-responses.ts';
 import { type CompatibilityRequest, type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { toAnyValue, toJsonDouble } from './any-value.ts';
 import { computeCellCounts, parseCellCountsRequest, cellCountsContentType, encodeCellCounts } from './cell-counts.ts';
@@ -100,7 +101,8 @@ export async function tempoMetricRoutes(
     const countsRequest = parseCellCountsRequest(request.query);
     if (countsRequest !== null) {
       const counts = await computeCellCounts(countsRequest, metricRequest, countSpans);
-      void reply.headers(buildFreshnessHeaders(store.id, counts)).type(cellCountsContentType);
+      setReadHeaders(reply, store.id, counts);
+      void reply.type(cellCountsContentType);
       return encodeCellCounts(counts, executor);
     }
     const result = await computeResult(request, metricRequest, countSpans);
@@ -244,9 +246,10 @@ function reportCompleteness(
   time: TempoTimeRange,
 ): object {
   const { searchedToNs, warnings, isSample = false, repeated: resentSpanCount = 0 } = result;
-  void reply.headers({ ...buildFreshnessHeaders(nodeId, result), ...buildResentSpansHeader(resentSpanCount) });
+  setReadHeaders(reply, nodeId, result);
+  void reply.headers(buildResentSpansHeader(resentSpanCount));
   if (warnings.some((warning) => warning.startsWith('dropped-'))) void reply.header('quorate-more', 'series');
-  if (isSample) void reply.header('quorate-partial', 'sample');
+  if (isSample) markNotSearched(reply, 'sample');
   const metrics = reportSearchProgress(reply, result, { fromNs: time.startNs, toNs: time.endNs });
   const messages = warnings.map((warning) => warningMessages[warning]);
   if (searchedToNs !== null)

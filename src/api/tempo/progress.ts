@@ -3,6 +3,7 @@ import type { FastifyReply } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { SearchProgress } from '../../query/traceql/find-traces.ts';
+import { markNotSearched } from '../query/gap-responses.ts';
 
 export const createSearchTimeoutError = (): QuorateError =>
   new QuorateError(
@@ -22,7 +23,8 @@ export function reportSearchProgress(
   { fromNs, toNs }: TimeRangeNs,
 ): object {
   if (searchedToNs === null) return {};
-  void reply.headers({ 'quorate-partial': 'time', 'quorate-searched-to': String(searchedToNs) });
+  markNotSearched(reply, 'time');
+  void reply.header('quorate-searched-to', String(searchedToNs));
   const fraction = Number(toNs - searchedToNs) / Number(toNs - fromNs);
   return { completedJobs: Math.max(0, Math.min(totalJobs - 1, Math.floor(totalJobs * fraction))), totalJobs };
 }

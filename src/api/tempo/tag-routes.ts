@@ -1,6 +1,7 @@
 /** Lists attribute names and values for Grafana's autocompletion, in the v2 format and the one used before 2024. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
+import type { NotSearchedReason } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { statuses } from '../../query/language/keywords.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
@@ -19,9 +20,9 @@ import { toExactCondition, translateTraceqlExpression } from '../../query/traceq
 import { parseIncompleteQuery } from '../../query/traceql/incomplete-query.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { readRoute } from '../auth/authorizer.ts';
-import { buildFreshnessHeaders } from '../query/freshness.ts';
+import { setReadHeaders } from '../query/freshness.ts';
+import { markNotSearched } from '../query/gap-responses.ts';
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
-import { markPartial } from '../query/partial-list.ts';
 import { parseCountParameter, parseSearchTimeRange } from './parameters.ts';
 
 interface TagNamesRequest {
@@ -75,10 +76,10 @@ export async function tagListingRoutes(
     const result = await searches.withSearchView(limits.sampleMs, null, async (view) => {
       const hasNames = scope !== 'trace' && scope !== 'intrinsic';
       const names = hasNames
-        ? await listTagNames(toCondition(parseFilter(query)), time, view, (reason) => markPartial(reply, reason))
+        ? await listTagNames(toCondition(parseFilter(query)), time, view, (reason) => markNotSearched(reply, reason))
         : [];
       if ([...names].some(([name, tags]) => (scope === 'none' || scope === name) && tags.size > limit))
-        markPartial(reply, 'limit');
+        markNotSearched(reply, 'limit');
       const tagScopes = [...names, ['intrinsic', intrinsicTags] as const].flatMap(([name, tags]): TagScope[] =>
         (scope === 'none' || scope === name) && [...tags].length > 0
           ? [{ name, tags: [...tags].toSorted().slice(0, limit) }]
@@ -86,7 +87,7 @@ export async function tagListingRoutes(
       );
       return { tagScopes };
     });
-    void reply.headers(buildFreshnessHeaders(store.id, result));
+    setReadHeaders(reply, store.id, result);
     return result.tagScopes.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   };
   /** Returns the values of the first field that has any. */
@@ -101,7 +102,7 @@ export async function tagListingRoutes(
       condition: toCondition(filter) ?? everySpan,
       time: parseSearchTimeRange(query, clock.nowMs()),
       limit: parseListLimit(query),
-      onPartial: (reason: string) => markPartial(reply, reason),
+      onPartial: (reason: NotSearchedReason) => markNotSearched(reply, reason),
     };
     const { searches } = store.getScopedReadApi(principal);
     const result = await searches.withSearchView(limits.sampleMs, null, async (view) => {
@@ -109,7 +110,7 @@ export async function tagListingRoutes(
       for (const field of fields) if (values.length === 0) values = await listTagValues({ ...listing, field }, view);
       return { values };
     });
-    void reply.headers(buildFreshnessHeaders(store.id, result));
+    setReadHeaders(reply, store.id, result);
     return result.values;
   };
 

@@ -6,6 +6,7 @@ import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { ProjectedSpanSet, ProjectedSpan } from '../../query/traceql/projection.ts';
 import type { TraceqlResult } from '../../query/traceql/find-traces.ts';
 import type { TypedAttribute } from '../../query/traceql/pipeline.ts';
+import { setReadHeaders } from '../query/freshness.ts';
 import { toAnyValue } from './any-value.ts';
 import type { FastifyInstance } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
@@ -14,7 +15,6 @@ import { findTraces } from '../../query/traceql/find-traces.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { publicRoute, readRoute } from '../auth/authorizer.ts';
-import { buildFreshnessHeaders } from '../query/freshness.ts';
 import { type CompatibilityRequest, getStringParameter } from '../query/parameters.ts';
 import { tempoMetricRoutes } from './metric-routes.ts';
 import {
@@ -72,9 +72,12 @@ export async function tempoTraceRoutes(
       maxSpansPerSet: parseSpansPerSet(query),
     };
     const { searches } = store.getScopedReadApi(principal);
-    const result = await searches.withSearchView(limits.searchStreamMs, null, (view) => findTraces(search, view));
+    const result = await searches.withSearchView(limits.searchStreamMs, null, async (view) => ({
+      ...(await findTraces(search, view)),
+      gaps: view.findRangeGaps?.(search.time) ?? [],
+    }));
     if (result.searchedToNs !== null && result.traces.length === 0) throw createSearchTimeoutError();
-    void reply.headers(buildFreshnessHeaders(store.id, result));
+    setReadHeaders(reply, store.id, result);
     return {
       traces: result.traces.map((trace) => formatTrace(trace, text !== null)),
       metrics: reportSearchProgress(reply, result, search.time),

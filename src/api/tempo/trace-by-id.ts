@@ -3,7 +3,8 @@
  * The response reports whether the trace is partial, and Grafana displays that.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { QuorateError } from '../../common/errors.ts';
+import { QuorateError, createBugError } from '../../common/errors.ts';
+import { describeGaps, paginate } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { joinRecords } from '../../otlp/logs/record-joiner.ts';
 import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
@@ -12,9 +13,8 @@ import type { TraceReadResult, TraceReadApi } from '../../service/trace-store.ts
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { readRoute } from '../auth/authorizer.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
-import { buildFreshnessHeaders } from '../query/freshness.ts';
+import { setReadHeaders } from '../query/freshness.ts';
 import { type CompatibilityRequest, parseTraceId } from '../query/parameters.ts';
-import { describeArchiveGap } from '../query/full-trace-reader.ts';
 import { parseOptionalTimeRange } from './parameters.ts';
 
 /** The `PARTIAL` status of Tempo's TraceByIDResponse. */
@@ -34,14 +34,14 @@ export async function traceByIdRoutes(
     parseOptionalTimeRange(query, clock.nowMs());
     const id = parseTraceId(params.traceId);
     const result = await readAllPages(store.getScopedReadApi(principal), Buffer.from(id, 'hex'));
-    onDisconnect(reply, result.lastPage.release);
-    void reply.headers(buildFreshnessHeaders(store.id, result.lastPage));
-    const { trace, gap } = result;
-    if (gap !== null) void reply.header('quorate-partial', gap.reason);
+    onDisconnect(reply, result.release);
+    setReadHeaders(reply, store.id, result);
+    const { trace, gaps } = result;
+    const message = gaps.length === 0 ? null : describeGaps(gaps).join(' ');
     if (trace.length === 0 && !isV2) throw new QuorateError('not-found', `trace ${id} not found`);
     if (request.headers.accept?.includes('protobuf') === true)
-      return reply.type('application/protobuf').send(isV2 ? encodeV2Response(trace, gap?.message ?? null) : trace);
-    const v2Suffix = gap === null ? '}' : `,"status":"PARTIAL","message":${JSON.stringify(gap.message)}}`;
+      return reply.type('application/protobuf').send(isV2 ? encodeV2Response(trace, message) : trace);
+    const v2Suffix = message === null ? '}' : `,"status":"PARTIAL","message":${JSON.stringify(message)}}`;
     if (trace.length === 0) return reply.type('application/json').send(`{"trace":{}${v2Suffix}`);
     const body = await json.encode(trace);
     const chunks = typeof body === 'string' ? [Buffer.from(body)] : body;
@@ -56,47 +56,26 @@ export async function traceByIdRoutes(
   );
 }
 
-/** Why a trace is incomplete. */
-interface TraceGap {
-  /** The value of the `quorate-partial` header. */
-  readonly reason: string;
-  readonly message: string;
-}
-
-const sizeGap: TraceGap = {
-  reason: 'page',
-  message:
-    'This trace is too large for Grafana: only its first spans are shown. Open it in the Quorate UI to see the whole trace.',
-};
-const expiryGap: TraceGap = { reason: 'expired', message: 'Part of this trace has expired.' };
-
+/** Returns the pages up to the size limit as a single page. */
 async function readAllPages(
   reads: TraceReadApi,
   traceId: Uint8Array,
-): Promise<{ readonly trace: Uint8Array; readonly gap: TraceGap | null; readonly lastPage: TraceReadResult }> {
+): Promise<TraceReadResult & { readonly trace: Uint8Array }> {
+  const readPage = (after: PageCursor | null) => reads.read(traceId, null, { after, contents: 'both' });
   const pages: Uint8Array[] = [];
   let totalBytes = 0;
-  let hasExpired = false;
-  let archiveGap: TraceGap | null = null;
-  let cursor: PageCursor | null = null;
-  for (;;) {
-    const page = await reads.read(traceId, null, { after: cursor, contents: 'both' });
+  for await (const page of paginate(readPage)) {
     if (page.trace !== null) pages.push(page.trace);
     totalBytes += page.trace?.length ?? 0;
-    hasExpired ||= page.expired;
-    if (page.lacksArchive === true)
-      archiveGap = { reason: 'archive', message: describeArchiveGap(page.skippedFiles ?? []) };
-    cursor = page.next;
-    if (cursor !== null && totalBytes < limits.tempoTraceBytesMax) {
+    if (page.next !== null && totalBytes < limits.tempoTraceBytesMax) {
       page.release();
       continue;
     }
-    const gap = cursor !== null ? sizeGap : (archiveGap ?? (hasExpired ? expiryGap : null));
     const joinedPages = await reads.executor.run(joinRecords(pages));
     // Concatenating protobuf messages concatenates their repeated fields.
-    const trace = pages.length === 1 ? (joinedPages[0] as Uint8Array) : Buffer.concat(joinedPages);
-    return { trace, gap, lastPage: page };
+    return { ...page, trace: pages.length === 1 ? (joinedPages[0] as Uint8Array) : Buffer.concat(joinedPages) };
   }
+  throw createBugError('a lookup has no last page');
 }
 
 /** Encodes Tempo's TraceByIDResponse { trace = 1, status = 3, message = 4 }. */

@@ -6,7 +6,7 @@ import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { type Principal, publicRoute, readRoute } from '../auth/authorizer.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { setSearchHeaders } from '../query/unpaged-search.ts';
+import { setReadHeaders } from '../query/freshness.ts';
 import { ListingService } from '../query/listings.ts';
 import {
   type CompatibilityRequest,
@@ -82,6 +82,7 @@ export async function zipkinRoutes(
     const traceId = parseTraceId(params.traceId);
     const trace = await FullTraceReader.openComplete(store.getScopedReadApi(principal), traceId, null);
     if (trace === null) throw new QuorateError('not-found', `${params.traceId} not found`);
+    setReadHeaders(reply, store.id, trace.freshness);
     return sendJsonStream(reply, encodeTrace(trace), () => trace.release());
   });
 
@@ -97,7 +98,7 @@ export async function zipkinRoutes(
     const reads = store.getScopedReadApi(principal);
     const search = await parseZipkinSearch(query, clock.nowMs(), new ListingService(reads, clock, reply));
     const result = await findZipkinTraces(reads.searches, search);
-    setSearchHeaders(reply, store.id, result);
+    setReadHeaders(reply, store.id, result);
     return sendTraces(reply, openFoundTraces(reads, result));
   });
 

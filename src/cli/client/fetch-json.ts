@@ -1,7 +1,7 @@
 /** The HTTP client of the CLI. It converts every failure into a CommandError with a one-line message. */
 import { limits } from '../../common/limits.ts';
 import { toError } from '../../common/errors.ts';
-import { listMissingCells } from '../../common/partial-reasons.ts';
+import { listMissingCells } from '../../common/gap-encoding.ts';
 import { describeCertificateError } from '../../platform/certificates.ts';
 import { getAuthHeaders } from './credentials.ts';
 import { fetchPreservingMethod } from './redirects.ts';

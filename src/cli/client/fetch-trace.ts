@@ -1,15 +1,14 @@
 /**
  * Fetches all pages of a trace from a node. Pages are merged in the same way as the node merges blocks, so a resent
- * span that is on two pages appears once. The result is complete unless `incompleteReason` reports that spans have
- * expired or could not be read from the archive.
+ * span that is on two pages appears once.
  */
-import { type FileFault, parseSkippedHeader } from '../../common/archive-faults.ts';
+import { parseGapHeaders } from '../../common/gap-encoding.ts';
+import { type Gap, hasGap, paginate } from '../../common/gaps.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import { mergeTraceSync } from '../../otlp/trace-merge.ts';
 import { WireError } from '../../otlp/wire.ts';
 import { CommandError } from '../command.ts';
 import { limits } from '../../common/limits.ts';
-import { listPartialReasons } from '../../common/partial-reasons.ts';
 import { fetchResponse, createNotANodeError, clientTimeoutMs } from './fetch-json.ts';
 
 const protobufContentType = 'application/x-protobuf';
@@ -21,12 +20,7 @@ const maxRequestsPerPage = 3;
 export interface FetchedTrace {
   /** TracesData bytes. */
   readonly trace: Uint8Array;
-  /** Why `trace` is incomplete, or null if it is complete. */
-  readonly incompleteReason: 'expired' | 'archive' | null;
-  /** The archive files that could not be read. */
-  readonly skippedFiles: readonly FileFault[];
-  /** Names the nodes whose unreplicated spans the result may lack. Null if there are none. */
-  readonly replicationWarning: string | null;
+  readonly gaps: readonly Gap[];
 }
 
 export const formatTraceNotFound = (traceId: string): string =>
@@ -44,8 +38,6 @@ export async function fetchTrace(
   url: string,
   { traceId, consistency, includesRecords }: TraceLookup,
 ): Promise<FetchedTrace> {
-  let incompleteReason: FetchedTrace['incompleteReason'] = null;
-  let replicationWarning: string | null = null;
   let lastHeaders = new Headers();
   const notFoundMessage = (headers: Headers): string => {
     const warning = getReplicationWarning(headers);
@@ -57,10 +49,9 @@ export async function fetchTrace(
     return formatTraceNotFound(traceId) + replicationHint;
   };
   const pages: Uint8Array[] = [];
-  const skippedFiles: FileFault[] = [];
   const requestCounts = new Map<string, number>();
-  let path: string | null = `/api/v1/traces/${traceId}${consistency === null ? '' : `?consistency=${consistency}`}`;
-  while (path !== null) {
+  const fetchPage = async (nextPath: string | null) => {
+    const path = nextPath ?? `/api/v1/traces/${traceId}${consistency === null ? '' : `?consistency=${consistency}`}`;
     requestCounts.set(path, (requestCounts.get(path) ?? 0) + 1);
     const { headers, body } = await fetchResponse(url, path, {
       accept: protobufContentType,
@@ -72,25 +63,20 @@ export async function fetchTrace(
       throw createNotANodeError(url, 'a trace');
     pages.push(body);
     lastHeaders = headers;
-    replicationWarning ??= getReplicationWarning(headers);
-    skippedFiles.push(...parseSkippedHeader(headers.get('quorate-skipped-files')));
-    path = parseNextLink(headers);
-    const partialReasons = listPartialReasons(headers);
-    incompleteReason = partialReasons.includes('archive')
-      ? 'archive'
-      : partialReasons.includes('expired')
-        ? (incompleteReason ?? 'expired')
-        : incompleteReason;
-    if (path === null ? partialReasons.includes('page') : requestCounts.get(path) === maxRequestsPerPage) {
+    const page = { next: parseNextLink(headers), gaps: parseGapHeaders(headers) };
+    if (page.next === null ? hasGap(page.gaps, 'more-pages') : requestCounts.get(page.next) === maxRequestsPerPage) {
       throw new CommandError(
         `the node at ${url} returned page ${pages.length} of the trace without a valid link to the next page: use --url to select another node`,
       );
     }
-  }
+    return page;
+  };
+  let gaps: readonly Gap[] = [];
+  for await (const page of paginate(fetchPage)) ({ gaps } = page);
   try {
     const trace = mergeTraceSync(pages, Buffer.from(traceId, 'hex'));
     if (trace.length === 0) throw new CommandError(notFoundMessage(lastHeaders));
-    return { trace, incompleteReason, skippedFiles, replicationWarning };
+    return { trace, gaps };
   } catch (error) {
     if (error instanceof WireError) throw createNotANodeError(url, 'a trace');
     throw error;

@@ -2,7 +2,8 @@
  * Pages through the traces that match a query, newest first. A node ends each response at its time limit, and returns a
  * cursor for the next request.
  */
-import { type FileFault, deduplicateFaults } from '../../common/archive-faults.ts';
+import { type GapFields, parseGapFields } from '../../common/gap-encoding.ts';
+import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import type { ArchiveScanEstimate, TraceOverview } from '../../common/api-types.ts';
@@ -10,14 +11,12 @@ import { limits } from '../../common/limits.ts';
 import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } from './fetch-json.ts';
 
 /** The last line of a search response. */
-interface PageTrailer {
+interface PageTrailer extends GapFields {
   /** How far back the search has reached, in Unix nanoseconds. Null once it has covered the whole time range. */
   readonly searchedTo: string | null;
   /** The cursor of the next page. */
   readonly next: string | null;
   readonly patternBytes?: number;
-  readonly expired?: true;
-  readonly skippedFiles?: readonly FileFault[];
 }
 
 /** The query parameters that are the same for all pages. */
@@ -34,10 +33,10 @@ export class TracePager {
   #searchedBackToNs: string | null = null;
   /** If set, a pattern was matched against only this many leading bytes of each value. */
   patternBytes: number | null = null;
-  /** What happened to the traces that are too old for the search to cover, or null if there are none. */
-  olderTracesState: 'expired' | 'archived' | null = null;
-  /** The archive files that any page so far could not read. */
-  skippedFiles: readonly FileFault[] = [];
+  /** The gaps of all pages so far. */
+  gaps: readonly Gap[] = [];
+  /** Whether the archive has traces that have expired from the log, and that the search did not cover. */
+  hasSkippedArchive = false;
 
   constructor(url: string, parameters: SearchParameters) {
     this.#url = url;
@@ -80,8 +79,8 @@ export class TracePager {
       this.#cursor = trailer.next;
       this.#searchedBackToNs = trailer.searchedTo;
       this.patternBytes = trailer.patternBytes ?? null;
-      this.skippedFiles = deduplicateFaults([...this.skippedFiles, ...(trailer.skippedFiles ?? [])]);
-      if (trailer.expired === true) this.olderTracesState = (await this.#hasArchivedTraces()) ? 'archived' : 'expired';
+      this.gaps = mergeGaps(this.gaps, parseGapFields(trailer));
+      if (trailer.expired === true) this.hasSkippedArchive = await this.#hasArchivedTraces();
       if (remainingCount <= 0 || trailer.next === null) return;
       onContinue();
     }

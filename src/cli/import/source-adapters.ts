@@ -1,6 +1,6 @@
 /** Adapters that search and read the traces of a running Jaeger, Tempo, Zipkin or Quorate. */
 import { z } from 'zod';
-import { listPartialReasons } from '../../common/partial-reasons.ts';
+import { parseGapHeaders } from '../../common/gap-encoding.ts';
 import { defaultTenant, type TenantList } from '../../common/tenants.ts';
 import { CommandError } from '../command.ts';
 import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
@@ -94,8 +94,8 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
       const response = await client.getOrNull(path, 'application/x-protobuf');
       if (response === null) return null;
       pages.push(response.body);
-      const partialReasons = listPartialReasons(response.headers).filter((reason) => reason !== 'page');
-      if (partialReasons.length > 0) onGap(`returned only part of trace ${id} (${partialReasons.join(', ')})`);
+      const gaps = parseGapHeaders(response.headers).filter(({ kind }) => kind !== 'more-pages');
+      if (gaps.length > 0) onGap(`returned only part of trace ${id} (${gaps.map(({ kind }) => kind).join(', ')})`);
       path = /<([^>]*)>\s*;\s*rel="?next"?/.exec(response.headers.get('link') ?? '')?.[1];
     }
     return toRecord(id, 'protobuf', Buffer.concat(pages));

@@ -11,11 +11,13 @@ import { buffer, text } from 'node:stream/consumers';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
 import { type ErrorCode, errorCodes, toError, isErrorCode, QuorateError } from '../../common/errors.ts';
+import { parseGapHeaders } from '../../common/gap-encoding.ts';
+import { type Gap, mergeGaps, selectGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { PermitOwner, Semaphore } from '../../platform/semaphore.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import { asIndex, asNodeId, type Mode, type NodeId } from '../../raft/types.ts';
+import { asIndex, type Mode } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { CellRequest } from '../cell.ts';
 import type { UpstreamHeaders } from '../credentials.ts';
@@ -108,7 +110,7 @@ export class CellFanOut {
   readonly #modes = new Set<Mode>();
   readonly #consistencies = new Set<Consistency>();
   /** The members that may hold acknowledged spans that are not yet in the Raft log (AP mode). */
-  readonly #undrainedMembers = new Set<NodeId>();
+  #gaps: readonly Gap[] = [];
   /** The permit of `largeLookupSemaphore`, or null if there has been no large response yet. */
   #permit: Promise<() => void> | null = null;
   /** Number of requests whose response has not been read yet. */
@@ -159,7 +161,7 @@ export class CellFanOut {
       applied: asIndex(0),
       mode: this.#modes.has('ap') ? 'ap' : 'cp',
       consistency: this.#consistencies.has('stale') ? 'stale' : 'linearizable',
-      undrainedMembers: [...this.#undrainedMembers],
+      gaps: this.#gaps,
     };
   }
 
@@ -284,12 +286,9 @@ export class CellFanOut {
   #recordFreshness(headers: IncomingHttpHeaders): void {
     const mode = headers['quorate-mode'];
     const consistency = headers['quorate-consistency'];
-    // `quorate-unsettled` is the wire name for the list of undrained members.
-    const undrainedHeader = headers['quorate-unsettled'];
     if (mode === 'ap' || mode === 'cp') this.#modes.add(mode);
     if (consistency === 'stale' || consistency === 'linearizable') this.#consistencies.add(consistency);
-    if (typeof undrainedHeader === 'string')
-      for (const id of undrainedHeader.split(', ')) this.#undrainedMembers.add(asNodeId(id));
+    this.#gaps = mergeGaps(this.#gaps, selectGaps(parseGapHeaders(headers), 'unreplicated'));
   }
 }
 

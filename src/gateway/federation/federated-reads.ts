@@ -11,7 +11,7 @@ import { Semaphore } from '../../platform/semaphore.ts';
 import { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { asIndex } from '../../raft/types.ts';
-import type { Consistency } from '../../service/consistency.ts';
+import { type Consistency, withFreshness } from '../../service/consistency.ts';
 import { createLargeLookupSemaphore, type PageCursor } from '../../service/lookup.ts';
 import type { ReadOptions, TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
 import { type ReadTarget, CellFanOut } from './fan-out.ts';
@@ -64,18 +64,17 @@ export class FederatedReads implements TraceReadApi {
     const fanOut = new CellFanOut({ ...this.#options, cells: this.#options.getLookupTargets }, consistency);
     const release = (): void => fanOut.release();
     try {
-      const { slices, nextCursors, ...gaps } = await readTracePage(fanOut, traceId, decodePageCursors(cursor), {
+      const { slices, next, gaps } = await readTracePage(fanOut, traceId, decodePageCursors(cursor), {
         includesRecords: contents !== 'spans',
       });
       const { allowsScope } = this.#visibility.select(contents);
       const trace = await this.#options.executor.run(mergeTrace(slices, traceId, allowsScope, 'first-name'));
-      const isUnknown = trace.length === 0 && cursor === null && nextCursors.size === 0;
+      const isUnknown = trace.length === 0 && cursor === null && next === null;
       return {
-        ...fanOut.freshness,
+        ...withFreshness({ gaps }, fanOut.freshness),
         trace: isUnknown ? null : trace,
-        next: nextCursors.size === 0 ? null : encodePageCursors(nextCursors, (cursor?.index ?? 0) + 1),
+        next: next === null ? null : encodePageCursors(next, (cursor?.index ?? 0) + 1),
         base: asIndex(0),
-        ...gaps,
         release,
       };
     } catch (error) {

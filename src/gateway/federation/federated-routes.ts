@@ -1,5 +1,6 @@
 /** Serves a node's read routes across several cells, by running the same route code against a federated store. */
 import type { PriceList } from '../../api/prices/prices.ts';
+import { markGaps } from '../../api/query/gap-responses.ts';
 import type { PricesResponse } from '../../common/api-types.ts';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { routes } from '../../api/v1/routes.ts';
@@ -8,7 +9,6 @@ import type { ApiOptions } from '../../api/api-options.ts';
 import { compressResponse } from '../../api/http/compression.ts';
 import { registerReadRoutes } from '../../api/node-routes.ts';
 import { tempoTraceRoutes } from '../../api/tempo/tempo-routes.ts';
-import { toMissingCellReasons } from '../../common/partial-reasons.ts';
 import { asNodeId } from '../../raft/types.ts';
 import type { QueryService } from '../../service/trace-store.ts';
 import { createCancelSignal, createDisconnectSignal } from '../client-signal.ts';
@@ -49,11 +49,10 @@ export async function federatedRoutes(server: FastifyInstance, options: Federate
     const client = clients.get(request);
     if (client === undefined) return;
     client.hasSentHeaders = true;
-    const partialReasons = [
-      reply.getHeader('quorate-partial') ?? [],
-      ...[...client.missingCells].map(toMissingCellReasons),
-    ].flat();
-    if (partialReasons.length > 0) void reply.header('quorate-partial', partialReasons.join(', '));
+    markGaps(
+      reply,
+      Array.from(client.missingCells, (cell) => ({ kind: 'cell-unreachable', cell })),
+    );
   });
   const routeOptions = { ...options, store, prices: createFederatedPrices(options) };
   await registerReadRoutes(server, routeOptions);

@@ -7,8 +7,9 @@
  * All pages of a search see a snapshot of the logs as of its first page. The page token carries the last index of each
  * log.
  */
-import type { FileFault } from '../../common/archive-faults.ts';
 import type { ArchiveScanEstimate } from '../../common/api-types.ts';
+import { type GapFields, parseGapFields } from '../../common/gap-encoding.ts';
+import { type Gap, hasGap, isPermanentGap, mergeGaps, selectGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -34,7 +35,7 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { createArchiveUnreadableError, requireArchiveHeader } from '../../service/archive-lookup.ts';
-import type { Consistency, Freshness } from '../../service/consistency.ts';
+import { type Consistency, type Freshness, withFreshness } from '../../service/consistency.ts';
 import {
   createInvalidTokenError,
   decodePageToken,
@@ -65,7 +66,7 @@ import {
 } from './fan-out.ts';
 import { computeFederatedUsage } from './federated-usage.ts';
 import { selectPlaceholderSpans } from './split-records.ts';
-import { addCellToFaults, readAllPages } from './trace-pages.ts';
+import { readAllPages, addCellToGaps } from './trace-pages.ts';
 
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
 const firstPageSize = 20;
@@ -79,13 +80,11 @@ type NodeSearches = TraceReadApi['searches'];
 type Snapshot = Map<string, LogIndex>;
 
 /** The fields of a `GET /api/v1/traces` page that the gateway uses. */
-interface CellPage {
+interface CellPage extends GapFields {
   readonly traces: readonly { readonly traceId: string; readonly rankNs: string; readonly archived?: boolean }[];
   /** The time, in nanoseconds, down to which the cell has searched. */
   readonly searchedTo: string | null;
   readonly next: string | null;
-  readonly expired?: boolean;
-  readonly skippedFiles?: readonly FileFault[];
 }
 
 /** What a search collects from the cells besides traces. */
@@ -93,12 +92,10 @@ interface SearchState {
   readonly snapshot: Snapshot;
   /** The part of `snapshot` that earlier pages have fixed. Absent on the first page. */
   readonly tokenSnapshot?: ReadonlyMap<string, LogIndex> | undefined;
-  /** Whether part of the time range has expired in any cell. */
-  hasExpired: boolean;
+  /** The gaps that any cell has reported. */
+  gaps: readonly Gap[];
   /** The IDs of traces found in a cell's archive. Null if archives are not searched. */
   readonly archivedTraceIds: Set<string> | null;
-  /** Archive files that a cell could not read. */
-  readonly skippedFiles: Map<string, FileFault>;
 }
 
 export interface FederatedSearchOptions extends FanOutOptions {
@@ -203,10 +200,10 @@ export class FederatedSearchService implements NodeSearches {
     // Raise the time budget. Each trace costs a request to every cell, so the budget that suffices on a node would
     // often yield an empty sample.
     const budgetMs = Math.max(workMs, limits.searchStreamMs);
-    const state = { snapshot: new Map(), hasExpired: false, archivedTraceIds: null, skippedFiles: new Map() };
+    const state = { snapshot: new Map(), gaps: [], archivedTraceIds: null };
     try {
       const result = await run(this.#createSearchOptions(fanOut, budgetMs, state));
-      return { ...result, ...fanOut.freshness };
+      return withFreshness<Result>(result, fanOut.freshness);
     } finally {
       fanOut.release();
       release();
@@ -219,9 +216,8 @@ export class FederatedSearchService implements NodeSearches {
     const state: SearchState = {
       snapshot: new Map(continuation?.snapshot),
       tokenSnapshot: continuation?.snapshot,
-      hasExpired: false,
+      gaps: [],
       archivedTraceIds: request.archive === undefined ? null : new Set(),
-      skippedFiles: new Map(),
     };
     const time = continuation?.time ?? request.time;
     const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs, fanOut.permitOwner);
@@ -237,12 +233,10 @@ export class FederatedSearchService implements NodeSearches {
         { traces, time, limit: request.limit, after: continuation?.position ?? null },
         { ...options, ...(request.visit && { visit: request.visit }) },
       );
-      const { next, ...pageResult } = yield* markArchived(results, state.archivedTraceIds ?? new Set());
-      const skippedFiles = [...state.skippedFiles.values()];
-      const end = { ...pageResult, ...(skippedFiles.length > 0 && { skippedFiles }) };
-      if (next === null) return { ...end, next, hasExpired: state.hasExpired };
+      const { next, ...end } = yield* markArchived(results, state.archivedTraceIds ?? new Set());
+      if (next === null) return { ...end, next, gaps: state.gaps };
       const token = encodePageToken(request.query, { snapshot: emptyReadSnapshot, time, position: next });
-      return { ...end, next: encodeFederatedToken(token, state.snapshot), hasExpired: false };
+      return { ...end, next: encodeFederatedToken(token, state.snapshot), gaps: selectGaps(state.gaps, 'faulty-file') };
     } finally {
       fanOut.release();
       release();
@@ -273,21 +267,22 @@ export class FederatedSearchService implements NodeSearches {
           (cell) => (_records, time, spans) => findSplitRecordsInCell(cell, { spans, time }, fanOut, state),
         ),
         read: async (traceId) => {
-          const { slices, skippedFiles } = await readAllPages(fanOut, traceId, state.snapshot, {
+          const { slices, gaps } = await readAllPages(fanOut, traceId, state.snapshot, {
             // Spans that the candidate search does not cover must not count, because they could raise the rank of a
             // trace above the pages that have been returned (rule S4 in docs/protocol.md).
             archives: state.archivedTraceIds === null ? 'skipped' : 'required',
             requiresAllFiles: !isPartialTraceAllowed,
           });
-          for (const fault of skippedFiles) state.skippedFiles.set(fault.name, fault);
-          return skippedFiles.length === 0 || isPartialTraceAllowed ? slices : [];
+          if (!hasGap(gaps, 'faulty-file')) return slices;
+          state.gaps = mergeGaps(state.gaps, selectGaps(gaps, 'faulty-file'));
+          return isPartialTraceAllowed ? slices : [];
         },
       },
     });
     return {
       ...view,
       emptyPageDeadlineMs: toDeadlineMs(limits.searchStreamMs),
-      isPartlyExpired: () => state.hasExpired,
+      findRangeGaps: () => state.gaps,
     };
   }
 }
@@ -305,8 +300,15 @@ async function* findSplitRecordsInCell(
 ): AsyncGenerator<TraceIdPage, void, void> {
   const recordCondition = toRecordCondition(toQueryLanguageCondition(spans));
   if (recordCondition === null) return;
-  // Pass a copy of the state: this time range starts before that of the search, so it must not set `hasExpired`.
-  yield* findCandidatesInCell(cell, { spans: selectPlaceholderSpans(recordCondition), time }, fanOut, { ...state });
+  // This time range starts before that of the search, so its expiry is not a gap.
+  const isRelevant = (gap: Gap): boolean => !isPermanentGap(gap);
+  yield* findCandidatesInCell(
+    cell,
+    { spans: selectPlaceholderSpans(recordCondition), time },
+    fanOut,
+    state,
+    isRelevant,
+  );
 }
 
 async function* findCandidatesInCell(
@@ -314,6 +316,7 @@ async function* findCandidatesInCell(
   { spans, time }: { readonly spans: SpanCondition; readonly time: TimeRangeNs },
   fanOut: CellFanOut,
   state: SearchState,
+  isRelevant: (gap: Gap) => boolean = () => true,
 ): AsyncGenerator<TraceIdPage, void, void> {
   const { fromNs, toNs } = time;
   const parameters = {
@@ -328,11 +331,10 @@ async function* findCandidatesInCell(
     const request = { ...parameters, limit, after };
     const response = await retryWhileBehind(() => fetchPage(cell, request, fanOut, state), minIndex, fanOut.clock);
     if (response === null) return;
-    const { traces, searchedTo, next, expired, skippedFiles = [] } = parseJsonBody(response) as CellPage;
+    const { traces, searchedTo, next, ...gapFields } = parseJsonBody(response) as CellPage;
     // The cell's search covered the log at least up to this index. Spans that arrive later appear on no page.
     if (!state.snapshot.has(cell)) state.snapshot.set(cell, getAppliedIndex(response));
-    state.hasExpired ||= expired === true;
-    for (const fault of addCellToFaults(cell, skippedFiles)) state.skippedFiles.set(fault.name, fault);
+    state.gaps = mergeGaps(state.gaps, addCellToGaps(cell, parseGapFields(gapFields).filter(isRelevant)));
     for (const { traceId, archived } of traces) if (archived === true) state.archivedTraceIds?.add(traceId);
     yield {
       traces: traces.map(({ traceId, rankNs }) => ({

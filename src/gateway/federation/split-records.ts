@@ -3,6 +3,7 @@
  * to a placeholder span, so an ordinary query finds its trace. Cells on earlier releases return no placeholders.
  */
 import type { FileFault } from '../../common/archive-faults.ts';
+import { listFaults } from '../../common/gaps.ts';
 import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Executor } from '../../platform/executor.ts';
@@ -52,10 +53,11 @@ export async function evaluateJoinedTraces(
   const evaluateTrace = (traceId: string): Promise<void> =>
     CellFanOut.run(options, null, async (fanOut) => {
       const id = Buffer.from(traceId, 'hex');
-      const { slices, skippedFiles } = await readAllPages(fanOut, id, new Map(), {
+      const { slices, gaps } = await readAllPages(fanOut, id, new Map(), {
         archives: 'required',
         requiresAllFiles: canMissingDataPreventMatch(selection.traces),
       });
+      const skippedFiles = listFaults(gaps);
       if (skippedFiles.length > 0) results.set(traceId, { isMatch: false, spans: 0, matching: 0, skippedFiles });
       else results.set(traceId, await options.executor.run(tallyTrace(slices, id, selection)));
     });

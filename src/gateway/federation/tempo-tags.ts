@@ -1,7 +1,8 @@
 /** Tempo's tag name and tag value routes, which Grafana uses for autocompletion, merged across all cells. */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { markPartial } from '../../api/query/partial-list.ts';
+import { markGaps } from '../../api/query/gap-responses.ts';
 import { addTagValuesRoute } from '../../api/tempo/tag-routes.ts';
+import { parseGapHeaders } from '../../common/gap-encoding.ts';
 import { CellFanOut, type FanOutOptions, type CellParameters, parseJsonBody } from './fan-out.ts';
 
 type Query = Record<string, string | string[]>;
@@ -19,7 +20,10 @@ export async function tempoTagRoutes(server: FastifyInstance, options: FanOutOpt
   const readRouteOptions = { config: { role: 'read' } } as const;
   const fetchFromCells = async <Body>(path: string, query: CellParameters, reply: FastifyReply): Promise<Body[]> => {
     const responses = await CellFanOut.run(options, null, (fanOut) => fanOut.fetchAll(`/tempo${path}`, query));
-    markPartial(reply, ...responses.flatMap(({ headers }) => String(headers['quorate-partial'] ?? '').split(', ')));
+    markGaps(
+      reply,
+      responses.flatMap(({ headers }) => parseGapHeaders(headers)),
+    );
     return responses.map(parseJsonBody) as Body[];
   };
 

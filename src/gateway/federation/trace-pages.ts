@@ -1,12 +1,8 @@
 /** Reads a trace from all cells, one page per cell at a time. */
-import {
-  ArchiveFileError,
-  type FileFault,
-  parseSkippedHeader,
-  listSkippedFiles,
-  deduplicateFaults,
-} from '../../common/archive-faults.ts';
+import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
+import { parseGapHeaders } from '../../common/gap-encoding.ts';
+import { type Gap, hasGap, mergeGaps, paginate, requireReachableArchive, toFaultGaps } from '../../common/gaps.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { requireAllFilesHeader, requireArchiveHeader, skipArchiveHeader } from '../../service/archive-lookup.ts';
@@ -18,12 +14,9 @@ export type PageCursors = ReadonlyMap<string, string | null>;
 interface TracePage {
   /** The protobuf response body of each cell. */
   readonly slices: readonly Uint8Array[];
-  readonly nextCursors: PageCursors;
-  readonly expired: boolean;
-  /** Whether a cell's archive may have more of the trace, but could not be read. */
-  readonly lacksArchive: boolean;
-  /** The faulty archive files that were skipped. Absent if there are none, or if any cell's archive is down. */
-  readonly skippedFiles?: readonly FileFault[];
+  /** Null on the last page. */
+  readonly next: PageCursors | null;
+  readonly gaps: readonly Gap[];
 }
 
 interface PageOptions {
@@ -58,9 +51,7 @@ export async function readTracePage(
   const fetchPage = async (cell: string): Promise<CellResponse | null> => {
     const parameters = { after: cursors?.get(cell) ?? null, asOf: snapshotIndexes?.get(cell) ?? null };
     try {
-      const response = await fanOut.fetchFromCell(cell, path, parameters, requestOptions);
-      faults.push(...addCellToFaults(cell, parseSkippedHeader(response?.headers['quorate-skipped-files']?.toString())));
-      return response;
+      return await fanOut.fetchFromCell(cell, path, parameters, requestOptions);
     } catch (error) {
       // Tolerate faulty files only on the first page, because some clients check only that page for partial results.
       if (cursors !== null || listSkippedFiles(error).length === 0) throw error;
@@ -83,19 +74,16 @@ export async function readTracePage(
     const [, after] = /[?&]after=([^&>]+)/.exec(headers['link']?.toString() ?? '') ?? [];
     return after === undefined ? [] : [[cell, after]];
   });
-  const listPartialResponses = (reason: string): readonly CellResponse[] =>
-    responses.filter(({ headers }) => headers['quorate-partial']?.includes(reason) === true);
-  const hasOutage = listPartialResponses('archive').some(
-    ({ headers }) => headers['quorate-skipped-files'] === undefined,
-  );
+  const cellGaps = responses.flatMap(({ cell, headers }) => addCellToGaps(cell, parseGapHeaders(headers)));
   return {
     slices: responses.map(({ body }) => body),
-    nextCursors: new Map(nextCursors),
-    expired: listPartialResponses('expired').length > 0,
-    lacksArchive: hasOutage || skippedFiles.length > 0,
-    ...(!hasOutage && skippedFiles.length > 0 && { skippedFiles }),
+    next: nextCursors.length === 0 ? null : new Map(nextCursors),
+    gaps: mergeGaps(cellGaps, toFaultGaps(skippedFiles)).filter(({ kind }) => kind !== 'more-pages'),
   };
 }
+
+export const addCellToGaps = (target: string, gaps: readonly Gap[]): Gap[] =>
+  gaps.flatMap((gap) => (gap.kind === 'faulty-file' ? toFaultGaps(addCellToFaults(target, [gap.fault])) : [gap]));
 
 /** Adds the cell to the reason of each fault. `target` is the name of a cell, or `CELL/NODE` in AP mode. */
 export function addCellToFaults(target: string, faults: readonly FileFault[]): readonly FileFault[] {
@@ -110,30 +98,30 @@ export function addCellToFaults(target: string, faults: readonly FileFault[]): r
 
 /**
  * Reads all pages of a trace, including its stored log records. With `archives: 'required'`, an archive outage rejects
- * with `unavailable`, whereas individual faulty files are reported in `skippedFiles`.
+ * with `unavailable`, whereas individual faulty files are reported as gaps.
  */
 export async function readAllPages(
   fanOut: CellFanOut,
   traceId: Uint8Array,
   snapshotIndexes: ReadonlyMap<string, LogIndex>,
   archiveOptions: Pick<PageOptions, 'archives' | 'requiresAllFiles'> = {},
-): Promise<{ readonly slices: readonly Uint8Array[]; readonly skippedFiles: readonly FileFault[] }> {
+): Promise<{ readonly slices: readonly Uint8Array[]; readonly gaps: readonly Gap[] }> {
   const isArchiveRequired = archiveOptions.archives === 'required';
   const options = { ...archiveOptions, snapshotIndexes, includesRecords: true };
   const slices: Uint8Array[] = [];
-  const skippedFiles: FileFault[] = [];
+  let gaps: readonly Gap[] = [];
   try {
-    for (let cursors: PageCursors | null = null; cursors === null || cursors.size > 0;) {
-      const page: TracePage = await readTracePage(fanOut, traceId, cursors, options);
-      if (isArchiveRequired && page.lacksArchive && page.skippedFiles === undefined)
-        throw new QuorateError('unavailable', 'the archive is unavailable in one of the cells: retry later');
+    for await (const page of paginate((cursors: PageCursors | null) =>
+      readTracePage(fanOut, traceId, cursors, options),
+    )) {
+      // Nodes before 1.0 read the archive even if it is not required.
+      gaps = page.gaps.filter((gap) => isArchiveRequired || !hasGap([gap], 'archive-unreachable', 'faulty-file'));
+      requireReachableArchive(gaps);
       slices.push(...page.slices);
-      if (isArchiveRequired) skippedFiles.push(...(page.skippedFiles ?? []));
-      cursors = page.nextCursors;
     }
   } catch (error) {
     if (!isArchiveRequired || listSkippedFiles(error).length === 0) throw error;
-    return { slices: [], skippedFiles: [...skippedFiles, ...listSkippedFiles(error)] };
+    return { slices: [], gaps: mergeGaps(gaps, toFaultGaps(listSkippedFiles(error))) };
   }
-  return { slices, skippedFiles };
+  return { slices, gaps };
 }

@@ -14,6 +14,7 @@
  *
  * A gateway has no logs. Its queue holds searches in other clusters in place of windows and blocks.
  */
+import type { Gap } from '../../common/gaps.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { runWaitingJob, type WaitingJob } from '../../platform/waiting-job.ts';
 import { compilePruner } from '../filter/pruning.ts';
@@ -73,9 +74,9 @@ export interface SearchOptions extends ReadView {
   /** Replaces `deadlineMs` while the page has no results, because each page repeats some of the work. */
   readonly emptyPageDeadlineMs?: number;
   /**
-   * Whether the start of `time` has expired. Call it after searching `time`: a gateway derives it from the responses.
+   * Reports whether part of `time` has expired. Call it after searching `time`: a gateway derives it from responses.
    */
-  readonly isPartlyExpired?: (time: TimeRangeNs) => boolean;
+  readonly findRangeGaps?: (time: TimeRangeNs) => readonly Gap[];
 }
 
 export interface SearchEnd {

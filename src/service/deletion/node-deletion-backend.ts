@@ -5,6 +5,7 @@
 import { type FileFault, maskLegalHoldFileNames } from '../../common/archive-faults.ts';
 import { createBugError, QuorateError } from '../../common/errors.ts';
 import type { Deletion, DeletionGap } from '../../common/api-types.ts';
+import { isPermanentGap, listFaults } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { includePlaceholderSpans } from '../../query/language/record-condition.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
@@ -83,7 +84,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         ...findArchiveGaps(archive.status),
       ];
       const undrainedPeers = barrier.undrainedMembers.filter((id) => id !== store.id);
-      for await (const { skippedFiles, hasExpired, ...batch } of findTracesToDelete(
+      for await (const { gaps: readGaps, ...batch } of findTracesToDelete(
         searches,
         { query: { ...plan.query, traces: includePlaceholderSpans(plan.query.traces) }, time },
         signal,
@@ -91,7 +92,13 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         yield {
           ...batch,
           uncopied: undrainedPeers,
-          gaps: [...plan.gaps, ...gaps, ...findFileGaps(skippedFiles), ...findTimeGaps(time, hasExpired), backupsGap],
+          gaps: [
+            ...plan.gaps,
+            ...gaps,
+            ...findFileGaps(listFaults(readGaps)),
+            ...findTimeGaps(time, readGaps.some(isPermanentGap)),
+            backupsGap,
+          ],
         };
     },
     deleteTraces: async (request, client) => {

@@ -6,8 +6,8 @@
  * justify a scan of the log, it finds the rest as a set (trace-set-search.ts), which takes about 64 bytes per trace. It
  * stays with the ranked search, or returns to it, if it needs the archive or if the set search gives up.
  */
-import { type FileFault, deduplicateFaults } from '../../common/archive-faults.ts';
 import { createBugError } from '../../common/errors.ts';
+import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import type { Query } from '../../query/language/query.ts';
 import type { ReadView } from '../../query/read-view.ts';
@@ -43,9 +43,8 @@ export interface DeletionCandidates {
 
 /** The data that the search could not examine, up to and including this page. */
 export interface SkippedData {
-  readonly skippedFiles: readonly FileFault[];
-  /** Whether part of the time range has expired. Known only on the last page. */
-  readonly hasExpired: boolean;
+  /** The gaps of the time range are known only on the last page. */
+  readonly gaps: readonly Gap[];
 }
 
 export type DeletionSearchService = Pick<SearchService, 'readPage' | 'needsArchive' | 'withContinuationView'>;
@@ -127,12 +126,12 @@ async function* readSetPages(
     signal.throwIfAborted();
     return searchService.withContinuationView(continuation, limits.searchWorkMs, step);
   };
-  let hasExpired: boolean;
+  let gaps: readonly Gap[];
   for (;;) {
     const step = await runStep((view) => setSearch.advance(view, position));
     // Traces may have expired from the log into the archive before the step reached them.
     if (step.result === 'abandoned' || (await searchService.needsArchive({ query, time }))) return false;
-    ({ hasExpired } = step);
+    gaps = mergeGaps(lastPage.gaps, step.gaps);
     if (step.result === 'finished') break;
     // An empty page keeps the client's connection from timing out.
     yield { ...lastPage, traceIds: [], spans: 0, matching: 0 };
@@ -140,7 +139,7 @@ async function* readSetPages(
   for (;;) {
     const { result } = await runStep((view) => view.executor.run(setSearch.takeResults(tracesPerPage, view.isDeleted)));
     const { isLast, ...batch } = result;
-    yield { ...lastPage, ...batch, ...(isLast && { searchedToNs: null, hasExpired }) };
+    yield { ...lastPage, ...batch, ...(isLast && { searchedToNs: null, gaps }) };
     if (isLast) return true;
   }
 }
@@ -154,7 +153,7 @@ async function* readRankedPages(
 ): AsyncGenerator<{ readonly page: DeletionCandidates & SkippedData; readonly logToken: string | null }, void, void> {
   let shouldSearchArchive = await searchService.needsArchive({ query, time });
   let pageToken: string | null = null;
-  let skippedFiles: readonly FileFault[] = [];
+  let gaps: readonly Gap[] = [];
   for (;;) {
     signal.throwIfAborted();
     const collector = new MatchingSpanCollector(query.traces, { order: 'newest', maxSpansPerTrace: 0, columns: [] });
@@ -173,14 +172,13 @@ async function* readRankedPages(
       shouldSearchArchive = true;
       continue;
     }
-    skippedFiles = deduplicateFaults([...skippedFiles, ...(end.skippedFiles ?? [])]);
+    gaps = mergeGaps(gaps, end.gaps);
     const page = {
       traceIds: traces.map(({ traceId }) => traceId),
       spans: traces.reduce((sum, { spans }) => sum + spans, 0),
       matching: traces.reduce((sum, { traceId }) => sum + collector.takeMatches(traceId).matches, 0),
       searchedToNs: end.searchedToNs,
-      skippedFiles,
-      hasExpired: end.hasExpired,
+      gaps,
     };
     pageToken = end.next;
     yield { page, logToken: shouldSearchArchive ? null : pageToken };

@@ -29,7 +29,7 @@ test.each([1, 2, 7, 60])('computes windows of %i steps, and merges each step at 
     const series = [{ name: 'shop', calls, errors: calls, fineDurations }];
     return {
       result: { series, summarisedFrom: null, counted: 'all' },
-      undrainedMembers: [],
+      gaps: [],
       mode: 'cp',
       consistency: 'stale',
       applied: 1,

@@ -14,7 +14,7 @@ test('releases the large-lookup permit when the client disconnects', async () =>
       if (isHeld) heldCount -= 1;
       isHeld = false;
     };
-    return { trace: new Uint8Array(0), next: null, expired: false, release };
+    return { trace: new Uint8Array(0), next: null, gaps: [], release };
   }) as unknown as TraceReadApi['read'];
   const format = { isRaw: true, isPretty: false, warning: null };
   const chunks = encodeV1Traces(

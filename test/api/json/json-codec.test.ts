@@ -294,7 +294,7 @@ describe('a streamed HTTP response', () => {
         trace: large.slice(),
         applied: asIndex(1),
         next: null,
-        undrainedMembers: [],
+        gaps: [],
         release: () => (released += 1),
       }),
     };

@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { encodeV1Traces } from '../../../src/api/jaeger/v1-response.ts';
 import { FullTraceReader } from '../../../src/api/query/full-trace-reader.ts';
+import type { Gap } from '../../../src/common/gaps.ts';
 import { type Limits, limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { type DecodedSpan, decodeTrace } from '../../../src/otlp/read-trace.ts';
@@ -47,21 +48,21 @@ async function readJoined(
 const createTwoPageSource = (failedPage?: number): Parameters<typeof FullTraceReader.open>[0] => ({
   executor: synchronousExecutor,
   read: async (_traceId, _consistency, options) => ({
-    ...{ applied: asIndex(1), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] },
-    ...{ trace: new Uint8Array(0), base: asIndex(0), expired: false, release: () => undefined },
+    ...{ applied: asIndex(1), mode: 'cp', consistency: 'linearizable' },
+    ...{ trace: new Uint8Array(0), base: asIndex(0), release: () => undefined },
     next: options?.after == null ? { origin: null, index: asIndex(1) } : null,
-    lacksArchive: failedPage === (options?.after?.index ?? 0),
+    gaps: failedPage === (options?.after?.index ?? 0) ? [{ kind: 'archive-unreachable' }] : [],
   }),
 });
 
 test.each([0, 1])('open warns and openComplete fails if the archive is down for page %i', async (failedPage) => {
   const reads = createTwoPageSource(failedPage);
-  const readAll = async (method: 'open' | 'openComplete'): Promise<string | null | undefined> => {
+  const readAll = async (method: 'open' | 'openComplete'): Promise<readonly Gap[] | undefined> => {
     const reader = await FullTraceReader[method](reads, deriveTraceId('t'), null);
     for await (const page of reader?.readPages() ?? []) expect(page).toHaveLength(0);
-    return reader?.gapMessage;
+    return reader?.gaps;
   };
-  expect(await readAll('open')).toContain('the archive is unavailable');
+  expect(await readAll('open')).toEqual([{ kind: 'archive-unreachable' }]);
   await expect(readAll('openComplete')).rejects.toMatchObject({ code: 'unavailable' });
 });
 
@@ -70,7 +71,10 @@ test('warns once that part of a trace has expired', async () => {
   const trace = encode({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] }, 'traces');
   const source = createTwoPageSource();
   const reader = await FullTraceReader.openComplete(
-    { ...source, read: async (...request) => ({ ...(await source.read(...request)), trace, expired: true }) },
+    {
+      ...source,
+      read: async (...request) => ({ ...(await source.read(...request)), trace, gaps: [{ kind: 'expired' }] }),
+    },
     span.traceId,
     null,
   );

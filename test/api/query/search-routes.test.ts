@@ -22,12 +22,12 @@ test('ends the search if the client disconnects before the first trace is sent',
   const results = (async function* (): TraceStream {
     try {
       yield { traceId: '1', rankNs: 1n, startNs: 1n, durationNs: 1n, root: null, spans: 1, errors: 0, services: [] };
-      return { next: null, searchedToNs: null, isTruncated: false, hasExpired: false };
+      return { next: null, searchedToNs: null, isTruncated: false, gaps: [] };
     } finally {
       hasEnded = true;
     }
   })();
-  const freshness = { applied: asIndex(1), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] } as const;
+  const freshness = { applied: asIndex(1), mode: 'cp', consistency: 'linearizable', gaps: [] } as const;
   const searches = {
     streamPage: async () => {
       // The search holds its concurrency slot from the first iteration onward.

@@ -23,11 +23,10 @@ async function openTrace(pages: readonly Uint8Array[]): Promise<FullTraceReader>
         ...{
           trace: Uint8Array.from(pages[pageIndex] ?? []),
           base: asIndex(0),
-          expired: false,
           release: () => undefined,
         },
         next: pageIndex + 1 < pages.length ? { origin: null, index: asIndex(pageIndex + 1) } : null,
-        ...{ mode: 'cp', consistency: 'linearizable', applied: asIndex(1), undrainedMembers: [] },
+        ...{ mode: 'cp', consistency: 'linearizable', applied: asIndex(1), gaps: [] },
       };
     },
   };

@@ -1,6 +1,6 @@
 /**
  * In `ap` mode, any member may have unreplicated spans, so a lookup queries all of them. It lists the members that it
- * could not query in `undrainedMembers`, which the gateway sends as the `Quorate-Unsettled` header.
+ * could not query as gaps, which the gateway sends as the `Quorate-Unsettled` header.
  */
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
@@ -52,7 +52,7 @@ test('a trace that no member has is reported as a stale read of all members', as
     trace: null,
     mode: 'ap',
     consistency: 'stale',
-    undrainedMembers: [],
+    gaps: [],
   });
   expect(members.map(({ requestCount }) => requestCount)).toEqual([1, 1, 1]);
 });
@@ -66,7 +66,7 @@ test.each([[['n3']], [['n2', 'n3']], [['n1', 'n2', 'n3']]])('names %j if their p
   await eventually('the probes', async () => lateMembers.every(({ probeCount }) => probeCount === 2));
   clock.advance(limits.memberAnswerMs);
   await eventually('the timeouts', async () => lateClients.every(({ isDown }) => isDown));
-  expect((await lookUp(cell)).undrainedMembers).toEqual(ids);
+  expect((await lookUp(cell)).gaps).toEqual(ids.map((member) => ({ kind: 'unreplicated', member })));
 });
 
 test.each<[string, number, Partial<FakeMember>]>([
@@ -75,7 +75,7 @@ test.each<[string, number, Partial<FakeMember>]>([
   ['fails the lookup', 3, { onRequest: respondUnavailable }],
 ])('names a member that %s', async (_, respondingCount, behavior) => {
   Object.assign(members[2], behavior);
-  expect((await lookUp(await openCell(respondingCount))).undrainedMembers).toEqual(['n3']);
+  expect((await lookUp(await openCell(respondingCount))).gaps).toEqual([{ kind: 'unreplicated', member: 'n3' }]);
 });
 
 test('a gateway that reaches only one member names the others in its 404 response', async () => {

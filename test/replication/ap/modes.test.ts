@@ -95,7 +95,7 @@ describe('in AP mode', () => {
     const cluster = await startCluster('ap');
     const [n1] = cluster.nodes;
     await write(cluster, n1, [1]);
-    expect(await read(cluster, n1, 1)).toMatchObject({ mode: 'ap', consistency: 'stale', undrainedMembers: [] });
+    expect(await read(cluster, n1, 1)).toMatchObject({ mode: 'ap', consistency: 'stale', gaps: [] });
     expect(await describeRejection(cluster.read(n1, 1, 'linearizable'))).toBe(
       'conflict: linearizable reads are unavailable in ap mode: omit the consistency parameter, or run `quorate cluster mode cp`',
     );
@@ -204,11 +204,11 @@ describe('mode switch', () => {
     expect(await read(cluster, n1, 2)).toMatchObject({
       trace: null,
       consistency: 'linearizable',
-      undrainedMembers: ['n3'],
+      gaps: [{ kind: 'unreplicated', member: 'n3' }],
     });
     cluster.network.heal();
     await cluster.runUntil(() => n1.runningStore.cluster.mode.unsettled.length === 0);
-    expect(await read(cluster, n1, 2)).toMatchObject({ undrainedMembers: [] });
+    expect(await read(cluster, n1, 2)).toMatchObject({ gaps: [] });
     for (const node of cluster.nodes) expect(await readSpanNames(cluster, node, [1, 2])).toEqual(expectedNames([1, 2]));
   });
 

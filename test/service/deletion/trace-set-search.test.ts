@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { hasGap } from '../../../src/common/gaps.ts';
 import { DeletionSearchPlan } from '../../../src/service/deletion/search-plan.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
@@ -82,7 +83,7 @@ async function collect(
     totals.spans += page.spans;
     totals.matching += page.matching;
     totals.searchedToNs = page.searchedToNs;
-    totals.hasExpired = page.hasExpired;
+    totals.hasExpired = hasGap(page.gaps, 'expired');
     if (page.traceIds.length === 0) await onProgress();
   }
 }

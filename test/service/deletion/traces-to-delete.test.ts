@@ -8,7 +8,7 @@ import { asIndex } from '../../../src/raft/types.ts';
 import type { SearchPageRequest } from '../../../src/service/searches.ts';
 import { type DeletionSearchService, findTracesToDelete } from '../../../src/service/deletion/traces-to-delete.ts';
 
-const freshness = { applied: asIndex(9), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] } as const;
+const freshness = { applied: asIndex(9), mode: 'cp', consistency: 'linearizable', gaps: [] } as const;
 const condition = { query: parseQuery('user.id=4711'), time: { fromNs: 0n, toNs: 9n } };
 
 /**
@@ -31,7 +31,7 @@ function mockSearches(traces: readonly string[], files: readonly number[] = []) 
       const next = from + 2 < traces.length ? String(from + 2) : null;
       return {
         traces: pageTraces,
-        end: { next, searchedToNs: 1n, isTruncated: false, hasExpired: false },
+        end: { next, searchedToNs: 1n, isTruncated: false, gaps: [] },
         ...freshness,
       };
     },

@@ -25,7 +25,8 @@ export function describeSearchCoverage(
     if (traces.length === 0) sentences.push(`No matching ${isSpanList ? 'spans' : 'traces'}.`);
     else if (truncatedCount === 0) sentences.push('End of results.');
   }
-  if (trailer.expired === true && skippedFileNames.length === 0) sentences.push('Older traces have expired.');
+  if (trailer.lost === true) sentences.push('An archive file of this period was lost.');
+  else if (trailer.expired === true && skippedFileNames.length === 0) sentences.push('Older traces have expired.');
   if (skippedFileNames.length > 0)
     sentences.push(
       `The list is incomplete: ${pluralize(skippedFileNames.length, 'archive file', 'archive files')} could not be read (${skippedFileNames[0]}${skippedFileNames.length > 1 ? ' and others' : ''}).`,

@@ -22,6 +22,8 @@ export interface PageTrailer {
   /** Whether older traces in the searched range have expired. */
   readonly expired?: boolean;
   /** Archive files that this page or an earlier one could not read. */
+  /** Refines `expired`: an archive file of the time range was lost. */
+  readonly lost?: boolean;
   readonly skippedFiles?: readonly { readonly name: string }[];
   /** Present if a regular expression was applied to only this many bytes of each value. */
   readonly patternBytes?: number;

@@ -79,6 +79,7 @@ export const searchEnd = object({
   ],
   truncated: [boolean, 'Whether the search ran out of time.'],
   expired: [marker, 'Present if retention has deleted a part of the time range.'],
+  lost: [marker, 'Present with `expired` if an archive file of the time range was lost.'],
   skippedFiles: [z.array(fileFault).optional(), 'Unreadable archive files. If present, the result is incomplete.'],
   patternBytes: [integer.optional(), 'Present if a pattern was matched against only this many bytes of each value.'],
 });

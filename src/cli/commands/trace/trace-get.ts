@@ -1,8 +1,8 @@
 /** `quorate trace get`: prints one trace as a tree, or its spans or log records as OTLP JSON. */
-import { describeFaults } from '../../../common/archive-faults.ts';
 import { countShorterThan } from '../../../common/duration-histogram.ts';
 import { formatPercentileRank, minBaselineCalls } from '../../../common/format.ts';
 import type { OperationBaseline } from '../../../common/api-types.ts';
+import { selectGaps } from '../../../common/gaps.ts';
 import { traceGetSettings } from '../../../config/trace-command-flags.ts';
 import { streamLogsJson, streamTracesJson } from '../../../otlp/json/json-encode.ts';
 import { isPlaceholder, joinRecords } from '../../../otlp/logs/record-joiner.ts';
@@ -13,18 +13,15 @@ import { formatQuery } from '../../../query/language/format-query.ts';
 import { spanKinds } from '../../../query/language/keywords.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { defineCommand } from '../../command.ts';
-import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
+import { fetchJson } from '../../client/fetch-json.ts';
 import { fetchTrace } from '../../client/fetch-trace.ts';
+import { formatGapWarning, isFailureGap } from '../../output/gap-report.ts';
 import { printAll } from '../../output/print.ts';
 import { sanitizeForTerminal, shouldUseColor } from '../../output/terminal-text.ts';
 import { renderTrace } from './trace-tree.ts';
 import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
 
 const defaultWidth = 120;
-const incompleteMessages = {
-  expired: 'Part of this trace has expired. Only the remaining spans are shown.',
-  archive: 'The archive is unavailable, so this trace may be incomplete. Retry later.',
-};
 
 export const traceGet = defineCommand({
   command: 'get <trace-id>',
@@ -46,17 +43,17 @@ export interface ShowTraceOptions {
 
 /** Fetches and prints a trace. Sets the exit code to 1 if part of the archive is unreadable. Throws CommandError. */
 export async function showTrace(url: string, { traceId, consistency, format }: ShowTraceOptions): Promise<void> {
-  const { trace, incompleteReason, skippedFiles, replicationWarning } = await fetchTrace(url, {
+  const { trace, gaps } = await fetchTrace(url, {
     traceId,
     consistency,
     includesRecords: format !== 'json',
   });
-  if (replicationWarning !== null) process.stderr.write(`This trace may be incomplete: ${replicationWarning}.\n`);
-  const incompleteWarning =
-    skippedFiles.length > 0
-      ? `Part of this trace may be missing: ${describeFaults(skippedFiles)}. ${archiveRepairHint}`
-      : incompleteReason && incompleteMessages[incompleteReason];
-  if (incompleteReason === 'archive') process.exitCode = 1;
+  const replicationWarning = formatGapWarning(selectGaps(gaps, 'unreplicated'), 'trace');
+  if (replicationWarning !== null) process.stderr.write(`${replicationWarning}\n`);
+  // The HTTP client has already reported unreachable cells.
+  const storageGaps = gaps.filter(({ kind }) => kind !== 'unreplicated' && kind !== 'cell-unreachable');
+  const incompleteWarning = formatGapWarning(storageGaps, 'trace');
+  if (gaps.some(isFailureGap)) process.exitCode = 1;
   if (format !== 'tree') {
     const options = { includesProvenance: true };
     const chunks =

@@ -1,13 +1,14 @@
 /** `quorate trace search`: prints the traces that match a query as they are found. */
 import { formatBytes, pluralize } from '../../../common/format.ts';
-import { describeFaults } from '../../../common/archive-faults.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
+import { hasGap, listFaults } from '../../../common/gaps.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
 import { searchSettings } from '../../../config/trace-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
+import { formatGapWarning, isFailureGap } from '../../output/gap-report.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
-import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
+import { fetchJson } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -74,8 +75,8 @@ export const traceSearch = defineCommand({
       bar.clear();
       reportQueryError(query, error);
     }
-    if (pager.skippedFiles.length > 0)
-      throw new CommandError(`the result is incomplete: ${describeFaults(pager.skippedFiles)}. ${archiveRepairHint}`);
+    const failure = formatGapWarning(pager.gaps.filter(isFailureGap), 'time range');
+    if (failure !== null) throw new CommandError(`the result is incomplete. ${failure}`);
   },
 });
 
@@ -111,7 +112,7 @@ async function printJson(pager: TracePager, { limit }: SearchSettings, bar: Prog
   };
   if (!(await printAll(generateLines()))) return;
   // Written to stderr, because programs parse stdout.
-  if (pager.hasMore || pager.patternBytes !== null || pager.olderTracesState === 'archived')
+  if (pager.hasMore || pager.patternBytes !== null || pager.hasSkippedArchive || hasGap(pager.gaps, 'lost'))
     process.stderr.write(`${describeCoverage(pager)}${pager.hasMore ? moreHint : ''}\n`);
 }
 
@@ -148,7 +149,7 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
       yield `${table.renderRow(traces.length, trace)}\n`;
     }
     const result =
-      traces.length === 0 && pager.skippedFiles.length === 0
+      traces.length === 0 && !pager.gaps.some(isFailureGap)
         ? describeEmptyResult(parameters)
         : `\n${pluralize(traces.length, 'trace')}.`;
     yield `${result} ${describeCoverage(pager)}${pager.hasMore && !isInteractive ? moreHint : ''}\n`;
@@ -184,20 +185,18 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
 
 /** Describes how much of the time range was searched. */
 function describeCoverage(pager: TracePager): string {
-  const { searchedBackToMs, hasMore, patternBytes, olderTracesState, skippedFiles } = pager;
+  const { searchedBackToMs, hasMore, patternBytes, hasSkippedArchive, gaps } = pager;
+  const skippedFiles = listFaults(gaps);
   const patternNote =
     patternBytes === null ? '' : ` The pattern was matched against only the first ${patternBytes} bytes of each value.`;
   if (skippedFiles.length > 0)
     return `The search skipped ${pluralize(skippedFiles.length, 'archive file')}.${patternNote}`;
   if (searchedBackToMs !== null) return `Searched back to ${formatShortTime(searchedBackToMs)}.${patternNote}`;
-  if (olderTracesState !== null) return `${olderTracesMessages[olderTracesState]}${patternNote}`;
+  if (hasSkippedArchive) return `Older traces are in the archive: add --archive to include them.${patternNote}`;
+  if (gaps.length > 0) return `${formatGapWarning(gaps, 'time range')}${patternNote}`;
   return `${hasMore ? 'More results are available.' : 'Searched the whole time range.'}${patternNote}`;
 }
 
-const olderTracesMessages = {
-  expired: 'Older traces have expired.',
-  archived: 'Older traces are in the archive: add --archive to include them.',
-} as const;
 const moreHint = ' Use --all or a higher --limit to see more.';
 
 function describeEmptyResult({ q, from, to }: SearchParameters): string {

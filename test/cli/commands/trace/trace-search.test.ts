@@ -216,9 +216,9 @@ There is no term "eror". Did you mean error?
         { hasArchive: true, files: 0, sizeHidden: true },
         [],
       ],
-      ['Older traces have expired.', { hasArchive: true, files: 2 }, ['--archive']],
-      ['Older traces have expired.', { hasArchive: false, files: 0 }, []],
-      ['Older traces have expired.', null, []],
+      ['Part of this time range has expired.', { hasArchive: true, files: 2 }, ['--archive']],
+      ['Part of this time range has expired.', { hasArchive: false, files: 0 }, []],
+      ['Part of this time range has expired.', null, []],
     ]),
   )(
     'prints "%s" if part of the time range has expired from the log (archive %j, flags %j)',

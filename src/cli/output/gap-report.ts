@@ -1,0 +1,25 @@
+/** Maps the gaps of a result to the warnings and the exit code of a command. */
+import { describeGaps, type Gap } from '../../common/gaps.ts';
+import { archiveRepairHint } from '../client/fetch-json.ts';
+
+/** A command fails if data exists that a retry or a repair would return. */
+const outcomes: Readonly<Record<Gap['kind'], { readonly isFailure: boolean; readonly hint?: string }>> = {
+  'more-pages': { isFailure: true },
+  expired: { isFailure: false },
+  lost: { isFailure: false },
+  'archive-unreachable': { isFailure: true, hint: 'Retry later.' },
+  'faulty-file': { isFailure: true, hint: archiveRepairHint },
+  'cell-unreachable': { isFailure: true },
+  // Mode ap does not promise these spans to a read on another node.
+  unreplicated: { isFailure: false },
+  'records-omitted': { isFailure: true },
+  'not-searched': { isFailure: true },
+};
+
+export const isFailureGap = ({ kind }: Gap): boolean => outcomes[kind].isFailure;
+
+/** Returns null if there are no gaps. */
+export function formatGapWarning(gaps: readonly Gap[], subject: 'trace' | 'time range'): string | null {
+  const hints = new Set(gaps.flatMap(({ kind }) => outcomes[kind].hint ?? []));
+  return gaps.length === 0 ? null : [...describeGaps(gaps, subject), ...hints].join(' ');
+}

@@ -1,0 +1,122 @@
+/**
+ * A gap is a reason why the result of a read may lack data (rule D7 in docs/protocol.md). Every read returns a list of
+ * them, and each protocol maps that list exhaustively, so a new kind does not compile until all of them report it.
+ */
+import { describeFaults, type FileFault } from './archive-faults.ts';
+import { QuorateError } from './errors.ts';
+
+/**
+ * `search`: a search timed out. `limit`: there are more items. `sample`: only some spans were read. `time`: only the
+ * newer spans were read.
+ */
+export type NotSearchedReason = 'search' | 'limit' | 'sample' | 'time';
+
+export type Gap =
+  /** The rest of the trace is on later pages. */
+  | { readonly kind: 'more-pages' }
+  /** Retention has removed data from the places that the read covers. */
+  | { readonly kind: 'expired' }
+  /** An operator has accepted that archived data is gone. */
+  | { readonly kind: 'lost' }
+  /** The archive as a whole could not be read. */
+  | { readonly kind: 'archive-unreachable' }
+  /** One archive file is corrupt, missing or otherwise unreadable. */
+  | { readonly kind: 'faulty-file'; readonly fault: FileFault }
+  /** A gateway served a stale read without this cell. */
+  | { readonly kind: 'cell-unreachable'; readonly cell: string }
+  /** This member may have acknowledged spans in mode ap that the read did not cover (rule H7). */
+  | { readonly kind: 'unreplicated'; readonly member: string }
+  /** The trace has more log records than can be joined to its spans. */
+  | { readonly kind: 'records-omitted' }
+  | { readonly kind: 'not-searched'; readonly reason: NotSearchedReason };
+
+export const hasGap = (gaps: readonly Gap[], ...kinds: readonly Gap['kind'][]): boolean =>
+  gaps.some(({ kind }) => kinds.includes(kind));
+
+export const selectGaps = <Kind extends Gap['kind']>(
+  gaps: readonly Gap[],
+  ...kinds: readonly Kind[]
+): Extract<Gap, { kind: Kind }>[] =>
+  gaps.filter((gap): gap is Extract<Gap, { kind: Kind }> => kinds.some((kind) => kind === gap.kind));
+
+/** True if the data no longer exists, so that neither a retry nor a repair would return it. */
+export const isPermanentGap = ({ kind }: Gap): boolean => kind === 'expired' || kind === 'lost';
+
+export const toFaultGaps = (faults: Iterable<FileFault>): Gap[] =>
+  Array.from(faults, (fault) => ({ kind: 'faulty-file', fault }));
+
+export const listFaults = (gaps: readonly Gap[]): FileFault[] =>
+  selectGaps(gaps, 'faulty-file').map(({ fault }) => fault);
+
+/** Concatenates the lists without duplicates. Of several faults of one file, the last one is kept. */
+export function mergeGaps(...lists: readonly (readonly Gap[])[]): readonly Gap[] {
+  if (lists.every(({ length }) => length === 0)) return [];
+  const getKey = (gap: Gap): string => (gap.kind === 'faulty-file' ? gap.fault.name : JSON.stringify(gap));
+  return [...new Map(lists.flat().map((gap) => [getKey(gap), gap])).values()];
+}
+
+/** Throws `unavailable` for an archive outage, on behalf of operations that tolerate only individual faulty files. */
+export function requireReachableArchive(gaps: readonly Gap[]): void {
+  if (hasGap(gaps, 'archive-unreachable'))
+    throw new QuorateError('unavailable', 'the archive is unavailable: retry later');
+}
+
+interface Page<Cursor> {
+  /** Null on the last page. */
+  readonly next: Cursor | null;
+  readonly gaps: readonly Gap[];
+}
+
+/**
+ * Reads consecutive pages, starting with the cursor null. The `gaps` of each yielded page describe all pages so far,
+ * and include `more-pages` unless it is the last. The caller can therefore stop anywhere, and report that page's gaps.
+ */
+export async function* paginate<Cursor, Result extends Page<Cursor>>(
+  readPage: (cursor: Cursor | null) => Promise<Result>,
+): AsyncGenerator<Result, void, void> {
+  let gaps: readonly Gap[] = [];
+  let cursor: Cursor | null = null;
+  do {
+    const page: Result = await readPage(cursor);
+    gaps = mergeGaps(gaps, page.gaps).filter(({ kind }) => kind !== 'more-pages');
+    cursor = page.next;
+    yield { ...page, gaps: cursor === null ? gaps : [{ kind: 'more-pages' }, ...gaps] };
+  } while (cursor !== null);
+}
+
+const notSearchedMessages: Readonly<Record<NotSearchedReason, string>> = {
+  search: 'The search timed out, so more traces may match: narrow the time range.',
+  limit: 'The list is truncated.',
+  sample: 'The result is based on a sample of the spans.',
+  time: 'The query timed out, so the earliest spans were not read: narrow the time range.',
+};
+
+/** Returns the warnings for protocols that report gaps as text. */
+export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time range' = 'trace'): string[] {
+  const mayBeMissing = `Part of this ${subject} may be missing`;
+  const faultsMessage = `${mayBeMissing}: ${describeFaults(listFaults(gaps))}.`;
+  const describe = (gap: Gap): string | null => {
+    switch (gap.kind) {
+      case 'more-pages':
+        return `This ${subject} is too large for this API, so only its first spans are shown. Open it in the Quorate UI to see all of it.`;
+      case 'expired':
+        // Spans that have left the log may be intact in the unreachable archive.
+        return hasGap(gaps, 'archive-unreachable', 'lost') ? null : `Part of this ${subject} has expired.`;
+      case 'lost':
+        return `${mayBeMissing}: an archive file was lost.`;
+      case 'archive-unreachable':
+        return `${mayBeMissing}: the archive is unavailable.`;
+      case 'faulty-file':
+        return faultsMessage;
+      case 'cell-unreachable':
+        return `${mayBeMissing}: cell ${gap.cell} is unavailable.`;
+      case 'unreplicated':
+        return `${mayBeMissing}: ${gap.member} may have spans that are not replicated yet.`;
+      case 'records-omitted':
+        return `This ${subject} has too many log records, so the later ones are omitted.`;
+      case 'not-searched':
+        return notSearchedMessages[gap.reason];
+    }
+  };
+  return [...new Set(gaps.flatMap((gap) => describe(gap) ?? []))];
+}
