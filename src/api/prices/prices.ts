@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { parseJsonFile } from '../../config/json-file.ts';
 import type { PricesResponse } from '../../common/api-types.ts';
 import type { BilledCall } from '../../otlp/agents/model-calls.ts';
+import type { ReadAccess } from '../../otlp/services.ts';
 import { isObject } from '../json/json-fields.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import { computeCost, getStandardPrice, type ModelRates, parseRates } from './model-rates.ts';
@@ -14,8 +15,8 @@ import { PriceIndex } from './price-lookup.ts';
 export interface PriceList {
   /** Returns US dollars, or null if the price is unknown. */
   readonly computeCost: (call: BilledCall) => number | null;
-  /** Returns the prices of the given models, omitting those that have none. */
-  readonly getPrices: (models: readonly string[]) => Promise<PricesResponse>;
+  /** Returns the prices of the given models, omitting those that have none. A gateway requires `principal`. */
+  readonly getPrices: (models: readonly string[], principal?: ReadAccess | null) => Promise<PricesResponse>;
 }
 
 export const noPrices: PriceList = { computeCost: () => null, getPrices: async () => ({ prices: [] }) };

@@ -46,5 +46,5 @@ export async function usageRoutes(
     return response;
   });
 
-  serve(routes.getPrices, async ({ query }) => prices.getPrices(query.model));
+  serve(routes.getPrices, async ({ query, principal }) => prices.getPrices(query.model, principal));
 }

@@ -2,12 +2,10 @@
  * Sends administrative requests (holds, deletions, proofs) to every cell, with the client's credentials. An operation
  * that misses a cell fails, and its error names that cell.
  */
-import type { Readable } from 'node:stream';
-import { json, text } from 'node:stream/consumers';
 import { type ErrorCode, errorCodes, toError, QuorateError } from '../../common/errors.ts';
 import type { Cell } from '../cell.ts';
 import type { UpstreamHeaders } from '../credentials.ts';
-import { parseCellError } from './fan-out.ts';
+import { CellClient } from './cell-client.ts';
 
 export interface CellDirectory {
   readonly all: readonly Pick<Cell, 'name' | 'state' | 'request'>[];
@@ -15,20 +13,8 @@ export interface CellDirectory {
   readonly goneCellNames: readonly string[];
 }
 
-export interface AdminRequest {
-  /** Defaults to GET. */
-  readonly method?: 'POST' | 'DELETE';
-  readonly path: string;
-  /** A `Uint8Array` is sent unchanged. Any other value is sent as JSON. */
-  readonly body?: object;
-  /** Whether the request changes nothing, so that another member may retry it. Defaults to true for GET only. */
-  readonly isReadOnly?: boolean;
-  readonly accept?: string;
-  readonly signal?: AbortSignal;
-}
-
 export interface CellResult<Value> {
-  readonly cell: AdminCellClient;
+  readonly cell: CellClient;
   readonly value: Value;
 }
 
@@ -42,63 +28,24 @@ export interface CellOutcomes<Value> {
   readonly failures: readonly CellFailure[];
 }
 
-export class AdminCellClient {
-  readonly name: string;
-  readonly isWritable: boolean;
-  readonly #cell: CellDirectory['all'][number];
-  readonly #credentials: UpstreamHeaders;
-
-  constructor(cell: CellDirectory['all'][number], credentials: UpstreamHeaders) {
-    this.name = cell.name;
-    this.isWritable = cell.state === 'write';
-    this.#cell = cell;
-    this.#credentials = credentials;
-  }
-
-  /** Resolves with the body of a 200 response, or rejects with the error of the cell. */
-  async requestStream(request: AdminRequest): Promise<Readable> {
-    const { method, path, body, isReadOnly = method === undefined, accept = 'application/json', signal } = request;
-    const isBinary = body instanceof Uint8Array;
-    const contentType = isBinary ? 'application/octet-stream' : 'application/json';
-    const response = await this.#cell.request({
-      kind: isReadOnly ? 'read' : 'mutation',
-      method: method ?? 'GET',
-      path,
-      headers: { ...this.#credentials, accept, ...(body !== undefined && { 'content-type': contentType }) },
-      body: body === undefined ? null : isBinary ? body : Buffer.from(JSON.stringify(body)),
-      // Read from the leader, because a node that runs version 0.6.0 ignores `consistency` on these routes, and a
-      // follower may lag.
-      shouldPreferLeader: method === undefined,
-      ...(signal !== undefined && { signal }),
-    });
-    if (response.status === 200) return response.body;
-    const error = parseCellError(this.name, response.status, await text(response.body));
-    throw error.code === 'no-such-path' ? createOldVersionError('does not support this request') : error;
-  }
-
-  async requestJson<Body>(request: AdminRequest): Promise<Body> {
-    return (await json(await this.requestStream(request))) as Body;
-  }
-}
-
 /**
  * Administers the cells that existed when one client request arrived. Reloading the cells file does not affect an
  * instance.
  */
 export class CellAdmin {
-  readonly cells: readonly AdminCellClient[];
+  readonly cells: readonly CellClient[];
   /** One failure for each cell in the state `gone`. */
   readonly goneCellFailures: readonly CellFailure[];
 
   constructor({ all, goneCellNames }: CellDirectory, credentials: UpstreamHeaders) {
-    this.cells = all.map((cell) => new AdminCellClient(cell, credentials));
+    this.cells = all.map((cell) => new CellClient(cell, credentials));
     this.goneCellFailures = goneCellNames.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
   }
 
   /** Runs `operation` on the cells concurrently, and waits for all of them. */
   async runOnCells<Value>(
-    operation: (cell: AdminCellClient) => Promise<Value>,
-    cells: readonly AdminCellClient[] = this.cells,
+    operation: (cell: CellClient) => Promise<Value>,
+    cells: readonly CellClient[] = this.cells,
   ): Promise<CellOutcomes<Value>> {
     const outcomes = await Promise.all(
       cells.map((cell) =>
@@ -117,7 +64,7 @@ export class CellAdmin {
   /** Like `runOnCells`, but rejects with `errorSummary` if any cell fails. */
   async runOnAllOrThrow<Value>(
     errorSummary: string,
-    operation: (cell: AdminCellClient) => Promise<Value>,
+    operation: (cell: CellClient) => Promise<Value>,
   ): Promise<readonly CellResult<Value>[]> {
     const { results, failures } = await this.runOnCells(operation);
     if (failures.length > 0) throw createCellsError(errorSummary, failures);
@@ -128,11 +75,8 @@ export class CellAdmin {
 const goneMessage =
   'its state is "gone", so it was skipped: set it to "read", or remove it from the cells file if its disks and archive no longer exist';
 
-export const createOldVersionError = (limitation: string): QuorateError =>
-  new QuorateError('conflict', `it runs an older version of Quorate, which ${limitation}: upgrade it`);
-
 /** An error without a code comes from the connection or from a truncated response. */
-export function toCellFailure({ name }: Pick<AdminCellClient, 'name'>, thrown: unknown): CellFailure {
+export function toCellFailure({ name }: Pick<CellClient, 'name'>, thrown: unknown): CellFailure {
   const error = thrown instanceof QuorateError ? thrown : new QuorateError('unavailable', toError(thrown).message);
   return { cell: name, error };
 }

@@ -13,9 +13,10 @@ import { defaultTenant } from '../../common/tenants.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { hasTrace, toTraceSet } from '../../store/tombstone-set.ts';
 import { decodeDeletions, type DeletionList } from '../../store/log/deletion-list.ts';
-import { type AdminCellClient, type CellAdmin, formatCells } from './cell-admin.ts';
+import { type CellAdmin, formatCells } from './cell-admin.ts';
 import { fetchHolds, type FederatedHold, mergeHolds } from './federated-holds.ts';
 import { findUnfinishedDeletions, formatTraceIds, type UnfinishedDeletion } from './unfinished-deletions.ts';
+import type { CellClient } from './cell-client.ts';
 
 export interface CellDeletionRequest {
   /** Concatenated 16-byte IDs. */
@@ -153,7 +154,7 @@ export class DeletionPlan {
 }
 
 /** Returns the deletions of the tenant that the cell selects for this client. */
-async function fetchDeletions(cell: AdminCellClient): Promise<DeletionList> {
+async function fetchDeletions(cell: CellClient): Promise<DeletionList> {
   const download = (name: string): Promise<Buffer> =>
     cell
       .requestStream({ path: `/api/v1/deletions/${name}?consistency=linearizable`, accept: 'application/octet-stream' })

@@ -3,32 +3,24 @@
  * because a response that omits a cell would hide spans. Only a client that specifies `consistency=stale` gets partial
  * results, together with the names of the missing cells.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
-import { buffer, text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
-import { type ErrorCode, errorCodes, toError, isErrorCode, QuorateError } from '../../common/errors.ts';
 import { parseGapHeaders } from '../../common/gap-encoding.ts';
 import { type Gap, mergeGaps, selectGaps } from '../../common/gaps.ts';
+import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { PermitOwner, Semaphore } from '../../platform/semaphore.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import { asIndex, type Mode } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
-import type { CellRequest } from '../cell.ts';
 import type { UpstreamHeaders } from '../credentials.ts';
-import type { MemberResponse } from '../member.ts';
 import { isPermanent } from '../upstream-errors.ts';
-
-/** The part of `Cell` that federated reads need. */
-export interface ReadTarget {
-  readonly name: string;
-  readonly request: (request: CellRequest & { readonly headers: UpstreamHeaders }) => Promise<MemberResponse>;
-}
+import { CellClient, type CellTarget } from './cell-client.ts';
 
 /** The client on whose behalf requests are sent. */
 export interface ClientContext {
@@ -60,21 +52,13 @@ export const createStrictClient = (
   signal,
 });
 
-/** Error bodies that are not JSON are truncated to this length. */
-const maxErrorLength = 500;
-
-const clientStorage = new AsyncLocalStorage<ClientContext>();
-
-/** Calls `work` so that all its requests to the cells, including asynchronous ones, are sent on behalf of `client`. */
-export const runWithClient = (client: ClientContext, work: () => void): void => clientStorage.run(client, work);
-
 /**
  * Returns a hash that distinguishes clients with different permissions or tenants, without exposing their credentials.
  * It also covers `isPartialAllowed`, so a partial result is never served to a request that requires all cells.
  */
-export const getClientCacheKey = (client: ClientContext | undefined = clientStorage.getStore()): string =>
+export const getClientCacheKey = (client: ClientContext): string =>
   createHash('sha256')
-    .update(JSON.stringify([client?.headers ?? {}, client?.isPartialAllowed === true]))
+    .update(JSON.stringify([client.headers, client.isPartialAllowed]))
     .digest('base64url');
 
 export interface CellResponse {
@@ -94,19 +78,18 @@ interface OpenOptions {
 
 export interface FanOutOptions {
   /** Returns the cells that are not in the state `gone`. */
-  readonly cells: () => readonly ReadTarget[];
+  readonly cells: () => readonly CellTarget[];
   readonly clock: Clock;
   /** Limits concurrent reads of large traces, which bounds the gateway's memory. */
   readonly largeLookupSemaphore: Semaphore;
-  /** Defaults to the client set by `runWithClient`. */
-  readonly client?: ClientContext;
+  readonly client: ClientContext;
 }
 
 export class CellFanOut {
   readonly #options: FanOutOptions;
-  readonly #cells: readonly ReadTarget[];
+  readonly #cells: readonly CellTarget[];
   readonly #consistency: Consistency | null;
-  readonly #client: ClientContext | undefined;
+  readonly #client: ClientContext;
   readonly #modes = new Set<Mode>();
   readonly #consistencies = new Set<Consistency>();
   /** The members that may hold acknowledged spans that are not yet in the Raft log (AP mode). */
@@ -121,7 +104,7 @@ export class CellFanOut {
   constructor(options: FanOutOptions, consistency: Consistency | null) {
     this.#options = options;
     this.#cells = options.cells();
-    this.#client = options.client ?? clientStorage.getStore();
+    this.#client = options.client;
     // Some routes use `stale` internally, to fetch a trace from the node whose search has just found it. Through a
     // gateway, that read could reach a different, lagging node, so it uses the default consistency instead. `stale` is
     // forwarded only while partial results are allowed, which implies that the client itself requested it.
@@ -143,7 +126,7 @@ export class CellFanOut {
   }
 
   get #isPartialAllowed(): boolean {
-    return this.#client?.isPartialAllowed === true && !this.#client.hasSentHeaders;
+    return this.#client.isPartialAllowed && !this.#client.hasSentHeaders;
   }
 
   get clock(): Clock {
@@ -190,21 +173,17 @@ export class CellFanOut {
     cellName: string,
     path: string,
     parameters: CellParameters,
-    { accept = 'application/json', headers: extraHeaders, signal = this.#client?.signal }: OpenOptions = {},
+    { signal = this.#client.signal, ...options }: OpenOptions = {},
   ): Promise<{ readonly headers: IncomingHttpHeaders; readonly body: Readable }> {
     const cell = this.#cells.find((target) => target.name === cellName);
     if (cell === undefined) throw new QuorateError('unavailable', `cell ${cellName} is no longer configured`);
-    const { status, headers, body } = await cell.request({
-      kind: 'read',
-      method: 'GET',
-      path: `${path}?${toSearchParams({ ...parameters, consistency: this.#consistency }).toString()}`,
-      headers: { ...this.#client?.headers, ...extraHeaders, accept },
-      body: null,
-      ...(signal === undefined ? {} : { signal }),
-    });
+    const cellClient = new CellClient(cell, this.#client.headers);
+    const query = toSearchParams({ ...parameters, consistency: this.#consistency }).toString();
+    const response = await cellClient.send({ ...options, path: `${path}?${query}`, signal });
+    const { status, headers, body } = response;
     // "Not found" is a result too, and is only as fresh as the read that produced it.
     if (status === 200 || status === 404) this.#recordFreshness(headers);
-    if (status !== 200) throw parseCellError(cellName, status, await text(body));
+    if (status !== 200) throw await cellClient.readError(response);
     return { headers, body };
   }
 
@@ -219,7 +198,7 @@ export class CellFanOut {
     options: OpenOptions = {},
   ): Promise<CellResponse | null> {
     const client = this.#client;
-    if (client?.missingCells.has(cellName) === true) return null;
+    if (client.missingCells.has(cellName)) return null;
     if (this.#pendingRequestCount === 0) this.#isReleaseRequested = false;
     this.#pendingRequestCount += 1;
     try {
@@ -227,15 +206,15 @@ export class CellFanOut {
       if (Number(headers['content-length'] ?? 0) > limits.largeLookupBytes) await this.#acquirePermit(body);
       return { cell: cellName, headers, body: await buffer(body) };
     } catch (thrown) {
-      client?.signal.throwIfAborted();
+      client.signal.throwIfAborted();
       const error = toError(thrown);
       if (error instanceof QuorateError && error.code === 'not-found') return null;
       if (isPermanent(error)) throw error;
       // The cell is up, and its error names the faulty files.
       if (listSkippedFiles(error).length > 0) throw error;
       // A concurrent request to the same cell may have failed first.
-      if (client?.missingCells.has(cellName) === true) return null;
-      if (client === undefined || !this.#isPartialAllowed || client.missingCells.size === this.#cells.length - 1)
+      if (client.missingCells.has(cellName)) return null;
+      if (!this.#isPartialAllowed || client.missingCells.size === this.#cells.length - 1)
         throw createCellUnavailableError(cellName, error);
       client.missingCells.add(cellName);
       return null;
@@ -252,7 +231,7 @@ export class CellFanOut {
   }
 
   get permitOwner(): PermitOwner {
-    return this.#client?.permitOwner;
+    return this.#client.permitOwner;
   }
 
   /** Waits for a permit to read a large response. Meanwhile, backpressure keeps the rest of `body` on the node. */
@@ -301,29 +280,6 @@ function toSearchParams(parameters: CellParameters): URLSearchParams {
     [value ?? []].flat().map((item): [string, string] => [name, String(item)]),
   );
   return new URLSearchParams(pairs);
-}
-
-/** Parses a cell's error response, which is JSON or, in some compatibility APIs, plain text. */
-export function parseCellError(cell: string, status: number, body: string): QuorateError {
-  const { code, message = body.slice(0, maxErrorLength), ...details } = parseErrorFields(body);
-  const errorCode = typeof code === 'string' && isErrorCode(code) ? code : toErrorCode(status);
-  const hasMessage = typeof message === 'string' && message !== '';
-  return new QuorateError(errorCode, hasMessage ? message : `${cell} returned an error without a message`, { details });
-}
-
-/** A 404 without an error code comes from a proxy, and does not mean that the cell lacks the data. */
-const toErrorCode = (status: number): ErrorCode =>
-  Object.keys(errorCodes)
-    .filter(isErrorCode)
-    .find((code) => errorCodes[code].http === status && status < 500 && status !== 404) ?? 'unavailable';
-
-function parseErrorFields(body: string): Readonly<Record<string, unknown>> {
-  try {
-    const { error } = JSON.parse(body) as { readonly error?: Readonly<Record<string, unknown>> };
-    return error ?? {};
-  } catch {
-    return {};
-  }
 }
 
 export const createCellUnavailableError = (cell: string, { message }: Error): QuorateError =>

@@ -15,7 +15,7 @@ import { compareOngoingFirst } from '../../service/changes/confirm-groups.ts';
 import { isSameChange, removeRepeatedChanges } from '../../service/changes/same-change.ts';
 import type { QueryService } from '../../service/trace-store.ts';
 import { CellFanOut } from './fan-out.ts';
-import { FederatedReads, type FederationOptions } from './federated-reads.ts';
+import { type ClientOptionsProvider, FederatedReads } from './federated-reads.ts';
 
 /** A change, with the time range that its cell analyzed. The API calls that range `looked`. */
 interface CellReport {
@@ -23,8 +23,9 @@ interface CellReport {
   readonly analyzedRange: NonNullable<ChangesResponse['looked']>;
 }
 
-export const createFederatedChanges = (options: FederationOptions): QueryService['changes'] => ({
+export const createFederatedChanges = ({ getClientOptions }: ClientOptionsProvider): QueryService['changes'] => ({
   read: async (access) => {
+    const options = getClientOptions(access);
     const responses = await CellFanOut.run(options, null, (fanOut) =>
       fanOut.fetchJson<ChangesResponse>('/api/v1/changes', {}),
     );

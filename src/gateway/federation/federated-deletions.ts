@@ -46,18 +46,12 @@ import { sumCounts } from '../../query/counts.ts';
 import { toRecordTimeRange, maxTimestampNs } from '../../query/time-range.ts';
 import { getUpstreamCredentials } from '../credentials.ts';
 import { isPermanent } from '../upstream-errors.ts';
-import {
-  type AdminCellClient,
-  CellAdmin,
-  type CellDirectory,
-  createCellsError,
-  formatCells,
-  toCellFailure,
-} from './cell-admin.ts';
+import { CellAdmin, type CellDirectory, createCellsError, formatCells, toCellFailure } from './cell-admin.ts';
 import { type CellDeletionRequest, DeletionPlan } from './deletion-plan.ts';
 import { createStrictClient, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
 import { toQueryLanguageCondition } from './federated-searches.ts';
 import { evaluateJoinedTraces, type JoinedResult, selectPlaceholderSpans } from './split-records.ts';
+import type { CellClient } from './cell-client.ts';
 
 export interface FederatedDeletionOptions {
   readonly cells: CellDirectory;
@@ -65,7 +59,7 @@ export interface FederatedDeletionOptions {
   readonly executor: Pick<Executor, 'run'>;
   /** The gateway's token, or null if it has none. */
   readonly token: string | null;
-  readonly reads: FanOutOptions;
+  readonly reads: Omit<FanOutOptions, 'client'>;
 }
 
 const path = '/api/v1/deletions';
@@ -327,7 +321,7 @@ async function* searchCells(
 
 /** Retries until the write deadline, so that a leader election does not leave the deletion unfinished. */
 async function deleteInCell(
-  cell: AdminCellClient,
+  cell: CellClient,
   { traceIds, spans, ticket }: CellDeletionRequest,
   clock: Clock,
 ): Promise<DeletionResult> {
@@ -344,8 +338,8 @@ async function deleteInCell(
 }
 
 function createPartialDeletionError(
-  completedCells: readonly AdminCellClient[],
-  failedCell: AdminCellClient,
+  completedCells: readonly CellClient[],
+  failedCell: CellClient,
   error: unknown,
 ): QuorateError {
   const completedCellNames = completedCells.map(({ name }) => name);

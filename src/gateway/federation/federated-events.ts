@@ -35,7 +35,7 @@ import { createDisconnectSignal } from '../client-signal.ts';
 import { isPermanent } from '../upstream-errors.ts';
 import { CellFanOut, type CellParameters, createCellUnavailableError } from './fan-out.ts';
 import { mergeStreams } from './merge-streams.ts';
-import type { FederationOptions } from './federated-reads.ts';
+import type { ClientOptionsProvider, FederationOptions } from './federated-reads.ts';
 import { readAllPages } from './trace-pages.ts';
 import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
@@ -61,7 +61,7 @@ interface Subscription {
 
 export async function federatedEventRoutes(
   server: FastifyInstance,
-  options: Omit<FederationOptions, 'searchSemaphore'>,
+  options: ClientOptionsProvider & Pick<FederationOptions, 'clock' | 'executor'>,
 ): Promise<void> {
   const shutdownController = new AbortController();
   server.addHook('preClose', async () => shutdownController.abort());
@@ -70,7 +70,7 @@ export async function federatedEventRoutes(
   serve(
     routes.followEvents,
     async ({ query: { errors: isErrorsOnly, service, timeout: timeoutMs }, request }, reply) => {
-      const fanOut = new CellFanOut(options, null);
+      const fanOut = new CellFanOut(options.getClientOptions(request.principal), null);
       const subscription = {
         path: '/api/v1/events',
         parameters: { service, errors: isErrorsOnly ? 'true' : null },
@@ -96,7 +96,7 @@ export async function federatedEventRoutes(
 
   serve(routes.tailTraces, async ({ query, request }, reply) => {
     const { traces } = query.q;
-    const fanOut = new CellFanOut(options, null);
+    const fanOut = new CellFanOut(options.getClientOptions(request.principal), null);
     // The spans that satisfy a trace-level condition can arrive in different cells, so such a tail follows all spans.
     const spanCondition = hasOnlySpanConditions(traces)
       ? getPrimarySpanCondition(traces)

@@ -7,15 +7,8 @@ import type { Hold } from '../../api/admin/hold-routes.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { formatHoldKey } from '../../store/log/hold-list.ts';
-import {
-  type AdminCellClient,
-  type CellAdmin,
-  type CellFailure,
-  type CellResult,
-  createCellsError,
-  createOldVersionError,
-  formatCells,
-} from './cell-admin.ts';
+import { type CellAdmin, type CellFailure, type CellResult, createCellsError, formatCells } from './cell-admin.ts';
+import { type CellClient, OldVersionError } from './cell-client.ts';
 
 export interface FederatedHold extends Hold {
   /** The cells that have recorded the hold. */
@@ -29,7 +22,7 @@ interface HoldList<Item = Hold> {
 const path = '/api/v1/cluster/holds';
 
 /** Includes every hold that the cell committed before the call. */
-export const fetchHolds = (cell: AdminCellClient): Promise<HoldList> =>
+export const fetchHolds = (cell: CellClient): Promise<HoldList> =>
   cell.requestJson({ path: `${path}?consistency=linearizable` });
 
 export async function listHolds(admin: CellAdmin): Promise<HoldList<FederatedHold>> {
@@ -47,7 +40,7 @@ export async function placeHold(
   /** The errors of cells that have recorded the hold, but may be unable to protect every span. */
   const warnings: CellFailure[] = [];
   /** Treats an error with `isPlaced` as a success, and adds it to `warnings`. */
-  const acceptWarning = (cell: AdminCellClient, response: Promise<HoldList>): Promise<HoldList> =>
+  const acceptWarning = (cell: CellClient, response: Promise<HoldList>): Promise<HoldList> =>
     response.catch((error: unknown) => {
       if (!(error instanceof QuorateError) || error.details['isPlaced'] !== true) throw error;
       warnings.push({ cell: cell.name, error });
@@ -105,12 +98,12 @@ export async function placeHold(
 const hasNoSpans = ({ error }: CellFailure): boolean =>
   error.code === 'not-found' || error.details['isStored'] === false;
 
-async function placeHoldWithoutLookup(cell: AdminCellClient, body: object): Promise<HoldList> {
+async function placeHoldWithoutLookup(cell: CellClient, body: object): Promise<HoldList> {
   try {
     return await cell.requestJson({ method: 'POST', path: `${path}?allowMissing=true`, body });
   } catch (error) {
     const isParameterIgnored = error instanceof QuorateError && error.code === 'not-found';
-    throw isParameterIgnored ? createOldVersionError('cannot hold spans that arrive later') : error;
+    throw isParameterIgnored ? new OldVersionError('cannot hold spans that arrive later') : error;
   }
 }
 

@@ -12,11 +12,12 @@ import { nsPerSecond } from '../../common/units.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
 import { measureTraces, listBaseMetrics, getMetricSpanCondition } from '../../query/traceql/metrics.ts';
 import { isSameGrid, MetricSeries } from '../../query/traceql/series.ts';
-import { CellFanOut, type FanOutOptions, type CellResponse, type CellParameters } from './fan-out.ts';
+import { CellFanOut, type CellResponse, type CellParameters } from './fan-out.ts';
+import type { ClientOptionsProvider } from './federated-reads.ts';
 
 export async function federatedMetricRoutes(
   server: FastifyInstance,
-  options: FanOutOptions & Omit<MetricRouteOptions, 'createCounter' | 'isGateway'>,
+  options: ClientOptionsProvider & Omit<MetricRouteOptions, 'createCounter' | 'isGateway'>,
 ): Promise<void> {
   const createCounter: MetricRouteOptions['createCounter'] = (
     { query, principal, routeOptions },
@@ -37,7 +38,7 @@ export async function federatedMetricRoutes(
         // Makes each cell return the raw counts of the metric with this index.
         counts: metrics.findIndex((candidate) => candidate.metric === metric),
       };
-      return CellFanOut.run(options, null, async (fanOut) => {
+      return CellFanOut.run(options.getClientOptions(principal), null, async (fanOut) => {
         const fetchCounts = async (isByMinute: boolean): Promise<CellCounts[]> => {
           const parameters = { ...baseParameters, minutes: isByMinute ? 1 : 0 };
           const responses = await fanOut.fetchAll(routeOptions.url ?? '', parameters, {

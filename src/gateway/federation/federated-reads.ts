@@ -1,11 +1,10 @@
 /**
- * Implements all reads across several cells. An export can go to any cell, so the spans of one trace can be spread over
- * all of them. The gateway assembles a trace and deduplicates its spans, just as a node does with the blocks of its
- * log.
+ * Implements all reads across several cells. A trace can be split over several cells, for example after a
+ * failover. The gateway assembles a trace and deduplicates its spans, just as a node does with the blocks of its log.
  */
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { ServiceSet } from '../../otlp/services.ts';
+import type { ReadAccess, ServiceSet } from '../../otlp/services.ts';
 import { mergeTrace } from '../../otlp/trace-merge.ts';
 import { Semaphore } from '../../platform/semaphore.ts';
 import { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
@@ -14,7 +13,8 @@ import { asIndex } from '../../raft/types.ts';
 import { type Consistency, withFreshness } from '../../service/consistency.ts';
 import { createLargeLookupSemaphore, type PageCursor } from '../../service/lookup.ts';
 import type { ReadOptions, TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
-import { type ReadTarget, CellFanOut } from './fan-out.ts';
+import type { CellTarget } from './cell-client.ts';
+import { CellFanOut } from './fan-out.ts';
 import { FederatedSearchService, type FederatedSearchOptions } from './federated-searches.ts';
 import { createFederatedStatistics } from './federated-statistics.ts';
 import { type PageCursors, readTracePage } from './trace-pages.ts';
@@ -22,13 +22,21 @@ import { type PageCursors, readTracePage } from './trace-pages.ts';
 export interface FederationOptions extends FederatedSearchOptions {
   readonly calleeResolver: CalleeResolver;
   /** The targets to query for a trace lookup; see `Cell.lookupTargets`. */
-  readonly getLookupTargets: () => readonly ReadTarget[];
+  readonly getLookupTargets: () => readonly CellTarget[];
+}
+
+/** The options that do not depend on the client. */
+export type SharedFederationOptions = Omit<FederationOptions, 'client'>;
+
+export interface ClientOptionsProvider {
+  /** Returns the options for the request that `principal` belongs to. */
+  readonly getClientOptions: (principal: ReadAccess | null) => FederationOptions;
 }
 
 /** Adds the semaphores and the cache that all reads of a gateway share. */
 export function createFederationOptions(
-  options: Omit<FederationOptions, 'searchSemaphore' | 'largeLookupSemaphore' | 'calleeResolver'>,
-): FederationOptions {
+  options: Omit<SharedFederationOptions, 'searchSemaphore' | 'largeLookupSemaphore' | 'calleeResolver'>,
+): SharedFederationOptions {
   const { clock } = options;
   const timeoutMessage = 'too many searches are running on this gateway: retry later, or use another gateway';
   return {

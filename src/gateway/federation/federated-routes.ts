@@ -9,44 +9,48 @@ import type { ApiOptions } from '../../api/api-options.ts';
 import { compressResponse } from '../../api/http/compression.ts';
 import { registerReadRoutes } from '../../api/node-routes.ts';
 import { tempoTraceRoutes } from '../../api/tempo/tempo-routes.ts';
+import { createBugError } from '../../common/errors.ts';
+import type { ReadAccess } from '../../otlp/services.ts';
 import { asNodeId } from '../../raft/types.ts';
 import type { QueryService } from '../../service/trace-store.ts';
 import { createCancelSignal, createDisconnectSignal } from '../client-signal.ts';
 import type { UpstreamHeaders } from '../credentials.ts';
-import { CellFanOut, type ClientContext, createStrictClient, type FanOutOptions, runWithClient } from './fan-out.ts';
+import { CellFanOut, type ClientContext, createStrictClient } from './fan-out.ts';
 import { createFederatedChanges } from './federated-changes.ts';
 import { federatedEventRoutes } from './federated-events.ts';
 import { federatedMetricRoutes } from './federated-metrics.ts';
-import { FederatedReads, type FederationOptions } from './federated-reads.ts';
+import { type ClientOptionsProvider, FederatedReads, type SharedFederationOptions } from './federated-reads.ts';
 import { tempoTagRoutes } from './tempo-tags.ts';
 
-export interface FederatedRoutesOptions extends Pick<ApiOptions, 'json' | 'logger' | 'metrics'>, FederationOptions {
+export interface FederatedRoutesOptions
+  extends Pick<ApiOptions, 'json' | 'logger' | 'metrics'>, SharedFederationOptions {
   /** Returns the credentials to send to the cells on behalf of this client. */
   readonly getCredentials: (request: FastifyRequest) => UpstreamHeaders;
 }
 
 export async function federatedRoutes(server: FastifyInstance, options: FederatedRoutesOptions): Promise<void> {
+  const clients = new WeakMap<ReadAccess, ClientContext>();
+  const getClientOptions: ClientOptionsProvider['getClientOptions'] = (principal) => {
+    const client = principal && clients.get(principal);
+    if (client == null) throw createBugError('a read across cells has no client');
+    return { ...options, client };
+  };
   const store: QueryService = {
     id: asNodeId('gateway'),
     ready: true,
-    getScopedReadApi: ({ services }) => new FederatedReads(options, services),
-    changes: createFederatedChanges(options),
+    getScopedReadApi: (principal) => new FederatedReads(getClientOptions(principal), principal.services),
+    changes: createFederatedChanges({ getClientOptions }),
   };
   server.addHook('onSend', compressResponse);
-  const clients = new WeakMap<FastifyRequest, ClientContext>();
-  server.addHook('onRequest', (request, reply, done) => {
-    const client = createClientContext(request, reply, options.getCredentials(request));
-    clients.set(request, client);
-    runWithClient(client, done);
+  server.addHook('onRequest', async (request, reply) => {
+    // The principal identifies the request, so it must not be an object that the authorizer reuses.
+    request.principal = { ...request.principal };
+    clients.set(request.principal, createClientContext(request, reply, options.getCredentials(request)));
   });
-  // The async context is lost while the request body is read, so restore it.
-  server.addHook('preValidation', (request, _reply, done) =>
-    runWithClient(clients.get(request) as ClientContext, done),
-  );
   server.addHook('onSend', async (request, reply) => {
     // Log indexes are not comparable across cells, so the response has no applied index.
     void reply.removeHeader('quorate-applied-index');
-    const client = clients.get(request);
+    const client = clients.get(request.principal);
     if (client === undefined) return;
     client.hasSentHeaders = true;
     markGaps(
@@ -54,7 +58,7 @@ export async function federatedRoutes(server: FastifyInstance, options: Federate
       Array.from(client.missingCells, (cell) => ({ kind: 'cell-unreachable', cell })),
     );
   });
-  const routeOptions = { ...options, store, prices: createFederatedPrices(options) };
+  const routeOptions = { ...options, store, getClientOptions, prices: createFederatedPrices({ getClientOptions }) };
   await registerReadRoutes(server, routeOptions);
   await server.register(federatedEventRoutes, routeOptions);
   await server.register(tempoTraceRoutes, { ...routeOptions, prefix: '/tempo' });
@@ -82,11 +86,11 @@ function createClientContext(request: FastifyRequest, reply: FastifyReply, heade
 }
 
 /** Combines the `--prices` of all cells. */
-const createFederatedPrices = (options: FanOutOptions): PriceList => ({
+const createFederatedPrices = ({ getClientOptions }: ClientOptionsProvider): PriceList => ({
   // Each cell computes the cost of its own calls.
   computeCost: () => null,
-  getPrices: (models) =>
-    CellFanOut.run(options, null, async (fanOut) => {
+  getPrices: (models, principal = null) =>
+    CellFanOut.run(getClientOptions(principal), null, async (fanOut) => {
       const responses = await fanOut.fetchJson<PricesResponse>('/api/v1/prices', { model: models });
       const byModel = new Map(responses.flatMap(({ prices }) => prices).map((price) => [price.model, price]));
       return { prices: [...byModel.values()] };

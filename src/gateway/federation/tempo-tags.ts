@@ -3,7 +3,8 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { markGaps } from '../../api/query/gap-responses.ts';
 import { addTagValuesRoute } from '../../api/tempo/tag-routes.ts';
 import { parseGapHeaders } from '../../common/gap-encoding.ts';
-import { CellFanOut, type FanOutOptions, type CellParameters, parseJsonBody } from './fan-out.ts';
+import { CellFanOut, type CellParameters, parseJsonBody } from './fan-out.ts';
+import type { ClientOptionsProvider } from './federated-reads.ts';
 
 type Query = Record<string, string | string[]>;
 interface TagRoute {
@@ -16,9 +17,13 @@ interface TagValuesResponse {
   readonly tagValues: readonly { readonly type: string; readonly value: string }[];
 }
 
-export async function tempoTagRoutes(server: FastifyInstance, options: FanOutOptions): Promise<void> {
+export async function tempoTagRoutes(
+  server: FastifyInstance,
+  { getClientOptions }: ClientOptionsProvider,
+): Promise<void> {
   const readRouteOptions = { config: { role: 'read' } } as const;
   const fetchFromCells = async <Body>(path: string, query: CellParameters, reply: FastifyReply): Promise<Body[]> => {
+    const options = getClientOptions(reply.request.principal);
     const responses = await CellFanOut.run(options, null, (fanOut) => fanOut.fetchAll(`/tempo${path}`, query));
     markGaps(
       reply,

@@ -5,13 +5,14 @@
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import type { Cell } from '../../../src/gateway/cell.ts';
-import { createFederationOptions, FederatedReads } from '../../../src/gateway/federation/federated-reads.ts';
+import { createFederationOptions, type FederatedReads } from '../../../src/gateway/federation/federated-reads.ts';
 import { realCodec as codec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { createCell, FakeMember, respondUnavailable } from '../fake-members.ts';
 import { TestGateway } from '../test-gateway.ts';
+import { createAnonymousReads } from './federated-cells.ts';
 
 const traceId = 'ab'.repeat(16);
 let members: [FakeMember, FakeMember, FakeMember];
@@ -44,7 +45,7 @@ async function openCell(respondingCount: number = members.length): Promise<Cell>
 function lookUp(cell: Cell): ReturnType<FederatedReads['read']> {
   const targets = { cells: () => [cell], getLookupTargets: () => cell.lookupTargets };
   const options = createFederationOptions({ clock, codec, executor: openRealExecutor(), ...targets });
-  return new FederatedReads(options, null).read(Buffer.from(traceId, 'hex'), null);
+  return createAnonymousReads(options).read(Buffer.from(traceId, 'hex'), null);
 }
 
 test('a trace that no member has is reported as a stale read of all members', async () => {

@@ -3,11 +3,16 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { sendError } from '../../../src/api/http/error-responses.ts';
-import { allowAllAuthorizer } from '../../../src/api/auth/authorizer.ts';
+import { allowAllAuthorizer, anonymousPrincipal } from '../../../src/api/auth/authorizer.ts';
 import { JsonCodec } from '../../../src/api/json/json-codec.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
-import type { ReadTarget } from '../../../src/gateway/federation/fan-out.ts';
-import { createFederationOptions } from '../../../src/gateway/federation/federated-reads.ts';
+import type { CellTarget } from '../../../src/gateway/federation/cell-client.ts';
+import { createStrictClient } from '../../../src/gateway/federation/fan-out.ts';
+import {
+  createFederationOptions,
+  FederatedReads,
+  type SharedFederationOptions,
+} from '../../../src/gateway/federation/federated-reads.ts';
 import { federatedRoutes } from '../../../src/gateway/federation/federated-routes.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { realCodec as codec } from '../../../src/platform/real/codec.ts';
@@ -46,7 +51,7 @@ export class FederatedCells {
     server.addHook('onRequest', async (request) => {
       request.principal = allowAllAuthorizer.authorize(request.raw, 'read');
     });
-    const targets = nodes.map((node, index): ReadTarget => ({
+    const targets = nodes.map((node, index): CellTarget => ({
       name: `c${index + 1}`,
       request: async ({ path, headers, signal = null }) => {
         if (cells.downCells.has(index)) {
@@ -87,4 +92,10 @@ export class FederatedCells {
     await this.#jsonCodec.close();
     await Promise.all(this.nodes.map((node) => node.stop()));
   }
+}
+
+/** Returns the reads of a client without credentials. */
+export function createAnonymousReads(options: SharedFederationOptions): FederatedReads {
+  const client = createStrictClient(anonymousPrincipal, {}, new AbortController().signal);
+  return new FederatedReads({ ...options, client }, null);
 }

@@ -4,13 +4,14 @@
  */
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { QuorateError } from '../../../src/common/errors.ts';
-import { createFederationOptions, FederatedReads } from '../../../src/gateway/federation/federated-reads.ts';
+import { createFederationOptions, type FederatedReads } from '../../../src/gateway/federation/federated-reads.ts';
 import { realCodec as codec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { createCell, FakeMember, respondUnavailable } from '../fake-members.ts';
+import { createAnonymousReads } from './federated-cells.ts';
 
 const traceId = 'ab'.repeat(16);
 const time = { fromNs: 0n, toNs: 2_000n };
@@ -57,7 +58,7 @@ async function connect(...members: readonly FakeMember[]): Promise<FederatedRead
   onTestFinished(() => cell.close());
   await eventually('the probes', async () => cell.members.every(({ hasResponded }) => hasResponded));
   const targets = { cells: () => [cell], getLookupTargets: () => cell.lookupTargets };
-  return new FederatedReads(createFederationOptions({ clock, codec, executor: openRealExecutor(), ...targets }), null);
+  return createAnonymousReads(createFederationOptions({ clock, codec, executor: openRealExecutor(), ...targets }));
 }
 
 const operations = {
