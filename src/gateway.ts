@@ -13,6 +13,7 @@ import type { ServerOptions } from './api/api-options.ts';
 import { createServerOptions, bindServers } from './api/startup/servers.ts';
 import { uiRoutes } from './api/ui/ui-routes.ts';
 import { zipkinIngestRoutes } from './api/zipkin/ingest-routes.ts';
+import type { Warn } from './config/settings.ts';
 import { parseCellsFile } from './config/cells-file.ts';
 import type { GatewayConfig } from './config/gateway-flags.ts';
 import { QuorateError } from './common/errors.ts';
@@ -72,7 +73,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     nodeCredentials,
   });
   if (config.cells !== null) {
-    const loadCellsFile = (text: string): void => cells.reconfigure(parseCellsFile(text));
+    const loadCellsFile = (text: string, warn: Warn): void => cells.reconfigure(parseCellsFile(text, warn));
     watchedFiles.push(
       await WatchedFile.open(config.cells, { clock, logger, metrics, flag: 'cells', load: loadCellsFile }),
     );

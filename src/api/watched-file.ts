@@ -3,13 +3,14 @@
  * unreadable, the last valid version stays in effect.
  */
 import { readFile } from 'node:fs/promises';
-import { describeFileError, createInvalidFileError } from '../config/settings.ts';
+import { describeFileError, createInvalidFileError, type Warn } from '../config/settings.ts';
 import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
 import { decodeTextFile } from '../platform/text-file.ts';
 import type { ServerMetrics } from './metrics/server-metrics.ts';
 
 const pollIntervalMs = 1_000;
+const maxLoggedWarnings = 50;
 
 export interface WatchedFileOptions {
   readonly clock: Clock;
@@ -18,7 +19,7 @@ export interface WatchedFileOptions {
   /** The flag that names the file, such as `auth`. */
   readonly flag: string;
   /** Parses and applies the content. If it is invalid, changes nothing and throws an error that gives the reason. */
-  readonly load: (content: string) => void;
+  readonly load: (content: string, warn: Warn) => void;
   /** Returns true if a file that this one refers to has changed since the last `load`. */
   readonly hasChanged?: () => Promise<boolean>;
 }
@@ -34,11 +35,11 @@ export class WatchedFile {
   #cancelTimer: () => void = () => undefined;
 
   private constructor(path: string, content: string, options: WatchedFileOptions) {
-    const { flag, metrics, load } = options;
+    const { flag, metrics } = options;
     this.#path = path;
     this.#content = content;
     this.#options = options;
-    load(content);
+    this.#load(content);
     metrics.registerGauge(
       `quorate_${flag.replaceAll('-', '_')}_file_refused`,
       `1 while the --${flag} file is invalid or unreadable. The last valid version stays in effect, and the cause is logged.`,
@@ -66,11 +67,11 @@ export class WatchedFile {
 
   /** Checks the file now, and reloads it if it has changed. */
   async reload(): Promise<void> {
-    const { flag, hasChanged, logger, load } = this.#options;
+    const { flag, hasChanged, logger } = this.#options;
     try {
       const content = decodeTextFile(await readFile(this.#path));
       const needsReload = content !== this.#content || (await hasChanged?.()) === true;
-      if (needsReload) load(content);
+      if (needsReload) this.#load(content);
       if (needsReload || this.#lastError !== '') logger.info({}, `reloaded the --${flag} file`);
       this.#content = content;
       this.#lastError = '';
@@ -80,6 +81,15 @@ export class WatchedFile {
         logger.error({ file: this.#path }, `the --${flag} file ${problem}: keeping the last valid version`);
       this.#lastError = problem;
     }
+  }
+
+  /** Logs warnings only for a version that takes effect, because an invalid one is parsed again on every poll. */
+  #load(content: string): void {
+    const { flag, logger, load } = this.#options;
+    const problems: string[] = [];
+    load(content, (problem) => void problems.push(problem));
+    for (const problem of problems.slice(0, maxLoggedWarnings))
+      logger.warn({ file: this.#path, problems: problems.length }, `check the --${flag} file: ${problem}`);
   }
 
   close(): void {

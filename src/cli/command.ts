@@ -49,9 +49,11 @@ export function defineCommand<Table extends Settings>(definition: CommandDefinit
     },
     handler: (argv) => {
       rejectExtraArguments(definition.command, argv);
-      warnAboutRepeatedListFlags(settings, argv);
       const flags = extractFlags(argv, [...Object.keys(args), ...ignoredFlags]);
-      return definition.run(readCommandSettings(settings, { flags, environment: process.env }), argv);
+      return definition.run(
+        readCommandSettings(settings, { flags, environment: process.env, warn: printWarning }),
+        argv,
+      );
     },
   };
 }
@@ -106,27 +108,23 @@ export const escapeArguments = (args: readonly string[]): string[] =>
 const unescapeArgument = (arg: string): string => (arg.startsWith(unicodeMinus) ? `-${arg.slice(1)}` : arg);
 
 /**
- * Returns the flags that the user passed, without positional arguments or the keys that yargs adds. If a flag is
- * repeated, its last value wins.
+ * Returns the flags that the user passed, without positional arguments or the keys that yargs adds. A repeated flag has
+ * an array of values.
  */
 export function extractFlags(argv: Argv, positionalNames: readonly string[] = []): Argv {
   const ignoredKeys = new Set(['_', '$0', 'help', 'version', ...positionalNames]);
   const flags = Object.entries(argv).filter(([name, value]) => !ignoredKeys.has(name) && value !== undefined);
-  return Object.fromEntries(
-    flags.map(([name, value]) => {
-      const lastValue: unknown = Array.isArray(value) ? value.at(-1) : value;
-      return [name, typeof lastValue === 'string' ? unescapeArgument(lastValue) : lastValue];
-    }),
-  );
+  return Object.fromEntries(flags.map(([name, value]) => [name, unescapeFlagValue(value)]));
 }
 
-/** Many programs combine the values of a repeated list flag, so `--redact a --redact b` must not drop `a` silently. */
-export function warnAboutRepeatedListFlags(table: Settings, argv: Argv): void {
-  for (const [name, { placeholder }] of Object.entries(table))
-    if (placeholder.includes(',...') && Array.isArray(argv[name]))
-      process.stderr.write(
-        `Warning: --${name} was specified more than once, and its earlier values are ignored. Specify one comma-separated list.\n`,
-      );
+function unescapeFlagValue(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(unescapeFlagValue);
+  return typeof value === 'string' ? unescapeArgument(value) : value;
+}
+
+/** Writes to stderr even for a server, so that the warning precedes any error and no log level hides it. */
+export function printWarning(message: string): void {
+  process.stderr.write(`Warning: ${message}\n`);
 }
 
 /**

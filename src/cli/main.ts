@@ -11,7 +11,7 @@ import { certificatesCreate } from './commands/auth/certificates-create.ts';
 import { checkpointCommand } from './commands/archive/checkpoint.ts';
 import { clusterStatusCommand } from './commands/cluster/cluster-status.ts';
 import { clusterAdd, clusterRemove, clusterReplace } from './commands/cluster/cluster-members.ts';
-import { CommandError, escapeArguments } from './command.ts';
+import { CommandError, escapeArguments, printWarning } from './command.ts';
 import { clusterMode } from './commands/cluster/cluster-mode.ts';
 import { clusterOkToStop } from './commands/cluster/cluster-ok-to-stop.ts';
 import { clusterTransfer } from './commands/cluster/cluster-transfer.ts';
@@ -188,8 +188,7 @@ quorate --help    list all commands
   process.exit(1);
 }
 
-// Written to stderr, even for `start`, because a mistyped variable may explain an error about a missing setting.
-for (const warning of listVariableWarnings(process.env)) process.stderr.write(`Warning: ${warning}\n`);
+for (const warning of listVariableWarnings(process.env, process.argv[2])) printWarning(warning);
 try {
   const suggestion = suggestFullCommand(process.argv.slice(2));
   if (suggestion !== null) throw new CommandError(`unknown command: did you mean \`quorate ${suggestion}\`?`);

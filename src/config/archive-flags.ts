@@ -2,7 +2,8 @@
 import { resolve } from 'node:path';
 import { invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 import { dayMs } from '../common/units.ts';
-import { parseDurationMs, splitItems } from './flag-values.ts';
+import { diagnoseNames, parseDurationMs, splitItems } from './flag-values.ts';
+import { findNameProblem } from './name-problems.ts';
 import { InvalidValue } from './settings.ts';
 
 export interface ArchiveConfig {
@@ -41,9 +42,29 @@ export function parseRetentionRules(text: string): ArchiveConfig['keep'] | Inval
     return new InvalidValue(
       'is not a valid list of retention rules. Use SERVICE=AGE,... in whole days, for example payment=400d,*=30d. For a single tenant, use SERVICE=AGE@TENANT',
     );
+  for (const { service, days } of rules) {
+    const problem = service === '*' ? null : findNameProblem(service);
+    // The services that were meant would fall under the shorter default rule.
+    if (problem?.isPlausible === false && rules.some((rule) => rule.service === '*' && rule.days < days))
+      return new InvalidValue(
+        `has the service ${JSON.stringify(service)}, which ${problem.reason}. Give each service its own rule, with its exact name`,
+      );
+  }
   return rules.every(({ tenant }) => tenant === undefined || isTenantName(tenant))
     ? rules
     : new InvalidValue(`has an invalid tenant. The name after "@" ${invalidTenantNameMessage}`);
+}
+
+/** Returns warnings about rules that probably match no service, in the form of `Setting.diagnose`. */
+export function diagnoseRetentionRules(text: string): string[] {
+  const rules = parseRetentionRules(text);
+  const services =
+    rules instanceof InvalidValue ? [] : rules.map(({ service }) => service).filter((name) => name !== '*');
+  const hasMisplacedTenant = services.some((service) => /.@/.test(service));
+  return [
+    ...diagnoseNames(services),
+    ...(hasMisplacedTenant ? ['has "@" in a service name. To select a tenant, use SERVICE=AGE@TENANT'] : []),
+  ];
 }
 
 /** Rejects a name such as `payment=400d audit`, which results from rules that are not separated by a comma. */

@@ -2,7 +2,7 @@
 import { roles as allRoles } from './client-roles.ts';
 import { anyTenant, invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 import { isNodeId } from '../raft/types.ts';
-import { parseNodeHosts, parseDirectory } from './flag-values.ts';
+import { parseNodeHosts, parseDirectory, splitItems } from './flag-values.ts';
 import { InvalidValue, defineSettings } from './settings.ts';
 
 /** Settings of `quorate token create`. */
@@ -37,7 +37,7 @@ export const tokenSettings = defineSettings({
     placeholder: 'SERVICE,...',
     description: 'Comma-separated services whose spans the client may write. Requires the write role.',
     parse: (text) => {
-      const names = text.split(',').map((name) => name.trim());
+      const names = splitItems(text);
       return names.includes('')
         ? new InvalidValue('contains an empty service name. Use a list such as cart,pay')
         : names;

@@ -4,9 +4,10 @@
  */
 import { type Permissions, parsePermissions, parseRoles, parseTenants, permissionKeys } from './client-roles.ts';
 import { parseStorageSize } from './flag-values.ts';
-import { expectList, expectObject, parseJsonFile } from './json-file.ts';
+import { expectList, expectObject, parseJsonFile, type WarnAtPath } from './json-file.ts';
+import { findIdentityProblem } from './name-problems.ts';
 import { type UserRule, parseUserRules } from './user-rules.ts';
-import { ConfigError } from './settings.ts';
+import { ConfigError, type Warn } from './settings.ts';
 import { anyTenant, defaultTenant, maxTenants } from '../common/tenants.ts';
 
 /** The name under which clients without a token appear in logs and metrics. */
@@ -44,6 +45,8 @@ export const maxClients = 5 * maxTenants;
 /** `burstBytes` defaults to this many seconds of the client's rate. */
 const defaultBurstSeconds = 2;
 const clientKeys = ['name', ...permissionKeys, 'bytesPerSecond', 'burstBytes'];
+/** Every key affects access, except for client names and rate limits. */
+const uniqueKeys = /^(?!tenantLimits|.*\]\.(?:name|bytesPerSecond|burstBytes)$)/;
 
 export const createRateLimit = (bytesPerSecond: number, burstBytes: number | null = null): IngestRateLimit => ({
   bytesPerSecond,
@@ -51,16 +54,17 @@ export const createRateLimit = (bytesPerSecond: number, burstBytes: number | nul
 });
 
 /** Throws ConfigError. The message does not name the file. */
-export const parseAuthFile = (text: string): AuthFile => parseJsonFile(text, decodeAuthFile);
+export const parseAuthFile = (text: string, warn?: Warn): AuthFile =>
+  parseJsonFile(text, decodeAuthFile, { warn, uniqueKeys });
 
-function decodeAuthFile(value: unknown): AuthFile {
+function decodeAuthFile(value: unknown, warn: WarnAtPath): AuthFile {
   const file = expectObject(value, 'the file', ['tokens', 'certificates', 'anonymous', 'people', 'tenantLimits']);
   const clientLimits = new Map<string, IngestRateLimit>();
   /** Parses a list of clients, keyed by the credential in their field `credentialKey`. */
   const parseClients = (
     listName: string,
     credentialKey: string,
-    parseCredential: (value: unknown, path: string) => string,
+    parseCredential: (value: unknown, path: string, warn: WarnAtPath) => string,
   ) => {
     const clients = new Map<string, Identity>();
     const entries = expectList(file[listName] ?? [], listName);
@@ -69,8 +73,8 @@ function decodeAuthFile(value: unknown): AuthFile {
     for (const [index, item] of entries.entries()) {
       const path = `${listName}[${index}]`;
       const entry = expectObject(item, path, [credentialKey, ...clientKeys]);
-      const client = parseIdentity(entry, path);
-      const credential = parseCredential(entry[credentialKey], `${path}.${credentialKey}`);
+      const client = parseIdentity(entry, path, warn);
+      const credential = parseCredential(entry[credentialKey], `${path}.${credentialKey}`, warn);
       if (clients.has(credential))
         throw new ConfigError(`${path} has the same ${credentialKey} as an earlier entry: remove one of them`);
       clients.set(credential, client);
@@ -81,13 +85,16 @@ function decodeAuthFile(value: unknown): AuthFile {
   const tokens = parseClients('tokens', 'sha256', parseTokenHash);
   const certificates = parseClients('certificates', 'san', parseSan);
   const anonymous = { name: anonymousName, roles: parseRoles(file['anonymous'] ?? [], 'anonymous'), services: null };
-  const userRules = parseUserRules(file['people'] ?? []);
+  const userRules = parseUserRules(file['people'] ?? [], warn);
   // Reject a file without clients, which may be one that an editor has only partly written.
   if (tokens.size + certificates.size + userRules.length + anonymous.roles.size === 0)
     throw new ConfigError('the file grants no access: add at least one token');
   const entries = [...tokens.values(), ...certificates.values(), ...userRules];
   const tenants = new Set(entries.flatMap((entry) => [...(entry.tenants ?? [])]));
   const tenantLimits = parseTenantLimits(file['tenantLimits'] ?? []);
+  for (const tenant of tenants.has(anyTenant) ? [] : tenantLimits.keys())
+    if (tenant !== anyTenant && tenant !== defaultTenant && !tenants.has(tenant))
+      warn('tenantLimits', `has no effect on the tenant ${tenant}, because no client has access to it`);
   // Limits enable tenants even if no entry has any, so that they also apply to the default tenant.
   for (const tenant of tenantLimits.keys()) tenants.add(tenant === anyTenant ? defaultTenant : tenant);
   const tenantCount = tenants.difference(new Set([anyTenant, defaultTenant])).size;
@@ -115,23 +122,29 @@ function parseTenantLimits(value: unknown): ReadonlyMap<string, IngestRateLimit>
   return tenantLimits;
 }
 
-function parseIdentity(entry: Readonly<Record<string, unknown>>, path: string): Identity {
+function parseIdentity(entry: Readonly<Record<string, unknown>>, path: string, warn: WarnAtPath): Identity {
   const { name } = entry;
   if (!isClientName(name)) throw new ConfigError(`${path}.name ${invalidClientNameMessage}`);
-  return { name, ...parsePermissions(entry, path) };
+  return { name, ...parsePermissions(entry, path, warn) };
 }
 
-function parseTokenHash(value: unknown, path: string): string {
+function parseTokenHash(value: unknown, path: string, warn: WarnAtPath): string {
   // Allow the file name that `sha256sum` prints after the hash.
-  const [, hash] = /^\s*(?:sha256:)?([\da-f]{64})(?:\s.*)?$/is.exec(typeof value === 'string' ? value : '') ?? [];
+  const [, hash, rest = ''] =
+    /^\s*(?:sha256:)?([\da-f]{64})(\s.*)?$/is.exec(typeof value === 'string' ? value : '') ?? [];
+  if (/[\da-f]{64}/i.test(rest)) warn(path, 'has a second hash, which is ignored: give each token its own entry');
   if (hash !== undefined) return hash.toLowerCase();
   throw new ConfigError(
     `${path} must be a hex-encoded SHA-256 hash: run \`quorate token create\` to generate a token and its entry`,
   );
 }
 
-function parseSan(value: unknown, path: string): string {
-  if (typeof value === 'string' && value !== '') return value;
+function parseSan(value: unknown, path: string, warn: WarnAtPath): string {
+  if (typeof value === 'string' && value !== '') {
+    if (findIdentityProblem(value) !== null || /[\s|]|^(?:DNS:|URI:|IP:|CN=)/.test(value))
+      warn(path, 'is matched literally: use one exact name per entry, without wildcards or a prefix such as DNS:');
+    return value;
+  }
   throw new ConfigError(
     `${path} must be a name from the client certificate, such as "otel.mesh" or "spiffe://mesh/otel"`,
   );

@@ -1,7 +1,7 @@
 /** Parses the `--cells` file of `quorate gateway`, which lists the clusters behind a gateway (docs/cells.md). */
 import { parseUrl } from './flag-values.ts';
-import { expectList, expectObject, parseJsonFile } from './json-file.ts';
-import { ConfigError } from './settings.ts';
+import { expectList, expectObject, parseJsonFile, type WarnAtPath } from './json-file.ts';
+import { ConfigError, type Warn } from './settings.ts';
 
 /**
  * A `write` cell accepts exports and serves queries, a `read` cell only serves queries, and a `gone` cell is never
@@ -28,11 +28,12 @@ const weightRange = { min: 0.001, max: 1_000_000 };
 const example = '{"cells": [{"name": "a", "state": "write", "urls": ["http://10.0.0.1:4318"]}]}';
 
 /** Throws ConfigError. The message does not name the file. */
-export const parseCellsFile = (text: string): readonly CellConfig[] => parseJsonFile(text, decodeCells);
+export const parseCellsFile = (text: string, warn?: Warn): readonly CellConfig[] =>
+  parseJsonFile(text, decodeCells, { warn, uniqueKeys: /(?:cells|name|state|urls)$/ });
 
-function decodeCells(value: unknown): readonly CellConfig[] {
+function decodeCells(value: unknown, warn: WarnAtPath): readonly CellConfig[] {
   const file = expectObject(value, 'the file', ['cells']);
-  const cells = expectList(file['cells'], 'cells').map((item, index) => parseCell(item, `cells[${index}]`));
+  const cells = expectList(file['cells'], 'cells').map((item, index) => parseCell(item, `cells[${index}]`, warn));
   for (const [index, { name, urls }] of cells.entries())
     for (const earlier of cells.slice(0, index)) {
       if (earlier.name === name)
@@ -48,7 +49,7 @@ function decodeCells(value: unknown): readonly CellConfig[] {
   return cells;
 }
 
-function parseCell(value: unknown, path: string): CellConfig {
+function parseCell(value: unknown, path: string, warn: WarnAtPath): CellConfig {
   const { name, state, urls, weight } = expectObject(value, path, ['name', 'state', 'urls', 'weight']);
   if (typeof name !== 'string' || !/^[\w.-]{1,63}$/.test(name) || reservedNames.includes(name))
     throw new ConfigError(
@@ -62,6 +63,8 @@ function parseCell(value: unknown, path: string): CellConfig {
   const validUrls = addresses.filter((url) => typeof url === 'string');
   if (validUrls.length === 0 || validUrls.length < addresses.length)
     throw new ConfigError(`${path}.urls must be a list of node URLs, such as ["http://10.0.0.1:4318"]`);
+  if (validUrls.some((url) => /[\s,;|*]/.test(url)))
+    warn(`${path}.urls`, 'has an item that looks like a list or a pattern: list each URL separately');
   if (weight === undefined) return { name, state: parsedState, urls: validUrls };
   if (typeof weight !== 'number' || !(weight >= weightRange.min && weight <= weightRange.max))
     throw new ConfigError(

@@ -6,12 +6,12 @@ import { InvalidValue, defineSettings, type Settings } from './settings.ts';
 
 export const tenantSettings = {
   tenant: {
-    kind: 'scalar',
+    kind: 'list',
     placeholder: 'NAME',
     description:
       'Tenant to use, sent as the X-Scope-OrgID header. Read requests accept several tenants, as in "prod|staging".',
     parse: (text) => {
-      const names = [...new Set(text.split('|').map((name) => name.trim()))];
+      const names = [...new Set(text.split(/[|,]/).map((name) => name.trim()))];
       return names.every(isTenantName)
         ? names
         : new InvalidValue(`is not a valid tenant. Separate several with "|". Each name ${invalidTenantNameMessage}`);
@@ -39,7 +39,6 @@ export const jsonSetting = createBooleanSetting('Prints one JSON object instead 
 export const ticketSetting = {
   kind: 'text' as const,
   placeholder: 'TICKET',
-  syntax: 'ticket' as const,
   parse: (text: string) =>
     text.trim() === '' ? new InvalidValue('is empty. Specify a ticket, for example "case 12"') : text.trim(),
 };

@@ -1,5 +1,6 @@
 /** The roles, tenants and service filters that the `--auth` file grants to a client. */
-import { expectList } from './json-file.ts';
+import { expectList, parseNames, type WarnAtPath } from './json-file.ts';
+import { findNameProblem } from './name-problems.ts';
 import { ConfigError } from './settings.ts';
 import { anyTenant, invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 
@@ -20,21 +21,30 @@ export interface Permissions {
   readonly tenants?: ReadonlySet<string>;
 }
 
+const anyService = '*';
+
 export const permissionKeys = ['roles', 'services', 'writes', 'tenants'];
 
 /** Throws ConfigError with a message that starts with `path`. */
-export function parsePermissions(entry: Readonly<Record<string, unknown>>, path: string): Permissions {
+export function parsePermissions(
+  entry: Readonly<Record<string, unknown>>,
+  path: string,
+  warn: WarnAtPath,
+): Permissions {
   const grantedRoles = parseRoles(entry['roles'], `${path}.roles`);
   const parseServices = (key: string, role: GrantedRole): ReadonlySet<string> | null => {
     if (entry[key] === undefined) return null;
-    const list = expectList(entry[key], `${path}.${key}`);
-    const names = list.filter((service) => typeof service === 'string');
-    if (names.length === 0 || names.length < list.length)
+    const names = parseNames(entry[key], `${path}.${key}`, {
+      findProblem: (name) => (name === anyService ? null : findNameProblem(name)),
+      isStrict: true,
+      warn,
+    });
+    if (names === null)
       throw new ConfigError(
         `${path}.${key} must be a list of service names such as ["cart"]: omit it to allow all services`,
       );
     if (!grantedRoles.has(role)) throw new ConfigError(`${path} sets "${key}", which requires the ${role} role`);
-    return new Set(names);
+    return [entry[key]].flat().includes(anyService) ? null : new Set(names);
   };
   const [services, writableServices] = [parseServices('services', 'read'), parseServices('writes', 'write')];
   const tenants = entry['tenants'] === undefined ? null : parseTenants(entry['tenants'], `${path}.tenants`);

@@ -1,8 +1,8 @@
 /** Reads a command's settings, and recognizes the flags and environment variables of all commands. */
 import { devSettings } from './dev-flags.ts';
 import { gatewaySettings } from './gateway-flags.ts';
-import { nodeSettings } from './node-flags.ts';
-import { ConfigError, readSettings, describeUnknownVariables } from './settings.ts';
+import { nodeSettings, startSettings } from './node-flags.ts';
+import { ConfigError, readSettings, describeUnknownVariables, toVariableName } from './settings.ts';
 import type { Settings, SettingSources, SettingValues } from './settings.ts';
 import { connectionSettings } from './client-flags.ts';
 import * as archiveTables from './archive-command-flags.ts';
@@ -12,7 +12,7 @@ import * as dataTables from './data-command-flags.ts';
 import * as traceTables from './trace-command-flags.ts';
 
 /** The settings of all commands. Every export of a `*-command-flags.ts` file is the table of a command. */
-const settingTables: readonly Settings[] = [
+export const settingTables: readonly Settings[] = [
   devSettings,
   nodeSettings,
   gatewaySettings,
@@ -30,11 +30,23 @@ export const isBooleanFlag = (argument: string, command: string | undefined): bo
   );
 
 /**
- * Returns a warning for each `QUORATE_*` variable that matches no setting. It may be mistyped, or belong to another
- * program.
+ * Returns a warning for each `QUORATE_*` variable that matches no setting, or that configures the other kind of server
+ * than `command`. Client commands often share a server's environment, so their variables are allowed everywhere.
  */
-export const listVariableWarnings = (environment: SettingSources['environment']): string[] =>
-  describeUnknownVariables(Object.keys(environment), [...settingTables.flatMap(Object.keys), 'config']);
+export function listVariableWarnings(environment: SettingSources['environment'], command?: string): string[] {
+  const warnings = describeUnknownVariables(environment, [...settingTables.flatMap(Object.keys), 'config']);
+  if (command !== 'start' && command !== 'gateway') return warnings;
+  const ownSettings = { ...connectionSettings, ...(command === 'start' ? startSettings : gatewaySettings) };
+  const unusedVariables = Object.keys({ ...startSettings, ...gatewaySettings })
+    // The container image sets QUORATE_DATA for every command.
+    .filter((name) => !(name in ownSettings) && name !== 'data')
+    .map(toVariableName)
+    .filter((variable) => /^(?!tcp:)./.test(environment[variable] ?? ''));
+  return [
+    ...warnings,
+    ...unusedVariables.map((variable) => `${variable} does not apply to \`quorate ${command}\` and is ignored.`),
+  ];
+}
 
 /**
  * The values that a command receives. A setting that is unset and has no default is null. A `default` in angle

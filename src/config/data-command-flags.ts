@@ -68,6 +68,7 @@ export const importSettings = defineSettings({
     placeholder: 'FILE',
     description:
       'File containing HTTP headers for requests to --from, one per line, for example `X-Scope-OrgID: shop`.',
+    requires: 'from',
     parse: parseFile,
     default: '<none>',
   },
@@ -77,6 +78,7 @@ export const importSettings = defineSettings({
     description: 'How far back to import traces with --from, for example 24h or 7d.',
     parse: parseDurationMs,
     default: '30d',
+    requires: 'from',
   },
   ...connectionSettings,
   url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
@@ -87,6 +89,7 @@ export const recoverSettings = defineSettings({
   data: {
     kind: 'list',
     placeholder: 'DIR,...',
+    onRepeat: 'combine',
     description:
       'Comma-separated data directories of the stopped nodes. List every surviving directory, or a copy of it.',
     parse: (text) => {
@@ -180,6 +183,7 @@ export const restoreSettings = defineSettings({
       'File from `quorate deletions --export FILE`. The traces it lists are not restored, even if they were deleted after the backup was taken.',
     parse: parseFile,
     default: '<the deletions recorded in the backup>',
+    onRepeat: 'reject',
   },
   'accept-loss': createBooleanSetting(
     'Restores even if the list of legal holds is missing from the backup. You must then place the holds again.',

@@ -46,8 +46,9 @@ export interface DevConfig {
  * Ignores QUORATE_DATA, which may point to the data of a real node. Takes the host from QUORATE_HTTP, which the
  * container image sets to expose the ports. Throws ConfigError.
  */
-export function readDevConfig({ flags, environment }: Omit<SettingSources, 'readFile'>): DevConfig {
-  const { values } = readSettings(devSettings, { flags, environment, readFile: () => '' });
+export function readDevConfig(sources: Omit<SettingSources, 'readFile'>): DevConfig {
+  const { flags, environment } = sources;
+  const { values } = readSettings(devSettings, { ...sources, readFile: () => '' });
   const {
     sample = false,
     nodes,

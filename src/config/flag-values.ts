@@ -8,6 +8,7 @@ import { dayMs, hourMs, KiB, MiB, minuteMs } from '../common/units.ts';
 import { isWildcard } from '../platform/hosts.ts';
 import { type Address, parseHostPort } from '../platform/pipe.ts';
 import { isNodeId } from '../raft/types.ts';
+import { findNameProblem } from './name-problems.ts';
 import { InvalidValue } from './settings.ts';
 
 /** As in `Setting.default`, `defaultText` is either a choice, or help text in angle brackets. */
@@ -221,7 +222,7 @@ export function parseHost(text: string): string | InvalidValue {
  * Splits a list whose items contain no spaces. Tolerates the spaces, newlines and trailing commas that scripts and YAML
  * add.
  */
-export const splitList = (text: string): string[] => text.split(/[\s,;]+/).filter((part) => part !== '');
+export const splitList = (text: string): string[] => text.split(/[\s,;\uFF0C]+/).filter((part) => part !== '');
 
 export function parseCluster(text: string): ReadonlyMap<string, Address> | InvalidValue {
   const syntaxError =
@@ -269,25 +270,53 @@ export function parseNodeHosts(text: string): ReadonlyMap<string, readonly strin
 }
 
 /**
- * Splits a list of items that may contain spaces, at commas and newlines. Removes the brackets, dashes and quotes of a
- * JSON or YAML list, because a name that kept them would silently match nothing.
+ * Splits a list of items that may contain spaces, at commas and newlines. Removes the brackets, dashes, quotes and
+ * comments of a JSON or YAML list, because a name that kept them would silently match nothing. A trailing comment with
+ * a comma is kept, because it may hide further items.
  */
 export const splitItems = (text: string): string[] =>
   text
+    .replaceAll(/^[ \t]*# .*[\r\n]|\s# [^,\r\n]+$/gm, '')
     .trim()
     .replace(/^\[\s*(\S.*?)\s*\]$/s, '$1')
-    .split(/\s*[,\n]\s*/)
-    .map((item) => item.replace(/^-\s+/, '').replace(/^(["'])(.*)\1$/, '$2'));
+    .split(/\s*[,\r\n]\s*/)
+    .map((item) => item.replace(/^-\s+/, '').replace(/^(["'])(.*)\1$|^[\u2018-\u201F](.*)[\u2018-\u201F]$/, '$2$3'));
+
+/** Returns a warning for each unusual name, in the form of `Setting.diagnose`. */
+export const diagnoseNames = (names: readonly string[]): string[] =>
+  names.flatMap((name) => {
+    const problem = findNameProblem(name);
+    return problem === null ? [] : `matches ${JSON.stringify(name)} literally: it ${problem.reason}`;
+  });
+
+/** A template renders an empty list as `[]`. */
+const splitAttributeNames = (text: string): string[] => (text === '[]' ? [] : splitItems(text));
+const stripWildcard = (name: string): string => name.replace(/(?<=.)[.:\s]?\*$/, '');
 
 /** Parses a list of attribute names. `user.*` matches all names that start with `user.`. */
-export function parseAttributeNames(text: string): readonly string[] | InvalidValue {
-  const names = splitItems(text);
-  return names.every((name) => /^[^*]+\*?$/.test(name))
-    ? names
-    : new InvalidValue(
-        'is not a valid list of attribute keys. Use comma-separated keys or prefixes ending in `*`, for example user.email,card.*',
-      );
+function parseAttributeNames(text: string): readonly string[] | InvalidValue {
+  const names = splitAttributeNames(text);
+  const advice = 'Use comma-separated keys or prefixes ending in `*`, for example user.email,card.*';
+  if (!names.every((name) => /^[^*]+\*?$/.test(name)) || names.includes('.*'))
+    return new InvalidValue(`is not a valid list of attribute keys. ${advice}`);
+  for (const name of names) {
+    const problem = findNameProblem(stripWildcard(name));
+    if (problem?.isPlausible === false)
+      return new InvalidValue(`has the key ${JSON.stringify(name)}, which ${problem.reason}. ${advice}`);
+  }
+  return names;
 }
+
+/** Creates the setting for an optional list of attribute names. */
+export const createAttributeNamesSetting = (description: string) =>
+  ({
+    kind: 'list',
+    placeholder: 'KEY,...',
+    description,
+    parse: parseAttributeNames,
+    diagnose: (text: string) => diagnoseNames(splitAttributeNames(text).map(stripWildcard)),
+    default: '<none>',
+  }) as const;
 
 /** Parses origins, and normalizes them as browsers do: lowercase, without a path or the default port. */
 export function parseOrigins(text: string): readonly string[] | InvalidValue {

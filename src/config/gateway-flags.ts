@@ -68,11 +68,24 @@ function parseHeaders(text: string): Headers | InvalidValue {
   );
 }
 
+/** The warnings never quote a value, which may be a secret. */
+function diagnoseHeaders(text: string): string[] {
+  const names = text.split(',').map((pair) => pair.replace(/=.*/s, '').trim().toLowerCase());
+  if (new Set(names).size < names.length) return ['sets a header more than once, and only its last value is used'];
+  return /=[^,]*(?:[\s;&|][\w-]+=[^=,]|\s#)/.test(text)
+    ? [
+        'has a value that seems to include another header or a comment. Separate headers with commas, or percent-encode the value',
+      ]
+    : [];
+}
+
 const createSignalHeadersSetting = (signal: string) => ({
   kind: 'list' as const,
   placeholder: 'NAME=VALUE,...',
   description: `HTTP headers for requests to --${signal}-to, in the format of OTEL_EXPORTER_OTLP_HEADERS.`,
   parse: parseHeaders,
+  diagnose: diagnoseHeaders,
+  requires: `${signal}-to`,
   default: '<none>',
 });
 

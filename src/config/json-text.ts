@@ -4,8 +4,17 @@
  * secrets.
  */
 
+interface JsonMember {
+  readonly path: string;
+  readonly key: string;
+  readonly value: unknown;
+  readonly line: number;
+}
+
 export interface JsonDocument {
   readonly value: unknown;
+  /** The members that a later one with the same key and a different value has overwritten. */
+  readonly shadowedMembers: readonly JsonMember[];
   /** Returns the line of the value at a path such as `tokens[0].name`, or else of its nearest ancestor, or null. */
   readonly findLine: (path: string) => number | null;
 }
@@ -13,27 +22,10 @@ export interface JsonDocument {
 /** Throws SyntaxError with a message such as `line 2: put the value in double quotes`. */
 export function readJson(source: string): JsonDocument {
   const text = source.replace(/^\uFEFF/, '');
-  const offsets = new Map<string, number>();
-  const value = tryParseStrict(text) ?? new LenientJsonParser(text, offsets).parseDocument();
-  const findLine = (path: string): number | null => {
-    if (offsets.size === 0) new LenientJsonParser(text, offsets).parseDocument();
-    const offset = offsets.get(path);
-    if (offset !== undefined) return getLineNumber(text, offset);
-    return path === '' ? null : findLine(path.replace(/(?:^|\.)[^.[]*$|\[\d+\]$/, ''));
-  };
-  return { value, findLine };
+  return new LenientJsonParser(text).parseDocument();
 }
 
-/** A fast path for large generated files, such as a price list. Returns undefined unless `text` is a JSON object. */
-function tryParseStrict(text: string): unknown {
-  try {
-    return text.startsWith('{') ? JSON.parse(text) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-const getLineNumber = (text: string, offset: number): number => text.slice(0, offset).split(/\r\n|\r|\n/).length;
+const countLineBreaks = (text: string): number => text.match(/\r\n|\r|\n/g)?.length ?? 0;
 
 const whitespacePattern = /(?:\s+|(?:\/\/|#).*|\/\*[^]*?\*\/)*/y;
 /** Matches a string up to, but not including, its closing quote. */
@@ -43,44 +35,63 @@ const literalPattern = /(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[Ee][-+]?\d+)?|true|fals
 
 class LenientJsonParser {
   readonly #text: string;
-  /** The start offset of each value, by path. */
-  readonly #offsets: Map<string, number>;
+  /** The line on which each value starts, by path. */
+  readonly #lines = new Map<string, number>();
+  readonly #shadowedMembers: JsonMember[] = [];
+  #line = 1;
   #offset = 0;
   /** The end of the previous token, which is where a missing token is reported. */
   #tokenEnd = 0;
 
-  constructor(text: string, offsets: Map<string, number>) {
+  constructor(text: string) {
     this.#text = text;
-    this.#offsets = offsets;
   }
 
-  parseDocument(): unknown {
+  parseDocument(): JsonDocument {
     const first = this.#peek();
     if (first === '') throw this.#createError('the file is empty');
     if (!/["{[]/.test(first)) throw this.#createError('the file must begin with "{"');
     const value = this.#parseValue('');
     if (this.#peek() !== '') throw this.#createError('unexpected text after the closing bracket');
-    return value;
+    return { value, shadowedMembers: this.#shadowedMembers, findLine: (path) => this.#findLine(path) };
+  }
+
+  #findLine(path: string): number | null {
+    const parentPath = path.replace(/(?:^|\.)[^.[]*$|\[\d+\]$/, '');
+    return this.#lines.get(path) ?? (parentPath === path ? null : this.#findLine(parentPath));
   }
 
   #parseValue(path: string): unknown {
     const next = this.#peek();
-    this.#offsets.set(path, this.#offset);
-    if (next === '{') return Object.fromEntries(this.#parseList('}', () => this.#parseMember(path)));
+    this.#lines.set(path, this.#line);
+    if (next === '{') return this.#parseObject(path);
     if (next === '[') return this.#parseList(']', (index) => this.#parseValue(`${path}[${index}]`));
     const token = this.#match(stringPattern) ?? this.#match(literalPattern);
     if (token === null) throw this.#createUnexpectedTokenError('value');
     return JSON.parse(token);
   }
 
-  #parseMember(path: string): [string, unknown] {
+  #parseObject(path: string): object {
+    const members = new Map<string, JsonMember>();
+    for (const member of this.#parseList('}', () => this.#parseMember(path))) {
+      const earlier = members.get(member.key);
+      if (earlier !== undefined && JSON.stringify(earlier.value) !== JSON.stringify(member.value))
+        this.#shadowedMembers.push(earlier);
+      members.set(member.key, member);
+    }
+    return Object.fromEntries(members.values().map(({ key, value }) => [key, value]));
+  }
+
+  #parseMember(parentPath: string): JsonMember {
     this.#peek();
+    const line = this.#line;
     const token = this.#match(stringPattern);
     if (token === null) throw this.#createUnexpectedTokenError('key');
-    const name = JSON.parse(token) as string;
+    const key = JSON.parse(token) as string;
     if (this.#peek() !== ':') throw this.#createError('expected a colon after the key', this.#tokenEnd);
     this.#advance();
-    return [name, this.#parseValue(path === '' ? name : `${path}.${name}`)];
+    const path = parentPath === '' ? key : `${parentPath}.${key}`;
+    return { path, key, line, value: this.#parseValue(path) };
   }
 
   #parseList<Item>(closingBracket: string, parseItem: (index: number) => Item): Item[] {
@@ -118,13 +129,15 @@ class LenientJsonParser {
   }
 
   #createError(hint: string, offset = this.#offset): SyntaxError {
-    return new SyntaxError(`line ${getLineNumber(this.#text, offset)}: ${hint}`);
+    return new SyntaxError(`line ${1 + countLineBreaks(this.#text.slice(0, offset))}: ${hint}`);
   }
 
   /** Skips whitespace and comments, and returns the next character, or '' at the end of the input. */
   #peek(): string {
+    const next = this.#text[this.#offset] ?? '';
+    if ('",:[]{}'.includes(next)) return next;
     whitespacePattern.lastIndex = this.#offset;
-    whitespacePattern.test(this.#text);
+    this.#line += countLineBreaks(whitespacePattern.exec(this.#text)?.[0] ?? '');
     this.#offset = whitespacePattern.lastIndex;
     return this.#text[this.#offset] ?? '';
   }

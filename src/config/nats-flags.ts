@@ -1,6 +1,6 @@
 /** The NATS flags of `quorate start`. */
 import { ConfigError, InvalidValue, type SettingValues, type Settings, rejectOrphanFlags } from './settings.ts';
-import { createFileSetting } from './flag-values.ts';
+import { createFileSetting, splitList } from './flag-values.ts';
 
 export interface NatsConfig {
   /** Addresses in the form `host:port`. */
@@ -26,10 +26,10 @@ function parseServers(text: string): Servers | InvalidValue {
     throw new ConfigError(
       '--nats must not contain credentials, because other users could see them in the process list. Put USER:PASSWORD or the token in a file and use --nats-credentials FILE.',
     );
-  const urls = text.split(',').map((server) => URL.parse(server.includes('://') ? server : `nats://${server.trim()}`));
+  const urls = splitList(text).map((server) => URL.parse(server.includes('://') ? server : `nats://${server}`));
   const isServerUrl = (url: URL | null): url is URL =>
     url !== null && /^(?:nats|tls):$/.test(url.protocol) && url.hostname !== '' && /^\/?$/.test(url.pathname);
-  if (!urls.every(isServerUrl))
+  if (urls.length === 0 || !urls.every(isServerUrl))
     return new InvalidValue(
       'is not a valid NATS URL. Use nats://HOST:PORT or tls://HOST:PORT, for example nats://10.0.0.9:4222',
     );

@@ -4,11 +4,11 @@
  */
 import { logPolicies } from '../common/log-policy.ts';
 import { modes } from '../raft/types.ts';
-import { parseRetentionRules, parseArchiveLocation } from './archive-flags.ts';
+import { diagnoseRetentionRules, parseRetentionRules, parseArchiveLocation } from './archive-flags.ts';
 import {
   parseAddress,
   parseDurationMs,
-  parseAttributeNames,
+  createAttributeNamesSetting,
   parseStorageSize,
   parseCluster,
   parseCount,
@@ -162,36 +162,30 @@ const redactionSettings = {
     'Which OTLP log records to store with their traces. `events` stores exception and event records that belong to a span, `all` stores every record that has a trace ID, and `off` stores none. Log records can contain sensitive data, such as LLM prompts. See logs.md.',
   ),
   redact: {
-    kind: 'list',
-    placeholder: 'KEY,...',
-    description:
+    ...createAttributeNamesSetting(
       'Attributes to remove before spans are stored, for example user.email,http.request.header.*. Use the same --redact flags on all nodes.',
-    parse: parseAttributeNames,
-    default: '<none>',
+    ),
+    onRepeat: 'combine',
   },
   'redact-hash': {
-    kind: 'list',
-    placeholder: 'KEY,...',
-    description:
+    ...createAttributeNamesSetting(
       'Attributes whose values are replaced with a keyed hash. Equal values produce equal hashes. Requires --redact-key-file.',
-    parse: parseAttributeNames,
-    default: '<none>',
+    ),
+    onRepeat: 'combine',
   },
-  'redact-key-file': createFileSetting(
-    'File containing the secret key for --redact-hash: at least 32 characters, for example from `openssl rand -hex 32`. Use the same key on all nodes.',
-  ),
+  'redact-key-file': {
+    ...createFileSetting(
+      'File containing the secret key for --redact-hash: at least 32 characters, for example from `openssl rand -hex 32`. Use the same key on all nodes.',
+    ),
+    requires: 'redact-hash',
+  },
   'redact-cards': createBooleanSetting('Masks payment card numbers in all strings before spans are stored.'),
   'redact-prompts': createBooleanSetting(
     'Removes all text from GenAI spans and from all log records before they are stored, including error messages and custom attributes. Numeric values are kept, as are the names of models, agents, tools, users and conversations. See agents.md.',
   ),
-  'redact-keep': {
-    kind: 'list',
-    placeholder: 'KEY,...',
-    description:
-      'Additional attributes that --redact-prompts keeps on GenAI spans and log records, for example tenant.id,app.*.',
-    parse: parseAttributeNames,
-    default: '<none>',
-  },
+  'redact-keep': createAttributeNamesSetting(
+    'Additional attributes that --redact-prompts keeps on GenAI spans and log records, for example tenant.id,app.*.',
+  ),
 } as const satisfies Settings;
 
 function parsePackAfter(text: string): number | 'off' | InvalidValue {
@@ -256,6 +250,8 @@ const storageSettings = {
     description:
       'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, but spans that arrive more than a minute apart can expire separately. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
     parse: parseRetentionRules,
+    diagnose: diagnoseRetentionRules,
+    onRepeat: 'reject',
     default: '<forever>',
   },
   'archive-proofs': createBooleanSetting(

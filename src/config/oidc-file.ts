@@ -4,8 +4,9 @@
  */
 import { isAbsolute } from 'node:path';
 import { parseDurationMs } from './flag-values.ts';
-import { expectList, expectObject, parseJsonFile } from './json-file.ts';
-import { ConfigError } from './settings.ts';
+import { expectList, expectObject, parseJsonFile, type WarnAtPath } from './json-file.ts';
+import { findIdentityProblem } from './name-problems.ts';
+import { ConfigError, type Warn } from './settings.ts';
 
 export interface IssuerConfig {
   /** The issuer URL, as it appears in the `iss` claim. */
@@ -48,9 +49,10 @@ const issuerKeys = ['issuer', 'audience', 'nameClaim', 'groupsClaim', 'caFile', 
 const signInKeys = ['url', 'clientId', 'clientSecretFile', 'clientAuth', 'scopes', 'keyFile', 'session'];
 
 /** Throws ConfigError. The message does not name the file. */
-export const parseOidcFile = (text: string): OidcFile => parseJsonFile(text, decodeOidcFile);
+export const parseOidcFile = (text: string, warn?: Warn): OidcFile =>
+  parseJsonFile(text, decodeOidcFile, { warn, uniqueKeys: /(?:issuers?|audience)$/ });
 
-function decodeOidcFile(value: unknown): OidcFile {
+function decodeOidcFile(value: unknown, warn: WarnAtPath): OidcFile {
   const file = expectObject(value, 'the file', [...signInKeys, 'issuers']);
   const signIn = signInKeys.some((key) => file[key] !== undefined) ? parseSignIn(file) : null;
   const entries = expectList(file['issuers'] ?? null, 'issuers');
@@ -61,6 +63,11 @@ function decodeOidcFile(value: unknown): OidcFile {
   });
   if (new Set(issuers.map(({ issuer }) => issuer)).size < issuers.length)
     throw new ConfigError('issuers lists the same issuer twice: remove the duplicate');
+  for (const [index, { issuer, audience, nameClaim, groupsClaim }] of issuers.entries())
+    for (const [key, names] of Object.entries({ issuer, audience, nameClaim, groupsClaim }))
+      if ([names].flat().some((name) => findIdentityProblem(name) !== null || /[\s|]/.test(name)))
+        warn(`issuers[${index}].${key}`, 'looks like a list or a pattern, but is matched literally');
+  if (/[,;]/.test(signIn?.scopes ?? '')) warn('scopes', 'must be separated by spaces, as in "openid profile email"');
   return { issuers, signIn };
 }
 

@@ -4,9 +4,13 @@
  *
  * An unknown flag or config file key is rejected, with a suggestion of the nearest known name. An unknown variable only
  * causes a warning, because it may belong to another program. The tables are in the `*-flags.ts` files.
+ *
+ * No value is dropped or reinterpreted silently. A doubtful one causes a warning, so that a working configuration still
+ * starts after an upgrade. It is rejected only if it would expose or lose data.
  */
 import { findNearestName } from '../common/nearest-name.ts';
 import { type JsonDocument, readJson } from './json-text.ts';
+import { diagnoseScalar, jsonToSettingText, type SettingSyntax, stripComments, stripQuotes } from './setting-text.ts';
 
 /** An invalid configuration. The message is one line, written for the operator. */
 export class ConfigError extends Error {
@@ -14,19 +18,22 @@ export class ConfigError extends Error {
 }
 
 /** The definition of one flag, which also serves as an environment variable and a config file key. */
-export interface Setting<Value> {
-  /** Whether the value is one token or path, a list of items, or free text in which punctuation is significant. */
-  readonly kind: 'scalar' | 'list' | 'text';
-  /** The form of the value in usage text, such as `HOST:PORT`. Empty for a boolean flag. */
-  readonly placeholder: string;
+export interface Setting<Value> extends SettingSyntax {
   readonly description: string;
   readonly parse: (text: string) => Value | InvalidValue;
   /** A value in flag syntax, or a description in <angle brackets>. A setting without a default is required. */
   readonly default?: string;
   /** Marks a command's flag as required. Completes the error message after `Specify --name`. */
   readonly requiredHint?: string;
-  /** Marks text in which punctuation is significant: the quotes in a query, or the `#` in the ticket `case #12`. */
-  readonly syntax?: 'query' | 'ticket';
+  /**
+   * What happens if a flag or config file key has several values. By default, the last is used, with a warning.
+   * `combine` requires a parser that returns an array.
+   */
+  readonly onRepeat?: 'combine' | 'reject';
+  /** The setting without which this one has no effect, and causes a warning. */
+  readonly requires?: string;
+  /** Returns warnings about a valid value. Each completes a sentence that starts with the flag's name. */
+  readonly diagnose?: (text: string) => readonly string[];
 }
 
 /** Returned by a parser for an invalid value. `reason` completes a sentence that starts with the quoted value. */
@@ -71,13 +78,18 @@ export function toCamelCaseValues<Table extends Settings>(
   return Object.fromEntries(entries) as CamelCaseValues<Table>;
 }
 
+/** Receives a one-line warning for the operator. */
+export type Warn = (message: string) => void;
+
 /** The sources of settings. `readFile` returns the text of a file, or throws. */
 export interface SettingSources {
+  /** A repeated flag has an array of values. */
   readonly flags: Readonly<Record<string, unknown>>;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly readFile: (path: string) => string;
   /** Tests whether a path exists. A value that names an existing path is used verbatim, even if it contains quotes. */
   readonly exists?: (path: string) => boolean;
+  readonly warn?: Warn;
 }
 
 /** Converts `log-level` to `QUORATE_LOG_LEVEL`. */
@@ -90,62 +102,130 @@ export const toVariableName = (name: string): string => `QUORATE_${name.toUpperC
  */
 export function readSettings<Table extends Settings>(
   table: Table,
-  { flags, environment, readFile, exists = () => false }: SettingSources,
+  sources: SettingSources,
   fileSetting?: Setting<string>,
 ): { values: SettingValues<Table>; origins: Record<string, string> } {
+  const { flags, readFile, warn } = sources;
   const names = Object.keys(table);
   const flagNames = fileSetting === undefined ? names : [...names, 'config'];
   rejectUnknownSettings(Object.keys(flags), flagNames, (name) => `--${name}`, '');
 
-  const normalizeUnlessPath = (rawText: string, normalize: (text: string) => string): string =>
-    exists(rawText) ? rawText : normalize(rawText);
-
-  const rawValues = new Map<string, { setting: Setting<unknown>; text: string; origin: string }>();
-  const configPathText = flags['config'] ?? (readVariable(environment, 'config') || undefined);
-  if (fileSetting !== undefined && typeof configPathText === 'string') {
-    const configPath = assertParsed(
-      fileSetting.parse(normalizeUnlessPath(configPathText, normalizeValue)),
-      '--config',
-      configPathText,
-    );
-    const { value: content, findLine } = readConfigFile(configPath, readFile);
-    for (const [name, value] of Object.entries(content)) {
-      const location = `${configPath}, line ${findLine(name)}`;
-      rejectUnknownSettings([name], names, (key) => `"${key}"`, ` (in ${location})`);
-      const setting = table[name] as Setting<unknown>;
-      const text = jsonToSettingText(value, setting);
-      if (text === undefined)
-        throw new ConfigError(
-          `--${name}: ${JSON.stringify(value)} (from ${location}) has the wrong type. Use a string in double quotes.`,
-        );
-      if (text !== null) rawValues.set(name, { setting, text, origin: ` (from ${location})` });
-    }
-  }
-  for (const [name, setting] of Object.entries(table)) {
-    const { syntax } = setting;
-    const normalize = syntax === 'query' ? stripOuterQuotes : normalizeValue;
-    const variableValue = readVariable(environment, name);
-    const text =
-      variableValue === undefined
-        ? ''
-        : normalizeUnlessPath(variableValue, (raw) => normalize(stripComments(raw, syntax)));
-    // Sample environment files leave unused variables empty, so empty means unset. The exception is a setting that
-    // accepts an empty value, such as a boolean flag, which is then enabled.
-    if (variableValue !== undefined && (text !== '' || !(setting.parse('') instanceof InvalidValue)))
-      rawValues.set(name, { setting, text, origin: ` (from ${toVariableName(name)})` });
-    const flag = flags[name];
-    const flagText = typeof flag === 'string' ? flag : JSON.stringify(flag);
-    if (flagText !== undefined)
-      rawValues.set(name, { setting, text: normalizeUnlessPath(flagText, normalize), origin: '' });
-  }
-
+  const configPath = fileSetting && readSetting('config', fileSetting, sources, [])?.value;
+  const fileInputs = configPath === undefined ? null : readFileInputs(table, configPath, readFile);
   const values: Record<string, unknown> = {};
   const origins: Record<string, string> = {};
-  for (const [name, { setting, text, origin }] of rawValues) {
-    values[name] = assertParsed(setting.parse(text), `--${name}`, text, origin);
-    origins[name] = origin;
+  for (const [name, setting] of Object.entries(table)) {
+    const result = readSetting(name, setting, sources, fileInputs?.get(name) ?? []);
+    if (result === null) continue;
+    values[name] = result.value;
+    origins[name] = result.origin;
   }
+  for (const [name, { requires }] of Object.entries(table))
+    if (requires !== undefined && values[requires] === undefined && (values[name] ?? false) !== false)
+      warn?.(`--${name}${origins[name]} has no effect without --${requires}.`);
   return { values: values as SettingValues<Table>, origins };
+}
+
+/** One occurrence of a setting in a source. */
+interface SettingInput {
+  /** Null if a config file explicitly leaves the setting unset. */
+  readonly text: string | null;
+  readonly origin: string;
+}
+
+/** Parses a setting from the source with the highest precedence. Returns null if it is unset. */
+function readSetting<Value>(
+  name: string,
+  setting: Setting<Value>,
+  sources: SettingSources,
+  fileInputs: readonly SettingInput[],
+): { readonly value: Value; readonly origin: string } | null {
+  const { flags, exists, warn } = sources;
+  const flagInputs = [flags[name] ?? []].flat().map((flag): SettingInput => {
+    const rawText = typeof flag === 'string' ? flag : JSON.stringify(flag);
+    return { text: exists?.(rawText) === true ? rawText : stripQuotes(rawText, setting), origin: '' };
+  });
+  const [inputs = [], ...overridden] = [flagInputs, readVariableInputs(name, setting, sources), fileInputs].filter(
+    ({ length }) => length > 0,
+  );
+  const selected = setting.onRepeat === 'combine' ? inputs : selectLastInput(name, setting, inputs, warn);
+  const results = selected.flatMap(({ text, origin }) => {
+    if (text === null) return [];
+    const value = assertParsed(setting.parse(text), `--${name}`, text, origin);
+    for (const warning of [...diagnoseScalar(text, setting), ...(setting.diagnose?.(text) ?? [])])
+      warn?.(`--${name}${origin} ${warning}.`);
+    return [{ value, origin }];
+  });
+  const last = results.at(-1);
+  if (last === undefined) return null;
+  // Overriding is routine, except for the settings whose values must not get lost.
+  for (const { text, origin } of setting.onRepeat === undefined ? [] : overridden.flat())
+    if (text !== null && !selected.some((input) => input.text === text))
+      warn?.(`--${name}${origin} is ignored, because --${name}${last.origin} overrides it. Set it in one place.`);
+  return results.length === 1 ? last : { ...last, value: [...new Set(results.flatMap(({ value }) => value))] as Value };
+}
+
+/** Returns the last occurrence, if any, and reports earlier ones that differ from it. */
+function selectLastInput(
+  name: string,
+  { kind, onRepeat, isQuery }: Setting<unknown>,
+  inputs: readonly SettingInput[],
+  warn: Warn | undefined,
+): readonly SettingInput[] {
+  const last = inputs.at(-1);
+  if (last === undefined || inputs.every(({ text }) => text === last.text)) return inputs.slice(-1);
+  const problem = `--${name}${last.origin} was specified more than once`;
+  const advice = `Specify one ${kind === 'list' ? 'comma-separated list' : isQuery === true ? 'query with all conditions' : 'value'}.`;
+  if (onRepeat === 'reject') throw new ConfigError(`${problem}. ${advice}`);
+  warn?.(`${problem}, and its earlier values are ignored. ${advice}`);
+  return [last];
+}
+
+function readVariableInputs(
+  name: string,
+  setting: Setting<unknown>,
+  { environment, exists, warn }: SettingSources,
+): SettingInput[] {
+  const rawText = readVariable(environment, name);
+  if (rawText === undefined) return [];
+  const variable = toVariableName(name);
+  const origin = ` (from ${variable})`;
+  if (exists?.(rawText) === true) return [{ text: rawText, origin }];
+  const stripped = stripComments(rawText, setting);
+  if (stripped.isAmbiguous)
+    warn?.(`${variable} contains a "#", and the rest of that line is ignored as a comment. To keep it, use --${name}.`);
+  const text = stripQuotes(stripped.text, setting);
+  // Sample environment files leave unused variables empty, so empty means unset. The exception is a setting that
+  // accepts an empty value, such as a boolean flag, which is then enabled.
+  if (text === '' && setting.parse('') instanceof InvalidValue) return [];
+  if (text === '' && setting.placeholder === '')
+    warn?.(`${variable} is empty, which enables --${name}. Set it to true or false.`);
+  return [{ text, origin }];
+}
+
+/** Returns the occurrences of each setting in a config file. */
+function readFileInputs(
+  table: Settings,
+  file: string,
+  readFile: SettingSources['readFile'],
+): ReadonlyMap<string, readonly SettingInput[]> {
+  const { value: content, findLine, shadowedMembers } = readConfigFile(file, readFile);
+  const members = Object.entries(content).map(([key, value]) => ({ key, path: key, value, line: findLine(key) }));
+  const inputs = new Map<string, SettingInput[]>();
+  for (const { key, path, value, line } of [...shadowedMembers, ...members]) {
+    const location = `${file}, line ${line}`;
+    // Only `cluster` takes an object, and a cluster that bootstraps without one of its members is less durable.
+    if (path !== key)
+      throw new ConfigError(`"${path}" (in ${location}) was specified more than once. Remove or rename one.`);
+    rejectUnknownSettings([key], Object.keys(table), (name) => `"${name}"`, ` (in ${location})`);
+    const text = jsonToSettingText(value, table[key] as Setting<unknown>);
+    if (text === undefined)
+      throw new ConfigError(
+        `--${key}: ${JSON.stringify(value)} (from ${location}) has the wrong type. Use a string in double quotes.`,
+      );
+    inputs.set(key, [...(inputs.get(key) ?? []), { text, origin: ` (from ${location})` }]);
+  }
+  return inputs;
 }
 
 /**
@@ -156,7 +236,7 @@ function readVariable(environment: SettingSources['environment'], name: string):
   const variable = toVariableName(name);
   const text = environment[variable] ?? environment[`\uFEFF${variable}`];
   // A Kubernetes service named `quorate-tempo` causes QUORATE_TEMPO_PORT to be set to a URL in every container.
-  return kubernetesVariablePattern.test(variable) && /^\w+:\/\//.test(text ?? '') ? undefined : text;
+  return isKubernetesVariable(variable, text) ? undefined : text;
 }
 
 /**
@@ -178,9 +258,9 @@ function readConfigFile(
   readFile: (path: string) => string,
 ): JsonDocument & { readonly value: Record<string, unknown> } {
   try {
-    const { value, findLine } = readJson(readFile(file));
+    const { value, ...document } = readJson(readFile(file));
     if (typeof value === 'object' && value !== null && !Array.isArray(value))
-      return { value: value as Record<string, unknown>, findLine };
+      return { ...document, value: value as Record<string, unknown> };
     throw new Error('the file must be a JSON object, such as {"id": "n1", "data": "./data/n1"}');
   } catch (error) {
     throw createInvalidFileError('config', file, error);
@@ -242,82 +322,25 @@ function rejectUnknownSettings(
   }
 }
 
-/**
- * Matches the variables that Kubernetes sets in every container for a service named `quorate...`. They are not
- * settings.
- */
-const kubernetesVariablePattern = /^QUORATE_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT(_\d+_.+)?)$/;
+/** Whether Kubernetes sets this variable in every container, for a service named `quorate...`. */
+const isKubernetesVariable = (name: string, text = ''): boolean =>
+  /_(?:SERVICE_HOST|SERVICE_PORT(?:_.+)?|PORT_\d+_.+)$/.test(name) ||
+  (name.endsWith('_PORT') && /^\w+:\/\//.test(text));
 
-/** Returns a warning for each variable that starts with `QUORATE_` but matches none of `settingNames`. */
-export function describeUnknownVariables(variableNames: readonly string[], settingNames: readonly string[]): string[] {
+/** Returns a warning for each variable that looks like a `QUORATE_` variable but matches none of `settingNames`. */
+export function describeUnknownVariables(
+  environment: SettingSources['environment'],
+  settingNames: readonly string[],
+): string[] {
   const knownNames = settingNames.map(toVariableName);
-  const unknownNames = variableNames.filter(
-    (name) => name.startsWith('QUORATE_') && !knownNames.includes(name) && !kubernetesVariablePattern.test(name),
+  const unknownNames = Object.keys(environment).filter(
+    (name) =>
+      /^\s*(?:export\s+)?QUORATE[-_.]/i.test(name) &&
+      !knownNames.includes(name.replace(/^\uFEFF/, '')) &&
+      !isKubernetesVariable(name, environment[name]),
   );
   return unknownNames.map((name) => {
-    const nearest = findNearestName(name, knownNames);
+    const nearest = findNearestName(name.toUpperCase(), knownNames);
     return `${name} is not a known setting and is ignored.${nearest === undefined ? '' : ` Did you mean ${nearest}?`}`;
   });
-}
-
-const quotedPattern = /^(?:"([^"]*)"|'([^']*)'|[\u2018-\u201F]([^\u2018-\u201F]*)[\u2018-\u201F])$/s;
-/** Matches a quoted list item, as in `"a","b"` or `n1="host:1",n2="host:2"`. */
-const quotedItemPattern = /(?<=^|[,=])\s*(["'])([^"',]*)\1\s*(?=,|$)/g;
-const quotedWithCommentPattern = /^("[^"]*"|'[^']*')\s+#[^\n]*$/;
-/** Each pattern captures the part of a line that precedes a comment. A `#` inside quotes does not start one. */
-const commentPatterns = {
-  default: /^((?:"[^"]*"|'[^']*'|[^"'])*?)\s+#.*$/s,
-  // A line with quotes is left to the query parser.
-  query: /^([^"'#]*?)\s+#.*$/s,
-  ticket: /^([^"']*?)\s+#\s.*$/s,
-};
-
-/**
- * Strips surrounding quotes and whitespace from a value. `docker run --env-file` and YAML lists keep quotes, and
- * Windows adds line endings and byte order marks.
- */
-function stripOuterQuotes(rawText: string): string {
-  const text = rawText.trim();
-  const [, ...groups] = quotedPattern.exec(text) ?? [];
-  const unquoted = groups.find((group) => group !== undefined);
-  return unquoted === undefined ? text : stripOuterQuotes(unquoted);
-}
-
-/** Like `stripOuterQuotes`, but also unquotes each item of a list. */
-const normalizeValue = (rawText: string): string => stripOuterQuotes(rawText).replaceAll(quotedItemPattern, '$2');
-
-/** Strips the comments that Docker's environment files and YAML blocks leave in a variable. */
-function stripComments(rawText: string, syntax: keyof typeof commentPatterns = 'default'): string {
-  const text = rawText.trim().replace(quotedWithCommentPattern, '$1');
-  // Unquote a multi-line value first. Otherwise, the unmatched quote on its first or last line can prevent that line's
-  // comment from being stripped.
-  const lines = (syntax === 'default' && text.includes('\n') ? stripOuterQuotes(text) : text).split('\n');
-  return lines
-    .filter((line) => lines.length === 1 || !/^\s*#/.test(line))
-    .map((line) => line.replace(commentPatterns[syntax], '$1'))
-    .join('\n');
-}
-
-/**
- * Converts a config file value to flag syntax. Returns null if the value leaves the setting unset, and undefined if its
- * type does not fit `placeholder`.
- */
-function jsonToSettingText(value: unknown, { kind, placeholder }: Setting<unknown>): string | null | undefined {
-  const isBoolean = placeholder === '';
-  if (typeof value === 'string') return normalizeValue(value);
-  if (typeof value === 'number') return String(value);
-  // A setting that accepts `off` is on by default, so treating false as unset would do the opposite of what was meant.
-  if (typeof value === 'boolean' && placeholder.endsWith('|off')) return String(value);
-  if (value === null || (value === false && !isBoolean)) return null;
-  if (typeof value === 'boolean') return isBoolean ? String(value) : undefined;
-  const parts = Array.isArray(value)
-    ? (value as unknown[])
-    : Object.entries(value as object).flatMap(([name, nested]) =>
-        [nested].flat().map((item) => `${name}=${String(item)}`),
-      );
-  const isList = Array.isArray(value) ? kind === 'list' : placeholder.startsWith('ID=');
-  const areAllScalars = parts.every(
-    (part) => ['string', 'number'].includes(typeof part) && !String(part).includes(','),
-  );
-  return isList && areAllScalars ? parts.map((part) => normalizeValue(String(part))).join(',') : undefined;
 }

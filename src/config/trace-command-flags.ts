@@ -55,6 +55,10 @@ export const searchSettings = defineSettings({
     ...createBooleanSetting('Also searches the archive, which is slower. Narrow the time range if you can.'),
     // In a container, commands inherit the node's variables, where QUORATE_ARCHIVE is the archive location.
     parse: (text): boolean => parseBoolean(text) === true,
+    diagnose: (text) =>
+      parseBoolean(text) instanceof InvalidValue && !text.includes('/')
+        ? ['is not a boolean, so the archive is not searched']
+        : [],
   },
   from: {
     kind: 'scalar',
@@ -86,7 +90,9 @@ export const deleteSettings = defineSettings({
   where: {
     kind: 'text',
     placeholder: 'CONDITION',
-    syntax: 'query',
+    isQuery: true,
+    // Dropping a condition would widen the deletion.
+    onRepeat: 'reject',
     description:
       'Deletes all traces that match a search query, for example user.id=4711. See search.md for the syntax.',
     parse: (text) =>
@@ -98,7 +104,6 @@ export const deleteSettings = defineSettings({
   ticket: {
     kind: 'text',
     placeholder: 'TEXT',
-    syntax: 'ticket',
     description:
       'Reason for the deletion, for example the ticket DSR-812. It is stored permanently, so do not include personal data.',
     parse: (text) => text,

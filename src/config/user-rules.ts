@@ -4,7 +4,8 @@
  * permissions of all matching rules.
  */
 import { type Permissions, parsePermissions, permissionKeys } from './client-roles.ts';
-import { expectList, expectObject } from './json-file.ts';
+import { expectList, expectObject, parseNames, type WarnAtPath } from './json-file.ts';
+import { findIdentityProblem } from './name-problems.ts';
 import { ConfigError } from './settings.ts';
 import { maxTenants } from '../common/tenants.ts';
 
@@ -19,39 +20,45 @@ export interface UserRule extends Permissions {
   readonly claims: ReadonlyMap<string, ReadonlySet<string>>;
 }
 
+type StringSetParser = (value: unknown, path: string) => ReadonlySet<string>;
+
 const maxRules = 5 * maxTenants;
 
 /** Throws ConfigError. */
-export function parseUserRules(value: unknown): readonly UserRule[] {
+export function parseUserRules(value: unknown, warn: WarnAtPath): readonly UserRule[] {
   const entries = expectList(value, 'people');
   if (entries.length > maxRules) throw new ConfigError(`too many entries in "people": the limit is ${maxRules}`);
   return entries.map((item, index) => {
     const path = `people[${index}]`;
     const entry = expectObject(item, path, ['person', 'group', 'claims', 'issuer', ...permissionKeys]);
+    // A revocation that matches nobody leaves access open. A user whom a grant misses gets an error at sign-in.
+    const isRevocation = Array.isArray(entry['roles']) && entry['roles'].length === 0;
+    const parseStringSet: StringSetParser = (list, listPath) => {
+      const values = parseNames(list, listPath, { findProblem: findIdentityProblem, isStrict: isRevocation, warn });
+      if (values === null || values.includes(''))
+        throw new ConfigError(`${listPath} must be a string or a list of strings`);
+      return new Set(values);
+    };
     const readValues = (key: 'person' | 'group'): ReadonlySet<string> | null =>
       entry[key] === undefined ? null : parseStringSet(entry[key], `${path}.${key}`);
     const names = readValues('person');
     const groups = readValues('group');
-    const claims = parseClaims(entry['claims'] ?? {}, `${path}.claims`);
+    const claims = parseClaims(entry['claims'] ?? {}, `${path}.claims`, parseStringSet);
     // A rule without conditions would match every user of the issuer, such as every Google account.
     if (names === null && groups === null && claims.size === 0)
       throw new ConfigError(`${path} must specify "person", "group" or "claims"`);
     const issuer = entry['issuer'] ?? null;
     if (issuer !== null && typeof issuer !== 'string') throw new ConfigError(`${path}.issuer must be a string`);
-    return { issuer, names, groups, claims, ...parsePermissions(entry, path) };
+    return { issuer, names, groups, claims, ...parsePermissions(entry, path, warn) };
   });
 }
 
-function parseClaims(value: unknown, path: string): ReadonlyMap<string, ReadonlySet<string>> {
+function parseClaims(
+  value: unknown,
+  path: string,
+  parseStringSet: StringSetParser,
+): ReadonlyMap<string, ReadonlySet<string>> {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw new ConfigError(`${path} must be an object that maps claims to values, such as { "department": "shop" }`);
   return new Map(Object.entries(value).map(([name, claimValues]) => [name, parseStringSet(claimValues, path)]));
-}
-
-function parseStringSet(value: unknown, path: string): ReadonlySet<string> {
-  const list = expectList(value, path);
-  const values = list.filter((item) => typeof item === 'string' && item !== '');
-  if (values.length === 0 || values.length < list.length)
-    throw new ConfigError(`${path} must be a string or a list of strings`);
-  return new Set(values as string[]);
 }

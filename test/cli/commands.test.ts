@@ -797,9 +797,9 @@ it.each([
 });
 
 it.each([
-  [['start'], '--redact'],
+  [['start'], '--redact-keep'],
   [['gateway', '--log-level', 'invalid'], '--members'],
-  [['token', 'create', 'ada', '--roles', 'invalid'], '--writes'],
+  [['token', 'create', 'ada', '--roles', 'write'], '--writes'],
 ])('%j warns that the values of a repeated %s are not combined', async (command, flag) => {
   const { stderr } = await runCli([...command, flag, 'a', flag, 'b']);
   expect(stderr).toContain(`Warning: ${flag} was specified more than once`);

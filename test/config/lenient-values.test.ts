@@ -196,5 +196,5 @@ test.each([
 });
 
 test('accepts the empty list that a template can produce for the keys to redact', () => {
-  expect(() => withVariables({ QUORATE_REDACT: '[]' })).not.toThrow();
+  expect(withVariables({ QUORATE_REDACT: '[]' }).redaction).toBeNull();
 });

@@ -59,10 +59,25 @@ quorate start --config /etc/quorate/n1.json --log-level debug --redact-cards
 QUORATE_LOG_LEVEL=debug QUORATE_REDACT_CARDS=true quorate start --config /etc/quorate/n1.json
 \`\`\`
 
-- A flag takes precedence over its environment variable. An unknown \`QUORATE_\` variable is ignored with a warning.
+- A flag takes precedence over its environment variable. An unknown \`QUORATE_\` variable is ignored with a warning, as is a node's variable on a gateway, and vice versa.
 - An empty variable normally counts as unset, but **it enables a boolean flag**, including \`--force\` and \`--yes\`. Set the variable to \`false\` to disable the flag.
-- If a flag is repeated, only its last value is used. Separate the items of a list with commas.
 - \`quorate COMMAND --help\` lists the flags of any command.
+
+## How values are read
+
+A value that was probably meant differently causes a warning that names its flag, variable or line. It is rejected if it would expose or lose data.
+
+| Input | Result |
+| --- | --- |
+| A list | Separate the items with commas. In the configuration file, you can also use an array. |
+| Quotes around a value | They are removed. Quotes within free text (\`--where\` and \`--ticket\`) are kept. |
+| A space and \`#\` in a variable | The rest of the line is a comment. If it could be part of the value, Quorate warns. |
+| A repeated flag or configuration file key | The values of \`--redact\`, \`--redact-hash\` and \`recover --data\` add up. Repeating \`--archive-keep\`, \`--where\` or \`--deletions\` is an error. Otherwise, the last value is used, with a warning. |
+| An attribute key that looks like a list or a regular expression, such as \`password;token\` | It is rejected. To match a key that really contains such characters, use a prefix, such as \`password*\`. |
+| A name with a space or unusual punctuation | It is matched literally, with a warning. |
+| A path with \`~\`, \`$HOME\`, \`*\` or a comma | It is used literally, with a warning. |
+| A repeated key in the \`--auth\`, \`--oidc\`, \`--cells\` or \`--prices\` file | The file is rejected if the key determines access or routing. Otherwise, the last value is used, with a warning. |
+| A service, or a revoked user or group, that looks like a list or a pattern in the \`--auth\` file | The file is rejected, except that the service \`"*"\` means all services. To confirm an unusual name, write \`[{"literal": "Acme, Inc"}]\`. |
 
 ## quorate start
 

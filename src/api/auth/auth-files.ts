@@ -1,5 +1,6 @@
 /** Builds the authorizer from the `--auth` and `--oidc` files, and keeps it up to date as they change. */
 import { createRateLimit, parseAuthFile } from '../../config/auth-file.ts';
+import type { Warn } from '../../config/settings.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import type { ServerOptions } from '../api-options.ts';
@@ -53,8 +54,12 @@ export async function openAuth(
           await import('./sign-in/sign-in-setup.ts')
         ).openSignIn(oidcPath, options, () => authorizer?.clearUserCache());
   const userResolver = signIn?.userResolver ?? null;
-  const load = (content: string): void => {
-    const authFile = parseAuthFile(content);
+  const load = (content: string, warn: Warn): void => {
+    const authFile = parseAuthFile(content, warn);
+    if (signIn === null && authFile.userRules.length > 0) warn('"people" has no effect without --oidc');
+    for (const [index, { issuer }] of authFile.userRules.entries())
+      if (issuer !== null && signIn?.hasIssuer(issuer) === false)
+        warn(`people[${index}] has no effect, because its issuer is not in the --oidc file`);
     if (authorizer === undefined) authorizer = new FileAuthorizer(authFile, { ...options, userResolver });
     else authorizer.load(authFile);
     tenants.load(authFile);

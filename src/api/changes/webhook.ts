@@ -4,6 +4,8 @@
  */
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
+import { diagnoseHeaderLines } from '../../config/header-lines.ts';
+import type { Warn } from '../../config/settings.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
@@ -105,17 +107,15 @@ export async function openWebhook(
   options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'metrics'>,
 ): Promise<{ readonly webhook: Webhook; readonly file: WatchedFile }> {
   let target: WebhookTarget = { url: '', headers: {} };
-  const load = (content: string): void => void (target = parseTarget(content));
+  const load = (content: string, warn: Warn): void => void (target = parseTarget(content, warn));
   const file = await WatchedFile.open(path, { ...options, flag: 'change-webhook', load });
   return { webhook: new Webhook({ ...options, getTarget: () => target }), file };
 }
 
 /** The first line is the URL, and each further line is a header. Error messages never quote the content. */
-function parseTarget(content: string): WebhookTarget {
-  const [url = '', ...lines] = content
-    .split('\n')
-    .map((line) => line.trim())
-    .filter((line) => line !== '');
+function parseTarget(content: string, warn: Warn): WebhookTarget {
+  const allLines = content.split(/\r\n|\r|\n/).map((line) => line.trim());
+  const [url = '', ...lines] = allLines.filter((line) => line !== '');
   const parsedUrl = /^https?:\/\//i.test(url) ? URL.parse(url) : null;
   if (parsedUrl === null) throw new Error('the first line must be a URL, such as https://chat.example/hooks/T0K3N');
   if (parsedUrl.username !== '' || parsedUrl.password !== '')
@@ -129,5 +129,8 @@ function parseTarget(content: string): WebhookTarget {
       throw new Error(`header ${index + 1} is malformed: use the form \`Authorization: Bearer ...\``);
     }
   }
+  const urlIndex = allLines.indexOf(url);
+  if (/\s|[,;]https?:|\$\{/i.test(url)) warn(`line ${urlIndex + 1} is used literally as one URL`);
+  for (const warning of diagnoseHeaderLines(allLines.with(urlIndex, ''))) warn(warning);
   return { url, headers: Object.fromEntries(headers) };
 }

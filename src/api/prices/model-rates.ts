@@ -1,5 +1,6 @@
 /** The rates of one model in a LiteLLM price file, and the cost of a call at these rates. */
 import type { Price } from '../../common/api-types.ts';
+import type { WarnAtPath } from '../../config/json-file.ts';
 import type { BilledCall } from '../../otlp/agents/model-calls.ts';
 import { isObject } from '../json/json-fields.ts';
 
@@ -21,20 +22,36 @@ const fieldPattern = new RegExp(
 );
 const standardServiceTiers = new Set(['auto', 'default', 'standard', 'standard_only', 'on_demand']);
 
+const isRate = (rate: unknown): rate is number => typeof rate === 'number' && Number.isFinite(rate) && rate >= 0;
+
 /** Returns null if the entry has no price for input tokens. */
 export function parseRates(entry: unknown): ModelRates | null {
   if (!isObject(entry)) return null;
   const entries = [...flattenTieredPricing(entry['tiered_pricing']), ...Object.entries(entry)];
   const fields = Object.fromEntries(
-    entries.flatMap(([name, rate]) =>
-      fieldPattern.test(name) && typeof rate === 'number' && Number.isFinite(rate) && rate >= 0
-        ? [[name, rate] as const]
-        : [],
-    ),
+    entries.flatMap(([name, rate]) => (fieldPattern.test(name) && isRate(rate) ? [[name, rate] as const] : [])),
   );
   if (fields[rateFields.input] === undefined) return null;
   const thresholds = new Set(Object.keys(fields).flatMap((name) => fieldPattern.exec(name)?.[1] ?? []));
   return { fields, thresholdsKTokens: Array.from(thresholds, Number).toSorted((a, b) => b - a) };
+}
+
+/** Reports what `parseRates` ignores in the entry of `model`. */
+export function diagnoseRates(model: string, entry: unknown, warn: WarnAtPath): void {
+  if (!isObject(entry)) return warn(model, 'is ignored, because it is not an object');
+  // LiteLLM's own entries also price images, audio and other units, which is no mistake.
+  const isHandwritten = entry['litellm_provider'] === undefined;
+  for (const [name, rate] of [...flattenTieredPricing(entry['tiered_pricing']), ...Object.entries(entry)]) {
+    const path = `${model}.${name}`;
+    if (fieldPattern.test(name)) {
+      if (rate !== null && !isRate(rate)) warn(path, 'is ignored: use a non-negative number without quotes');
+    } else if (isHandwritten && /cost|price|per.?token/i.test(name))
+      warn(path, `is ignored: the supported rates are ${Object.values(rateFields).join(', ')}`);
+  }
+  if (isHandwritten && parseRates(entry) === null)
+    warn(model, `is ignored, because it has no valid ${rateFields.input}`);
+  if (isHandwritten && /[*,;|]/.test(model))
+    warn(model, 'looks like a list or a pattern: give each model its own entry');
 }
 
 /** Rewrites a list of input ranges as fields with `_above_Nk_tokens`. */

@@ -3,13 +3,14 @@
  * without a price is unknown, never 0.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { parseJsonFile } from '../../config/json-file.ts';
+import { parseJsonFile, type WarnAtPath } from '../../config/json-file.ts';
+import type { Warn } from '../../config/settings.ts';
 import type { PricesResponse } from '../../common/api-types.ts';
 import type { BilledCall } from '../../otlp/agents/model-calls.ts';
 import type { ReadAccess } from '../../otlp/services.ts';
 import { isObject } from '../json/json-fields.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
-import { computeCost, getStandardPrice, type ModelRates, parseRates } from './model-rates.ts';
+import { computeCost, diagnoseRates, getStandardPrice, type ModelRates, parseRates } from './model-rates.ts';
 import { PriceIndex } from './price-lookup.ts';
 
 export interface PriceList {
@@ -37,13 +38,17 @@ export class FilePriceList implements PriceList {
     const prices = new FilePriceList();
     return {
       prices,
-      file: await WatchedFile.open(path, { ...options, flag: 'prices', load: (content) => prices.load(content) }),
+      file: await WatchedFile.open(path, {
+        ...options,
+        flag: 'prices',
+        load: (content, warn) => prices.load(content, warn),
+      }),
     };
   }
 
   /** Applies a new version of the file. Throws and changes nothing if it is invalid. */
-  load(content: string): void {
-    const entries = Object.entries(parseJsonFile(content, requireObject)).flatMap(
+  load(content: string, warn?: Warn): void {
+    const entries = Object.entries(parseJsonFile(content, checkEntries, { warn })).flatMap(
       ([key, entry]: [string, { readonly litellm_provider?: unknown }]) => {
         const price = parseRates(entry);
         if (price === null) return [];
@@ -78,7 +83,8 @@ export class FilePriceList implements PriceList {
   }
 }
 
-function requireObject(value: unknown): object {
-  if (isObject(value)) return value;
-  throw new Error('expected a JSON object keyed by model name');
+function checkEntries(value: unknown, warn: WarnAtPath): object {
+  if (!isObject(value)) throw new Error('expected a JSON object keyed by model name');
+  for (const [model, entry] of Object.entries(value)) diagnoseRates(model, entry, warn);
+  return value;
 }

@@ -2,8 +2,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ZodType } from 'zod';
 import { tenantHeader } from '../../common/tenants.ts';
+import { diagnoseHeaderLines } from '../../config/header-lines.ts';
 import { ConfigError } from '../../config/settings.ts';
-import { CommandError } from '../command.ts';
+import { CommandError, printWarning } from '../command.ts';
 import { readTextFile } from '../files.ts';
 
 const timeoutMs = 60_000;
@@ -130,8 +131,10 @@ export function readHeadersFile(filePath: string | null): Readonly<Record<string
   } catch (error) {
     throw new ConfigError(`--from-headers: failed to read ${filePath}: ${(error as Error).message}`);
   }
+  const lines = text.split(/\r\n|\r|\n/);
+  for (const warning of diagnoseHeaderLines(lines)) printWarning(`--from-headers: ${filePath}: ${warning}`);
   return Object.fromEntries(
-    text.split(/\r?\n/).flatMap((line, index) => {
+    lines.flatMap((line, index) => {
       if (line.trim() === '') return [];
       const [, name, value = ''] = /^([\w-]+)\s*:\s*([\x20-\x7E]*?)\s*$/.exec(line) ?? [];
       if (name !== undefined) return [[name, value]];

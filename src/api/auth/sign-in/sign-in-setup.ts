@@ -2,6 +2,7 @@
 import type { ServerOptions } from '../../api-options.ts';
 import type { FileAuthorizer } from '../file-authorizer.ts';
 import type { UserResolver } from '../users.ts';
+import type { Warn } from '../../../config/settings.ts';
 import { WatchedFile, type WatchedFileOptions } from '../../watched-file.ts';
 import { browserRoutes } from './browser-routes.ts';
 import { deviceRoutes } from './device-routes.ts';
@@ -13,6 +14,7 @@ type SignInPlugin = NonNullable<ServerOptions['signInRoutes']>;
 export interface SignInSetup {
   readonly userResolver: UserResolver;
   readonly file: WatchedFile;
+  readonly hasIssuer: (issuer: string) => boolean;
   /** Creates the sign-in routes, which use `authorizer` to evaluate a user's access. */
   readonly createRoutes: (authorizer: FileAuthorizer) => SignInPlugin;
 }
@@ -27,14 +29,15 @@ export async function openSignIn(
   onLoad: () => void,
 ): Promise<SignInSetup> {
   const signIn = new SignInService(options);
-  const load = (content: string): void => {
-    signIn.load(content);
+  const load = (content: string, warn: Warn): void => {
+    signIn.load(content, warn);
     onLoad();
   };
   const file = await WatchedFile.open(path, { ...options, flag: 'oidc', load, hasChanged: () => signIn.hasChanged() });
   return {
     userResolver: signIn,
     file,
+    hasIssuer: (issuer) => signIn.hasIssuer(issuer),
     createRoutes: (authorizer: FileAuthorizer): SignInPlugin => {
       const plugin: SignInPlugin = async (server, { audit }) => {
         const routeOptions = { ...options, audit, signIn, evaluateAccess: authorizer.evaluateAccess.bind(authorizer) };

@@ -7,7 +7,7 @@ import { readFile } from 'node:fs/promises';
 import type { IncomingHttpHeaders } from 'node:http';
 import { decodeJwt } from 'jose';
 import { type OidcFile, parseOidcFile, type SignInConfig } from '../../../config/oidc-file.ts';
-import { ConfigError } from '../../../config/settings.ts';
+import { ConfigError, type Warn } from '../../../config/settings.ts';
 import { QuorateError } from '../../../common/errors.ts';
 import type { Logger } from '../../../common/logger.ts';
 import type { Clock } from '../../../platform/clock.ts';
@@ -52,8 +52,8 @@ export class SignInService implements UserResolver {
   }
 
   /** Applies a new version of the file. Throws `ConfigError` and changes nothing if it is invalid. */
-  load(content: string): void {
-    const file = parseOidcFile(content);
+  load(content: string, warn?: Warn): void {
+    const file = parseOidcFile(content, warn);
     const { signIn } = file;
     const secrets: Secrets = new Map();
     const issuersBySettings = new Map(file.issuers.map((_, index) => this.#getOrCreateIssuer(file, index, secrets)));
@@ -81,6 +81,10 @@ export class SignInService implements UserResolver {
       return currentContent === null || decodeTextFile(currentContent).trim() !== previousContent;
     });
     return (await Promise.all(changeChecks)).includes(true);
+  }
+
+  hasIssuer(issuer: string): boolean {
+    return this.#issuers.has(issuer);
   }
 
   /** The issuers whose access tokens are accepted. */

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { partition } from '@aws-sdk/core/client';
 import { toError } from '../../../common/errors.ts';
-import type { AwsConfig } from './aws-config.ts';
+import { type AwsConfig, warnAboutAwsSetting } from './aws-config.ts';
 import { ObjectStoreError } from './object-store.ts';
 
 export interface BucketSettings {
@@ -84,7 +84,12 @@ function resolveBaseUrl(bucket: string, region: string, config: AwsConfig): stri
 function buildAwsEndpoint(region: string, config: AwsConfig): URL {
   if (!/^[a-z\d-]+$/i.test(region))
     throw new ObjectStoreError(`AWS_REGION must be a region such as eu-west-1, got ${JSON.stringify(region)}`);
-  const isEnabled = (name: string): boolean => readSetting(config, name)?.toLowerCase() === 'true';
+  const isEnabled = (name: string): boolean => {
+    const value = readSetting(config, name)?.toLowerCase() ?? 'false';
+    if (value !== 'true' && value !== 'false')
+      warnAboutAwsSetting(`AWS_${name.toUpperCase()} is ignored: set it to true or false`);
+    return value === 'true';
+  };
   const service = `s3${isEnabled('use_fips_endpoint') ? '-fips' : ''}${isEnabled('use_dualstack_endpoint') ? '.dualstack' : ''}`;
   return new URL(`https://${service}.${region}.${partition(region).dnsSuffix}`);
 }

@@ -2,7 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { invalidClientNameMessage, isClientName } from '../../../config/auth-file.ts';
 import { tokenSettings } from '../../../config/auth-command-flags.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { defineCommand, CommandError, printWarning } from '../../command.ts';
 import { parsePermissions } from '../../../config/client-roles.ts';
 
 /** Lets secret scanners recognize a leaked token. */
@@ -25,7 +25,7 @@ export const tokenCreate = defineCommand({
       throw new CommandError(`invalid client name ${JSON.stringify(name)}: it ${invalidClientNameMessage}`);
     const permissions = { roles, ...(tenants && { tenants }), ...(writes && { writes }) };
     // Reject an entry that would make the whole file invalid.
-    parsePermissions(permissions, 'the entry');
+    parsePermissions(permissions, 'the entry', (path, problem) => printWarning(`${path} ${problem}`));
     const token = tokenPrefix + randomBytes(tokenSizeBytes).toString('base64url');
     const entry = { name, sha256: createHash('sha256').update(token).digest('hex'), ...permissions };
     process.stderr.write(`Add this entry to "tokens" in the --auth file:\n${JSON.stringify(entry)}\n`);

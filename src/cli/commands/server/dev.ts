@@ -1,7 +1,7 @@
 /** `quorate dev`: runs a local development cluster until Ctrl-C, and prints the address of the web UI. */
 import type { CommandModule } from 'yargs';
 import { devSettings, readDevConfig } from '../../../config/dev-flags.ts';
-import { extractFlags, rejectExtraArguments, toYargsOptions } from '../../command.ts';
+import { extractFlags, rejectExtraArguments, toYargsOptions, printWarning } from '../../command.ts';
 
 export const devCommand: CommandModule = {
   command: 'dev',
@@ -15,7 +15,7 @@ export const devCommand: CommandModule = {
       ),
   handler: async (argv) => {
     rejectExtraArguments('dev', argv);
-    const config = readDevConfig({ flags: extractFlags(argv), environment: process.env });
+    const config = readDevConfig({ flags: extractFlags(argv), environment: process.env, warn: printWarning });
     // Loaded on demand, so that other commands start faster.
     const { runDev } = await import('../../../../cluster/dev.ts');
     await runDev(config);

@@ -3,7 +3,7 @@ import type { CommandModule } from 'yargs';
 import { gatewaySettings, readGatewayConfig } from '../../../config/gateway-flags.ts';
 import type { RunningGateway } from '../../../gateway.ts';
 import { controlHeapHeadroom } from '../../../platform/real/heap-headroom.ts';
-import { extractFlags, rejectExtraArguments, toYargsOptions, warnAboutRepeatedListFlags } from '../../command.ts';
+import { extractFlags, rejectExtraArguments, toYargsOptions, printWarning } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
 
@@ -23,11 +23,11 @@ export const gatewayCommand: CommandModule = {
   handler: async (argv) => {
     rejectExtraArguments('gateway', argv);
     controlHeapHeadroom();
-    warnAboutRepeatedListFlags(gatewaySettings, argv);
     const config = readGatewayConfig({
       flags: extractFlags(argv),
       environment: process.env,
       readFile: readTextFile,
+      warn: printWarning,
     });
     // Loaded on demand, so that invalid settings are reported without delay.
     const { createLogger } = await import('../../log.ts');

@@ -6,7 +6,7 @@ import { flagGroups, startSettings } from '../../../config/node-flags.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
 import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
-import { extractFlags, rejectExtraArguments, toYargsOptions, warnAboutRepeatedListFlags } from '../../command.ts';
+import { extractFlags, rejectExtraArguments, toYargsOptions, printWarning } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
 
@@ -32,11 +32,11 @@ export const startCommand: CommandModule = {
     // F4 in docs/protocol.md).
     process.env['UV_THREADPOOL_SIZE'] ??= String(limits.threadPoolSize);
     enableAdaptiveHeapTuning();
-    warnAboutRepeatedListFlags(startSettings, argv);
     const { config, warnings } = readNodeConfig({
       flags: extractFlags(argv),
       environment: process.env,
       readFile: readTextFile,
+      warn: printWarning,
       exists: existsSync,
     });
     // Loaded on demand, so that other commands start faster and invalid settings are reported without delay.

@@ -42,8 +42,6 @@ export const traceDelete = defineCommand({
   epilogue: examples,
   run: async (settings, argv) => {
     const { where: condition } = settings;
-    if (Array.isArray(argv['where']))
-      throw new ConfigError('--where must be specified only once: combine the conditions in one query');
     if ((typeof argv['trace-id'] === 'string') === (condition !== null))
       throw new ConfigError('specify either a trace ID or --where CONDITION');
     await assertServerHonorsTenant(settings.url);

@@ -198,3 +198,25 @@ test.for<[string, () => NodeJS.ProcessEnv, RegExp]>([
   expect(error).toMatch(cause);
   expect(error).not.toContain('hunter2');
 });
+
+test("an unknown profile is an error, but an empty one selects the container's role", async () => {
+  const store = await open({
+    ...sources['EKS Pod Identity'](),
+    AWS_PROFILE: 'archive',
+    AWS_CONFIG_FILE: writeFile('config', baseProfile),
+  });
+  expect(await getReadError(store)).toContain('AWS_PROFILE is "archive"');
+  expect(signers).toEqual([]);
+  writeFile('config', '[profile archive]\n');
+  await readObject(store);
+  expect(signers).toEqual(['TEMP1 session-1']);
+});
+
+test('an unknown profile causes one warning if the environment has keys', async () => {
+  using emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  const store = await open({ AWS_PROFILE: 'unused', AWS_ACCESS_KEY_ID: 'KEY', AWS_SECRET_ACCESS_KEY: 'secret' });
+  await readObject(store);
+  await readObject(store);
+  expect(signers).toEqual(['KEY -', 'KEY -']);
+  expect(emitWarning.mock.calls).toEqual([[expect.stringContaining('"unused"')]]);
+});
