@@ -34,7 +34,7 @@ export async function zipkinIngestRoutes(
         client: getClientInfo(raw),
         principal,
         translate: async (body) => {
-          const translated = await executor.run(translateZipkinSpans(body, isProtobuf, clock.nowMs()));
+          const translated = await executor.run(translateZipkinSpans(body, isProtobuf, clock.nowMs(), limits));
           totalSpanCount = translated.spanCount + translated.rejected.count;
           return translated;
         },

@@ -6,26 +6,22 @@ import { isIPv4, isIPv6 } from 'node:net';
 import { spanKind, statusCode } from '../../otlp/constants.ts';
 import { badRequest } from '../../common/errors.ts';
 import { nsPerMs, nsPerUs } from '../../common/units.ts';
-import { tracesData } from '../../otlp/schema.ts';
-import type { SpanRejectionReason } from '../../otlp/span-limits.ts';
-import {
-  type JsonObject,
-  type JsonValue,
-  makeMessageTag,
-  iterateNestedMessages,
-  readObject,
-} from '../../otlp/read-object.ts';
+import { resourceSpans, span as spanSchema } from '../../otlp/schema.ts';
+import { limitMessages, noSpanLimits, type SpanLimits, type SpanRejectionReason } from '../../otlp/span-limits.ts';
+import { type JsonObject, type JsonValue, readObject } from '../../otlp/read-object.ts';
 import type { WalkedExport } from '../../otlp/walk.ts';
-import { WireError, WireReader } from '../../otlp/wire.ts';
+import { concatBytes, WireError, type WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
-import { findNestingError } from '../http/json-body.ts';
 import { isObject, getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
 import { zipkinSpan } from './messages.ts';
+import { createNotAListError, splitJsonSpans, splitProtobufSpans } from './split-spans.ts';
+import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
 
 /** Maps Zipkin's span kinds, in protobuf enum order, to OTLP kind numbers. */
 export const zipkinKinds = { CLIENT: 3, SERVER: 2, PRODUCER: 4, CONSUMER: 5 } as const;
 const kindNames = [undefined, ...Object.keys(zipkinKinds)];
 const kindsByName = new Map<unknown, number>([...Object.entries(zipkinKinds), ['INTERNAL', spanKind.internal]]);
+const skippedSpansPerYield = 1_024;
 const maxPort = 65_535;
 /** The latest time that fits in a signed 64-bit integer. */
 const maxTimeNs = 2n ** 63n - 1n;
@@ -35,7 +31,7 @@ export interface TranslatedSpans {
   readonly request: Uint8Array;
   /** Number of spans in `request`. */
   readonly spanCount: number;
-  /** Spans rejected for a missing or invalid ID. All other spans are in `request`. */
+  /** Spans rejected for a missing or invalid ID, or for a limit. All other spans are in `request`. */
   readonly rejected: WalkedExport['rejected'];
 }
 
@@ -44,51 +40,50 @@ export function* translateZipkinSpans(
   body: Uint8Array,
   isProtobuf: boolean,
   nowMs: number,
+  limits: SpanLimits = noSpanLimits,
 ): Generator<void, TranslatedSpans, void> {
-  const spans = isProtobuf ? decodeProtobufSpans(body) : decodeJsonSpans(body);
-  const spansByService = new Map<string, JsonValue[]>();
-  const countsByReason = new Map<SpanRejectionReason, number>();
-  let firstMessage: string | null = null;
-  let rejectedCount = 0;
-  for (const [index, span] of spans.entries()) {
-    const [reason, message] = validateSpan(span) ?? [];
-    if (reason === undefined) {
-      const service = getStringField(getObjectField(span as JsonObject, 'localEndpoint'), 'serviceName');
-      const serviceSpans = spansByService.get(service) ?? [];
-      spansByService.set(service, serviceSpans);
-      serviceSpans.push(toOtlpSpan(span as JsonObject, nowMs));
-    } else {
-      countsByReason.set(reason, (countsByReason.get(reason) ?? 0) + 1);
-      firstMessage ??= `span ${index}: ${message}`;
-      rejectedCount += 1;
-    }
+  const spansByService = new Map<string, Uint8Array[]>();
+  const rejected = {
+    count: 0,
+    firstMessage: null as string | null,
+    countsByReason: new Map<SpanRejectionReason, number>(),
+  };
+  let [count, v1Count] = [0, 0];
+  const reject = (reason: SpanRejectionReason, describe: (limits: SpanLimits) => string): void => {
+    rejected.count += 1;
+    rejected.countsByReason.set(reason, (rejected.countsByReason.get(reason) ?? 0) + 1);
+    rejected.firstMessage ??= `span ${count}: ${describe(limits)}`;
+  };
+  const addSpan = (span: unknown): void => {
+    if (isV1Span(span)) v1Count += 1;
+    const problem = validateSpan(span);
+    if (problem !== null) return reject(problem[0], () => problem[1]);
+    const service = getStringField(getObjectField(span as JsonObject, 'localEndpoint'), 'serviceName');
+    const serviceSpans = spansByService.get(service) ?? [];
+    spansByService.set(service, serviceSpans);
+    // The copy releases the writer's much larger buffer.
+    serviceSpans.push(new Uint8Array(writeObject(spanSchema, toOtlpSpan(span as JsonObject, nowMs))));
+  };
+  for (const { encoded, fieldCount } of isProtobuf ? splitProtobufSpans(body) : splitJsonSpans(body)) {
+    if (count >= limits.spansPerRequestMax) reject('spans-per-request', limitMessages['spans-per-request']);
+    else if (fieldCount > limits.fieldsMax) reject('fields', limitMessages.fields);
+    else addSpan(typeof encoded === 'string' ? parseJsonSpan(encoded) : decodeSpan(encoded));
+    count += 1;
+    if (count < limits.spansPerRequestMax || count % skippedSpansPerYield === 0) yield;
+  }
+  if (count > 0 && v1Count === count)
+    throw badRequest("Zipkin v1 spans are not supported: set the reporter's encoding to JSON_V2 or PROTO3");
+  const resources: Uint8Array[] = [];
+  for (const [service, spans] of spansByService) {
+    const resource = { attributes: service === '' ? [] : [createStringAttribute('service.name', service)] };
+    const scope = { resourceBytes: writeObject(resourceSpans, { resource }), scopeBytes: new Uint8Array(0) };
+    resources.push(encodeResourceSpans(scope, spans));
     yield;
   }
-  const resourceSpans = [...spansByService].map(([service, serviceSpans]) => ({
-    resource: { attributes: service === '' ? [] : [createStringAttribute('service.name', service)] },
-    scopeSpans: [{ spans: serviceSpans }],
-  }));
-  yield;
-  const request = writeObject(tracesData, { resourceSpans });
-  return {
-    request,
-    spanCount: spans.length - rejectedCount,
-    rejected: { count: rejectedCount, firstMessage, countsByReason },
-  };
+  return { request: concatBytes(resources), spanCount: count - rejected.count, rejected };
 }
 
-/** A malformed span is returned as null. */
-function decodeProtobufSpans(body: Uint8Array): (JsonObject | null)[] {
-  try {
-    return Array.from(iterateNestedMessages(new WireReader(body), makeMessageTag(1)), ({ bytes, offset, end }) =>
-      decodeSpan(new WireReader(bytes, offset, end)),
-    );
-  } catch (error) {
-    if (error instanceof WireError) throw badRequest(`the body is not a valid Zipkin ListOfSpans: ${error.message}`);
-    throw error;
-  }
-}
-
+/** Returns null if the span is malformed. */
 function decodeSpan(reader: WireReader): JsonObject | null {
   try {
     const { kind, tags, ...span } = readObject(zipkinSpan, reader);
@@ -105,27 +100,13 @@ function decodeSpan(reader: WireReader): JsonObject | null {
   }
 }
 
-function decodeJsonSpans(body: Uint8Array): unknown[] {
-  // A reporter with no spans may send an empty body.
-  if (body.length === 0) return [];
-  // TextDecoder strips a byte order mark.
-  const json = new TextDecoder().decode(body);
-  const nestingError = findNestingError(json);
-  if (nestingError !== null) throw nestingError;
-  let list: unknown;
+function parseJsonSpan(json: string): unknown {
   try {
     // Some reporters send null for absent fields.
-    list = JSON.parse(json, (_, value: unknown) => value ?? undefined);
+    return JSON.parse(json, json.includes('null') ? (_, value: unknown) => value ?? undefined : undefined);
   } catch {
-    list = null;
+    throw createNotAListError();
   }
-  if (!Array.isArray(list))
-    throw badRequest('the body must be a JSON array of Zipkin spans, such as [{"traceId": ..., "id": ...}]');
-  // The reviver has turned nulls in the list into array holes; make the array dense again.
-  const spans = Array.from<unknown>(list);
-  if (spans.length > 0 && spans.every(isV1Span))
-    throw badRequest("Zipkin v1 spans are not supported: set the reporter's encoding to JSON_V2 or PROTO3");
-  return spans;
 }
 
 const isV1Span = (span: unknown): boolean =>
