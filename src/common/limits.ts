@@ -178,10 +178,10 @@ export const limits = {
   /** A node resends a block to the leader if the block has not appeared in its own copy of the log within this time. */
   forwardRetryMs: 400,
 
-  /** Maximum size of a request, both before and after decompression. */
+  /** Maximum size of a request after decompression. */
   requestBytesMax: 64 * MiB,
-  /** Maximum compression ratio of a request. Any request may expand to 1 MiB. */
-  inflationRatioMax: 100,
+  /** Maximum compression ratio of a request, or 0 for no limit. Any request may expand to 1 MiB. */
+  inflationRatioMax: 0,
   /** Memory budget for all requests that are being received, decompressed and stored. Requests that exceed it are rejected with 503 (rule C6). */
   admissionBytesMax: 96 * MiB,
   /** Capacity of the pool of reusable request buffers. Buffers larger than an eighth of it are not pooled. */

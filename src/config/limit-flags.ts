@@ -25,12 +25,12 @@ export const limitSettings = {
   'request-bytes-max': createSizeLimitSetting(
     'requestBytesMax',
     { min: 64 * KiB, max: 512 * MiB },
-    'Maximum request size, both before and after decompression. Must not exceed two thirds of --admission-bytes-max.',
+    'Maximum request size after decompression. Must not exceed two thirds of --admission-bytes-max.',
   ),
   'inflation-ratio-max': createCountLimitSetting(
     'inflationRatioMax',
-    { min: 2, max: 10_000 },
-    'Maximum decompression ratio of a request. Requests that decompress to 1 MiB or less are always allowed.',
+    { min: 0, max: 10_000 },
+    'Maximum decompression ratio of a request, or 0 for no limit. Requests that decompress to 1 MiB or less are always allowed. Real exports can exceed a ratio of 100, for example if many spans have the same stack trace.',
   ),
   'admission-bytes-max': createSizeLimitSetting(
     'admissionBytesMax',

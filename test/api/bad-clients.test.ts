@@ -238,8 +238,8 @@ describe('requests that are rejected entirely', () => {
   const zstd = { ...protobuf, 'content-encoding': 'zstd' };
   const zeros = Buffer.alloc(200 << 20);
   const rows: [string, Record<string, string>, () => Uint8Array | string, number, string][] = [
-    ['a gzip bomb', gzip, () => gzipSync(zeros), 413, 'maximum compression ratio of 100'],
-    ['a zstd bomb', zstd, () => zstdCompressSync(zeros), 413, 'maximum compression ratio of 100'],
+    ['a gzip bomb', gzip, () => gzipSync(zeros), 413, 'larger than 67108864 bytes'],
+    ['a zstd bomb', zstd, () => zstdCompressSync(zeros), 413, 'larger than 67108864 bytes'],
     ['65 MiB', protobuf, () => zeros.subarray(0, 65 << 20), 413, 'larger than 67108864 bytes'],
     [
       'an uncompressed body labeled as gzip',

@@ -18,6 +18,8 @@ export interface Principal extends ReadAccess, Omit<ExportSource, 'origin'> {
   readonly grantedTenants?: ReadonlySet<string>;
   /** Whether the client's role is limited to listed tenants, so that it may not act on the whole cluster. */
   readonly isTenantBound?: boolean;
+  /** Set on a write whose X-Scope-OrgID header would be honored, but is empty. */
+  readonly hasEmptyTenantHeader?: true;
   /** The services that the client may read in requests that cover the whole cluster. Absent without tenants. */
   readonly clusterServices?: ServiceSet;
   /** The client's ingest rate limit, or null if its bytes are not metered. */

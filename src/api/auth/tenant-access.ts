@@ -30,7 +30,8 @@ export function selectTenants(
     tenantLists.length === 0 ? defaultTenants : unionOf(tenantLists.map((list) => list ?? defaultTenants));
   // Ignore the header if none of the client's entries lists tenants, because tools such as Grafana send it anyway.
   // Entries of all roles count: a user who is reading one tenant could otherwise delete from the default tenant.
-  const requestedTenants = grants.some(({ tenants }) => tenants !== undefined) ? parseTenantHeader(request) : null;
+  const honorsHeader = grants.some(({ tenants }) => tenants !== undefined);
+  const requestedTenants = honorsHeader ? parseTenantHeader(request) : null;
   const hasAnyTenant = grantedTenants.has(anyTenant);
   for (const tenant of requestedTenants ?? [])
     if (!hasAnyTenant && !grantedTenants.has(tenant))
@@ -55,7 +56,13 @@ export function selectTenants(
     );
   }
   const tenant = requireOneTenant(scopedPrincipal);
-  return { ...scopedPrincipal, tenant, writableServices: findServices(grants, 'write', tenant) ?? undefined };
+  const hasEmptyTenantHeader = honorsHeader && requestedTenants === null && request.headers[tenantHeader] !== undefined;
+  return {
+    ...scopedPrincipal,
+    tenant,
+    writableServices: findServices(grants, 'write', tenant) ?? undefined,
+    ...(hasEmptyTenantHeader && { hasEmptyTenantHeader }),
+  };
 }
 
 const allPermissions: Permissions = { roles: new Set(allRoles), services: null, tenants: new Set([anyTenant]) };

@@ -20,6 +20,7 @@ import type { ExportProtocol, ServerMetrics } from '../metrics/server-metrics.ts
 import {
   type IncomingBody,
   createAdmissionError,
+  getMaxEncodedBytes,
   readBody,
   type DecompressedBody,
   createTooLargeError,
@@ -59,7 +60,8 @@ export interface IncomingExport {
 
 export type TranslatedExport = Pick<DecodedExport, 'request'> & Pick<WalkedExport, 'rejected'>;
 
-export type ExportingClient = Pick<Principal, 'quota' | 'authorization' | 'accessHeaders'> & ExportSource;
+export type ExportingClient = Pick<Principal, 'quota' | 'authorization' | 'accessHeaders' | 'hasEmptyTenantHeader'> &
+  ExportSource;
 
 /** Identifies the sender of an export in logged warnings. */
 export interface ClientInfo {
@@ -118,12 +120,25 @@ export class IngestPipeline {
    * Resolves once all valid spans are stored with the durability of the current mode. Rejects with a `QuorateError`,
    * and does so before reading the body if there is no memory for it.
    */
-  async ingest(incoming: IncomingExport): Promise<Acknowledgement> {
+  ingest(incoming: IncomingExport): Promise<Acknowledgement> {
+    return incoming.principal.hasEmptyTenantHeader ? this.#ingestWithTenantWarning(incoming) : this.#ingest(incoming);
+  }
+
+  /** A Collector sends an empty header if a processor has lost the request's context, which can mix all its tenants. */
+  async #ingestWithTenantWarning(incoming: IncomingExport): Promise<Acknowledgement> {
+    const acknowledgement = await this.#ingest(incoming);
+    const warning = `the X-Scope-OrgID header is empty, so the tenant "${incoming.principal.tenant}" was used: name a tenant, or omit the header`;
+    this.#warn(incoming.client, 'received an export with an empty tenant header', { why: warning });
+    return { ...acknowledgement, message: joinMessages(acknowledgement.message, warning) };
+  }
+
+  async #ingest(incoming: IncomingExport): Promise<Acknowledgement> {
     const { signal = 'traces', protocol, encoding, body, client, principal, translate } = incoming;
     const { store, limits, metrics } = this.#options;
     // Check the size first: an oversized request must get a permanent error even under overload, because a retry cannot
     // succeed.
-    if ((body.declaredBytes ?? 0) > limits.requestBytesMax) throw createTooLargeError(limits.requestBytesMax);
+    if ((body.declaredBytes ?? 0) > getMaxEncodedBytes(body.coding, limits))
+      throw createTooLargeError(limits.requestBytesMax);
     const usage = this.#admitTenant(incoming);
     let reservation: Reservation | null = null;
     try {

@@ -41,8 +41,10 @@ const minZeroCopyChunkBytes = 4 * KiB;
 const noBytes: Uint8Array = new Uint8Array(0);
 /** Output chunk size of the decompressors. A typical export fits in one chunk, so it uses the thread pool only once. */
 const inflatedChunkBytes = 256 * KiB;
-/** The largest window that a zstd decoder has to support (RFC 9659): 8 MiB. */
-const maxZstdWindowLog = 23;
+/** 128 MiB, the window of zstd's highest level. The decoder touches only as much of it as it has decompressed. */
+const maxZstdWindowLog = 27;
+/** Compression enlarges random data, but encoders fall back to literals, which add less than this fraction. */
+const maxCompressionOverhead = 1 / 64;
 
 const inflaters = {
   gzip: () => createGunzip({ chunkSize: inflatedChunkBytes }),
@@ -79,6 +81,10 @@ export function parseContentCoding(name: string | undefined): ContentCoding | un
   return Object.hasOwn(codingsByName, key) ? codingsByName[key] : undefined;
 }
 
+/** Returns the maximum size of a body as it is sent, so that a request within the limit is accepted in any coding. */
+export const getMaxEncodedBytes = (coding: ContentCoding, { requestBytesMax }: BodyLimits): number =>
+  coding === null ? requestBytesMax : Math.floor(requestBytesMax * (1 + maxCompressionOverhead));
+
 /**
  * Reads and decompresses the whole body. Rejects with `too-large`, with `overloaded` if no memory is available, with
  * `bad-request` if decompression fails, or with the error of the source.
@@ -88,12 +94,17 @@ export async function readBody(
   limits: BodyLimits,
   reserve: ReserveMemory,
 ): Promise<DecompressedBody> {
+  const maxEncodedBytes = getMaxEncodedBytes(body.coding, limits);
   if (body.coding === null || body.coding === 'snappy') {
-    const bytes = await collectChunks(body.source, { limits, reserve, declaredBytes: body.declaredBytes });
+    const bytes = await collectChunks(body.source, {
+      limits: { ...limits, requestBytesMax: maxEncodedBytes },
+      reserve,
+      declaredBytes: body.declaredBytes,
+    });
     const receivedBytes = bytes.length;
     return { bytes: body.coding === null ? bytes : await decompressSnappy(bytes, limits, reserve), receivedBytes };
   }
-  const countingSource = new CountingSource(body.source, limits.requestBytesMax);
+  const countingSource = new CountingSource(body.source, maxEncodedBytes);
   const inflater = inflaters[body.coding]();
   let bytes = noBytes;
   // A failed pipeline waits for its source to end, which a stalled client may never do. This promise rejects
@@ -130,7 +141,7 @@ const createCorruptBodyError = (coding: string, cause: unknown): QuorateError =>
     `the body is not valid ${coding}: ${toError(cause).message}. Check that Content-Encoding matches the compression of the body`,
   );
 
-/** A Snappy body declares its decompressed size. The compressed and decompressed forms must fit in memory together. */
+/** A Snappy body declares its decompressed size. */
 async function decompressSnappy(
   compressedBytes: Uint8Array,
   limits: BodyLimits,
@@ -141,11 +152,10 @@ async function decompressSnappy(
       Buffer.from(compressedBytes.buffer, compressedBytes.byteOffset, compressedBytes.length),
     );
     checkInflatedSize(decompressedSizeBytes, compressedBytes.length, limits);
-    // By default, the memory budget (`admissionBytesMax`) is 1.5 times `requestBytesMax`. A body that needs more can
-    // never be admitted, so reject it with a non-retryable error.
-    if (compressedBytes.length + decompressedSizeBytes > 1.5 * limits.requestBytesMax)
-      throw createTooLargeError(limits.requestBytesMax);
-    if (!reserve(compressedBytes.length + decompressedSizeBytes)) throw createAdmissionError();
+    // The memory budget may be only 1.5 times `requestBytesMax`. A body whose two forms need more takes all of it, and
+    // briefly exceeds it by about a third, because it could never be admitted otherwise.
+    const requiredBytes = compressedBytes.length + decompressedSizeBytes;
+    if (!reserve(Math.min(requiredBytes, Math.floor(1.5 * limits.requestBytesMax)))) throw createAdmissionError();
     const bytes = new Uint8Array(decompressedSizeBytes);
     const decompression = decompress(bytes);
     while (decompression.next().done !== true) await nextTurn();
@@ -238,7 +248,8 @@ function checkSize(sizeBytes: number, { requestBytesMax }: BodyLimits): void {
 function checkInflatedSize(sizeBytes: number, receivedBytes: number, limits: BodyLimits): void {
   checkSize(sizeBytes, limits);
   const { inflationRatioMax } = limits;
-  if (sizeBytes <= ratioExemptBytes || sizeBytes <= inflationRatioMax * receivedBytes) return;
+  if (inflationRatioMax === 0 || sizeBytes <= ratioExemptBytes || sizeBytes <= inflationRatioMax * receivedBytes)
+    return;
   throw new QuorateError(
     'too-large',
     `the request exceeds the maximum compression ratio of ${inflationRatioMax}: send smaller batches, or send them uncompressed`,

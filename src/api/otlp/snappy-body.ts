@@ -11,7 +11,8 @@ const frameHeaderSizeBytes = 4;
 const checksumSizeBytes = 4;
 /** The largest frame that the format allows. The largest request has 1,024 frames of this size. */
 const maxDecompressedFrameBytes = 64 * 1024;
-const maxFrames = 4 * 1024;
+/** Allows for an encoder that flushes after every KiB. */
+const maxFrames = 65 * 1024;
 const [compressedKind, uncompressedKind, firstSkippableKind] = [0x00, 0x01, 0x80];
 
 interface Frame {

@@ -119,7 +119,7 @@ test("charges rejected decompression bombs to the client's quota", async () => {
     'content-type': 'application/x-protobuf',
     'content-encoding': 'gzip',
   };
-  const body = gzipSync(Buffer.alloc(50 << 20));
+  const body = gzipSync(Buffer.alloc(65 << 20));
   const statuses: number[] = [];
   for (let n = 0; n < 4; n += 1)
     statuses.push((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status);

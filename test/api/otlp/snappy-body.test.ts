@@ -16,7 +16,11 @@ function read(hex: string, reserve: (total: number) => boolean = () => true): Pr
     yield bytes.subarray(0, 7);
     yield bytes.subarray(7);
   })();
-  return readBody({ source, coding: 'snappy', declaredBytes: bytes.length }, limits, reserve);
+  return readBody(
+    { source, coding: 'snappy', declaredBytes: bytes.length },
+    { ...limits, inflationRatioMax: 100 },
+    reserve,
+  );
 }
 
 test.each([
@@ -45,7 +49,7 @@ describe('rejects', () => {
     ['a wrong checksum', streamHeader + frame.replace('7f', '7e'), 'bad-request', 'checksum'],
     ['a frame of an unknown kind', `${streamHeader}02040000${'00'.repeat(4)}`, 'bad-request', 'type 2'],
     ['an oversized frame', `${streamHeader}0007000000000000818004`, 'bad-request', '65536'],
-    ['too many frames', streamHeader + 'fe000000'.repeat(5_000), 'bad-request', 'frames'],
+    ['too many frames', streamHeader + 'fe000000'.repeat(70_000), 'bad-request', 'frames'],
     ['a block that declares 32 GiB', 'ffffffff7f', 'too-large', 'larger than'],
     ['a block that declares an excessive compression ratio', '80808001', 'too-large', 'ratio of 100'],
   ])('%s', async (_, hex, code, message) => {
