@@ -3,16 +3,15 @@
  * The stored form encodes log records as spans, so a node on an earlier release would mistake them for real spans.
  *
  * An export is passed on unchanged unless the gateway must select its records (`--logs events`, or the client's
- * `writes` list) or route them by trace ID. In those cases it is translated to the stored form, split like an export of
- * spans, and each part is converted back to an ExportLogsServiceRequest.
+ * `writes` list) or route them by trace ID. In those cases it is split like an export of spans. Records keep their
+ * bytes, so the nodes apply their own limits, and equal records stay in one part, so the nodes can number them.
  */
 import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeline.ts';
 import { badRequest } from '../common/errors.ts';
 import type { ClientLimits } from '../common/limits.ts';
 import type { LogPolicy } from '../common/log-policy.ts';
-import { restoreLogs } from '../otlp/logs/restore-logs.ts';
-import { type TranslatedLogs, translateLogs } from '../otlp/logs/translate-logs.ts';
+import { type TranslatedLogs, locateLogs } from '../otlp/logs/translate-logs.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
@@ -58,17 +57,18 @@ export class LogSender {
   async #store(logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {
     const { defaultDestination, executor, metrics, policy, sender } = this.#options;
     const router = this.#options.router?.isRequired === true ? this.#options.router : null;
-    if (router === null && policy === 'all' && client.writableServices === undefined)
-      return sender.sendLogs(defaultDestination, logs, client);
-    const { request, walked, unselected } = await this.#translate(logs, client);
+    const selectsAll = policy === 'all' && client.writableServices === undefined;
+    if (router === null && selectsAll) return sender.sendLogs(defaultDestination, logs, client);
+    const { request, walked, unselected } = await this.#locate(logs, client);
     const { count: invalidCount, firstMessage, countsByReason } = walked.rejected;
+    // The nodes may have a higher limit.
+    if (selectsAll && countsByReason.has('spans-per-request')) return sender.sendLogs(defaultDestination, logs, client);
     const omittedCount = invalidCount + unselected.count;
     if (omittedCount === 0 && (router === null || walked.spanCount === 0))
       return sender.sendLogs(defaultDestination, logs, client);
 
     const sendPart = async (part: Uint8Array, destination: Destination): Promise<Acknowledgement> => {
-      const restoredLogs = await runExportJob(executor, part, restoreLogs(part, { keepsDuplicates: true }));
-      const acknowledgement = await sender.sendLogs(destination, restoredLogs, client);
+      const acknowledgement = await sender.sendLogs(destination, part, client);
       // Record positions in the node's message refer to this part, not to the client's export, so remove them.
       return { ...acknowledgement, message: acknowledgement.message.replaceAll(/\blog record \d+/g, 'a log record') };
     };
@@ -77,7 +77,7 @@ export class LogSender {
     const acknowledgement =
       router === null || rows.length === 0
         ? await sendPart(await runExportJob(executor, request, extractSpans(request, walked, rows)), defaultDestination)
-        : await router.route(request, walked, sendPart);
+        : await router.route(request, { ...walked, rejected: { ...walked.rejected, count: omittedCount } }, sendPart);
     metrics.countLogRecords(0, new Map([...countsByReason, ['not-selected', unselected.count]]));
     const messages = [firstMessage, acknowledgement.message, unselected.firstMessage];
     return {
@@ -87,9 +87,9 @@ export class LogSender {
     };
   }
 
-  async #translate(logs: Uint8Array, client: ExportingClient): Promise<TranslatedLogs> {
+  async #locate(logs: Uint8Array, client: ExportingClient): Promise<TranslatedLogs> {
     const { clock, executor, limits, policy } = this.#options;
-    const job = translateLogs(logs, {
+    const job = locateLogs(logs, {
       policy,
       limits: createSplitLimits(limits, client),
       deletedTraces: null,

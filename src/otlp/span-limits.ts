@@ -108,5 +108,5 @@ export const recordLimitMessages: typeof limitMessages = {
     `a log record, its resource and its scope must each have at most ${fieldsMax} fields, including nested fields`,
   'value-bytes': ({ valueBytesMax }) => `the body and attribute values must be at most ${valueBytesMax} bytes`,
   'spans-per-request': ({ spansPerRequestMax }) =>
-    `a request must have at most ${spansPerRequestMax} log records to store: send smaller batches`,
+    `a request must have at most ${spansPerRequestMax} log records: send smaller batches`,
 };

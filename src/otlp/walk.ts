@@ -46,6 +46,14 @@ export interface Scope {
   readonly scopeBytes: Uint8Array;
 }
 
+/** Relates translated log records to the client's request. */
+interface RecordMapping {
+  /** The position of each record in that request. */
+  readonly positions: readonly number[];
+  /** The walker appends the index of each record that it accepts. */
+  readonly acceptedIndexes: number[];
+}
+
 /** Tombstoned traces, whose spans are no longer accepted. */
 export interface DeletedTraces {
   /** Tests the trace ID in bytes[offset, offset + 16). */
@@ -75,15 +83,15 @@ export function runToCompletion<Result>(job: Iterator<void, Result, void>): Resu
 
 /**
  * Walks `request`, yielding periodically, because 64 MiB of tiny fields takes seconds. Throws WireError if it is
- * malformed. For translated log records, `recordPositions` maps each one to its position in the client's request.
+ * malformed. `records` is set if the spans are translated log records.
  */
 export function walkExport(
   request: Uint8Array,
   limits: SpanLimits,
   deletedTraces: DeletedTraces | null = null,
-  recordPositions: readonly number[] | null = null,
+  records: RecordMapping | null = null,
 ): Generator<void, WalkedExport, void> {
-  return new ExportWalker(request, limits, deletedTraces, recordPositions).walk();
+  return new ExportWalker(request, limits, deletedTraces, records).walk();
 }
 
 const noBytes = new Uint8Array(0);
@@ -98,6 +106,9 @@ const yieldIntervalBytes = 64 * KiB;
 /** A request may always have this many bytes of scopes and resources, even if that exceeds `sharedRatioMax`. */
 const minSharedBytesLimit = MiB;
 
+/** A view takes far more memory than a small field, and a gateway does not limit the number of fields. */
+const maxUnmergedPieces = 1_024;
+
 const resourceTagTable = getTagTable(resourceSpans);
 const scopeTagTable = getTagTable(scopeSpans);
 
@@ -107,7 +118,7 @@ class ExportWalker {
   readonly #scanner: SpanScanner;
   readonly #limits: SpanLimits;
   readonly #deletedTraces: DeletedTraces | null;
-  readonly #recordPositions: readonly number[] | null;
+  readonly #records: RecordMapping | null;
   readonly #scopes: Scope[] = [];
   readonly #spanTable: SpanTableBuilder;
   /** The number of spans seen so far, accepted or not. */
@@ -126,14 +137,14 @@ class ExportWalker {
     request: Uint8Array,
     limits: SpanLimits,
     deletedTraces: DeletedTraces | null,
-    recordPositions: readonly number[] | null,
+    records: RecordMapping | null,
   ) {
     this.#reader = new WireReader(request);
     this.#validator = new StructureValidator(request, limits);
     this.#scanner = new SpanScanner(request, this.#validator);
     this.#limits = limits;
     this.#deletedTraces = deletedTraces;
-    this.#recordPositions = recordPositions;
+    this.#records = records;
     this.#spanTable = new SpanTableBuilder(request.length);
   }
 
@@ -253,6 +264,7 @@ class ExportWalker {
   *#readEnvelopeFields(table: TagTable): Generator<void, Uint8Array, void> {
     const reader = this.#reader;
     const pieces: Uint8Array[] = [];
+    let mergedPieceCount = 0;
     let pieceStart = reader.offset;
     let pieceEnd = reader.offset;
     let envelopeBytes = 0;
@@ -271,6 +283,8 @@ class ExportWalker {
       this.#validator.validate(table, fieldStart, reader.offset);
       if (fieldStart !== pieceEnd) {
         if (pieceEnd > pieceStart) pieces.push(reader.bytes.subarray(pieceStart, pieceEnd));
+        if (pieces.length - mergedPieceCount === maxUnmergedPieces)
+          mergedPieceCount = pieces.push(concatBytes(pieces.splice(mergedPieceCount)));
         pieceStart = fieldStart;
       }
       pieceEnd = reader.offset;
@@ -301,8 +315,10 @@ class ExportWalker {
     const { offset: start, end } = reader;
     reader.offset = end;
     const reason = this.#checkBeforeScan(end - start) ?? this.#scanAndCheckSpan(start, end, sharedViolation);
-    if (reason === null) this.#spanTable.add(this.#scopes.length, start, end, this.#scanner);
-    else this.#reject(reason, reason === sharedViolation);
+    if (reason === null) {
+      this.#spanTable.add(this.#scopes.length, start, end, this.#scanner);
+      this.#records?.acceptedIndexes.push(this.#spanIndex);
+    } else this.#reject(reason, reason === sharedViolation);
     this.#spanIndex += 1;
   }
 
@@ -341,14 +357,14 @@ class ExportWalker {
     this.#rejectedCount += 1;
     this.#countsByReason.set(reason, (this.#countsByReason.get(reason) ?? 0) + 1);
     if (this.#firstRejectionMessage !== null) return;
-    const position = this.#recordPositions?.[this.#spanIndex];
+    const position = this.#records?.positions[this.#spanIndex];
     const subject = position === undefined ? `span ${this.#spanIndex}` : `log record ${position}`;
     this.#firstRejectionMessage = `${subject}: ${this.#formatRejection(reason, isShared)}`;
   }
 
   #formatRejection(reason: SpanRejectionReason, isShared: boolean): string {
     const { traceIdOffset, traceIdLength, spanIdLength } = this.#scanner;
-    const isRecord = this.#recordPositions !== null;
+    const isRecord = this.#records !== null;
     switch (reason) {
       case 'trace-id':
         if (traceIdLength === traceIdBytes) return 'trace ID must not be all zeros';

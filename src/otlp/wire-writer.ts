@@ -60,7 +60,10 @@ export class WireWriter {
   /** Appends source[start, end) without a tag or length. */
   putRaw(source: Buffer, start: number, end: number): void {
     this.#reserve(end - start);
-    this.length += source.copy(this.#buffer, this.length, start, end);
+    if (end - start > shortCopyBytes) this.length += source.copy(this.#buffer, this.length, start, end);
+    else
+      for (let index = start; index < end; index += 1, this.length += 1)
+        this.#buffer[this.length] = source[index] as number;
   }
 
   /** Writes a varint or fixed-size field whose encoded value is source[start, end). */

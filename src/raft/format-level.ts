@@ -68,6 +68,9 @@ export const minFormatLevelForTenants = 9;
 /** The lowest level that a node must support to receive whole packs from the leader. */
 export const minFormatLevelForPackTransfer = 10;
 
+/** The lowest level at which equal log records have repeat numbers. An older binary merges them in some responses. */
+export const minFormatLevelForRepeatNumbers = 11;
+
 /**
  * Returns the level that a node must support to accept the entry. For a `format-level` entry, this is the level that it
  * sets.

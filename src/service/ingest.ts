@@ -10,6 +10,7 @@
 import { badRequest, QuorateError } from '../common/errors.ts';
 import type { LogPolicy } from '../common/log-policy.ts';
 import { type Limits, limits } from '../common/limits.ts';
+import { numberRepeats } from '../otlp/logs/number-repeats.ts';
 import { isRecordScope } from '../otlp/logs/stored-record.ts';
 import { type TranslatedLogs, translateLogs } from '../otlp/logs/translate-logs.ts';
 import type { ExportWithSpans, Redactor } from '../otlp/redaction/redactor.ts';
@@ -21,7 +22,11 @@ import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
 import type { ProposalOutcome } from '../replication/replica/proposals.ts';
 import { type Executor, runSync } from '../platform/executor.ts';
-import { minFormatLevelForLogRecords, minFormatLevelForTenants } from '../raft/format-level.ts';
+import {
+  minFormatLevelForLogRecords,
+  minFormatLevelForRepeatNumbers,
+  minFormatLevelForTenants,
+} from '../raft/format-level.ts';
 import { BatchDelayEstimator } from '../platform/batch-delay-estimator.ts';
 import { BlockBuilder } from '../store/blocks/block-builder.ts';
 import { getSummaryFormat } from '../store/blocks/block-summary.ts';
@@ -177,7 +182,14 @@ export class IngestBatcher {
     const spanLimits = this.#getSpanLimits(source);
     const deletedTraces = getTombstones(source.tenant ?? defaultTenant);
     const knownDeletionIndex = deletedTraces?.newestIndex;
-    const job = translateLogs(logs, { policy, limits: spanLimits, deletedTraces, receivedAtMs: clock.nowMs() });
+    const hasRepeatNumbers = getFormatLevel() >= minFormatLevelForRepeatNumbers;
+    const job = translateLogs(logs, {
+      policy,
+      readsRepeatNumbers: hasRepeatNumbers,
+      limits: spanLimits,
+      deletedTraces,
+      receivedAtMs: clock.nowMs(),
+    });
     let translated: TranslatedLogs;
     try {
       translated = logs.length <= maxSyncWalkBytes ? runSync(job) : await executor.run(job);
@@ -190,23 +202,30 @@ export class IngestBatcher {
         'unavailable',
         `log records require format level ${minFormatLevelForLogRecords}, but the cluster is at level ${getFormatLevel()}: retry after all nodes have been upgraded`,
       );
-    return { ...(await this.#store(translated, source, knownDeletionIndex)), unselected: translated.unselected };
+    return {
+      ...(await this.#store(translated, source, knownDeletionIndex, hasRepeatNumbers)),
+      unselected: translated.unselected,
+    };
   }
 
   async #store(
     parsedExport: ExportWithSpans | Promise<ExportWithSpans>,
     source: ExportSource,
     knownDeletionIndex: LogIndex | undefined,
+    shouldNumberRepeats = false,
   ): Promise<WriteResult> {
     const { request, walked } = await parsedExport;
     const { spanCount, rejected } = walked;
     const { redactor, executor } = this.#options;
     // Redact first, so that sensitive data never enters a block.
     const redactedExport = redactor && (await executor.run(redactor.redact({ request, walked })));
+    let storedExport = redactedExport ?? { request, walked };
+    if (shouldNumberRepeats) {
+      const job = numberRepeats(storedExport);
+      storedExport = request.length <= maxSyncWalkBytes ? runSync(job) : await executor.run(job);
+    }
     const { outcome, storedBytes } =
-      spanCount > 0
-        ? await this.#enqueueExport(this.#addProvenance(redactedExport ?? { request, walked }, source), source)
-        : emptyExportOutcome;
+      spanCount > 0 ? await this.#enqueueExport(this.#addProvenance(storedExport, source), source) : emptyExportOutcome;
     if (outcome === 'unknown') throw this.#options.createUnavailableError();
     if (spanCount > 0) this.#checkTombstones({ request, walked }, source, knownDeletionIndex, outcome);
     const { count, firstMessage, countsByReason } = rejected;

@@ -105,6 +105,27 @@ describe('one cluster', () => {
   }
 
   test.each([
+    [{ traceId: '0' }, false],
+    [{ traceId: 'W47/95gDgQPSabYzgT/GDA==' }, false],
+    [{ traceId: 7 }, false],
+    [{ spanId: '0' }, true],
+    [{ spanId: '-' }, true],
+    [{ spanId: 'abcd' }, true],
+    [{ spanId: 7 }, true],
+    [{ timeUnixNano: 'yesterday' }, true],
+    [{ observedTimeUnixNano: -1 }, true],
+    [{ attributes: { key: 'value' } }, true],
+    [{ body: 'ordinary' }, true],
+  ])('a JSON record with %j reaches the log backend with its body (stored: %s)', async (fields, isStored) => {
+    const { url } = await startGateway(node.url, 'all', { forwards: true });
+    const trace = JSON.stringify(fields);
+    const logRecords = [{ traceId: deriveTraceId(trace), body: { stringValue: 'ordinary' }, ...fields }];
+    const body = JSON.stringify({ resourceLogs: [{ scopeLogs: [{ logRecords }] }] });
+    await fetch(`${url}/v1/logs`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+    expect([backend.bodies, await fetchBodies(url, trace)]).toEqual([['ordinary'], isStored ? ['ordinary'] : []]);
+  });
+
+  test.each([
     { logs: 'all', forwards: false, stored: ['event', 'ordinary'], rejected: 1 },
     { logs: 'events', forwards: false, stored: ['event'], rejected: 2 },
     { logs: 'all', forwards: true, stored: ['event', 'ordinary'], rejected: 0 },

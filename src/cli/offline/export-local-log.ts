@@ -5,7 +5,7 @@
  */
 import { localStoreNames, openLocalBlockLog } from '../../replication/ap/local-log.ts';
 import type { Signal } from '../../otlp/constants.ts';
-import type { ScopedSpans } from '../../otlp/logs/scoped-spans.ts';
+import { type ScopedSpans, splitByScope } from '../../otlp/logs/scoped-spans.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import { restoreLogs } from '../../otlp/logs/restore-logs.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
@@ -91,11 +91,12 @@ function splitBlock(block: BlockReader): LocalExport[] {
       Map.groupBy(tenantGroups, ({ scope }): Signal => (isRecordScope(scope) ? 'logs' : 'traces')),
       ([signal, signalGroups]) => {
         const traces = Buffer.concat(signalGroups.map(({ scope, spans }) => encodeResourceSpans(scope, spans)));
+        const request = signal === 'logs' ? runSync(restoreLogs(traces, { keepsRepeatNumbers: true })) : traces;
         return {
           tenant,
           signal,
-          request: signal === 'logs' ? runSync(restoreLogs(traces, { keepsDuplicates: true })) : traces,
-          count: signalGroups.reduce((sum, { spans }) => sum + spans.length, 0),
+          request,
+          count: splitByScope(request).reduce((sum, { spans }) => sum + spans.length, 0),
         };
       },
     ),

@@ -21,6 +21,7 @@ import { findJsonField, type JsonField, type JsonMessage, getJsonMessage, maxFie
 import { DecimalInteger, parseDouble, findNumberEnd } from './json-number.ts';
 import { ascii, hexValues, JsonError, JsonReader, invalidDigit } from './json-reader.ts';
 import { anyValue, keyValue, type MessageSchema, resourceSpans, scopeSpans, span, tracesData } from '../schema.ts';
+import { textTag } from '../span-tags.ts';
 import { makeTag, wireTypes } from '../wire.ts';
 
 export { JsonError } from './json-reader.ts';
@@ -45,7 +46,8 @@ export interface DecodedExport {
  *
  * An invalid value discards as little as possible. An invalid attribute becomes an empty one, and an invalid span
  * becomes a span without IDs, which the walker rejects individually. Checking ID lengths and nesting depth is also left
- * to the walker.
+ * to the walker. A log record loses only its invalid field: OTLP treats an invalid ID as absent, and a gateway also
+ * forwards the result to a log backend.
  *
  * @throws JsonError if the input is not JSON, or if the messages that enclose the spans are invalid.
  */
@@ -112,6 +114,7 @@ class JsonExportDecoder {
   /** The diagnostic for the value that was just read. */
   #diagnostic: Diagnostic | null = null;
   #ignoredKey: string | null = null;
+  #isLogs = false;
 
   constructor(json: Uint8Array, anyValueDepthMax: number) {
     this.#reader = new JsonReader(json);
@@ -119,6 +122,7 @@ class JsonExportDecoder {
   }
 
   decode(schema: MessageSchema): DecodedExport {
+    this.#isLogs = schema === logsData;
     this.#decodeMessage(getJsonMessage(schema), 0);
     this.#reader.finish();
     const diagnostic = this.#diagnostic;
@@ -135,7 +139,11 @@ class JsonExportDecoder {
     const reader = this.#reader;
     if (reader.peek() !== ascii.openBrace) return this.#rejectValue('must be an object');
     // The walker rejects the span at this depth, so deeper values need not be converted.
-    if (message.schema === anyValue && depth > this.#anyValueDepthMax) return reader.skipValue();
+    if (message.schema === anyValue && depth > this.#anyValueDepthMax) {
+      // A log backend receives the record nevertheless, so the loss must be reported.
+      if (this.#isLogs) this.#reportHint('is nested too deeply, so it is ignored');
+      return reader.skipValue();
+    }
     const segments = this.#segments;
     const mark = segments.count;
     let presenceMask = 0;
@@ -173,7 +181,8 @@ class JsonExportDecoder {
       isOrdered &&= field.number > lastFieldNumber;
       lastFieldNumber = field.number;
       segments.start(field.number);
-      if (field.schema.repeated) this.#decodeList(field, depth);
+      if (message.schema === logRecord) this.#decodeRecordField(message, field);
+      else if (field.schema.repeated) this.#decodeList(field, depth);
       else if (field.message) this.#decodeNested(field.tag, field.message, depth);
       else this.#decodeScalar(message, field);
       if (this.#diagnostic !== null) {
@@ -189,6 +198,24 @@ class JsonExportDecoder {
     this.#ignoredKey ??= ignoredKey;
     if (message.schema.oneof && segments.count > mark + 1) this.#reportOneofConflict(message, presenceMask);
     segments.count = mark;
+  }
+
+  #decodeRecordField(message: JsonMessage, field: JsonField): void {
+    const [reader, writer] = [this.#reader, this.#writer];
+    const start = writer.length;
+    if (field.schema.repeated) this.#decodeList(field, 0);
+    else if (!field.message) this.#decodeScalar(message, field);
+    else if (reader.peek() === ascii.quote) {
+      // Handwritten senders omit the AnyValue around the text of the body.
+      reader.readString();
+      const contentStart = writer.open(field.tag);
+      writer.putBytes(textTag, reader.text, reader.textStart, reader.textEnd);
+      writer.close(contentStart);
+    } else this.#decodeNested(field.tag, field.message, 0);
+    if (!this.#diagnostic?.isError) return;
+    const { description, path } = this.#diagnostic;
+    this.#diagnostic = { isError: false, description: `${description}, so it is ignored`, path };
+    writer.length = start;
   }
 
   /**

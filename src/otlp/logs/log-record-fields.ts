@@ -1,8 +1,9 @@
 /** Locates the fields of LogRecord messages in a request, without copying them or allocating per record. */
 import { keyTag, textTag, valueTag } from '../span-tags.ts';
 import { WireError, WireReader } from '../wire.ts';
-import { logRecord, logRecordTags } from './log-schema.ts';
+import { logRecord, logRecordTags, repeatNumberTag } from './log-schema.ts';
 import { bodyKey, severityKey } from './stored-record.ts';
+import { spanIdBytes } from '../constants.ts';
 
 /** The encoded value of a singular field. It is empty if the field is absent. */
 class FieldValue {
@@ -50,10 +51,12 @@ export class LogRecordFields {
   readonly droppedAttributesCount: FieldValue;
   readonly flags: FieldValue;
   readonly traceId: FieldValue;
+  /** Empty if the ID has the wrong length, because OTLP treats an invalid ID as absent. */
   readonly spanId: FieldValue;
   readonly eventName: FieldValue;
   /** The string value of the legacy `event.name` attribute, which the `event_name` field superseded. */
   readonly eventNameAttribute: FieldValue;
+  readonly repeatNumber: FieldValue;
   // Flattened [start, end) offset pairs. Repeated occurrences of `body` merge into one message, as protobuf specifies.
   readonly body: number[] = [];
   readonly attributes: number[] = [];
@@ -64,12 +67,15 @@ export class LogRecordFields {
   hasBodyAttribute = false;
   hasSeverityAttribute = false;
   readonly #bytes: Buffer;
+  readonly #readsRepeatNumbers: boolean;
   readonly #reader: WireReader;
   readonly #attributeReader: WireReader;
   /** Indexed by tag. */
   readonly #valuesByTag: (FieldValue | undefined)[] = [];
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, readsRepeatNumbers: boolean) {
+    this.#readsRepeatNumbers = readsRepeatNumbers;
+    this.repeatNumber = new FieldValue(bytes);
     this.#bytes = bytes;
     this.#reader = new WireReader(bytes);
     this.#attributeReader = new WireReader(bytes);
@@ -86,28 +92,40 @@ export class LogRecordFields {
     this.eventNameAttribute = new FieldValue(bytes);
   }
 
-  /** Reads the record in [start, end). Throws WireError if one of its own fields or attributes is malformed. */
-  read(start: number, end: number): void {
+  /**
+   * Reads the record in [start, end). Returns false as soon as it has more than `fieldsMax` fields of its own. Throws
+   * WireError if one of those fields or an attribute is malformed.
+   */
+  read(start: number, end: number, fieldsMax: number): boolean {
     this.#reset();
     const reader = this.#reader;
     [reader.offset, reader.end] = [start, end];
-    while (reader.offset < end) {
+    reader.skippedGroupFields = 0;
+    for (let fieldCount = 1; reader.offset < end; fieldCount += 1) {
       const fieldStart = reader.offset;
       const tag = reader.readTag();
       const valueStart = reader.locateValue(tag);
+      if (fieldCount + reader.skippedGroupFields > fieldsMax) return false;
       const value = tag <= logRecordTags.eventName ? this.#valuesByTag[tag] : undefined;
       if (value !== undefined) value.set(valueStart, reader.offset);
       else if (tag === logRecordTags.attributes) this.#readAttribute(valueStart, reader.offset);
-      else if (tag === logRecordTags.body) this.body.push(valueStart, reader.offset);
+      else if (tag === logRecordTags.body) {
+        if (reader.offset > valueStart || this.body.length === 0) this.body.push(valueStart, reader.offset);
+      } else if (tag === repeatNumberTag && this.#readsRepeatNumbers) this.repeatNumber.set(valueStart, reader.offset);
       else if (knownFieldNumbers.has(tag >>> 3))
         throw new WireError(`field ${tag >>> 3} of a log record has unexpected wire type ${tag & 7}`, fieldStart);
+      else if (this.unknownFields.at(-1) === fieldStart)
+        this.unknownFields[this.unknownFields.length - 1] = reader.offset;
       else this.unknownFields.push(fieldStart, reader.offset);
     }
+    if (this.spanId.length !== spanIdBytes) this.spanId.set(0, 0);
+    return true;
   }
 
   #reset(): void {
     for (const tag of knownTags) this.#valuesByTag[tag]?.set(0, 0);
     this.eventNameAttribute.set(0, 0);
+    this.repeatNumber.set(0, 0);
     this.body.length = 0;
     this.attributes.length = 0;
     this.unknownFields.length = 0;

@@ -54,6 +54,12 @@ export const logRecordTags = {
   eventName: 0x62,
 } as const;
 
+/**
+ * Field 536,870,000 of LogRecord, a varint that OTLP does not define. Commands that copy stored records send the repeat
+ * number in it (number-repeats.ts), because the records of one export may reach the target in several requests.
+ */
+export const repeatNumberTag = 4_294_960_000;
+
 /** The names of the SeverityNumber enum, indexed by value. */
 export const severityNames: readonly string[] = [
   'UNSPECIFIED',

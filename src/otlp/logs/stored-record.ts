@@ -2,7 +2,7 @@
  * The stored form of a log record (rule C8 in docs/protocol.md). A record is stored as a Span message with one event,
  * under a scope that starts with `recordScopeMarker`. Everything that protects, moves or deletes spans therefore covers
  * records too, and readers check the marker once per scope rather than per message. The mapping is lossless, except
- * that a span ID equal to `missingSpanId` is restored as absent:
+ * that a span ID that is invalid or equal to `missingSpanId` is restored as absent:
  *
  *   Span.trace_id, Span.span_id    the record's IDs; `missingSpanId` if it has no span ID
  *   Span.name                      event_name
@@ -11,6 +11,7 @@
  *   Span.end_time_unix_nano        observed_time_unix_nano
  *   Span.flags                     flags
  *   Span field 1000                the fields that the schema does not define
+ *   Span.dropped_links_count       the repeat number (number-repeats.ts), as the last field; absent if it is 0
  *   Event.time_unix_nano           time_unix_nano
  *   Event.name                     the name under which the record is shown
  *   Event.attributes               attributes, then severity_text as `severityKey`, then body as `bodyKey`
@@ -35,6 +36,7 @@ export const missingSpanId: Uint8Array = /* @__PURE__ */ new Uint8Array(8).fill(
 /** Tags in a stored record that span-tags.ts does not define. */
 export const storedRecordTags = {
   flags: 0x85,
+  repeatNumber: 0x70,
   /** Field 1000, length-delimited. */
   unknownFields: 8 * 1000 + 2,
   eventName: 0x12,

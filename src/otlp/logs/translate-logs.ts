@@ -1,18 +1,26 @@
 /**
  * Converts an ExportLogsServiceRequest to a TracesData message of stored records (stored-record.ts), and validates the
  * result with `walkExport`, the validator for span exports. Records therefore have the same limits as spans, and
- * malformed protobuf rejects the whole request (rule C3 in docs/protocol.md).
+ * malformed protobuf rejects the whole request (rule C3 in docs/protocol.md). The limits that bound the cost of the
+ * conversion itself are applied while reading.
  */
 import type { LogPolicy } from '../../common/log-policy.ts';
 import { KiB, nsPerMs } from '../../common/units.ts';
 import { spanIdBytes } from '../constants.ts';
-import type { SpanLimits, SpanRejectionReason } from '../span-limits.ts';
+import { recordLimitMessages, type SpanLimits, type SpanRejectionReason } from '../span-limits.ts';
 import * as spanTags from '../span-tags.ts';
 import { type DeletedTraces, type WalkedExport, walkExport } from '../walk.ts';
 import { WireWriter } from '../wire-writer.ts';
 import { makeTag, WireError, WireReader, wireTypes } from '../wire.ts';
 import { LogRecordFields } from './log-record-fields.ts';
-import { bodyKey, missingSpanId, recordScopeMarker, severityKey, storedRecordTags } from './stored-record.ts';
+import {
+  bodyKey,
+  missingSpanId,
+  recordScopeMarker,
+  severityKey,
+  storedRecordTags,
+  withoutRecordMarker,
+} from './stored-record.ts';
 
 /** `not-selected`: the record is valid, but `--logs` does not store records of its kind. */
 export type RecordRejectionReason = SpanRejectionReason | 'not-selected';
@@ -25,6 +33,8 @@ export interface TranslateLogsOptions {
   readonly receivedAtMs: number;
   /** The servers whose `--logs` flag a rejection refers to. The default is `the nodes`. */
   readonly whereToSetLogsFlag?: string;
+  /** If false, `repeatNumberTag` is an unknown field, as in releases without repeat numbers. The default is true. */
+  readonly readsRepeatNumbers?: boolean;
 }
 
 export interface TranslatedLogs {
@@ -36,12 +46,24 @@ export interface TranslatedLogs {
 }
 
 /** Yields periodically. Throws WireError if the request is malformed. */
-export function* translateLogs(logs: Uint8Array, options: TranslateLogsOptions): Generator<void, TranslatedLogs, void> {
+export const translateLogs = (logs: Uint8Array, options: TranslateLogsOptions): Generator<void, TranslatedLogs, void> =>
+  new LogTranslator(logs, options).translate();
+
+/**
+ * Like `translateLogs`, but `request` is `logs` itself, and `walked` locates the original LogRecord messages and their
+ * trace IDs in it. A logs export has the framing of a trace export, so it can then be split like one.
+ */
+export function* locateLogs(logs: Uint8Array, options: TranslateLogsOptions): Generator<void, TranslatedLogs, void> {
   const translator = new LogTranslator(logs, options);
-  yield* translator.translate();
-  const { request, positions, unselected } = translator;
-  return { request, walked: yield* walkExport(request, options.limits, options.deletedTraces, positions), unselected };
+  const { walked, unselected } = yield* translator.translate();
+  const { sources, acceptedIndexes } = translator;
+  for (const column of ['start', 'end', 'traceIdOffset'] as const)
+    walked.spans[column].set(acceptedIndexes.map((index) => sources[column][index] as number));
+  return { request: logs, walked: { ...walked, scopes: walked.scopes.map(withoutRecordMarker) }, unselected };
 }
+
+/** The limits that are applied while reading. */
+type ReadLimit = 'spans-per-request' | 'span-bytes' | 'fields';
 
 /** `resource_logs` of the request, and `scope_logs` and `log_records` of the two levels below it. */
 const childTags = [1, 2, 2].map((field) => makeTag(field, wireTypes.bytes));
@@ -55,9 +77,17 @@ const defaultEventNames = { exception: Buffer.from('exception'), other: Buffer.f
 const [markerBytes, missingSpanIdBytes] = [Buffer.from(recordScopeMarker), Buffer.from(missingSpanId)];
 
 class LogTranslator {
-  /** For each translated record, its position among all records of the request. */
-  readonly positions: number[] = [];
-  readonly unselected: { count: number; firstMessage: string | null } = { count: 0, firstMessage: null };
+  /** For each translated record, its position among all records of the request, and its offsets there. */
+  readonly sources: Record<'position' | 'start' | 'end' | 'traceIdOffset', number[]> = {
+    position: [],
+    start: [],
+    end: [],
+    traceIdOffset: [],
+  };
+  /** The index in `sources` of each valid record. */
+  readonly acceptedIndexes: number[] = [];
+  readonly #unselected: { count: number; firstMessage: string | null } = { count: 0, firstMessage: null };
+  readonly #rejections = new Map<ReadLimit, { count: number; readonly firstPosition: number }>();
   readonly #source: Buffer;
   readonly #reader: WireReader;
   readonly #writer = new WireWriter();
@@ -71,17 +101,28 @@ class LogTranslator {
   constructor(logs: Uint8Array, options: TranslateLogsOptions) {
     this.#source = Buffer.from(logs.buffer, logs.byteOffset, logs.length);
     this.#reader = new WireReader(logs);
-    this.#fields = new LogRecordFields(this.#source);
+    this.#fields = new LogRecordFields(this.#source, options.readsRepeatNumbers ?? true);
     this.#options = options;
     this.#receivedAtBytes.writeBigUInt64LE(BigInt(Math.round(options.receivedAtMs)) * nsPerMs);
   }
 
-  get request(): Uint8Array {
-    return this.#writer.finish();
+  *translate(): Generator<void, TranslatedLogs, void> {
+    yield* this.#translateMessage(0);
+    const { limits, deletedTraces } = this.#options;
+    const request = this.#writer.finish();
+    const records = { positions: this.sources.position, acceptedIndexes: this.acceptedIndexes };
+    const walked = yield* walkExport(request, limits, deletedTraces, records);
+    const rejected = { ...walked.rejected, countsByReason: new Map(walked.rejected.countsByReason) };
+    for (const [reason, { count, firstPosition }] of this.#rejections) {
+      rejected.count += count;
+      rejected.countsByReason.set(reason, (rejected.countsByReason.get(reason) ?? 0) + count);
+      rejected.firstMessage ??= `log record ${firstPosition}: ${recordLimitMessages[reason](limits)}`;
+    }
+    return { request, walked: { ...walked, rejected }, unselected: this.#unselected };
   }
 
   /** Translates the message in the reader's range. Level 0 is the request, and level 2 a ScopeLogs. */
-  *translate(level = 0): Generator<void, void, void> {
+  *#translateMessage(level: number): Generator<void, void, void> {
     const [reader, writer] = [this.#reader, this.#writer];
     const childTag = childTags[level] as number;
     if (level === scopeLevel) writer.putRaw(markerBytes, 0, markerBytes.length);
@@ -89,16 +130,18 @@ class LogTranslator {
       const fieldStart = reader.offset;
       const tag = reader.readTag();
       if (tag === childTag) {
-        const [length, outerEnd] = [reader.readLength(), reader.end];
+        const length = reader.readLength();
+        const outerEnd = reader.end;
         reader.end = reader.offset + length;
         if (level === scopeLevel) this.#translateRecord(childTag);
         else {
           this.#countEnvelope();
           const contentStart = writer.open(childTag);
-          yield* this.translate(level + 1);
+          yield* this.#translateMessage(level + 1);
           writer.close(contentStart);
         }
-        [reader.offset, reader.end] = [reader.end, outerEnd];
+        reader.offset = reader.end;
+        reader.end = outerEnd;
       } else {
         if (tag >>> 3 === childTag >>> 3)
           throw new WireError(`field ${tag >>> 3} has unexpected wire type ${tag & 7}`, fieldStart);
@@ -124,27 +167,31 @@ class LogTranslator {
 
   #translateRecord(tag: number): void {
     const { offset: start, end } = this.#reader;
-    const { spanBytesMax, spansPerRequestMax } = this.#options.limits;
+    const { spanBytesMax, spansPerRequestMax, fieldsMax } = this.#options.limits;
     const position = this.#recordCount;
     this.#recordCount += 1;
-    // Copy the record without parsing it: `walkExport` rejects it on its size or the record count alone.
-    if (end - start > spanBytesMax || this.positions.length >= spansPerRequestMax) {
-      // Only the first record over the count limit needs a position, for the error message.
-      if (this.positions.length <= spansPerRequestMax) this.positions.push(position);
-      this.#writer.putBytes(tag, this.#source, start, end);
-      return;
-    }
-    this.#fields.read(start, end);
+    if (position >= spansPerRequestMax) return this.#reject('spans-per-request', position);
+    if (end - start > spanBytesMax) return this.#reject('span-bytes', position);
+    if (!this.#fields.read(start, end, fieldsMax)) return this.#reject('fields', position);
     const reason = this.#explainUnselected();
     if (reason !== null) {
-      this.unselected.count += 1;
-      this.unselected.firstMessage ??= `log record ${position} ${reason}`;
+      this.#unselected.count += 1;
+      this.#unselected.firstMessage ??= `log record ${position} ${reason}`;
       return;
     }
-    this.positions.push(position);
+    this.sources.position.push(position);
+    this.sources.start.push(start);
+    this.sources.end.push(end);
+    this.sources.traceIdOffset.push(this.#fields.traceId.start);
     const contentStart = this.#writer.open(tag);
     this.#writeRecord();
     this.#writer.close(contentStart);
+  }
+
+  #reject(reason: ReadLimit, position: number): void {
+    const rejection = this.#rejections.get(reason);
+    if (rejection === undefined) this.#rejections.set(reason, { count: 1, firstPosition: position });
+    else rejection.count += 1;
   }
 
   /** Returns null if the policy selects the current record. */
@@ -154,14 +201,15 @@ class LogTranslator {
       return 'has no trace ID: Quorate stores only the records of a trace, regardless of --logs, so send other logs to a log backend';
     if (this.#options.policy === 'all') return null;
     const hint = `start ${this.#options.whereToSetLogsFlag ?? 'the nodes'} with --logs all to store every record that has a trace ID`;
-    if (spanId.isUnset) return `has no span ID: ${hint}`;
+    if (spanId.isUnset) return `has no span ID, or an invalid one: ${hint}`;
     const isEvent = eventName.length > 0 || eventNameAttribute.length > 0;
     return isEvent || isException ? null : `is neither an exception nor an event: ${hint}`;
   }
 
   #writeRecord(): void {
     const [writer, source, fields] = [this.#writer, this.#source, this.#fields];
-    const { traceId, spanId, eventName, time, observedTime, severityNumber, flags, unknownFields } = fields;
+    const { traceId, spanId, eventName, time, observedTime, severityNumber, flags, unknownFields, repeatNumber } =
+      fields;
     writer.putBytes(spanTags.traceIdTag, source, traceId.start, traceId.end);
     if (spanId.isUnset) writer.putBytes(spanTags.spanIdTag, missingSpanIdBytes, 0, spanIdBytes);
     else writer.putBytes(spanTags.spanIdTag, source, spanId.start, spanId.end);
@@ -177,6 +225,8 @@ class LogTranslator {
     writer.close(eventStart);
     if (!flags.isUnset) writer.putScalar(storedRecordTags.flags, source, flags.start, flags.end);
     if (unknownFields.length > 0) this.#writeConcatenated(storedRecordTags.unknownFields, unknownFields);
+    if (!repeatNumber.isUnset)
+      writer.putScalar(storedRecordTags.repeatNumber, source, repeatNumber.start, repeatNumber.end);
   }
 
   #writeEvent(): void {

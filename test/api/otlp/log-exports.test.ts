@@ -21,6 +21,7 @@ beforeAll(async () => {
     spanBytesMax: 64 * KiB,
     valueBytesMax: 16 * KiB,
     spansPerRequestMax: 50,
+    fieldsMax: 1_000,
   });
   grpc = new GrpcClient(node.grpcAddress);
 });
@@ -93,7 +94,10 @@ describe.each(Object.entries(protocols))('%s', (protocol, send) => {
 
   test.each([
     ['a short trace ID', bytesField(9, hex('01')), /trace ID must be 16 bytes/],
-    ['a short span ID', bytesField(10, hex('01')), /span ID must be 8 bytes/],
+    ['too many unknown fields', hex('7801'.repeat(1_000)), /at most 1000 fields/],
+    ['too many fields in a group', hex(`a301 ${'0801'.repeat(1_000)} a401`), /at most 1000 fields/],
+    ['a body that is repeated too often', hex('2a00'.repeat(1_000)), /at most 1000 fields/],
+    ['a severity that is repeated too often', hex('1009'.repeat(1_000)), /at most 1000 fields/],
     ['too many bytes', bytesField(3, 'x'.repeat(65 * KiB)), /log record size must be at most 65536/],
     [
       'a large body',
@@ -124,6 +128,11 @@ describe.each(Object.entries(protocols))('%s', (protocol, send) => {
       message: expect.stringMatching(/^log record 50: .*at most 50/),
     });
     expect(await countRecords(trace)).toBe(50);
+  });
+
+  test('counts unselected records toward the limit for one request', async () => {
+    const { body } = await send(encodeLogs(...Array.from({ length: 50 }, () => hex('')), encodeRecord('last')));
+    expect(decodeExportResponse(body)).toEqual({ rejectedSpans: 51, message: expect.stringContaining('at most 50') });
   });
 
   test('rejects an oversized request with the same status code as an oversized export of spans', async () => {

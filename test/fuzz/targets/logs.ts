@@ -117,9 +117,9 @@ function listRecords(logs: Uint8Array): { readonly hasValidIds: boolean; readonl
   return decoded.resourceLogs.flatMap(({ scopeLogs, ...resource }) =>
     scopeLogs.flatMap(({ logRecords, ...scope }) =>
       logRecords.map((record) => {
-        const [traceId, spanId] = [toHex(record.traceId), toHex(record.spanId)];
+        const [traceId, spanId] = [toHex(record.traceId), /^.{16}$/.exec(toHex(record.spanId))?.[0] ?? ''];
         return {
-          hasValidIds: traceId.length === 32 && [0, 16].includes(spanId.length),
+          hasValidIds: traceId.length === 32,
           content: JSON.stringify([resource, scope, { ...record, traceId, spanId }]),
         };
       }),
