@@ -27,3 +27,10 @@ export class DiskError extends Error {
     this.code = code;
   }
 }
+
+/** A full disk has postponed optional work (see `BatchOptions`). The store remains usable. */
+export class DeferredWriteError extends DiskError {
+  constructor(cause: DiskError) {
+    super('full', cause.message, cause);
+  }
+}

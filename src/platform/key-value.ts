@@ -19,9 +19,9 @@ export interface KeyValueStore {
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]>;
   /**
    * Applies all operations atomically. With `sync`, resolves only once they are durable. After a rejection the handle
-   * is unusable: stop the process and never retry (rule A5).
+   * is unusable: stop the process and never retry (rule A5). The only exception is `DeferredWriteError`.
    */
-  batch(operations: readonly KeyValueOperation[], options: { readonly sync: boolean }): Promise<void>;
+  batch(operations: readonly KeyValueOperation[], options: BatchOptions): Promise<void>;
   /** Returns up to `limit` pairs in [gte, lt), in ascending order unless `reverse` is set. */
   range(options: KeyValueRange): Promise<[key: Uint8Array, value: Uint8Array][]>;
   /** Like `range`, but reads only the keys. */
@@ -31,11 +31,21 @@ export interface KeyValueStore {
    * contains a value from the range that was deleted or overwritten before the call.
    *
    * Compaction is slow and delays concurrent writes, so use small ranges. After a failure the handle is unusable, as
-   * after a failed batch, although LevelDB may report the failure only on the next batch.
+   * after a failed batch, although LevelDB may report the failure only on the next batch. After a
+   * `DeferredWriteError`, the call may be repeated.
    */
   compact(range: { readonly gte: Uint8Array; readonly lt: Uint8Array }): Promise<void>;
   /** Releases the handle and its lock. No other method may be called afterward. */
   close(): Promise<void>;
+}
+
+export interface BatchOptions {
+  readonly sync: boolean;
+  /**
+   * If the disk is full, the batch may reject with `DeferredWriteError`. It is then applied before any later batch,
+   * unless the store is closed first.
+   */
+  readonly isDeferrable?: boolean;
 }
 
 export type KeyValueOperation =

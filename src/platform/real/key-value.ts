@@ -2,14 +2,15 @@
  * Implements `KeyValueStore` on LevelDB with raw keys and values. LevelDB neither syncs by default nor verifies what it
  * reads, so callers must do both.
  */
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Level } from 'level';
-import { KiB } from '../../common/units.ts';
-import { DiskError } from '../disk-error.ts';
-import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../key-value.ts';
+import { KiB, MiB } from '../../common/units.ts';
+import { DeferredWriteError, DiskError } from '../disk-error.ts';
+import type { BatchOptions, KeyValueStore, KeyValueOperation, KeyValueRange } from '../key-value.ts';
 import { recordDiskRead, recordDiskWrite } from './heap-growth.ts';
 import { truncateInfoLog } from './leveldb-info-log.ts';
+import { LevelScheduler } from './leveldb-scheduler.ts';
 import { toDiskError, withDiskErrors } from './system-error.ts';
 
 export interface LevelOptions {
@@ -66,10 +67,18 @@ async function assertValidCurrentFile(path: string, dataDir: string): Promise<vo
   );
 }
 
+interface Compaction extends Pick<KeyValueRange, 'gte' | 'lt'> {
+  isFinished: boolean;
+}
+
 class LevelKeyValueStore implements KeyValueStore {
   readonly #store: CompactableLevel;
   readonly #dataDir: string;
-  readonly #readTracker = new InFlightReadTracker();
+  readonly #scheduler = new LevelScheduler();
+  /** LevelDB reports a failed compaction only to later writes, so these may have failed. */
+  readonly #unconfirmedCompactions = new Set<Compaction>();
+  /** Null unless a full disk has made the store read-only until it is reopened. */
+  #suspension: { readonly cause: DiskError; readonly deferredBatches: KeyValueOperation[][] } | null = null;
   #failure: DiskError | null = null;
   #batchCount = 0;
 
@@ -87,22 +96,63 @@ class LevelKeyValueStore implements KeyValueStore {
   }
 
   #read<T>(read: () => Promise<T>): Promise<T> {
-    return this.#readTracker.run(() => withDiskErrors(this.#dataDir, read));
+    return this.#scheduler.read(() => withDiskErrors(this.#dataDir, read));
   }
 
-  async batch(operations: readonly KeyValueOperation[], options: { readonly sync: boolean }): Promise<void> {
-    // Never write after a failed write: the new write could be acknowledged although an earlier one is lost (rule A5 in
-    // docs/protocol.md).
-    if (this.#failure !== null) throw this.#failure;
-    recordDiskWrite(operations);
+  async batch(operations: readonly KeyValueOperation[], { sync, isDeferrable = false }: BatchOptions): Promise<void> {
+    const batch = [...operations];
+    recordDiskWrite(batch);
     this.#batchCount += 1;
     if (this.#batchCount % batchesPerInfoLogCheck === 0) void truncateInfoLog(this.#store.location);
+    await this.#scheduler.write(async (withoutReads) => {
+      // Never write after a failed write: the new write could be acknowledged although an earlier one is lost (rule A5
+      // in docs/protocol.md).
+      if (this.#failure !== null) throw this.#failure;
+      if (this.#suspension === null) await this.#write(batch, sync, isDeferrable);
+      const suspension = this.#suspension;
+      if (suspension === null) return;
+      suspension.deferredBatches.push(batch);
+      if (await hasSpaceToReopen(this.#store.location, suspension.deferredBatches))
+        return withoutReads(() => this.#resume(suspension.deferredBatches));
+      throw isDeferrable ? new DeferredWriteError(suspension.cause) : this.#recordFailure(suspension.cause);
+    });
+  }
+
+  /** Suspends the store, instead of rejecting, if a deferrable batch or a compaction may have run out of space. */
+  async #write(batch: KeyValueOperation[], sync: boolean, isDeferrable: boolean): Promise<void> {
+    const compactions = this.#unconfirmedCompactions;
+    const finished = batch.length === 0 ? [] : [...compactions].filter(({ isFinished }) => isFinished);
     try {
-      await this.#store.batch([...operations], { sync: options.sync });
+      await this.#store.batch(batch, { sync });
+      for (const compaction of finished) compactions.delete(compaction);
     } catch (error) {
-      this.#failure ??= toDiskError(error, this.#dataDir);
-      throw this.#failure;
+      const cause = toDiskError(error, this.#dataDir);
+      if (cause.code !== 'full' || !(isDeferrable || compactions.size > 0)) throw this.#recordFailure(cause);
+      this.#suspension = { cause, deferredBatches: [] };
     }
+  }
+
+  /**
+   * Recovers the store as a restart would, and repeats the work that may have failed. The compactions come first,
+   * because a batch may record that they are complete.
+   */
+  async #resume(deferredBatches: readonly KeyValueOperation[][]): Promise<void> {
+    try {
+      await this.#store.close();
+      await this.#store.open();
+      for (const range of this.#unconfirmedCompactions) {
+        await this.#store.batch(createBoundaryDeletions(range));
+        await this.#store.compactRange(range.gte, range.lt);
+      }
+      await this.#store.batch(deferredBatches.flat(), { sync: true });
+      this.#suspension = null;
+    } catch (error) {
+      throw this.#recordFailure(error);
+    }
+  }
+
+  #recordFailure(error: unknown): DiskError {
+    return (this.#failure ??= toDiskError(error, this.#dataDir));
   }
 
   range(options: KeyValueRange): Promise<[key: Uint8Array, value: Uint8Array][]> {
@@ -127,27 +177,52 @@ class LevelKeyValueStore implements KeyValueStore {
    *   them at that moment.
    */
   async compact({ gte, lt }: { readonly gte: Uint8Array; readonly lt: Uint8Array }): Promise<void> {
-    await this.#flushMemtable();
-    const boundaryKeys = [keyBefore(gte), keyAfter(lt)];
-    await this.batch(
-      boundaryKeys.map((key) => ({ type: 'del', key })),
-      { sync: false },
-    );
-    await this.#readTracker.drain();
-    await withDiskErrors(this.#dataDir, () => this.#store.compactRange(gte, lt));
-    await this.#readTracker.drain();
-    // This also deletes obsolete files.
-    await this.#flushMemtable();
+    const compaction = { gte, lt, isFinished: false };
+    this.#unconfirmedCompactions.add(compaction);
+    try {
+      await this.#flushMemtable();
+      await this.batch(createBoundaryDeletions(compaction), { sync: false, isDeferrable: true });
+      await this.#compactRange(gte, lt);
+      // This also deletes obsolete files.
+      await this.#flushMemtable();
+      compaction.isFinished = true;
+    } catch (error) {
+      this.#unconfirmedCompactions.delete(compaction);
+      throw error;
+    }
   }
 
   #flushMemtable(): Promise<void> {
-    return withDiskErrors(this.#dataDir, () => this.#store.compactRange(keyAfterAll, keyAfterAll));
+    return this.#compactRange(keyAfterAll, keyAfterAll);
+  }
+
+  #compactRange(start: Uint8Array, end: Uint8Array): Promise<void> {
+    return this.#scheduler.compact(() => withDiskErrors(this.#dataDir, () => this.#store.compactRange(start, end)));
   }
 
   close(): Promise<void> {
-    return withDiskErrors(this.#dataDir, () => this.#store.close());
+    return this.#scheduler.write(() => withDiskErrors(this.#dataDir, () => this.#store.close()));
   }
 }
+
+/**
+ * Whether there is room to convert the write-ahead logs into tables, and then to write and compact `batches`. A store
+ * that fails to reopen could no longer serve reads.
+ */
+async function hasSpaceToReopen(path: string, batches: readonly KeyValueOperation[][]): Promise<boolean> {
+  let bytes = batches.flat().reduce((sum, operation) => sum + ('value' in operation ? operation.value.length : 0), 0);
+  try {
+    for (const file of await readdir(path))
+      if (/^MANIFEST-|\.log$/.test(file)) bytes += (await stat(join(path, file))).size;
+    const { bavail, bsize } = await statfs(path);
+    return bavail * bsize >= 2 * bytes + 4 * MiB;
+  } catch {
+    return false;
+  }
+}
+
+const createBoundaryDeletions = ({ gte, lt }: Compaction): KeyValueOperation[] =>
+  [keyBefore(gte), keyAfter(lt)].map((key) => ({ type: 'del', key }));
 
 const maxSuffix = new Uint8Array(8).fill(0xff);
 const keyAfterAll = Uint8Array.of(...maxSuffix, ...maxSuffix);
@@ -183,42 +258,4 @@ function toUint8Array(bytes: Uint8Array | undefined): Uint8Array | undefined {
   if (bytes === undefined) return undefined;
   recordDiskRead(bytes.length);
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
-}
-
-interface ReadGeneration {
-  readCount: number;
-  onDrained: () => void;
-}
-
-const createGeneration = (): ReadGeneration => ({ readCount: 0, onDrained: () => undefined });
-
-/**
- * Tracks in-flight reads so that a compaction can wait for them. Reads are numerous, so they are counted by generation
- * instead of being tracked individually.
- */
-class InFlightReadTracker {
-  #current = createGeneration();
-  #earlierReadsDrained = Promise.resolve();
-
-  async run<T>(read: () => Promise<T>): Promise<T> {
-    const generation = this.#current;
-    generation.readCount += 1;
-    try {
-      return await read();
-    } finally {
-      generation.readCount -= 1;
-      if (generation.readCount === 0) generation.onDrained();
-    }
-  }
-
-  /** Resolves once all reads that started before the call have finished. */
-  async drain(): Promise<void> {
-    const generation = this.#current;
-    if (generation.readCount > 0) {
-      this.#current = createGeneration();
-      const drained = new Promise<void>((resolve) => (generation.onDrained = resolve));
-      this.#earlierReadsDrained = this.#earlierReadsDrained.then(() => drained);
-    }
-    await this.#earlierReadsDrained;
-  }
 }

@@ -8,7 +8,7 @@
  *   they amount to half of `packRoundBytes`, or for another `packAfterMs`.
  * - A gap between packs, left by a purge, a repair or a trim, is packed again at once.
  * - A failure to build or verify a pack stops packing until the node restarts. A disk write error stops the node
- *   (rule A5). Other failures are retried.
+ *   (rule A5), unless the disk is merely full. Other failures are retried.
  */
 import { toError } from '../../common/errors.ts';
 import type { Limits } from '../../common/limits.ts';

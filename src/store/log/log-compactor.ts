@@ -5,6 +5,7 @@
  *
  *   lastDeletedIndex <= durable base,  lastDeletedIndex <= the base of every pin
  */
+import { DeferredWriteError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
 import { type PurgeRecord, decodePurgeRecord, encodePurgeRecord } from './purge-record.ts';
@@ -111,8 +112,8 @@ export class LogCompactor {
 
   /**
    * Compacts the entries [first, last], which removes the old bytes of any that were rewritten, packed or unpacked.
-   * Rejects with `DiskError` if those entries or their neighbors are unreadable, but the log remains usable. Safe
-   * during `flush`.
+   * Rejects with `DiskError` if those entries or their neighbors are unreadable, or if the disk is full, but the log
+   * remains usable. Safe during `flush`.
    */
   async compactRange(first: LogIndex, last: LogIndex): Promise<void> {
     this.#storage.assertUsable();
@@ -121,7 +122,7 @@ export class LogCompactor {
     try {
       await this.#kvStore.compact(keyRange);
     } catch (error) {
-      throw this.#storage.recordWriteFailure(error);
+      throw error instanceof DeferredWriteError ? error : this.#storage.recordWriteFailure(error);
     }
     await this.#packs?.collectGarbage();
   }

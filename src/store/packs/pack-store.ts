@@ -19,6 +19,9 @@ export const packStoreName = 'log-packs';
 /** Higher than the index of any entry. */
 export const maxLogIndex = asIndex(Number.MAX_SAFE_INTEGER);
 
+/** No acknowledgement depends on a pack being written or erased, so these writes can wait for disk space. */
+export const deferrableWrite = { sync: true, isDeferrable: true };
+
 export interface OpenPackOptions {
   /** Limits the number of concurrent disk reads. */
   readonly limiter?: Limiter | undefined;
@@ -113,17 +116,17 @@ export class PackStore {
   /** Writes and syncs packs, which must be in log order. They leave the memtable, so later reads come from a file. */
   async write(packs: readonly { readonly range: EntryRange; readonly record: Uint8Array }[]): Promise<void> {
     const operations = packs.map(({ range, record }) => ({ type: 'put', key: packKey(range), value: record }) as const);
-    await this.#kvStore.batch(operations, { sync: true });
+    await this.#kvStore.batch(operations, deferrableWrite);
     await this.#compact(packs.map(({ range }) => range));
   }
 
   /** Deletes packs, which must be in log order, and removes their bytes from all files. */
   async erase(ranges: readonly EntryRange[]): Promise<void> {
     const operations = ranges.map((range) => ({ type: 'del', key: packKey(range) }) as const);
-    await this.#kvStore.batch(operations, { sync: true });
+    await this.#kvStore.batch(operations, deferrableWrite);
     await this.#compact(ranges);
     // LevelDB may report a failed compaction only on the next write.
-    await this.#kvStore.batch(operations.slice(-1), { sync: true });
+    await this.#kvStore.batch(operations.slice(-1), deferrableWrite);
   }
 
   /** Removes the bytes of deleted packs in `gaps` from all files. The gaps must be in log order. */
@@ -131,9 +134,10 @@ export class PackStore {
     await this.#compact(gaps);
     // LevelDB may report a failed compaction only on the next write. This key sorts after every pack, so the write does
     // not make files overlap.
-    await this.#kvStore.batch([{ type: 'del', key: packKey({ first: maxLogIndex, last: maxLogIndex }) }], {
-      sync: true,
-    });
+    await this.#kvStore.batch(
+      [{ type: 'del', key: packKey({ first: maxLogIndex, last: maxLogIndex }) }],
+      deferrableWrite,
+    );
   }
 
   /** Compacts each group of adjacent packs separately, so that the packs between the groups are not rewritten. */

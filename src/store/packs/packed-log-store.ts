@@ -12,7 +12,7 @@
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { DiskError } from '../../platform/disk-error.ts';
+import { DeferredWriteError, DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueOperation, KeyValueRange, KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { createMutex } from '../../platform/semaphore.ts';
@@ -25,7 +25,7 @@ import { ignoreCorruption, isCorruption } from '../storage-errors.ts';
 import { loadCatalog, type LoadedCatalog } from './catalog-loader.ts';
 import { createCatalogPut, isSameRange, overlaps, type PackCatalog, type PackInfo, packKey } from './pack-catalog.ts';
 import { describePack, type EntryRange } from './pack-format.ts';
-import { mergeAdjacent, type OpenPackOptions, PackStore, packStoreName } from './pack-store.ts';
+import { deferrableWrite, mergeAdjacent, type OpenPackOptions, PackStore, packStoreName } from './pack-store.ts';
 import type { Pack } from './pack.ts';
 
 /** A pack that has been built, but has not replaced its entries yet. */
@@ -263,12 +263,21 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     }
   }
 
+  /** Writes a batch that only packing needs. If a full disk defers it, a crash merely undoes that step of the packing. */
+  async #writeLogOrDefer(operations: readonly KeyValueOperation[]): Promise<void> {
+    try {
+      await this.unpackedStore.batch(operations, deferrableWrite);
+    } catch (error) {
+      if (!(error instanceof DeferredWriteError)) throw this.onWriteFailure(error);
+    }
+  }
+
   /**
    * After a failed write, the pack store cannot free space or erase deleted traces until it is reopened, so the node
    * stops (rule A5). Corruption is only reported, because it would stop the node again after every restart.
    */
   readonly #rejectPackWrite = (error: unknown): never => {
-    throw isCorruption(error) ? error : this.onWriteFailure(error);
+    throw isCorruption(error) || error instanceof DeferredWriteError ? error : this.onWriteFailure(error);
   };
 
   /** Moves the entries of the pack that holds `index`, if any, to the log store. Rejects if the pack is unreadable. */
@@ -342,7 +351,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     await this.packStore
       .erase([...garbage, ...unlisted].toSorted((a, b) => a.first - b.first))
       .catch(this.#rejectPackWrite);
-    await this.#writeLog(garbage.map((info) => ({ type: 'del', key: packKey(info) })));
+    await this.#writeLogOrDefer(garbage.map((info) => ({ type: 'del', key: packKey(info) })));
     const erased = new Set(garbage);
     this.#garbage = this.#garbage.filter((info) => !erased.has(info));
   }
@@ -385,7 +394,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
         const dropped = abandoned.map(({ info }): PackInfo => ({ ...info, state: 'dropped' }));
         // A failed commit may still have reached the disk, and its pack is then the only copy. The log store rejects
         // all writes after a failure (rule A5), so in that case this write throws before the pack becomes garbage.
-        if (dropped.length > 0) await this.#writeLog(dropped.map(createCatalogPut));
+        if (dropped.length > 0) await this.#writeLogOrDefer(dropped.map(createCatalogPut));
         this.#garbage.push(...dropped);
       }
     });
@@ -397,7 +406,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     const deletions = info.state === 'packed' ? listIndexes(info) : [];
     // The pack is durable, so readers can use it before the batch deletes the entries.
     this.catalog.add(info);
-    await this.#writeLog([
+    await this.#writeLogOrDefer([
       createCatalogPut(info),
       ...deletions.map((index) => ({ type: 'del', key: entryKey(index) }) as const),
     ]);
