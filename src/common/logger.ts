@@ -4,6 +4,8 @@ export interface Logger {
   info(fields: object, message: string): void;
   warn(fields: object, message: string): void;
   error(fields: object, message: string): void;
+  /** Returns a logger that has its own level. */
+  child?(fields: object, options: { readonly level: 'info' }): Pick<Logger, 'info'>;
 }
 
 export const silentLogger: Logger = {

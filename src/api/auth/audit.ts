@@ -11,7 +11,9 @@ import { extractTraceId } from '../../otlp/trace-id.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { extractJaegerTraceId, padBase64Id } from '../jaeger/trace-id.ts';
 import { getObjectField, isObject } from '../json/json-fields.ts';
+import type { RawParameters } from '../query/parameters.ts';
 import { getTraceLogFields } from '../self-traces/request-span.ts';
+import { listTagParameters } from '../tempo/parameters.ts';
 import { isReadOnlyRequest, type Principal } from './authorizer.ts';
 import { ClientDenialError } from './client-denial.ts';
 import type { User } from './users.ts';
@@ -49,9 +51,10 @@ export class AuditLog {
   #overflowCount = 0;
   #cancelTimer: () => void = () => undefined;
 
-  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Pick<Logger, 'info'> }) {
+  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Pick<Logger, 'info' | 'child'> }) {
     this.#clock = clock;
-    this.#logger = logger;
+    // Audit records do not depend on --log-level.
+    this.#logger = logger.child?.({}, { level: 'info' }) ?? logger;
   }
 
   /** Returns the result of `authorize`. If that fails with a `QuorateError`, logs the rejection and rethrows. */
@@ -176,11 +179,17 @@ export const describeClient = ({ name, issuer, tenants }: Principal): AuditedCli
 /** Allowlist of the parameters that identify what is read or changed. Any other parameter could contain a token. */
 const auditedParameters = [
   ...'service key q query against text prefix at from to last otherTraceId spanId conversation'.split(' '),
+  ...'by columns attribute model slow failed over upTo'.split(' '),
   ...'id replaces mode force ticket'.split(' '),
   // Parameters of the Jaeger, Zipkin and Tempo APIs. `*` is the rest of a path that names a service or an attribute.
   ...'operation tags tag traceID traceIds spanName remoteServiceName annotationQuery *'.split(' '),
-  ...'serviceName service_name operationName operation_name attributes'
-    .split(' ')
+  ...'minDuration maxDuration filter spanKind start end since endTs lookback'.split(' '),
+  ...[
+    'serviceName service_name operationName operation_name attributes',
+    'durationMin duration_min durationMax duration_max',
+    'startTimeMin start_time_min startTimeMax start_time_max',
+  ]
+    .flatMap((names) => names.split(' '))
     .flatMap((name) => [name, `query.${name}`]),
 ];
 /**
@@ -210,6 +219,21 @@ function getBodyParameters({ routeOptions }: FastifyRequest, body: unknown): obj
   return routeOptions.config.declaration?.body === undefined ? null : body;
 }
 
+/**
+ * In Tempo's oldest form of search, every unreserved parameter is a condition. One that is named like a credential may
+ * have been meant as one, so its value is masked.
+ */
+function describeTagParameters({ routeOptions, query }: FastifyRequest): { readonly tags?: string } {
+  if (routeOptions.url !== '/tempo/api/search') return {};
+  const parameters = query as RawParameters;
+  const conditions = listTagParameters(parameters).map(
+    (name) => `${name}=${credentialPattern.test(name) ? '***' : String(parameters[name])}`,
+  );
+  return conditions.length === 0 ? {} : { tags: conditions.join(' ').slice(0, maxValueLength) };
+}
+
+const credentialPattern = /^[\w-]*(?:token|secret|password|auth|authorization|bearer|jwt|key)$/i;
+
 export function describeRequest(request: FastifyRequest, body: unknown = request.body): AuditedRequest {
   const { method, routeOptions, params, query, socket } = request;
   const allParameters = { ...(query as object), ...(params as object), ...getBodyParameters(request, body) };
@@ -225,6 +249,10 @@ export function describeRequest(request: FastifyRequest, body: unknown = request
   return {
     address: socket.remoteAddress,
     request: `${method} ${routeOptions.url}`,
-    asked: { ...(parsedTraceId === null ? {} : { traceId: parsedTraceId }), ...Object.fromEntries(parameters) },
+    asked: {
+      ...(parsedTraceId === null ? {} : { traceId: parsedTraceId }),
+      ...Object.fromEntries(parameters),
+      ...describeTagParameters(request),
+    },
   };
 }

@@ -129,10 +129,14 @@ export function translateLegacySearch(query: RawParameters): string | null {
 const reservedParameters = 'q tags minDuration maxDuration limit spss start end since consistency'.split(' ');
 
 /** Early Grafana versions send each tag as a separate parameter, and never send a time range. */
+export function listTagParameters(query: RawParameters): string[] {
+  if (['q', 'tags', 'start', 'end', 'since'].some((name) => (query[name] ?? '') !== '')) return [];
+  return Object.keys(query).filter((name) => !reservedParameters.includes(name));
+}
+
 function translateTagParameters(query: RawParameters): string[] {
-  if (['start', 'end', 'since'].some((name) => getStringParameter(query, name) !== null)) return [];
-  return Object.keys(query).flatMap((name) => {
-    const value = reservedParameters.includes(name) ? null : getStringParameter(query, name);
+  return listTagParameters(query).flatMap((name) => {
+    const value = getStringParameter(query, name);
     return value === null ? [] : [translateTag(name, value)];
   });
 }

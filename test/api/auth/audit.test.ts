@@ -10,6 +10,7 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { pino } from 'pino';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { AuditLog } from '../../../src/api/auth/audit.ts';
@@ -100,6 +101,30 @@ test('logs span reads, but not exports or cluster status requests', async () => 
     { ...read, request: 'GET /api/v1/traces', asked: { q: 'user.id=4711' } },
     { ...read, request: 'GET /api/v1/attributes/:key/values', asked: { key: 'user.id' } },
   ]);
+});
+
+test.each([
+  ['/tempo/api/search?user.id=4711&limit=5&access_token=secret-of-ada', { tags: 'user.id=4711 access_token=***' }],
+  ['/tempo/api/search?minDuration=1s&start=1&end=2', { minDuration: '1s', start: '1', end: '2' }],
+  ['/jaeger/api/traces?service=a&maxDuration=1s', { service: 'a', maxDuration: '1s' }],
+  ['/jaeger/api/v3/traces?query.duration_min=1s', { 'query.duration_min': '1s' }],
+  ['/api/v1/groups?by=user.id', { by: 'user.id' }],
+  ['/api/v1/traces?columns=user.email', { columns: 'user.email' }],
+])('logs what %s searches for', async (path, asked) => {
+  const [line] = await captureLines(1, () => send(path, { headers: authHeaders('ada') }));
+  expect(line?.['asked']).toEqual(asked);
+});
+
+test('writes records to the ordinary log at any log level', () => {
+  const lines: unknown[] = [];
+  const logger = pino({ level: 'error' }, { write: (line) => void lines.push(JSON.parse(line)) });
+  new AuditLog({ clock: realClock, logger }).logGrpcRead({
+    address: '',
+    request: 'GetTrace',
+    client: 'ada',
+    status: 200,
+  });
+  expect(lines).toMatchObject([{ audit: 'read', client: 'ada' }]);
 });
 
 test('logs a read whose client disconnects in the middle of a large response', async () => {
