@@ -112,9 +112,13 @@ async function* readEntriesUntil(
   file: BackupFile,
   entries: AsyncIterable<Entry>,
   until: RestorePoint,
+  onFirstOmitted?: (entry: Entry) => unknown,
 ): AsyncGenerator<Entry, void, void> {
   for await (const entry of entries) {
-    if (!isAtOrBefore(entry, until)) return;
+    if (!isAtOrBefore(entry, until)) {
+      onFirstOmitted?.(entry);
+      return;
+    }
     yield entry;
     // At the end of a file, continue so that its last entry is checked against the file name.
     if (until !== null && 'index' in until && entry.index === until.index && entry.index < file.last) return;
@@ -126,18 +130,19 @@ async function* readEntriesUntil(
  * the files are scanned backward until one contains a trim. Entries that the cluster had trimmed by then are not
  * restored.
  */
-async function findRestoreRange({ files, until }: RestoreOptions): Promise<RestoreRange> {
+async function findRestoreRange({ files, until, platform }: RestoreOptions): Promise<RestoreRange> {
   const [firstIndex, lastIndex] = [files[0]?.first ?? 0, files.at(-1)?.last ?? 0];
   if (until !== null && 'index' in until && until.index > lastIndex)
     throw new Error(`the backup ends at entry ${lastIndex}: --until must not exceed it`);
   let endEntry: Entry | null = null;
+  const omitted: { first?: Entry } = {};
   let base: BaseRecord | null = null;
   let clusterId: string | null = null;
   for (const [fileIndex, file] of [...files.entries()].toReversed()) {
     if (until !== null && 'index' in until && file.first > until.index) continue;
     const openedFile = await openBackupFile(file, files[fileIndex - 1] ?? null);
     let [lastEntry, trimEntry] = [null, null] as [Entry | null, Entry | null];
-    for await (const entry of readEntriesUntil(file, openedFile.entries, until)) {
+    for await (const entry of readEntriesUntil(file, openedFile.entries, until, (next) => (omitted.first = next))) {
       lastEntry = entry;
       if (entry.kind === 'trim') trimEntry = entry;
     }
@@ -150,6 +155,11 @@ async function findRestoreRange({ files, until }: RestoreOptions): Promise<Resto
     // This base is usable only if the backup has all entries after it, because older files may have been deleted.
     if (trimmedBase.position.index + 1 >= firstIndex) return { base: { ...trimmedBase, clusterId }, endEntry };
   }
+  // Later entries inherit a wrong timestamp (rule E3), so any number of them may have been written before `until`.
+  if (omitted.first !== undefined && omitted.first.timeMs > platform.clock.nowMs() + 2 * limits.clockToleranceMs)
+    throw new Error(
+      `entry ${omitted.first.index} has a timestamp in the future, so --until cannot select entries by time: check this machine's clock, or pass an entry index`,
+    );
   if (endEntry === null || base === null)
     throw new Error(`the backup starts at entry ${firstIndex}, which is after --until: use a later --until`);
   return { base, endEntry };

@@ -37,6 +37,8 @@ export interface ClockGuardOptions {
   readonly getConfiguration: () => Configuration | null;
   /** Returns a replica's last clock reading, or null if none has been accepted. */
   readonly getClockReading: (replica: ReplicaId) => ClockReading | null;
+  /** Returns the timestamp of the log's last entry. */
+  readonly getLogTimeMs: () => number;
 }
 
 /** The state that `update` needs while this node is the leader. */
@@ -149,8 +151,10 @@ export class ClockGuard {
     const bounds = this.#computeBounds(now);
     if (leaderState === null) this.#leaderSinceMs = null;
     else this.#leaderSinceMs ??= now.monotonicMs;
-    this.#setAlarm(this.#computeAlarm(now, bounds));
-    const isTrusted = bounds !== null && this.#alarm === null;
+    const alarm = this.#computeAlarm(now, bounds);
+    // Entries with a future timestamp do not keep earlier ones from expiring.
+    this.#setAlarm(alarm ?? this.#computeLogTimeAlarm(bounds));
+    const isTrusted = bounds !== null && alarm === null;
     const trustedMs = isTrusted ? Math.min(now.wallMs, bounds.lowerMs) : null;
     this.#expiryTimeMs = this.#limitExpiryRate(now, leaderState?.expiredThroughMs ?? null, trustedMs);
   }
@@ -186,6 +190,17 @@ export class ClockGuard {
     if (isEnforcingAge && this.#jump !== null && this.#hasNoPeerReadings(now))
       return `this node's clock jumped ${this.#jump.deltaMs > 0 ? 'forward' : 'back'} by ${formatSeconds(this.#jump.deltaMs)}, and there is no other voter to compare it with: synchronize it with NTP if it is wrong. Age-based retention is paused for a minute`;
     return null;
+  }
+
+  /**
+   * Entry times never decrease, so they stand still while the clocks are behind the log. This alarm is derived from the
+   * log, and therefore survives a restart.
+   */
+  #computeLogTimeAlarm(bounds: MedianBounds | null): string | null {
+    const logTimeMs = this.#options.getLogTimeMs();
+    // A leader with a fast clock may be ahead by the tolerance, and has its own alarm.
+    if (bounds === null || logTimeMs <= bounds.upperMs + 2 * this.#options.toleranceMs) return null;
+    return `the log's time is ${formatSeconds(logTimeMs - bounds.upperMs)} ahead of the voters' clocks. Until they reach it, new spans do not expire by age and are not archived on schedule: correct the clocks if they are behind, or see docs/retention.md`;
   }
 
   /** Detects a jump of the wall clock relative to the monotonic clock, the only check available to a single voter. */

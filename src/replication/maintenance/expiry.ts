@@ -67,6 +67,7 @@ export class ExpiryCoordinator {
       logger,
       getConfiguration: () => this.#replica?.configuration.configuration ?? null,
       getClockReading: (replica) => peers.getClockReading(replica),
+      getLogTimeMs: () => log.lastTimeMs,
     });
     this.#deleter = new TrimmedEntryDeleter({
       clock,

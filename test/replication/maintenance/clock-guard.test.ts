@@ -68,6 +68,7 @@ class Fixture {
   monotonicMs = 5_000;
   /** The error of n1's wall clock. */
   skewMs = 0;
+  logTimeMs = 0;
   configuration: Configuration | null;
   readonly readings = new Map<ReplicaId, ClockReading>();
   readonly log: string[] = [];
@@ -87,6 +88,7 @@ class Fixture {
       },
       getConfiguration: () => this.configuration,
       getClockReading: (replica) => this.readings.get(replica) ?? null,
+      getLogTimeMs: () => this.logTimeMs,
     });
   }
 
@@ -126,6 +128,20 @@ class Fixture {
   }
 }
 const startMs = 1_800_000_000_000;
+
+test.each([
+  { name: 'a single voter', voters: [n1], ageMs: 7 * day },
+  { name: 'three voters', voters: [n1, n2, n3], ageMs: 7 * day },
+  { name: 'a cluster without retention', voters: [n1], ageMs: null },
+])('the alarm of $name lasts while the log is ahead of the clocks, and older entries expire', ({ voters, ageMs }) => {
+  const fixture = new Fixture(voters, ageMs);
+  fixture.logTimeMs = fixture.trueMs + 600 * second;
+  const expiryMs = fixture.runFor(300 * second);
+  expect(fixture.guard.alarm).toContain('300 s ahead');
+  expect(expiryMs).toBe(ageMs === null ? null : fixture.trueMs);
+  fixture.runFor(300 * second);
+  expect(fixture.guard.alarm).toBeNull();
+});
 
 describe('entry time', () => {
   test('is the local clock, clamped to within a minute of the median bounds', () => {
