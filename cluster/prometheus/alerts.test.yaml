@@ -129,6 +129,19 @@ tests:
             value: 1
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 11m }
 
+  - name: QuorateArchiveReadOnly
+    interval: 1m
+    input_series:
+      - { series: 'quorate_archive_read_only{job="quorate", instance="n1"}', values: '1x11' }
+      - { series: 'quorate_is_leader{job="quorate", instance="n1"}', values: '1x11' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing", alertname="QuorateArchiveReadOnly"}', eval_time: 9m }
+      - expr: ALERTS{alertstate="firing", alertname="QuorateArchiveReadOnly"}
+        eval_time: 10m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateArchiveReadOnly", alertstate="firing", severity="warning", job="quorate", instance="n1"}
+            value: 1
+
   - name: QuorateArchiveVersionsRemain
     interval: 1m
     input_series:

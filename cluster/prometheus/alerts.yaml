@@ -68,6 +68,14 @@ groups:
           summary: The archive is {{ $value | humanizeDuration }} behind
           description: Spans do not expire until they are archived, so disk usage keeps growing. Run `quorate archive` for the cause and the time until the disks are full.
 
+      - alert: QuorateArchiveReadOnly
+        expr: quorate_archive_read_only == 1 and quorate_is_leader == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster cannot change its archive
+          description: The cluster was restored, recovered or started from an old copy of its disks. Nothing is archived or purged until it takes over the archive. Run `quorate archive` for the steps.
+
       - alert: QuorateArchiveFileFaulty
         expr: quorate_archive_faulty_files > 0
         for: 1m
@@ -136,7 +144,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The clock on {{ $labels.instance }} is out of sync
-          description: Age-based retention is paused while this node is the leader.
+          description: Age-based retention and archiving may be paused. Run `quorate cluster status` for details.
 
       - alert: QuorateExportsRefused
         expr: |

@@ -37,7 +37,8 @@ import { findContentKinds, hasUnarchivedBlock } from './legal-holds.ts';
 import { type ArchivePurgeProgress, computePurgeProgress, listLiveFiles } from './live-files.ts';
 import { encodeFileRecords } from './write-delegator.ts';
 import { type ArchiveOptions, Archiver } from './archiver.ts';
-import { type Ownership, countUnadoptedFiles, getOwnership } from './ownership.ts';
+import { type Ownership, countUnadoptedFiles, getOwnership, isBehindArchive } from './ownership.ts';
+import { divergedMessage } from './divergence-guard.ts';
 import { Prover } from './prover.ts';
 import { TakeOverService } from './take-over-service.ts';
 import { countRows, type FileContentKind } from './file-name.ts';
@@ -56,7 +57,8 @@ const notTakenOverMessage =
   'this cluster was restored or recovered and has not taken over its archive: run `quorate archive take-over`';
 const unadoptedFilesMessage =
   'files that were not adopted may contain the traces: repair or remove them, and repeat `quorate archive take-over`';
-const inheritedAlarmMessage = `${notTakenOverMessage}. Until then, nothing is archived, unarchived spans do not expire, and deleted traces stay in the archive's files`;
+const readOnlyConsequences =
+  "Until then, nothing is archived, unarchived spans do not expire, and deleted traces stay in the archive's files";
 
 export class Archive {
   readonly integrity: ArchiveIntegrity;
@@ -183,9 +185,9 @@ export class Archive {
       archivedToMs: files.length === 0 ? null : files.reduce((latest, { lastMs }) => Math.max(latest, lastMs), 0),
       ...progress,
       ...this.integrity.status,
-      ...(isAwaitingTakeOver ? { failure: notTakenOverMessage } : {}),
+      ...(isAwaitingTakeOver ? { failure: this.#readOnlyReason } : {}),
       alarm: isAwaitingTakeOver
-        ? inheritedAlarmMessage
+        ? `${this.#readOnlyReason}. ${readOnlyConsequences}`
         : formatArchiveAlarm(progress, this.#estimateTimeToDiskFullMs(group)),
       ownership,
       awaitsTakeOver: ownership !== 'owned',
@@ -205,13 +207,18 @@ export class Archive {
     const pendingSweep = archive?.holdsBack === true ? { files: 0, left: 0, sinceMs: null } : null;
     const progress = computePurgeProgress(entries, deletionIndex) ?? pendingSweep;
     const isInherited = getOwnership(entries) === 'inherited';
-    const failure = isInherited ? notTakenOverMessage : (this.#archiver?.purgeFailure ?? null);
+    const failure = isInherited ? this.#readOnlyReason : (this.#archiver?.purgeFailure ?? null);
     const unadoptedFileCount = countUnadoptedFiles(entries);
     if (unadoptedFileCount > 0) {
       const { files = 0, left = 0 } = progress ?? {};
       return { files, left: left + unadoptedFileCount, sinceMs: null, failure: failure ?? unadoptedFilesMessage };
     }
     return progress && { ...progress, failure: progress.sinceMs === null ? failure : null };
+  }
+
+  get #readOnlyReason(): string {
+    const { archiveJournal, log } = this.#node.context;
+    return isBehindArchive(archiveJournal.entries, log.clusterId) ? divergedMessage : notTakenOverMessage;
   }
 
   #getProgress({ expiry, index, replica }: LogGroup, archive: ArchiveState | null): ArchiverProgress {

@@ -37,6 +37,7 @@ import type { ArchiveReader } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { ArchivePurger, type PurgerOptions } from './archive-purger.ts';
 import { type ArchiveStep, getAppliedArchiveState } from './archive-state.ts';
+import { divergedMessage, DivergenceGuard } from './divergence-guard.ts';
 import { FileExpirer } from './file-expirer.ts';
 import { countRows } from './file-name.ts';
 import type { LocationControl } from './location-control.ts';
@@ -62,6 +63,9 @@ export interface ArchiveOptions extends Pick<PurgerOptions, 'fileAcceptor'> {
 export class Archiver {
   readonly #node: RaftNode;
   readonly #options: ArchiveOptions;
+  readonly #guard: DivergenceGuard;
+  /** Makes all changes to files, so that the guard checks each one. */
+  readonly #worker: ArchiveWorker;
   readonly #pollSleeper: Sleeper;
   #isStopped = false;
   #loopPromise: Promise<void> | null = null;
@@ -96,9 +100,11 @@ export class Archiver {
   constructor(node: RaftNode, options: ArchiveOptions) {
     this.#node = node;
     this.#options = options;
+    this.#guard = new DivergenceGuard(node, options.worker.control);
+    this.#worker = this.#guard.protect(options.worker);
     this.#pollSleeper = new Sleeper(node.context.platform.clock);
     this.#delegator = new WriteDelegator({ node, worker: options.worker, onWritten: this.#recordWritten.bind(this) });
-    this.#expirer = new FileExpirer(node, options.worker, () => this.#isStopped);
+    this.#expirer = new FileExpirer(node, this.#worker, () => this.#isStopped);
     this.#rangeReader = new RangeReader(node);
     const { archiveJournal, log } = node.context;
     options.worker.control?.enforceOwnership(() => buildClaim(archiveJournal.entries, log.clusterId ?? ''));
@@ -232,6 +238,7 @@ export class Archiver {
       this.#options.fileAcceptor?.pendingRequest?.fail(
         new Error('this cluster has not taken over the archive: run `quorate archive take-over` first'),
       );
+    if (ownership !== 'inherited' && this.#guard.hasDiverged) return this.#recordDivergence(group, archive);
     if (ownership === 'taking-over') return this.#takeOver();
     if (ownership === 'owned' && (await this.#inheritFromPredecessor(group, archive))) return;
     if (ownership === 'owned') await this.#publishState(group);
@@ -285,7 +292,15 @@ export class Archiver {
     return true;
   }
 
+  /** Makes the archive read-only on all nodes, and across restarts (rule J9). */
+  #recordDivergence(group: LogGroup, archive: ArchiveState): void {
+    if (group.replica.status.formatLevel < minFormatLevelForTakeOver) throw new Error(divergedMessage);
+    const cluster = this.#node.context.log.clusterId ?? '';
+    this.#propose(group, archive, { what: 'inherit', to: archive.to, cluster, atMs: 0, holdsBack: true });
+  }
+
   async #takeOver(): Promise<void> {
+    await this.#guard.check();
     const { settings, worker } = this.#options;
     const request = this.#node.context.archiveJournal.entries.findLast((entry) => entry.what === 'take-over');
     if (request === undefined || worker.control === undefined)
@@ -302,13 +317,13 @@ export class Archiver {
   async #publishState(group: LogGroup): Promise<void> {
     const { control } = this.#options.worker;
     if (control === undefined) return;
-    this.#publisher ??= new StatePublisher(this.#node, control);
+    this.#publisher ??= new StatePublisher(this.#node, control, this.#guard);
     await this.#publisher.publish(group);
   }
 
   /** Runs one purge step. Returns whether it proposed an entry. */
   async #purge(group: LogGroup, archive: ArchiveState, nextFileLastIndex: LogIndex): Promise<boolean> {
-    this.#purger ??= new ArchivePurger({ node: this.#node, ...this.#options });
+    this.#purger ??= new ArchivePurger({ node: this.#node, ...this.#options, worker: this.#worker });
     const step = await this.#purger.runStep(group, archive, nextFileLastIndex);
     if (step !== null) this.#propose(group, archive, step);
     return step !== null;
@@ -456,7 +471,7 @@ export class Archiver {
       leaderTerm: this.#leaderGroup?.replica.status.term ?? null,
     };
     const { keep, proofs = false } = settings;
-    const pendingFiles = this.#options.worker.write({
+    const pendingFiles = this.#worker.write({
       cluster: this.#node.context.log.clusterId ?? '',
       isNewArchive: this.#isNewArchive,
       epoch: this.#epoch,

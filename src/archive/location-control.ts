@@ -49,12 +49,26 @@ export interface LocationSurvey {
   readonly unreadableStateFiles: readonly SkippedFile[];
 }
 
+/** What has been written to the location under one epoch. */
+export interface OwnState {
+  /** The keys of the published objects that were known or could be read. */
+  readonly keys: readonly string[];
+  /** The contents of those that were not known. */
+  readonly newStates: readonly PublishedState[];
+  /** The last log index that any file covers, even an unpublished one. Determined only if `knownKeys` is null, else 0. */
+  readonly lastFileIndex: number;
+}
+
 /** The part of a file's record that can be derived from its bytes. */
 export type FileContents = Omit<ArchivedFile, 'name' | 'first' | 'last' | 'firstMs' | 'lastMs' | 'cleanTo'>;
 
 export interface LocationOperations {
   /** Reads the location's owner, file names and published state, without changing anything. */
   readonly survey: (request: { readonly epoch: string }) => Promise<LocationSurvey>;
+  readonly readOwnState: (request: {
+    readonly epoch: string;
+    readonly knownKeys: readonly string[] | null;
+  }) => Promise<OwnState>;
   /**
    * Makes `cluster` the owner, and fences the clusters with these epochs. `from` is the ID of the expected previous
    * owner. Rejects unless the marker names `from` or `cluster`, so a repeated call cannot undo a later take-over.

@@ -14,12 +14,23 @@ import type { AdoptedFiles } from './sweep.ts';
 export type Ownership = 'owned' | 'inherited' | 'taking-over';
 
 export const getOwnership = memoizeByJournal((entries): Ownership => {
+  if (listDivergences(entries).some(({ epoch }) => epoch === entries.at(-1)?.epoch)) return 'inherited';
   const latestEntry = entries.findLast(
     ({ what }) => what === 'inherit' || what === 'take-over' || what === 'taken-over',
   );
   if (latestEntry?.what === 'inherit') return 'inherited';
   return latestEntry?.what === 'take-over' ? 'taking-over' : 'owned';
 });
+
+/** A cluster that finds itself behind its archive inherits the archive from its own cluster ID (rule J9). */
+const listDivergences = memoizeByJournal((entries) =>
+  entries
+    .filter((entry) => entry.what === 'inherit')
+    .filter(({ cluster, epoch }) => getClusterEpoch(cluster) === epoch),
+);
+
+export const isBehindArchive = (entries: readonly JournalEntry[], clusterId: string | null): boolean =>
+  listDivergences(entries).some(({ cluster }) => cluster === clusterId);
 
 /** Returns the number of files that the last take-over could not adopt. */
 export const countUnadoptedFiles = memoizeByJournal(

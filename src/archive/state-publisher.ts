@@ -12,6 +12,7 @@ import { minFormatLevelForTakeOver } from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { encodeDeletions } from '../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
+import type { DivergenceGuard } from './divergence-guard.ts';
 import { listLiveFiles } from './live-files.ts';
 import type { LocationControl, PublishedState } from './location-control.ts';
 import { hasEverListedFiles } from './ownership.ts';
@@ -20,13 +21,15 @@ import { hasEverListedFiles } from './ownership.ts';
 export class StatePublisher {
   readonly #node: RaftNode;
   readonly #control: LocationControl;
+  readonly #guard: DivergenceGuard;
   /** For each kind of state, the log index of the version that was last published. */
   readonly #publishedIndexes = new Map<PublishedState['kind'], number>();
   #retryAtMs = 0;
   readonly #backoff = new Backoff(limits.archiveRetryMs, limits.archiveRetryMsMax);
   #failureMessage: string | null = null;
 
-  constructor(node: RaftNode, control: LocationControl) {
+  constructor(node: RaftNode, control: LocationControl, guard: DivergenceGuard) {
+    this.#guard = guard;
     this.#node = node;
     this.#control = control;
   }
@@ -59,14 +62,18 @@ export class StatePublisher {
     const { entries, holds, holdsEntries } = archiveJournal;
     const clusterId = log.clusterId ?? '';
     const epoch = getClusterEpoch(clusterId);
-    // A new location stays untouched until there is something to store.
-    if (holdsEntries.length === 0 && tombstones.isEmpty && !hasEverListedFiles(entries)) return;
+    // A new location stays untouched until there is something to store. It may only seem new to an old snapshot.
+    if (holdsEntries.length === 0 && tombstones.isEmpty && !hasEverListedFiles(entries)) {
+      if (!this.#guard.hasPassed) await this.#guard.check();
+      return;
+    }
     const publishIfChanged = async (
       kind: PublishedState['kind'],
       index: number,
       buildState: () => PublishedState,
     ): Promise<void> => {
       if (this.#publishedIndexes.get(kind) === index) return;
+      await this.#guard.check();
       await this.#control.publish({ epoch, state: buildState() });
       this.#publishedIndexes.set(kind, index);
     };

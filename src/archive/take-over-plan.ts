@@ -10,9 +10,11 @@ import { hasTrace } from '../store/tombstone-set.ts';
 import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
 import { getAppliedArchiveState } from './archive-state.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
+import { divergedMessage } from './divergence-guard.ts';
 import { parseRevision } from './file-name.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { LocationSurvey } from './location-control.ts';
+import { isBehindArchive } from './ownership.ts';
 import { formatTenantSuffix } from '../store/log/hold-list.ts';
 
 export interface TakeOverPlan extends AdoptionPlan, CompliancePlan {
@@ -50,6 +52,7 @@ export async function planTakeOver(
     shouldRename: !inPlace && !survey.hasState,
     nowMs,
   });
+  const inheritance = entries.findLast((entry) => entry.what === 'inherit');
   const hasTakenOver = entries.some(({ what }) => what === 'taken-over');
   const compliancePlan = planCompliance({
     publishedStates: survey.publishedStates,
@@ -60,12 +63,13 @@ export async function planTakeOver(
     ),
     newFileNames: adoptionPlan.adoptions.filter(({ replaces }) => replaces === null).map(({ name }) => name),
     tombstones: group.tombstones,
+    // The terms and indexes of a log that has diverged do not show which published holds it has.
     inheritedLogEnds: entries.flatMap((entry) =>
-      entry.what === 'inherit' && entry.holdsAsOf !== undefined
+      entry.what === 'inherit' && entry.holdsAsOf !== undefined && !isBehindArchive(entries, entry.cluster)
         ? [{ epoch: getClusterEpoch(entry.cluster), ...entry.holdsAsOf }]
         : [],
     ),
-    inheritedAtMs: entries.findLast((entry) => entry.what === 'inherit')?.atMs ?? 0,
+    inheritedAtMs: inheritance === undefined || isBehindArchive(entries, inheritance.cluster) ? 0 : inheritance.atMs,
     nowMs,
   });
   const warnings = [
@@ -159,6 +163,8 @@ function findRejectionReason(
   acceptLoss: boolean,
 ): string | null {
   const { archiveJournal, log } = node.context;
+  // Both copies of the cluster name their files alike, so a take-over requires a new cluster ID.
+  if (isBehindArchive(archiveJournal.entries, log.clusterId)) return divergedMessage;
   // Until it is fenced, the previous cluster can add files of log records, or files with the spans of tenants. An older
   // member could not purge the former, and would show the latter to every client.
   if (node.requireGroup().replica.status.formatLevel < minFormatLevelForTenants)

@@ -3,7 +3,12 @@
  * process/location-control.test.ts tests that check.
  */
 import type { LocationControl } from '../../src/archive/location-control.ts';
-import { publishState, readPublishedState, type StateStore } from '../../src/archive/process/published-state.ts';
+import {
+  publishState,
+  readOwnState,
+  readPublishedState,
+  type StateStore,
+} from '../../src/archive/process/published-state.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
 const createStateStore = (objects: Map<string, Uint8Array>): StateStore => ({
@@ -32,6 +37,7 @@ export class MemoryLocation extends MemoryWorker {
       namesWithoutFilter: [...this.namesWithoutFilter],
       ...(await readPublishedState(this.#stateStore, epoch)),
     }),
+    readOwnState: (request) => readOwnState(this.#stateStore, request),
     fence: async ({ cluster }) => void (this.owner = cluster),
     inspect: async ({ name }) => {
       await this.beforeInspect(name);

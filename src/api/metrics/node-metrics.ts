@@ -116,6 +116,10 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
       'Time by which the next archive file is overdue, in seconds. 0 if no file is due. Reported only by the leader.',
       () => (archive.status?.lagMs ?? 0) / 1_000,
     ],
+    quorate_archive_read_only: [
+      '1 if the cluster cannot change its archive, because it has not taken it over or is behind it. Run `quorate archive` for details.',
+      () => (archive.status?.awaitsTakeOver === true && archive.status.place !== null ? 1 : 0),
+    ],
     quorate_archive_faulty_files: [
       'Number of archive files and filters that this node found to be corrupt, truncated, missing, unreadable or in cold storage. Run `quorate archive` to list them.',
       () => archive.status?.faultyFiles ?? 0,
@@ -125,7 +129,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
       () => (archive.status?.versionsWarning == null ? 0 : 1),
     ],
     quorate_clock_alarm: [
-      '1 if the clock on this node is skewed or cannot be compared with those of the other voters. Run `quorate cluster status` for details.',
+      '1 if the clock on this node is skewed or cannot be compared with those of the other voters, or if the log has timestamps in the future. Run `quorate cluster status` for details.',
       () => (cluster.status.clockAlarm === null ? 0 : 1),
     ],
   });

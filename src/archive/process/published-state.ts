@@ -15,7 +15,9 @@ import { decodeDeletions } from '../../store/log/deletion-list.ts';
 import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import { list, shape, string, wholeNumber } from '../../store/shape.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
-import type { LocationSurvey, PublishedState } from '../location-control.ts';
+import { parquetPrefixes, parseFileRange } from '../file-name.ts';
+import type { LocationOperations, LocationSurvey, OwnState, PublishedState } from '../location-control.ts';
+import { parseObjectKey } from '../sweep.ts';
 import type { ObjectStore } from './object-store/object-store.ts';
 
 export type StateStore = Pick<ObjectStore, 'list' | 'read' | 'putBytes' | 'remove'>;
@@ -98,4 +100,33 @@ export async function readPublishedState(
     }
   }
   return { hasState, publishedStates, unreadableStateFiles };
+}
+
+/** Implements `LocationOperations.readOwnState`. */
+export async function readOwnState(
+  store: StateStore,
+  { epoch, knownKeys }: Parameters<LocationOperations['readOwnState']>[0],
+): Promise<OwnState> {
+  const known = new Set(knownKeys);
+  const keys: string[] = [];
+  const newStates: PublishedState[] = [];
+  for await (const { key, bytes } of store.list(statePrefix)) {
+    const [, keyEpoch, , checksum] = keyPattern.exec(key) ?? [];
+    if (keyEpoch !== epoch) continue;
+    if (!known.has(key)) {
+      const content = await store.read(key, 0, bytes + 1);
+      if (content === null) throw new Error(`${key} was replaced while it was being read`);
+      // A corrupt object is no evidence of another writer, and must not keep the owner from replacing it.
+      if (sha256Hex(content) !== checksum) continue;
+      newStates.push(decodeState(key, content));
+    }
+    keys.push(key);
+  }
+  let lastFileIndex = 0;
+  for (const prefix of knownKeys === null ? parquetPrefixes : [])
+    for await (const { key } of store.list(prefix)) {
+      const range = parseFileRange(parseObjectKey(key) ?? '');
+      if (range?.epoch === epoch) lastFileIndex = Math.max(lastFileIndex, range.last);
+    }
+  return { keys, newStates, lastFileIndex };
 }

@@ -51,6 +51,7 @@ class WritingProcess implements ArchiveWorker {
   readonly control: LocationControl = {
     enforceOwnership: (getClaim) => void (this.#getClaim = getClaim),
     survey: (request) => this.#request({ kind: 'control', request: { operation: 'survey', ...request } }),
+    readOwnState: (request) => this.#request({ kind: 'control', request: { operation: 'readOwnState', ...request } }),
     inspect: (request) => this.#request({ kind: 'control', request: { operation: 'inspect', ...request } }),
     fence: (request) => this.#request({ kind: 'control', request: { operation: 'fence', ...request } }),
     rename: (request) => this.#request({ kind: 'control', request: { operation: 'rename', ...request } }),

@@ -20,7 +20,7 @@ import {
   openObjectStore,
 } from './object-store/store-ownership.ts';
 import type { ObjectStore } from './object-store/object-store.ts';
-import { publishState, readPublishedState } from './published-state.ts';
+import { publishState, readOwnState, readPublishedState } from './published-state.ts';
 import { type BlockEntry, writeRangeFiles } from './range-writer.ts';
 import { removeFiles } from './remove-files.ts';
 import { VerifyingReader } from './object-store/verifying-reader.ts';
@@ -135,6 +135,7 @@ process.on('uncaughtException', (error) =>
 
 function controlLocation(store: ObjectStore, request: LocationRequest): Promise<unknown> {
   if (request.operation === 'survey') return surveyLocation(store, request.epoch);
+  if (request.operation === 'readOwnState') return readOwnState(store, request);
   // A take-over has to write the marker before this cluster owns the location.
   if (request.operation === 'fence') return fenceStore(unguardedStore, request);
   if (request.operation === 'inspect') return inspectFile(store, request.name);

@@ -207,6 +207,65 @@ describe('the new cluster keeps holds and deletions, and changes the archive onl
   });
 });
 
+describe('a copy of a cluster that is behind its archive', () => {
+  type Change = (cluster: RecoveryCluster) => Promise<unknown>;
+  const originalChanges: Record<string, Change> = {
+    file: (cluster) => cluster.archiveAndTrim(cluster.first, 30),
+    hold: (cluster) => cluster.hold(cluster.first, 10),
+    release: (cluster) => cluster.release(cluster.first, 1),
+    deletion: (cluster) => cluster.deleteTrace(cluster.first, 31),
+  };
+  const copyChanges: Record<string, Change> = {
+    restart: async (cluster) => {
+      cluster.crashAll();
+      await cluster.start(...cluster.nodes);
+    },
+    file: (cluster) => cluster.archiveAndTrim(cluster.first, 40, 41),
+    hold: (cluster) => cluster.hold(cluster.first, 11),
+    deletion: (cluster) => cluster.deleteTrace(cluster.first, 3),
+  };
+
+  /** The simulation is deterministic, so a second run is a clone. It then gets the original's later archive. */
+  async function prepareCopy(...changes: readonly Change[]): Promise<RecoveryCluster> {
+    const [[original], [copy]] = [await RecoveryCluster.prepare(), await RecoveryCluster.prepare()];
+    expect(copy.location.owner).toBe(original.location.owner);
+    for (const change of changes) await change(original);
+    await original.runFor(3_000);
+    copy.location.state.clear();
+    for (const [key, bytes] of original.location.state) copy.location.state.set(key, bytes);
+    for (const [name, entries] of original.location.files) copy.location.files.set(name, entries);
+    return copy;
+  }
+
+  const cases = Object.entries(originalChanges).flatMap(([missed, changeOriginal]) =>
+    Object.entries(copyChanges).map(([own, changeCopy]) => ({ missed, own, changeOriginal, changeCopy })),
+  );
+  test.each(cases)('by a $missed changes nothing after its own $own', async ({ changeOriginal, changeCopy }) => {
+    const copy = await prepareCopy(changeOriginal);
+    const listObjects = (): unknown[] => [...copy.location.files, ...copy.location.state];
+    const before = listObjects();
+    await changeCopy(copy);
+    await copy.runFor(8_000);
+    expect(listObjects()).toEqual(before);
+    for (const { runningStore } of copy.nodes) {
+      await copy.scheduler.complete(runningStore.archive.loadFiles());
+      expect(runningStore.archive.status?.alarm).toContain('quorate recover');
+    }
+    await expect(copy.takeOver(copy.first)).rejects.toMatchObject({ code: 'conflict' });
+  });
+
+  test('gets the later files and holds from a recovery and a take-over, even if its own log is longer', async () => {
+    const copy = await prepareCopy(...Object.values(originalChanges));
+    for (let trace = 40; trace < 60; trace += 1) await copy.write(copy.first, [trace]);
+    await copy.runFor(8_000);
+    const node = await copy.recover();
+    await copy.takeOverAndSettle(node);
+    expect(await copy.listHeldTraces(node)).toContain(toHexTraceId(10));
+    expect(copy.filterArchived([30, 40, 59], listFileNames(node))).toEqual([30, 40, 59]);
+    expect(node.runningStore.archive.status).toMatchObject({ alarm: null, failure: null });
+  });
+});
+
 test('holds and deletions after --until stay in force, and a later release is undone unless the trace is deleted', async () => {
   const [cluster] = await RecoveryCluster.prepare();
   await cluster.hold(cluster.first, 10);
