@@ -80,7 +80,6 @@ const traceLookupHeaders = {
   ...readHeaders,
   Link: 'The URL of the next page, with `rel="next"`. Absent on the last page.',
   'Quorate-Lost': 'Present with `Quorate-Partial: expired` if spans may have been in an archive file that was lost.',
-  'Quorate-Skipped-Files': 'Up to five faulty archive files that may contain more spans of the trace.',
 };
 
 export const readRoutes = {
