@@ -10,7 +10,12 @@ import { nsPerUs } from '../common/units.ts';
 import { bodyKey, severityKey } from '../otlp/logs/stored-record.ts';
 import type { LeafCondition, SpanCondition, StringTest, ValueTest } from '../query/language/query.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
-import { parseCanonicalInteger, parseDecimal, canEqualNonString } from '../query/filter/value-predicates.ts';
+import {
+  parseCanonicalInteger,
+  parseDecimal,
+  canEqualNonString,
+  isNumericPrefix,
+} from '../query/filter/value-predicates.ts';
 
 interface SqlBounds {
   readonly may: string;
@@ -178,17 +183,23 @@ function buildMapEntrySql(key: string | null, entriesSql: string, valueSql: stri
   return `len([e FOR e IN ${entriesSql} IF ${sqlAnd([keySql, valueSql])}]) > 0`;
 }
 
+const buildResourceSql = (key: string | null, test: ValueTest | StringTest): string =>
+  buildMapEntrySql(
+    key,
+    'map_entries(ResourceAttributes)',
+    sqlOr([buildScalarSql(test), buildNestedSql(test, 'ResourcePart')]),
+  );
+
 /** Matches the body or severity text of a log record, or an attribute of the record, its resource or its scope. */
 function buildRecordAttributeSql(key: string | null, test: ValueTest | StringTest): string {
   if (!canFilterByAttribute(key, test)) return 'true';
   const fieldEntries = Object.entries({ [bodyKey]: 'Body', [severityKey]: 'SeverityText' })
     .filter(([fieldKey]) => key === null || key === fieldKey)
     .map(([fieldKey, column]) => `[{'key': ${quoteString(fieldKey)}, 'value': ${column}}]`);
-  const valueSql = sqlOr([buildScalarSql(test), buildNestedSql(test)]);
+  const valueSql = sqlOr([buildScalarSql(test), buildNestedSql(test, 'Exact')]);
   return sqlOr([
-    ...['map_entries(LogAttributes)', ...fieldEntries, 'map_entries(ResourceAttributes)'].map((entries) =>
-      buildMapEntrySql(key, entries, valueSql),
-    ),
+    buildResourceSql(key, test),
+    ...['map_entries(LogAttributes)', ...fieldEntries].map((entries) => buildMapEntrySql(key, entries, valueSql)),
     buildScopeSql(key, test),
   ]);
 }
@@ -197,7 +208,7 @@ function buildRecordAttributeSql(key: string | null, test: ValueTest | StringTes
 function buildAttributeSql(key: string | null, test: ValueTest | StringTest): string {
   if (!canFilterByAttribute(key, test)) return 'true';
   const scalarSql = buildScalarSql(test);
-  const nestedSql = buildNestedSql(test);
+  const nestedSql = buildNestedSql(test, 'Exact');
   const scalarOrNestedSql = sqlOr([scalarSql, nestedSql]);
   const buildHasKeySql = (column: string): string =>
     key === null ? 'true' : `list_contains(map_keys(${column}), ${quoteString(key)})`;
@@ -218,10 +229,7 @@ function buildAttributeSql(key: string | null, test: ValueTest | StringTest): st
       buildHasKeySql('SpanAttributes'),
       buildMapEntrySql(key, 'map_entries(SpanAttributes)', nestedSql),
     ]),
-    sqlAnd([
-      buildHasKeySql('ResourceAttributes'),
-      buildMapEntrySql(key, 'map_entries(ResourceAttributes)', scalarOrNestedSql),
-    ]),
+    sqlAnd([buildHasKeySql('ResourceAttributes'), buildResourceSql(key, test)]),
     buildEventOrLinkSql('Events'),
     buildEventOrLinkSql('Links'),
     buildScopeSql(key, test),
@@ -258,15 +266,32 @@ function buildValuePrefilter(test: ValueTest | StringTest): string {
   return sqlOr(spellings.map((text) => `list_contains(map_values(SpanAttributes), ${quoteString(text)})`));
 }
 
-/** Returns SQL that is true if `e.value` is a JSON array or map that contains a value that may match. */
-function buildNestedSql(test: ValueTest | StringTest): string {
-  const isNestedSql = "e.value[1] IN ('[', '{')";
-  if (test.kind !== 'equals' && test.kind !== 'prefix') return isNestedSql;
-  const spellings = test.kind === 'prefix' ? [test.text] : listEqualSpellings(test);
-  const substringChecks = spellings.map(
-    (text) => `contains(e.value, ${quoteString(JSON.stringify(text).slice(1, -1))})`,
-  );
-  return sqlAnd([isNestedSql, sqlOr(substringChecks)]);
+/**
+ * Returns SQL that is true if `e.value` is an array or map that may contain a matching value. Its JSON is lossy: a map
+ * keeps only the last entry of a repeated key, for example. The value is therefore sought in the protobuf bytes.
+ */
+function buildNestedSql(test: ValueTest | StringTest, rawColumn: 'Exact' | 'ResourcePart'): string {
+  const checks = listEncodings(test)?.map((bytes) => `contains(hex(${rawColumn}), '${formatHex(bytes)}')`);
+  // Unlike AND, CASE short-circuits.
+  return `CASE WHEN e.value[1] IN ('[', '{') THEN ${sqlOr(checks ?? ['true'])} ELSE false END`;
+}
+
+const formatHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex').toUpperCase();
+
+/** Returns byte sequences of which every matching protobuf value contains one, or null if none are known. */
+function listEncodings(test: ValueTest | StringTest): readonly Uint8Array[] | null {
+  if (!('text' in test)) return null;
+  const text = Buffer.from(test.text);
+  if (test.kind === 'prefix') return isNumericPrefix(test) ? null : [text];
+  if (!('isString' in test) || test.isString || !canEqualNonString(test.text)) return [text];
+  const integer = parseCanonicalInteger(test.text);
+  if (integer === null || integer <= 0n) return null;
+  const double = Buffer.alloc(8);
+  double.writeDoubleLE(Number(integer));
+  // A varint may be padded, in which case its last significant byte has the continuation bit too.
+  const padded: number[] = [];
+  for (let rest = integer; rest > 0n; rest >>= 7n) padded.push(Number(rest & 0x7fn) | 0x80);
+  return [text, double, Buffer.from(padded), Buffer.from(padded.with(-1, (padded.at(-1) as number) & 0x7f))];
 }
 
 /** Scope attributes have no column, so this searches the scope's raw bytes. Almost no scope has attributes. */

@@ -12,6 +12,7 @@ import { encodeSpansAsExport, encodeSpanFields, traceIdA } from '../../../otlp/b
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { bytesField, messageField } from '../../../support/protobuf-writer.ts';
 import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
+import { allTime } from '../../../../src/query/time-range.ts';
 
 const attribute = (field: number, key: string, value: string): Buffer =>
   messageField(field, [bytesField(1, key), messageField(2, [bytesField(1, value)])]);
@@ -73,4 +74,54 @@ test.each([
   const sql = `SELECT count(*) FROM '${path}' WHERE ${where}`;
   const { signal } = new AbortController();
   expect(await runDuckDbQuery({ executablePath: null, sql, directory, signal })).toEqual([['1']]);
+});
+
+const toMap = (...values: Buffer[]): Buffer =>
+  messageField(
+    6,
+    values.map((value) => messageField(1, [bytesField(1, 'to'), messageField(2, [value])])),
+  );
+
+test('a condition matches the earlier entry of a repeated map key, for every type, depth and owner', async () => {
+  const double = Buffer.alloc(9, 0x21);
+  double.writeDoubleLE(8000, 1);
+  const valuesByText = {
+    'ada@example.com': bytesField(1, 'ada@example.com'),
+    4711: Buffer.of(0x18, 0xe7, 0x24),
+    // A padded varint.
+    4712: Buffer.of(0x18, 0xe8, 0xa4, 0),
+    8000: double,
+    true: Buffer.of(0x10, 1),
+  };
+  const map = toMap(...Object.values(valuesByText), bytesField(1, 'last'));
+  const encode = (field: number, key: string, value = map): Buffer =>
+    messageField(field, [bytesField(1, key), messageField(2, [value])]);
+  const span = encodeSpanFields(
+    encode(9, 'span'),
+    encode(9, 'nested', messageField(5, [messageField(1, [toMap(map)])])),
+    messageField(11, [encode(3, 'event')]),
+    messageField(13, [encode(4, 'link')]),
+  );
+  const request = messageField(1, [
+    messageField(1, [encode(1, 'resource')]),
+    messageField(2, [messageField(2, [span].flat())]),
+  ]);
+  const directory = createTestDirectory('repeated-entries');
+  const path = join(directory, 'file.parquet');
+  await writeParquetFile(path, toSpanBatches([buildBlock(request)]));
+
+  const cases = ['span', 'nested', 'event', 'link', 'resource'].flatMap((key) =>
+    [...Object.keys(valuesByText), 'nobody', '99999'].map((text) => ({ key, text })),
+  );
+  const predicates = cases.map(({ key, text }) =>
+    buildSpanSql({ kind: 'attribute', key, test: { kind: 'equals', text, isString: false } }, allTime),
+  );
+  const sql = `SELECT ${predicates.join(', ')} FROM '${path}'`;
+  const [row = []] = await runDuckDbQuery({
+    executablePath: null,
+    sql,
+    directory,
+    signal: new AbortController().signal,
+  });
+  expect(cases.filter((_, column) => row[column] === 'true')).toEqual(cases.filter(({ text }) => text in valuesByText));
 });
