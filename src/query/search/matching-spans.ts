@@ -13,6 +13,7 @@ import type { TraceCondition } from '../language/query.ts';
 import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { createSpanColumnReader } from './trace-columns.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 
 /** The rank of a span for each order. Higher ranks come first. */
 const rankFunctions = {
@@ -27,7 +28,7 @@ interface RankedItem {
 }
 interface TraceMatches {
   readonly spans: readonly (RankedItem & { readonly span: MatchingSpan })[];
-  /** The total number of matching spans in the trace. */
+  /** The total number of matching spans in the trace. Placeholders are listed, but not counted. */
   readonly count: number;
 }
 
@@ -71,7 +72,7 @@ export class MatchingSpanCollector {
     yield* visitEachSpan(spans, (scope, bytes, fields, slice) => {
       if (fields.startNs < fromNs || fields.startNs > toNs) return;
       if (!this.#matcher.forScope(scope).matches(bytes, fields)) return;
-      count += 1;
+      if (!isRecordScope(scope)) count += 1;
       topSpans.push({ rank: this.#computeRank(fields), slice });
       if (topSpans.length >= 2 * this.#maxSpansPerTrace) keepTop(topSpans, this.#maxSpansPerTrace);
     });

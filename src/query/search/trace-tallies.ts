@@ -71,6 +71,8 @@ export class TraceTallies {
   readonly #predicate: RowPredicate;
   readonly #spanCounts: Uint32Array;
   readonly #matchingSpanCounts: Uint32Array;
+  /** The traces with a placeholder that meets the primary condition. Placeholders do not count as spans. */
+  readonly #placeholderMatches: RowSet;
   /** The start and end time of each trace, interleaved. Null unless the query tests the duration of a trace. */
   #intervals: BigUint64Array | null = null;
 
@@ -82,6 +84,7 @@ export class TraceTallies {
     this.#primaryMatcher = new CachedMatcher(this.#primaryCondition);
     this.#spanCounts = new Uint32Array(rowCount);
     this.#matchingSpanCounts = new Uint32Array(rowCount);
+    this.#placeholderMatches = new RowSet(rowCount);
     this.#predicate = this.#compile(ensureRanked(query));
   }
 
@@ -90,7 +93,8 @@ export class TraceTallies {
       case 'some':
       case 'none': {
         const isSome = condition.kind === 'some';
-        if (isSome && condition.spans === this.#primaryCondition) return (row) => this.countMatchingSpans(row) > 0;
+        if (isSome && condition.spans === this.#primaryCondition)
+          return (row) => this.countMatchingSpans(row) > 0 || this.#placeholderMatches.has(row);
         const rows = new RowSet(this.#rowCount);
         this.#leaves.push({ matcher: new CachedMatcher(condition.spans), isTimeBounded: isSome, rows });
         return (row) => rows.has(row) === isSome;
@@ -117,8 +121,10 @@ export class TraceTallies {
     // Log records have already been joined to their spans, so only placeholders still have a record scope.
     const isPlaceholder = isRecordScope(scope);
     if (!isPlaceholder) this.#spanCounts[row] = this.countSpans(row) + 1;
-    if (isInTimeRange && this.#primaryMatcher.matches(scope, bytes, fields))
-      this.#matchingSpanCounts[row] = this.countMatchingSpans(row) + 1;
+    if (isInTimeRange && this.#primaryMatcher.matches(scope, bytes, fields)) {
+      if (isPlaceholder) this.#placeholderMatches.add(row);
+      else this.#matchingSpanCounts[row] = this.countMatchingSpans(row) + 1;
+    }
     for (const { matcher, isTimeBounded, rows } of this.#leaves)
       if ((isInTimeRange || !isTimeBounded) && !rows.has(row) && matcher.matches(scope, bytes, fields)) rows.add(row);
     const intervals = this.#intervals;
@@ -134,6 +140,7 @@ export class TraceTallies {
   reset(row: number): void {
     this.#spanCounts[row] = 0;
     this.#matchingSpanCounts[row] = 0;
+    this.#placeholderMatches.delete(row);
     for (const { rows } of this.#leaves) rows.delete(row);
     this.#intervals?.fill(0n, 2 * row, 2 * row + 2);
   }
