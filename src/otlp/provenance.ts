@@ -1,12 +1,13 @@
 /**
  * The tenant and writer of stored spans (rule C9 in docs/protocol.md). The node that receives an export records them as
- * two fields in front of the bytes of each resource:
+ * fields in front of the bytes of each resource:
  *
  *   ResourceSpans field 536,870,001   the writer; absent if the client was not authenticated
  *   ResourceSpans field 536,870,002   the tenant; absent for the default tenant
+ *   ResourceSpans field 536,870,003   the redaction stamp (rule C10); absent if no redaction rules applied
  *
- * Everything that stores, moves or hashes a resource therefore covers both. The fields are recognized only in that
- * position and order. Ingest strips any that the client put there, so they cannot be forged.
+ * Everything that stores, moves or hashes a resource therefore covers them. The fields are recognized only in that
+ * position and order. Ingest strips any that the client put there, so the writer and tenant cannot be forged.
  *
  * The web UI shares this file, so it must not use Node.js APIs.
  */
@@ -22,10 +23,11 @@ export interface Provenance {
 
 type Resource = Pick<Scope, 'resourceBytes'>;
 
-const [writerField, tenantField] = [536_870_001, 536_870_002];
-/** The encoded tags of the two fields. */
+const [writerField, tenantField, stampField] = [536_870_001, 536_870_002, 536_870_003];
+/** The encoded tags of the fields. */
 const writerTag = /* @__PURE__ */ Uint8Array.of(0x8a, 0xc7, 0xff, 0xff, 0x0f);
 const tenantTag = /* @__PURE__ */ Uint8Array.of(0x92, 0xc7, 0xff, 0xff, 0x0f);
+export const stampTag: Uint8Array = /* @__PURE__ */ Uint8Array.of(0x9a, 0xc7, 0xff, 0xff, 0x0f);
 const noBytes: Uint8Array = /* @__PURE__ */ new Uint8Array(0);
 const [encoder, decoder] = [/* @__PURE__ */ new TextEncoder(), /* @__PURE__ */ new TextDecoder()];
 
@@ -79,6 +81,25 @@ export function readWriter({ resourceBytes }: Resource): string | null {
   return value && decoder.decode(resourceBytes.subarray(value.start, value.end));
 }
 
+function findTenantEnd(bytes: Uint8Array): number {
+  const writerEnd = findWriterEnd(bytes);
+  return findValueBounds(bytes, writerEnd, tenantTag)?.end ?? writerEnd;
+}
+
+/** Returns an empty string if the resource has no stamp (redaction/redaction-stamp.ts). */
+export function readRedactionStamp({ resourceBytes }: Resource): string {
+  const value = findValueBounds(resourceBytes, findTenantEnd(resourceBytes), stampTag);
+  return value === null ? '' : decoder.decode(resourceBytes.subarray(value.start, value.end));
+}
+
+/** Adds a stamp to a resource from `withProvenance`. */
+export function withRedactionStamp(resourceBytes: Uint8Array, stamp: string): Uint8Array {
+  if (stamp === '') return resourceBytes;
+  const offset = findTenantEnd(resourceBytes);
+  const field = encodeBytesField(stampField, encoder.encode(stamp));
+  return concatBytes([resourceBytes.subarray(0, offset), field, resourceBytes.subarray(offset)]);
+}
+
 export const readProvenance = (resource: Resource): Provenance => ({
   tenant: readTenant(resource),
   writer: readWriter(resource),
@@ -99,17 +120,26 @@ export function readRecordedProvenance(resourceBytes: Uint8Array): RecordedProve
   return { ...(tenant && { tenant: decode(tenant) }), ...(writer && { writer: decode(writer) }) };
 }
 
-/** Returns the part of a resource that is compared to detect duplicate spans (rule C4 in docs/protocol.md). */
+/**
+ * Returns the part of a resource that is compared to detect duplicate spans (rule C4 in docs/protocol.md). It also
+ * excludes the redaction stamp, which can differ between two copies of a span.
+ */
 export function withoutWriter(resourceBytes: Uint8Array): Uint8Array {
   const end = findWriterEnd(resourceBytes);
-  return end === 0 ? resourceBytes : resourceBytes.subarray(end);
+  const tenantEnd = findValueBounds(resourceBytes, end, tenantTag)?.end ?? end;
+  const stamp = findValueBounds(resourceBytes, tenantEnd, stampTag);
+  if (stamp === null) return end === 0 ? resourceBytes : resourceBytes.subarray(end);
+  const rest = resourceBytes.subarray(stamp.end);
+  return tenantEnd === end ? rest : concatBytes([resourceBytes.subarray(end, tenantEnd), rest]);
 }
 
 /** Returns the resource as the client sent it. */
 export function withoutProvenance(resourceBytes: Uint8Array): Uint8Array {
   for (let offset = 0; ;) {
     const value =
-      findValueBounds(resourceBytes, offset, writerTag) ?? findValueBounds(resourceBytes, offset, tenantTag);
+      findValueBounds(resourceBytes, offset, writerTag) ??
+      findValueBounds(resourceBytes, offset, tenantTag) ??
+      findValueBounds(resourceBytes, offset, stampTag);
     if (value === null) return offset === 0 ? resourceBytes : resourceBytes.subarray(offset);
     offset = value.end;
   }

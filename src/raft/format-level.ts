@@ -65,6 +65,9 @@ export const minFormatLevelForLogRecords = 8;
 /** The lowest level at which spans may have a tenant or writer. An older binary would show them to every client. */
 export const minFormatLevelForTenants = 9;
 
+/** The lowest level at which resources may have a redaction stamp. An older binary would miss duplicate spans. */
+export const minFormatLevelForRedactionStamps = 11;
+
 /** The lowest level that a node must support to receive whole packs from the leader. */
 export const minFormatLevelForPackTransfer = 10;
 

@@ -13,7 +13,7 @@ import { type Limits, limits } from '../common/limits.ts';
 import { numberRepeats } from '../otlp/logs/number-repeats.ts';
 import { isRecordScope } from '../otlp/logs/stored-record.ts';
 import { type TranslatedLogs, translateLogs } from '../otlp/logs/translate-logs.ts';
-import type { ExportWithSpans, Redactor } from '../otlp/redaction/redactor.ts';
+import type { ExportWithSpans, Redactor, RedactedExport } from '../otlp/redaction/redactor.ts';
 import type { SpanRejectionReason, SpanLimits } from '../otlp/span-limits.ts';
 import { checkTimeUnit } from '../otlp/time-unit.ts';
 import { walkExportSync, type WalkedExport, walkExport } from '../otlp/walk.ts';
@@ -24,6 +24,7 @@ import type { ProposalOutcome } from '../replication/replica/proposals.ts';
 import { type Executor, runSync } from '../platform/executor.ts';
 import {
   minFormatLevelForLogRecords,
+  minFormatLevelForRedactionStamps,
   minFormatLevelForRepeatNumbers,
   minFormatLevelForTenants,
 } from '../raft/format-level.ts';
@@ -36,6 +37,7 @@ import type { LogIndex, Mode } from '../raft/types.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import { withProvenance } from '../otlp/provenance.ts';
 import { ExportQueue, type QueuedExport } from './export-queue.ts';
+import { stampScopes } from '../otlp/redaction/redaction-stamp.ts';
 
 export interface IngestOptions {
   readonly clock: Clock;
@@ -219,13 +221,16 @@ export class IngestBatcher {
     const { redactor, executor } = this.#options;
     // Redact first, so that sensitive data never enters a block.
     const redactedExport = redactor && (await executor.run(redactor.redact({ request, walked })));
-    let storedExport = redactedExport ?? { request, walked };
+    const stamps = redactedExport?.stamps ?? [];
+    let storedExport: ExportWithSpans = redactedExport ?? { request, walked };
     if (shouldNumberRepeats) {
       const job = numberRepeats(storedExport);
       storedExport = request.length <= maxSyncWalkBytes ? runSync(job) : await executor.run(job);
     }
     const { outcome, storedBytes } =
-      spanCount > 0 ? await this.#enqueueExport(this.#addProvenance(storedExport, source), source) : emptyExportOutcome;
+      spanCount > 0
+        ? await this.#enqueueExport(this.#addProvenance({ ...storedExport, stamps }, walked, source), source)
+        : emptyExportOutcome;
     if (outcome === 'unknown') throw this.#options.createUnavailableError();
     if (spanCount > 0) this.#checkTombstones({ request, walked }, source, knownDeletionIndex, outcome);
     const { count, firstMessage, countsByReason } = rejected;
@@ -245,9 +250,13 @@ export class IngestBatcher {
     return writableServices === undefined ? this.#options.limits : { ...this.#options.limits, writableServices };
   }
 
-  /** Records the tenant and writer in each resource (rule C9). Older format levels allow only the default tenant. */
+  /**
+   * Records the tenant, writer and redaction stamp in each resource (rules C9, C10). Older format levels allow only the
+   * default tenant.
+   */
   #addProvenance(
-    { request, walked }: ExportWithSpans,
+    { request, walked, stamps }: RedactedExport,
+    original: WalkedExport,
     { tenant = defaultTenant, writer }: ExportSource,
   ): ExportWithSpans {
     const formatLevel = this.#options.getFormatLevel();
@@ -257,7 +266,8 @@ export class IngestBatcher {
         'unavailable',
         `tenants require format level ${minFormatLevelForTenants}, but the cluster is at level ${formatLevel}: retry after all nodes have been upgraded`,
       );
-    const scopes = withProvenance(walked.scopes, { tenant, writer: isSupported ? (writer ?? null) : null });
+    let scopes = withProvenance(walked.scopes, { tenant, writer: isSupported ? (writer ?? null) : null });
+    if (formatLevel >= minFormatLevelForRedactionStamps) scopes = stampScopes(scopes, original.scopes, stamps);
     return { request, walked: scopes === walked.scopes ? walked : { ...walked, scopes } };
   }
 

@@ -174,7 +174,7 @@ function deriveStatus(tags: ReadonlyMap<string, string>): JsonObject {
   const code = tags.get('otel.status_code')?.replace('STATUS_CODE_', '') ?? '';
   if (['OK', '1'].includes(code)) return { status: { code: statusCode.ok } };
   if ((error === undefined || error === 'false') && !['ERROR', '2'].includes(code)) return {};
-  // Each tag that is copied here must be in the redactor's `statusSourceKeys`.
+  // The redactor must apply the rules for each tag that is copied here to the status message.
   const message = tags.get('otel.status_description') ?? (error === 'true' ? '' : (error ?? ''));
   return { status: { code: statusCode.error, message } };
 }

@@ -64,12 +64,12 @@ const resourceRules = compileRules(resourceSpans);
 
 export class GenAiFilter {
   readonly #exemptNames: AttributeNames;
-  readonly #counts: { removed: number };
+  readonly #onRemoved: (attribute: Uint8Array) => void;
 
-  /** Adds the number of removed attributes to `counts`. */
-  constructor(rules: RedactionRules, counts: { removed: number }) {
+  /** `onRemoved` receives the KeyValue message of each removed attribute. */
+  constructor(rules: RedactionRules, onRemoved: (attribute: Uint8Array) => void) {
     this.#exemptNames = getExemptNames(rules);
-    this.#counts = counts;
+    this.#onRemoved = onRemoved;
   }
 
   /** Filters the span in bytes[start, end). Like the other methods, it returns null if nothing changes. */
@@ -127,7 +127,7 @@ export class GenAiFilter {
         if (!isGenAi && classifyAttribute(message, start, end) === verdicts.ordinary) return undefined;
         if (isAllowedAttribute(message, start, end, this.#exemptNames)) return undefined;
         if (rule.isInRecord && isRecordMetadata(message.subarray(start, end))) return undefined;
-        this.#counts.removed += 1;
+        this.#onRemoved(message.subarray(start, end));
         return null;
       case 'message':
         return this.#filterMessage(rule.fields, message.subarray(start, end), isGenAi) ?? undefined;

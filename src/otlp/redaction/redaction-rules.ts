@@ -29,7 +29,7 @@ export interface RedactionRules {
 export const getExemptNames = ({ hash, keep = [] }: RedactionRules): AttributeNames =>
   new AttributeNames([...keep, ...hash]);
 
-const hashDigits = 16;
+export const hashDigits = 16;
 
 /** Returns the hex digits that `--redact-hash` stores in place of a value. */
 export const computeRedactionHash = (hashKey: Uint8Array, text: Uint8Array): string =>

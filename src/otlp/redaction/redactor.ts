@@ -17,10 +17,10 @@ import {
   storedRecordTags,
   withoutRecordMarker,
 } from '../logs/stored-record.ts';
-import { readFields, readFieldValues } from '../encoded-fields.ts';
+import { readFields, readFieldValues, decodeLatin1 } from '../encoded-fields.ts';
 import { isGenAiScope } from './genai-detection.ts';
 import { GenAiFilter, redactedName, type Replacement } from './genai-filter.ts';
-import { computeRedactionHash, type RedactionRules } from './redaction-rules.ts';
+import { computeRedactionHash, type RedactionRules, hashDigits } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from '../schema.ts';
 import { attributesTag, eventAttributesTag, eventsTag, nameTag, statusTag } from '../span-tags.ts';
 import { SpanFields } from '../span-fields.ts';
@@ -28,6 +28,10 @@ import type { SpanTable } from '../span-table.ts';
 import { isPlainKeyValue } from '../structure-validator.ts';
 import type { Scope, WalkedExport } from '../walk.ts';
 import { encodeBytesField, putBytes, makeTag, WireReader, wireTypes } from '../wire.ts';
+import { type EffectKind, encodeStamp, listRuleFacts, mergeStamps, toKeyFact } from './redaction-stamp.ts';
+import { StampBuilder } from './stamp-builder.ts';
+import { getAllowedStringKind } from './genai-allowlist.ts';
+import { readRedactionStamp } from '../provenance.ts';
 
 export type { RedactionRules };
 
@@ -35,6 +39,11 @@ export type { RedactionRules };
 export interface ExportWithSpans {
   readonly request: Uint8Array;
   readonly walked: WalkedExport;
+}
+
+export interface RedactedExport extends ExportWithSpans {
+  /** The stamp of each scope's resource, which ignores any stamp that the resource arrived with. */
+  readonly stamps: readonly string[];
 }
 
 /** A byte range. `path` is the name of the attribute whose value contains it, and is empty outside attribute values. */
@@ -48,6 +57,8 @@ interface FieldRange {
 interface FieldInfo {
   readonly isText: boolean;
   readonly message: MessageSchema | null;
+  /** The field's names in `tagsByField` that match a rule, or null if none does. */
+  readonly redactedTags: readonly Buffer[] | null;
 }
 
 const yieldIntervalBytes = 16 * KiB;
@@ -58,15 +69,29 @@ const maxCachedValueBytes = 256;
 const noBytes = new Uint8Array(0);
 const dot = Buffer.from('.');
 const eventNameKey = Buffer.from('event.name');
-/** The Zipkin tags whose value is copied to the status message. */
-const statusSourceKeys = ['error', 'otel.status_description'].map((key) => Buffer.from(key));
+/** Zipkin's `error` tag is copied to the status message. */
+const errorKey = Buffer.from('error');
+const statusTagKey = Buffer.from('otel.status_description');
+/**
+ * The tags that hold OTLP string fields in Jaeger and Zipkin. A rule for a tag covers its field, because an importer or
+ * a Collector may have converted the span before it arrives.
+ */
+const tagsByField: Readonly<Record<string, readonly string[]>> = {
+  'Status.message': [statusTagKey.toString()],
+  'Span.traceState': ['w3c.tracestate'],
+  'Link.traceState': ['w3c.tracestate'],
+  'Event.name': ['event'],
+  'InstrumentationScope.name': ['otel.scope.name', 'otel.library.name'],
+  'InstrumentationScope.version': ['otel.scope.version', 'otel.library.version'],
+};
+const bodyKeyBytes = Buffer.from(bodyKey);
 const statusMessageTag = makeTag(2, wireTypes.bytes);
 const bodyPrefix = Buffer.from(`${bodyKey}.`);
 /** Field numbers of KeyValue, ArrayValue and AnyValue. */
 const keyField = 1;
 const valueField = 2;
 const elementField = 1;
-const valueFields = { text: 1, bool: 2, integer: 3, double: 4, array: 5, bytes: 7 } as const;
+const valueFields = { text: 1, bool: 2, integer: 3, double: 4, array: 5, map: 6, bytes: 7 } as const;
 
 export class Redactor {
   /**
@@ -82,30 +107,43 @@ export class Redactor {
   readonly #genAiFilter: GenAiFilter | null;
   /** Attribute paths can be truncated to this size, because no rule matches on later bytes. */
   readonly #maxPathBytes: number;
-  /** The `statusSourceKeys` that match a rule. Usually empty, in which case no status is examined. */
-  readonly #redactedStatusKeys: readonly Buffer[];
+  /** Usually false, in which case no status is compared with the `error` tag. */
+  readonly #redactsErrorTag: boolean;
+  readonly #keyFact: string;
+  readonly #ruleFacts: readonly string[];
+  readonly #ruleStamp: string;
   readonly #hashCache = new Map<string, Uint8Array>();
   readonly #fieldTables = new Map<MessageSchema, readonly (FieldInfo | undefined)[]>();
   readonly #spanFields = new SpanFields();
   /** Whether the current span is a log record. */
   #isInRecord = false;
+  /** The builder of the current resource. Exports interleave, so it is set again after each yield. */
+  #stamp = new StampBuilder();
+  /** The keys of the attribute and the map entries that enclose the current field. */
+  readonly #enclosingKeys: Uint8Array[] = [];
 
   constructor(rules: RedactionRules) {
     const { remove, hash, hashKey, cards, prompts } = rules;
     this.#namesToRemove = new AttributeNames(remove);
     this.#namesToHash = new AttributeNames(hash);
-    this.#redactedStatusKeys = statusSourceKeys.filter((key) => this.#matchesRule(key, 0, key.length));
+    this.#redactsErrorTag =
+      this.#namesToRemove.has(errorKey) || (this.#namesToHash.has(errorKey) && !this.#namesToHash.has(statusTagKey));
+    this.#keyFact = toKeyFact(hashKey);
+    this.#ruleFacts = listRuleFacts(rules);
+    this.#ruleStamp = encodeStamp(this.#ruleFacts);
     this.#hashKey = hashKey;
     this.#shouldMaskCards = cards;
-    this.#genAiFilter = prompts ? new GenAiFilter(rules, this.counts) : null;
+    this.#genAiFilter = prompts ? new GenAiFilter(rules, (attribute) => this.#recordFiltered(attribute)) : null;
     this.#maxPathBytes =
       bodyPrefix.length + 1 + Math.max(this.#namesToRemove.maxNameBytes, this.#namesToHash.maxNameBytes);
   }
 
   /** Yields periodically. */
-  *redact({ request, walked }: ExportWithSpans): Generator<void, ExportWithSpans, void> {
+  *redact({ request, walked }: ExportWithSpans): Generator<void, RedactedExport, void> {
     const { spanCount, spans } = walked;
     const redactedResources = new Map<Uint8Array, Uint8Array>();
+    const buildersByResource = new Map<Uint8Array, StampBuilder>();
+    const builders: StampBuilder[] = [];
     const scopes: Scope[] = [];
     const genAiFilter = this.#genAiFilter;
     const isGenAiByScope: boolean[] = [];
@@ -114,6 +152,10 @@ export class Redactor {
       // The marker that identifies a scope of log records is an unknown field, which the rules could remove.
       const isRecord = isRecordScope(walkedScope);
       const { resourceBytes, scopeBytes } = isRecord ? withoutRecordMarker(walkedScope) : walkedScope;
+      this.#isInRecord = false;
+      this.#stamp = buildersByResource.get(resourceBytes) ?? this.#createStampBuilder(walkedScope);
+      buildersByResource.set(resourceBytes, this.#stamp);
+      builders.push(this.#stamp);
       // All scopes of a resource share the same bytes object, so each resource is redacted once.
       const resource =
         redactedResources.get(resourceBytes) ??
@@ -143,6 +185,7 @@ export class Redactor {
         yield;
       }
       this.#isInRecord = isRecordScope(walked.scopes[spans.scope[row] as number] as Scope);
+      this.#stamp = builders[spans.scope[row] as number] as StampBuilder;
       const filteredSpan = this.#isInRecord
         ? this.#filterRecord(request.subarray(start, end))
         : this.#filterSpan(request, start, end, isGenAiByScope[spans.scope[row] as number] === true);
@@ -153,18 +196,35 @@ export class Redactor {
       if (redactedSpan !== null) changedSpans.set(row, redactedSpan);
       totalBytes += redactedSpan?.length ?? end - start;
     }
-    if (changedSpans.size === 0) return { request, walked: { ...walked, scopes } };
-    return this.#repack(request, { ...walked, scopes }, changedSpans, totalBytes);
+    const stampsByBuilder = new Map(
+      buildersByResource.values().map((builder) => [builder, builder.build(this.#ruleFacts)]),
+    );
+    const stamps = builders.map((builder) => stampsByBuilder.get(builder) ?? this.#ruleStamp);
+    if (changedSpans.size === 0) return { request, walked: { ...walked, scopes }, stamps };
+    return { ...this.#repack(request, { ...walked, scopes }, changedSpans, totalBytes), stamps };
+  }
+
+  #createStampBuilder(scope: Scope): StampBuilder {
+    const sourceStamp = mergeStamps(readRedactionStamp(scope), '');
+    return new StampBuilder(sourceStamp.includes(this.#keyFact) ? sourceStamp : '');
+  }
+
+  /** The rules do not reveal that `--redact-prompts` removed an allowlisted attribute, or what a body contained. */
+  #recordFiltered(attribute: Uint8Array): void {
+    this.counts.removed += 1;
+    const key = findLastValue(attribute, keyField);
+    if (getAllowedStringKind(key) !== null || bodyKeyBytes.equals(key))
+      this.#stamp.addEffect('removedPart', [key], findLastValue(attribute, valueField));
   }
 
   /** Applies the rules that are specific to spans. Returns null if nothing changes. */
   #filterSpan(bytes: Uint8Array, start: number, end: number, isGenAi: boolean): Uint8Array | null {
-    const span = this.#redactedStatusKeys.length === 0 ? null : this.#redactCopiedStatus(bytes, start, end);
+    const span = this.#redactsErrorTag ? this.#redactCopiedStatus(bytes, start, end) : null;
     if (span === null) return this.#genAiFilter?.filterSpan(bytes, start, end, isGenAi) ?? null;
     return this.#genAiFilter?.filterSpan(span, 0, span.length, isGenAi) ?? span;
   }
 
-  /** Removes or hashes a status message that is a copy of a redacted attribute. Returns null if there is no copy. */
+  /** Removes or hashes a status message that is a copy of the `error` tag. Returns null if there is no copy. */
   #redactCopiedStatus(bytes: Uint8Array, start: number, end: number): Uint8Array | null {
     this.#spanFields.read(bytes, start, end);
     if (this.#spanFields.statusCode !== statusCode.error) return null;
@@ -172,11 +232,8 @@ export class Redactor {
     const [status = noBytes] = readFieldValues(span, statusTag);
     const [message = noBytes] = readFieldValues(status, statusMessageTag);
     if (message.length === 0) return null;
-    const attributes = readFieldValues(span, attributesTag);
-    const keys = this.#redactedStatusKeys.filter((key) => hasTextAttribute(attributes, key, message));
-    if (keys.length === 0) return null;
-    const isRemoved = keys.some((key) => this.#namesToRemove.has(key, 0, key.length));
-    const replacement = isRemoved ? noBytes : this.#getHash(message);
+    if (!hasTextAttribute(readFieldValues(span, attributesTag), errorKey, message)) return null;
+    const replacement = this.#namesToRemove.has(errorKey) ? noBytes : this.#hashText(message, [errorKey]);
     return replaceField(span, statusTag, replaceField(status, statusMessageTag, replacement));
   }
 
@@ -250,6 +307,8 @@ export class Redactor {
         reader.advance(length);
         if (field.message === keyValue) replacement = this.#redactAttribute(bytes, range, mayHaveCards);
         else if (field.message !== null) replacement = this.#redactMessage(field.message, bytes, range) ?? undefined;
+        else if (field.redactedTags !== null && !this.#isInRecord && length > 0)
+          replacement = this.#redactTagField(field.redactedTags, bytes.subarray(range.start, range.end));
         else if (field.isText && mayHaveCards) replacement = this.#maskCards(bytes.subarray(range.start, range.end));
       } else reader.skip(tag);
       if (replacement === undefined) continue;
@@ -260,9 +319,19 @@ export class Redactor {
     return copyStart === start ? null : Buffer.concat([...chunks, bytes.subarray(copyStart, end)]);
   }
 
+  #redactTagField(tags: readonly Buffer[], text: Uint8Array): Replacement {
+    const isRemoved = tags.some((tag) => this.#namesToRemove.has(tag));
+    this.counts[isRemoved ? 'removed' : 'hashed'] += 1;
+    if (isRemoved) return null;
+    // A deletion looks for hashes only in attributes.
+    for (const tag of tags) this.#stamp.addEffect('removedPart', [tag]);
+    return this.#hashText(text, tags);
+  }
+
   #maskCards(text: Uint8Array): Uint8Array | undefined {
     const masked = maskCardNumbers(text);
     this.counts.cards += masked?.cards ?? 0;
+    if (masked !== null) this.#stamp.addMaskedCard();
     return masked?.text;
   }
 
@@ -285,11 +354,14 @@ export class Redactor {
       names.push(fullName.subarray(bodyPrefix.length));
     if (names.some((name) => this.#namesToRemove.has(name, 0, name.length))) {
       this.counts.removed += 1;
+      if (this.#enclosingKeys.length > 0 || bodyKeyBytes.equals(key))
+        this.#addEffect('removedPart', key, findLastValue(bytes.subarray(start, end), valueField));
       return null;
     }
     if (names.some((name) => this.#namesToHash.has(name, 0, name.length))) {
       this.counts.hashed += 1;
-      const hashedValue = this.#hashAnyValue(findLastValue(bytes.subarray(start, end), valueField));
+      if (this.#enclosingKeys.length > 0) this.#addEffect('hashedPart', key);
+      const hashedValue = this.#hashAnyValue(findLastValue(bytes.subarray(start, end), valueField), names);
       return Buffer.concat([
         encodeBytesField(keyField, (mayHaveCards ? this.#maskCards(key) : undefined) ?? key),
         encodeBytesField(valueField, hashedValue),
@@ -298,7 +370,16 @@ export class Redactor {
     if (isPlain && !mayHaveCards) return undefined;
     // Truncate the path: a map with a 30 KB name can have 100,000 entries, and each of them copies that name.
     const innerPath = fullName.subarray(0, this.#maxPathBytes);
-    return this.#redactMessage(keyValue, bytes, { start, end, path: innerPath }) ?? undefined;
+    this.#enclosingKeys.push(key);
+    try {
+      return this.#redactMessage(keyValue, bytes, { start, end, path: innerPath }) ?? undefined;
+    } finally {
+      this.#enclosingKeys.pop();
+    }
+  }
+
+  #addEffect(kind: EffectKind, key: Uint8Array, lostValue?: Uint8Array): void {
+    this.#stamp.addEffect(kind, [...this.#enclosingKeys, key], lostValue);
   }
 
   #matchesRule(bytes: Uint8Array, offset: number, length: number): boolean {
@@ -307,9 +388,9 @@ export class Redactor {
 
   /**
    * Returns the AnyValue with its value replaced by a hash. An array is hashed element by element, and a map as a
-   * whole.
+   * whole. `names` are those by which rules can refer to the attribute, starting with its key.
    */
-  #hashAnyValue(value: Uint8Array): Uint8Array {
+  #hashAnyValue(value: Uint8Array, names: readonly Uint8Array[]): Uint8Array {
     let hashedValue: Uint8Array = noBytes;
     // If there are several values, the last one wins.
     for (const { tag, value: bytes } of readFields(value)) {
@@ -318,12 +399,24 @@ export class Redactor {
         const elements = readFieldValues(bytes, makeTag(elementField, wireTypes.bytes));
         hashedValue = encodeBytesField(
           field,
-          Buffer.concat(elements.map((element) => encodeBytesField(elementField, this.#hashAnyValue(element)))),
+          Buffer.concat(elements.map((element) => encodeBytesField(elementField, this.#hashAnyValue(element, names)))),
         );
-      } else if (field <= valueFields.bytes)
-        hashedValue = encodeBytesField(valueFields.text, this.#getHash(toHashInput(field, bytes)));
+      } else if (field <= valueFields.bytes) {
+        if (field === valueFields.map) this.#addEffect('hashedMap', names[0] ?? noBytes, value);
+        hashedValue = encodeBytesField(valueFields.text, this.#hashText(toHashInput(field, bytes), names));
+      }
     }
     return hashedValue;
+  }
+
+  /** Hashes a value only once, however many clusters with this key it passes through. */
+  #hashText(text: Uint8Array, names: readonly Uint8Array[]): Uint8Array {
+    if (text.length === hashDigits && /^[\da-f]+$/.test(decodeLatin1(text))) {
+      if (names.some((name) => this.#stamp.isHashedBySource(name))) return text;
+      // A value of decimal digits is far more likely to be a number than a hash.
+      if (/[a-f]/.test(decodeLatin1(text))) this.#addEffect('rehashed', names[0] ?? noBytes);
+    }
+    return this.#getHash(text);
   }
 
   #getHash(text: Uint8Array): Uint8Array {
@@ -341,8 +434,13 @@ export class Redactor {
     const cached = this.#fieldTables.get(schema);
     if (cached !== undefined) return cached;
     const fieldTable: (FieldInfo | undefined)[] = [];
-    for (const { number, type, message } of schema.fields)
-      fieldTable[number] = { isText: type === 'string' || type === 'bytes', message };
+    for (const { number, name, type, message } of schema.fields) {
+      const tags = (tagsByField[`${schema.name}.${name}`] ?? [])
+        .map((tag) => Buffer.from(tag))
+        .filter((tag) => this.#matchesRule(tag, 0, tag.length));
+      const redactedTags = tags.length === 0 ? null : tags;
+      fieldTable[number] = { isText: type === 'string' || type === 'bytes', message, redactedTags };
+    }
     this.#fieldTables.set(schema, fieldTable);
     return fieldTable;
   }
