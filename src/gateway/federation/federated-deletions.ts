@@ -9,7 +9,8 @@
  * A cell sees only its own spans, so the condition must apply to single spans. Otherwise a trace could match within one
  * cell but not as a whole. Whether a span matches can still depend on its OTLP log records, which may be in other
  * cells. A cell attaches a record to a placeholder span if it does not have the real one. The gateway reads and
- * evaluates such split traces itself, and its result overrides those of the cells.
+ * evaluates such split traces itself, and its result overrides those of the cells. It does the same if several cells
+ * have the span (duplicate-spans.ts).
  *
  * Responses report any data that the search or the deletion did not cover as gaps (`DeletionGap`).
  */
@@ -48,6 +49,7 @@ import { getUpstreamCredentials } from '../credentials.ts';
 import { isPermanent } from '../upstream-errors.ts';
 import { CellAdmin, type CellDirectory, createCellsError, formatCells, toCellFailure } from './cell-admin.ts';
 import { type CellDeletionRequest, DeletionPlan } from './deletion-plan.ts';
+import { canDuplicatesChangeMatches, findDisputedTraces } from './duplicate-spans.ts';
 import { createStrictClient, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
 import { toQueryLanguageCondition } from './federated-searches.ts';
 import { evaluateJoinedTraces, type JoinedResult, selectPlaceholderSpans } from './split-records.ts';
@@ -81,47 +83,33 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
   const { cells, clock, executor, token, reads } = options;
   const createAdmin = (client: Principal): CellAdmin => new CellAdmin(cells, getUpstreamCredentials(client, token));
 
-  /**
-   * Evaluates the query on the traces that have a relevant log record in a different cell than its span. `onSummary`
-   * receives the final line of each cell's search for such records. `searchPlan` collects the gaps of the evaluation.
-   */
-  async function evaluateSplitTraces(
+  /** Returns the traces that have a relevant log record in a cell that lacks its span. */
+  async function findSplitTraces(
     { query: { traces: traceCondition }, time }: DeletionCriteria,
-    searchPlan: DeletionSearchPlan,
-    client: Principal,
-    signal: AbortSignal,
-    onSummary: (cell: string, summary: DeletionPreview) => void,
-  ): Promise<ReadonlyMap<string, JoinedResult>> {
-    const admin = createAdmin(client);
+    search: (body: object) => ReturnType<typeof searchCells>,
+  ): Promise<string[]> {
     const recordCondition = selectRelevantRecords(traceCondition);
     const isDecidedByCells =
       time.fromNs === 0n && time.toNs >= maxTimestampNs && selectsByIdOrAttribute(traceCondition);
-    if (recordCondition === null || isDecidedByCells || admin.cells.length < 2) return new Map();
+    if (recordCondition === null || isDecidedByCells) return [];
     const where = formatQuery({
       traces: { kind: 'some', spans: selectPlaceholderSpans(recordCondition) },
       lastMs: null,
     });
     const body = { where, ...formatRangeParameters({ fromNs: toRecordTimeRange(time).fromNs, toNs: maxTimestampNs }) };
     const traceIds = new Set<string>();
-    const gaps: DeletionGap[] = [];
-    for await (const { cell, line } of searchCells(admin, body, signal)) {
-      if ('traceIds' in line) for (const id of line.traceIds) traceIds.add(id);
-      else {
-        gaps.push(...readCellGaps(cell, line));
-        onSummary(cell, line);
-      }
-    }
-    assertGapsCannotChangeMatches(
-      traceCondition,
-      gaps.filter(({ reason }) => unreadDataReasons.has(reason)),
-    );
-    // The search above misses records on which a cell cannot evaluate a test. On a single node, such a record would
-    // exclude its trace, so reject the deletion even if no records were found. Ignore `hash-key`: a single node also
-    // misses records that were hashed with a different key.
-    if (canMissingDataPreventMatch(traceCondition))
-      assertEvaluatedExactly(gaps.filter(({ reason }) => reason !== 'hash-key'));
-    if (traceIds.size === 0) return new Map();
-    assertEvaluatedExactly(gaps);
+    for await (const { line } of search(body)) for (const id of getTraceIds(line)) traceIds.add(id);
+    return [...traceIds];
+  }
+
+  /** Reads whole traces, and evaluates the query on them. `searchPlan` collects the gaps of the evaluation. */
+  async function joinTraces(
+    traceIds: readonly string[],
+    { time }: DeletionCriteria,
+    searchPlan: DeletionSearchPlan,
+    client: Principal,
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<string, JoinedResult>> {
     const createPermissionError = (): QuorateError =>
       new QuorateError(
         'forbidden',
@@ -130,7 +118,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
     if (client.services !== null) throw createPermissionError();
     const strictClient = createStrictClient(client, getUpstreamCredentials(client, token), signal);
     return evaluateJoinedTraces(
-      [...traceIds],
+      traceIds,
       { traces: includePlaceholderSpans(searchPlan.query.traces), time },
       { ...reads, executor, client: strictClient },
     ).catch((error: unknown) => {
@@ -146,15 +134,31 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
           'cannot delete by a trace-level condition across cells, because each cell sees only its own spans: use a condition on a single span, such as user.id=4711',
         );
       const admin = createAdmin(client);
+      // A skipped cell may have the log record that excludes a trace.
+      assertGapsCannotChangeMatches(query.traces, listGoneCellGaps(admin));
       const plan = await DeletionPlan.load(admin, client, executor);
       const unreplicatedNodes = new Set<string>();
       // Gaps in the search for log records are reported too, because they may hide a match that no cell finds alone.
       const recordSearchGaps: DeletionGap[] = [];
       const searchPlan = new DeletionSearchPlan(query, null);
-      const joinedResults = await evaluateSplitTraces(criteria, searchPlan, client, signal, (cell, summary) => {
-        for (const id of summary.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
-        recordSearchGaps.push(...readCellGaps(cell, summary).filter(({ mayRemainReadable }) => mayRemainReadable));
-      });
+      const searchRecords = async function* (recordBody: object): ReturnType<typeof searchCells> {
+        for await (const { cell, line } of searchCells(admin, recordBody, signal)) {
+          for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
+          const cellGaps = 'traceIds' in line ? [] : readCellGaps(cell, line);
+          assertNoExclusionMissed(query.traces, cellGaps);
+          recordSearchGaps.push(...cellGaps.filter((gap) => !recordSearchGaps.some((known) => isSameGap(known, gap))));
+          yield { cell, line };
+        }
+      };
+      const joinedResults = new Map<string, JoinedResult>();
+      const join = async (traceIds: readonly string[]): Promise<void> => {
+        const newIds = traceIds.filter((id) => !joinedResults.has(id));
+        if (newIds.length === 0) return;
+        assertEvaluatedExactly(recordSearchGaps);
+        for (const [id, result] of await joinTraces(newIds, criteria, searchPlan, client, signal))
+          joinedResults.set(id, result);
+      };
+      if (admin.cells.length > 1) await join(await findSplitTraces(criteria, searchRecords));
       const conditionText = formatQuery({ traces: query.traces, lastMs: null });
       // A condition that only has a time range is formatted as the empty string, which cells reject.
       const body = { where: conditionText || '{}', ...formatRangeParameters(time) };
@@ -167,10 +171,31 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         uncopied: [...unreplicatedNodes],
         gaps: [...gaps],
       });
+      const spanCondition = getPrimarySpanCondition(query.traces);
+      const checkedLines: CellLine[] = [];
+      const searchAndCheck = async function* (): AsyncGenerator<void, void, void> {
+        const matches = new Map<string, string>();
+        for await (const { cell, line } of searchCells(admin, body, signal)) {
+          checkedLines.push({ cell, line });
+          for (const id of getTraceIds(line)) matches.set(id, cell);
+          yield;
+        }
+        const disputedIds = yield* findDisputedTraces(spanCondition, matches, async function* (where) {
+          for await (const { cell, line } of searchRecords({ ...body, where }))
+            yield { cell, traceIds: getTraceIds(line) };
+        });
+        await join(disputedIds);
+      };
+      const needsCheck = admin.cells.length > 1 && canDuplicatesChangeMatches(spanCondition);
+      // Empty chunks keep the client's connection open. They start late, because no error response can follow them.
+      const quietUntilMs = clock.monotonicMs() + limits.searchStreamMs;
+      if (needsCheck)
+        for await (const _ of searchAndCheck())
+          if (clock.monotonicMs() > quietUntilMs) yield createChunk({ traceIds: [], spans: 0, matching: 0 });
       let previousTotals = { spans: 0, matching: 0 };
-      for await (const { cell, line } of searchCells(admin, body, signal)) {
+      for await (const { cell, line } of needsCheck ? checkedLines : searchCells(admin, body, signal)) {
         for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
-        // `evaluateSplitTraces` searched only for what log records can match, so check the gaps of the full condition.
+        // `findSplitTraces` searched only for what log records can match, so check the gaps of the full condition.
         // A pattern limit is harmless here, because the gateway applies the same limit as the cells.
         if (joinedResults.size > 0)
           assertEvaluatedExactly(readCellGaps(cell, line).filter(({ reason }) => reason !== 'pattern-limit'));
@@ -188,7 +213,11 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
           previousTotals = { spans: 0, matching: 0 };
         }
       }
-      gaps.push(...recordSearchGaps.filter((gap) => !gaps.some((reported) => isSameGap(reported, gap))));
+      gaps.push(
+        ...recordSearchGaps.filter(
+          (gap) => gap.mayRemainReadable && !gaps.some((reported) => isSameGap(reported, gap)),
+        ),
+      );
       const joinFaults = deduplicateFaults(
         [...joinedResults.values()].flatMap(({ skippedFiles = [] }) => skippedFiles),
       );
@@ -248,6 +277,17 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
   };
 }
 
+/** Throws `conflict` if the search that reported `gaps` may have missed a log record that excludes a trace. */
+function assertNoExclusionMissed(condition: TraceCondition, gaps: readonly DeletionGap[]): void {
+  assertGapsCannotChangeMatches(
+    condition,
+    gaps.filter(({ reason }) => unreadDataReasons.has(reason)),
+  );
+  // A search misses records on which a cell cannot evaluate a test. On a single node, such a record would exclude its
+  // trace. Ignore `hash-key`: a single node also misses records that were hashed with a different key.
+  if (canMissingDataPreventMatch(condition)) assertEvaluatedExactly(gaps.filter(({ reason }) => reason !== 'hash-key'));
+}
+
 /** Throws `conflict` if a cell reported that it could not evaluate the condition as the gateway would. */
 function assertEvaluatedExactly(gaps: readonly DeletionGap[]): void {
   if (gaps.some(({ reason }) => inexactEvaluationReasons.has(reason)))
@@ -282,12 +322,15 @@ function selectsByIdOrAttribute(condition: TraceCondition | SpanCondition): bool
   return condition.kind === 'attribute' || condition.kind === 'trace-id';
 }
 
+interface CellLine {
+  readonly cell: string;
+  readonly line: DeletionPreviewChunk | DeletionPreview;
+}
+
+const getTraceIds = (line: CellLine['line']): readonly string[] => ('traceIds' in line ? line.traceIds : []);
+
 /** Yields the response lines of one cell after another. A cell's last line has its totals, and no `traceIds`. */
-async function* searchCells(
-  admin: CellAdmin,
-  body: object,
-  signal: AbortSignal,
-): AsyncGenerator<{ readonly cell: string; readonly line: DeletionPreviewChunk | DeletionPreview }, void, void> {
+async function* searchCells(admin: CellAdmin, body: object, signal: AbortSignal): AsyncGenerator<CellLine, void, void> {
   const errorSummary = 'nothing was deleted, because the search failed';
   // Start all searches first: once the response to the client is streaming, it can no longer report why a cell failed.
   const { results, failures } = await admin.runOnCells((cell) =>

@@ -2,7 +2,7 @@
  * A gateway joins log records to spans that are stored in another cell. In deletion previews (`deletions/found`),
  * `uncopied` lists the nodes with unreplicated spans, and `gaps` the reasons why the result may be incomplete.
  */
-import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createGap } from '../../../src/service/deletion/gaps.ts';
 import type { DeletionGap, DeletionGapReason } from '../../../src/common/api-types.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../../src/otlp/logs/stored-record.ts';
@@ -245,4 +245,49 @@ test("a deletion by service selects a trace through that service's record only i
   ] as const)
     for (const base of [reference.url, url])
       expect((await requestJson(base, 'POST', '/api/v1/deletions/found', { where })).body).toMatchObject({ traces });
+});
+
+describe('a span that a failover has stored in both cells, with one log record in each', () => {
+  beforeAll(async () => {
+    const span = { id: 's', name: 'settle', startNs: at(30), endNs: at(40) };
+    for (const [{ node }, values] of [
+      [setup.cells.a, { bank: 'north' }],
+      [setup.cells.b, { card: 'debit' }],
+    ] as const)
+      for (const { url: nodeUrl } of [node, reference]) {
+        await sendSpans(
+          nodeUrl,
+          ['with records', 'without records'].map((trace) => ({ ...span, trace })),
+        );
+        await sendLogs(nodeUrl, [{ trace: 'with records', span: 's', timeNs: at(35), eventName: 'checked', values }]);
+      }
+  });
+
+  test.each([
+    ['name=settle -bank=north', 1],
+    ['name=settle -card=debit', 1],
+    ['name=settle -text:debit', 1],
+    ['name=settle -(bank=north card=debit)', 1],
+    ['name=settle -(-bank=north or -card=debit)', 1],
+    ['name=settle -bank=south', 2],
+    ['bank=north -card=debit', 0],
+    ['bank=north card=debit', 1],
+    ['bank=north card=credit', 0],
+    ['bank=south or (name=settle bank=north card=debit)', 1],
+    ['bank!=south card!=credit', 1],
+  ])('a deletion by %s selects the same traces as on a single node', async (where, traces) => {
+    for (const base of [reference.url, url])
+      for (const bounds of [{}, range]) {
+        const { body } = await requestJson(base, 'POST', '/api/v1/deletions/found', { where, ...bounds });
+        expect(body, base === url ? 'gateway' : 'node').toMatchObject({ traces, complete: true });
+      }
+  });
+
+  test('a deletion by a negation is rejected while a cell is gone', async () => {
+    const gateway = await setup.startGateway({ a: 'write', b: 'gone' });
+    const where = 'name=settle -card=debit';
+    expect(await requestJson(gateway.url, 'POST', '/api/v1/deletions', { where, confirm: 2 })).toMatchObject({
+      status: 409,
+    });
+  });
 });
