@@ -74,6 +74,8 @@ export interface ClusterInfo {
   readonly unsettled: readonly string[];
   /** A description of a clock problem and its remedy, or null. */
   readonly clockAlarm: string | null;
+  /** Absent on older nodes. */
+  readonly policy?: { readonly conflicts: readonly { readonly message: string }[] } | null;
 }
 
 const pollIntervalMs = 2_000;

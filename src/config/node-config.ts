@@ -76,6 +76,8 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   readonly logs: LogPolicy;
   /** The redaction applied to spans before they are stored, or null for none. */
   readonly redaction: RedactionRules | null;
+  /** The settings of the safety policy that this node may weaken, as `SETTING:VERSION`. */
+  readonly policyConfirmations: readonly string[];
   /** Additional listeners that serve a compatibility API at `/` instead of under its prefix (such as `/tempo`). */
   readonly toolPorts: Partial<Record<Tool, Address>>;
   readonly logLevel: LogLevel;
@@ -197,6 +199,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     advertised,
     logs: values.logs ?? 'events',
     redaction: resolveRedactionRules(values, sources.readFile),
+    policyConfirmations: values['confirm-policy-change'] ?? [],
     toolPorts: Object.fromEntries(toolAddresses),
     logLevel: values['log-level'] ?? nodeSettings['log-level'].default,
     retention: { ageMs: values.retention ?? null, bytes: values['retention-bytes'] ?? null },

@@ -22,11 +22,13 @@ import {
   createChoiceSetting,
   parseFile,
   parseDirectory,
+  splitList,
 } from './flag-values.ts';
 import { natsSettings } from './nats-flags.ts';
 import { limitSettings } from './limit-flags.ts';
 import { InvalidValue, type Settings } from './settings.ts';
 import { tlsSettings } from './tls-flags.ts';
+import { policySettings } from '../common/safety-policy.ts';
 
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
@@ -186,7 +188,24 @@ const redactionSettings = {
   'redact-keep': createAttributeNamesSetting(
     'Additional attributes that --redact-prompts keeps on GenAI spans and log records, for example tenant.id,app.*.',
   ),
+  'confirm-policy-change': {
+    kind: 'list',
+    placeholder: 'SETTING:VERSION,...',
+    description:
+      "Allows this node to weaken settings of the cluster's safety policy, for example auth:1 to run without --auth, or redaction:1 to change the hash key. `quorate cluster status` and the node's errors show the values. Each confirms only one change.",
+    parse: parsePolicyConfirmations,
+    default: '<none>',
+  },
 } as const satisfies Settings;
+
+function parsePolicyConfirmations(text: string): readonly string[] | InvalidValue {
+  const confirmations = splitList(text);
+  const pattern = new RegExp(`^(${policySettings.join('|')}):[1-9]\\d{0,8}$`);
+  if (confirmations.every((confirmation) => pattern.test(confirmation))) return confirmations;
+  return new InvalidValue(
+    `is not a list of SETTING:VERSION, such as redaction:1. The settings are ${policySettings.join(', ')}, and \`quorate cluster status\` shows their versions`,
+  );
+}
 
 function parsePackAfter(text: string): number | 'off' | InvalidValue {
   if (/^off$/i.test(text)) return 'off';

@@ -74,6 +74,9 @@ export const minFormatLevelForPackTransfer = 10;
 /** The lowest level at which equal log records have repeat numbers. An older binary merges them in some responses. */
 export const minFormatLevelForRepeatNumbers = 11;
 
+/** The lowest level at which the log records the safety policy. */
+export const minFormatLevelForPolicy: number = entryKinds.policy.formatLevel;
+
 /**
  * Returns the level that a node must support to accept the entry. For a `format-level` entry, this is the level that it
  * sets.

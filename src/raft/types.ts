@@ -64,6 +64,8 @@ export const entryKinds = {
   archive: { code: 8, formatLevel: 4 },
   /** Holds tombstones for deleted traces. */
   erase: { code: 9, formatLevel: 5 },
+  /** Records the safety policy (rule K1). */
+  policy: { code: 10, formatLevel: 11 },
 } as const;
 
 export type EntryKind = keyof typeof entryKinds;
@@ -182,6 +184,48 @@ export interface TombstoneState {
   readonly newest: EntryRef;
 }
 
+/** The redaction flags of a node, with sorted names. */
+export interface RecordedRedaction {
+  readonly remove: readonly string[];
+  readonly hash: readonly string[];
+  readonly keep: readonly string[];
+  readonly cards: boolean;
+  readonly prompts: boolean;
+  /** Identifies the hash key without revealing it. Null if nothing is hashed. */
+  readonly keyFingerprint: string | null;
+}
+
+/** The settings that a node may weaken only with an operator's confirmation (rule K2). */
+export interface SafetyPolicy {
+  readonly auth: boolean;
+  readonly 'client-certificates': boolean;
+  readonly tenants: boolean;
+  readonly redaction: RecordedRedaction;
+}
+
+/** The content of a `policy` entry. */
+export interface PolicyRecord {
+  /** The cluster epoch, as in `ArchiveState`. `policy` binds only the cluster that recorded it. */
+  readonly epoch: string;
+  readonly policy: SafetyPolicy;
+  /** How often each setting has changed. A confirmation applies to one version. */
+  readonly versions: Readonly<Record<keyof SafetyPolicy, number>>;
+  /** Whether any voter has ever reported tenants, so that their spans may be stored. */
+  readonly hadTenants: boolean;
+  /** Every policy that this cluster and those that it was restored from have recorded, oldest first. */
+  readonly history: readonly SafetyPolicy[];
+  /**
+   * The distinct redaction rules that the voters had when the cluster was upgraded to record them (rule K4). Empty if
+   * the cluster has always recorded them. Null until all voters of an upgraded cluster have reported.
+   */
+  readonly preUpgradeRedactions: readonly RecordedRedaction[] | null;
+}
+
+export interface PolicyState extends PolicyRecord {
+  /** The latest `policy` entry. */
+  readonly newest: EntryRef;
+}
+
 /**
  * State that is derived from the committed log and outlives trims. It only advances, so the metadata as of a later
  * entry can safely be stored with an earlier entry (rules H3, H9).
@@ -198,6 +242,8 @@ export interface LogMetadata {
   readonly archive?: ArchiveState | undefined;
   /** The latest tombstone entry. Absent if no trace has ever been deleted. */
   readonly erased?: TombstoneState | undefined;
+  /** Absent if no policy has been recorded. */
+  readonly policy?: PolicyState | undefined;
 }
 
 /**

@@ -32,6 +32,7 @@ import type { RaftNode } from './raft-node.ts';
 import type { DeletionList } from '../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
 import { copyLog } from './log-copy.ts';
+import type { PolicyGuard } from './policy/policy-guard.ts';
 
 /** The state of a node's disk and of its queues. */
 export interface HealthStatus {
@@ -93,6 +94,11 @@ export class ClusterAdmin {
   /** Null until the cluster is bootstrapped. */
   get replicaStatus(): ReplicaStatus | null {
     return this.#node.group?.replica.status ?? null;
+  }
+
+  /** The safety policy, or null until the cluster is bootstrapped. */
+  get policy(): Pick<PolicyGuard, 'record' | 'status' | 'getError' | 'listConflicts'> | null {
+    return this.#node.group?.policy ?? null;
   }
 
   /** The number of corrupt entries that await repair, and the number repaired since startup. */

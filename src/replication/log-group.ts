@@ -62,6 +62,8 @@ import { version } from '../common/version.ts';
 import { TombstoneTracker } from './tombstone-tracker.ts';
 import type { FilteredLog } from './filtered-log.ts';
 import { UnpurgedBlockTracker } from './unpurged-blocks.ts';
+import type { PolicyFlags } from './policy/policy-conflicts.ts';
+import { PolicyGuard, readDurablePolicy } from './policy/policy-guard.ts';
 
 /** The components that exist from startup, even before the node belongs to a cluster. */
 export interface NodeContext {
@@ -71,6 +73,7 @@ export interface NodeContext {
   readonly retention: RetentionLimits;
   /** Whether this node archives the log. */
   readonly hasArchive: boolean;
+  readonly getPolicyFlags: () => PolicyFlags;
   /** The age at which entries are packed, or null if packing is off. */
   readonly packAfterMs: number | null;
   readonly formats: FormatRange;
@@ -132,6 +135,7 @@ export class LogGroup {
   readonly unpurgedLocalBlocks: UnpurgedBlockTracker;
   readonly purger: TracePurger;
   readonly modeSwitch: ModeSwitch;
+  readonly policy: PolicyGuard;
   readonly stopCoordinator: StopCoordinator;
   readonly history: ClusterHistory;
   readonly requestRouter: LeaderRequestRouter;
@@ -169,6 +173,7 @@ export class LogGroup {
     const sharedDeps = { ...context, ...platform, replica, requestRouter: this.requestRouter };
     this.membership = new MembershipManager({ ...sharedDeps, localWrites });
     this.modeSwitch = new ModeSwitch({ ...sharedDeps, metadata });
+    this.policy = new PolicyGuard({ ...sharedDeps, metadata, localWrites });
     this.leadership = new LeadershipManager(sharedDeps);
     const { leadership } = this;
     const isReady = (): boolean => this.notReadyReason === null;
@@ -249,6 +254,7 @@ export class LogGroup {
     metadata.merge({ modeEpoch: hardState.state?.modeEpoch ?? 0, early: {} });
     const newestTombstone = await findNewestTombstone(log, hardState.state);
     if (newestTombstone !== null) metadata.merge({ modeEpoch: 0, early: {}, erased: newestTombstone });
+    metadata.merge({ modeEpoch: 0, early: {}, policy: await readDurablePolicy(log, hardState.state) });
     const index = await TraceIndexer.open({
       platform,
       log,
@@ -292,6 +298,8 @@ export class LogGroup {
       getLocalLogEnd: () => localWrites.end,
       onMembershipChange: () => group?.onMembershipChange(),
       onLeaderChange: history.onLeaderChange,
+      // A new leader records the policy before it reports that it is ready.
+      onCaughtUp: () => group?.policy.poll(),
       // Reconnect, so that peers that cannot read the new level are rejected even if they are already connected.
       onFormatLevelChange: () => context.transport.onHelloChanged(),
       computeEntryTimeMs: (previousMs) => expiry.computeEntryTimeMs(previousMs),
@@ -426,6 +434,7 @@ export class LogGroup {
     const { self, formats, peers, diskMonitor } = this.#context;
     raiseFormatLevel(this.replica, { ...this.#context, self: { replica: self, version, formats } });
     adoptLeaderFormatLevel(this.replica, peers);
+    this.policy.poll();
     this.membership.replaceLostDisks();
     this.membership.recordAddressChanges();
     for (const hello of peers.connected) {
@@ -503,6 +512,7 @@ export class LogGroup {
     this.#isShuttingDown = true;
     this.replica.stop();
     this.#appendReceiver.stop();
+    this.policy.stop();
     for (const consumer of this.#consumers) consumer.stop?.();
     this.scrubber.stop();
     this.purger.stop();

@@ -15,7 +15,7 @@ import { AckLatencyTracker } from './membership/ack-times.ts';
 import { AddressBook } from './membership/member-addresses.ts';
 import { PeerRegistry, type PeerReport } from './membership/peers.ts';
 import type { Platform } from '../platform/platform.ts';
-import { type FormatRange, supportedFormatLevels } from '../raft/format-level.ts';
+import { type FormatRange, minFormatLevelForPolicy, supportedFormatLevels } from '../raft/format-level.ts';
 import { asBootId, asIndex, type Entry, type EntryRef, type NodeId, toReplicaId } from '../raft/types.ts';
 import { withPurgedPayload } from '../store/log/entry.ts';
 import { TombstoneJournal } from '../store/log/tombstone-journal.ts';
@@ -39,6 +39,7 @@ import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { LogGroupStarter, type LogGroupStarterOptions } from './log-group-starter.ts';
 import type { LogGroup, LogGroupOptions, NodeContext } from './log-group.ts';
 import { FilteredLog } from './filtered-log.ts';
+import { emptyPolicy, type PolicyFlags } from './policy/policy-conflicts.ts';
 
 export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly platform: Platform;
@@ -55,6 +56,8 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly retention?: RetentionLimits;
   /** Whether this node archives the log. */
   readonly hasArchive?: boolean;
+  /** See `PolicyGuardOptions`. By default, the node has no safety settings. */
+  readonly getPolicyFlags?: () => PolicyFlags;
   /** The age at which entries are packed, or null to turn packing off. Defaults to the value in `limits`. */
   readonly packAfterMs?: number | null;
   /** The memory for columns and for packs in memory. Defaults to the minimum in `limits`. */
@@ -74,6 +77,7 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
 
 /** The interval between reports to peers, which is short enough to keep status pages current. */
 const reportIntervalMs = 250;
+const noPolicyFlags: PolicyFlags = { policy: emptyPolicy, confirmations: [] };
 
 export class RaftNode {
   readonly context: NodeContext;
@@ -125,6 +129,7 @@ export class RaftNode {
       limits: effectiveLimits,
       retention: options.retention ?? { ageMs: null, bytes: null },
       hasArchive: options.hasArchive ?? false,
+      getPolicyFlags: options.getPolicyFlags ?? (() => noPolicyFlags),
       packAfterMs: options.packAfterMs === undefined ? limits.packAfterMs : options.packAfterMs,
       formats: options.formats ?? supportedFormatLevels,
       self: toReplicaId(node, incarnation),
@@ -322,10 +327,12 @@ export class RaftNode {
     const { link, addresses, peers } = this.context;
     const report = this.#buildReport();
     this.#lastReport = report;
+    const policy = this.group?.policy.report;
     for (const member of addresses.preferredByNode.keys()) {
       if (member === this.#options.node) continue;
       const echo = peers.get(member)?.report?.timestamp;
-      link.send(member, echo === undefined ? report : { ...report, echo });
+      const canReadPolicy = (peers.get(member)?.hello.formats.newest ?? 0) >= minFormatLevelForPolicy;
+      link.send(member, { ...report, ...(echo && { echo }), ...(canReadPolicy && policy && { policy }) });
     }
   }
 

@@ -10,7 +10,6 @@ import { listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import { type Gap, mergeGaps, paginate, requireReachableArchive, toFaultGaps } from '../common/gaps.ts';
 import type { LogPolicy } from '../common/log-policy.ts';
-import type { Redactor } from '../otlp/redaction/redactor.ts';
 import type { ReadAccess } from '../otlp/services.ts';
 import type { Executor } from '../platform/executor.ts';
 import type { Limiter, Semaphore } from '../platform/semaphore.ts';
@@ -46,10 +45,10 @@ import { createNodeBehindError, ReadResources, ReadViewFactory } from './read-vi
 import { SearchService, type CombinedTrace, type CombinedTraceOptions } from './searches.ts';
 import { StatisticsService } from './statistics.ts';
 import { defaultTenant } from '../common/tenants.ts';
+import type { ProposalOutcome } from '../replication/replica/proposals.ts';
+import { createPolicyFlagSource, type PolicyOptions } from './policy-flags.ts';
 
-export interface TraceStoreOptions extends RaftNodeOptions {
-  /** Removes sensitive data from spans before they are stored. If absent or null, spans are stored unchanged. */
-  readonly redactor?: Redactor | null;
+export interface TraceStoreOptions extends Omit<RaftNodeOptions, 'getPolicyFlags'>, PolicyOptions {
   /** Which log records this node accepts. The default is `events`. */
   readonly logs?: LogPolicy;
   /** Where to archive the log. If absent or null, this node does not archive. */
@@ -148,7 +147,10 @@ export class TraceStore {
       propose: (id, payload) => {
         const { group } = node;
         if (group === null) return Promise.resolve('unknown');
-        return group.localWrites.canAckLocally ? group.localWrites.write(payload) : group.replica.propose(id, payload);
+        const write = (): Promise<ProposalOutcome> =>
+          group.localWrites.canAckLocally ? group.localWrites.write(payload) : group.replica.propose(id, payload);
+        if (group.policy.canWrite) return write();
+        return group.policy.waitUntilWritable().then((canWrite) => (canWrite ? write() : 'unknown'));
       },
       getFormatLevel: () => node.group?.replica.status.formatLevel ?? supportedFormatLevels.oldest,
       confirmLocalAck: () => node.group?.localWrites.confirmAck() ?? 'unknown',
@@ -187,7 +189,8 @@ export class TraceStore {
    * rejects with a message for the operator.
    */
   static async open(options: TraceStoreOptions): Promise<TraceStore> {
-    const node = await RaftNode.open({ ...options, hasArchive: (options.archive ?? null) !== null });
+    const getPolicyFlags = createPolicyFlagSource(options);
+    const node = await RaftNode.open({ ...options, getPolicyFlags, hasArchive: (options.archive ?? null) !== null });
     const store = new TraceStore(node, options);
     await node.start(store.#ingest);
     store.archive.start();
@@ -201,8 +204,8 @@ export class TraceStore {
 
   /**
    * Returns the error with which to reject a tenant's new export before reading it: `no-space`, `overloaded`, or
-   * `unavailable` if there is no leader. Null if the node can accept it. Conditions can change before the spans reach
-   * the log, so they are checked again:
+   * `unavailable` if there is no leader or the node's flags weaken the safety policy. Null if the node can accept it.
+   * Conditions can change before the spans reach the log, so they are checked again:
    *
    * 1. by `write`, once the request has been read: this node has a log and disk space
    * 2. by `Replica.propose`, for each block: there is a leader
@@ -213,6 +216,8 @@ export class TraceStore {
     const { group, context } = this.#node;
     if (context.diskMonitor.noSpaceError !== null) return context.diskMonitor.noSpaceError;
     if (group === null) return null;
+    const policyError = group.policy.getError();
+    if (policyError !== null) return policyError;
     if (group.replica.isLeaderless && !group.localWrites.canAckLocally) return group.replica.createUnavailableError();
     if (!this.#ingest.shouldShed(tenant)) return null;
     if (!this.ready) return group.replica.createUnavailableError();
@@ -223,7 +228,8 @@ export class TraceStore {
 
   /** The error for a write that was not confirmed in time. The write may still be stored. */
   get unconfirmedWriteError(): QuorateError {
-    return this.#node.group?.replica.createUnavailableError() ?? this.#node.noClusterError;
+    const { group } = this.#node;
+    return group?.policy.getError() ?? group?.replica.createUnavailableError() ?? this.#node.noClusterError;
   }
 
   /** Stores an ExportTraceServiceRequest. See `IngestBatcher.write`. */
@@ -232,7 +238,8 @@ export class TraceStore {
   }
 
   #requireIngest(): IngestBatcher {
-    this.#node.requireGroup();
+    const policyError = this.#node.requireGroup().policy.getError();
+    if (policyError !== null) throw policyError;
     const { diskMonitor } = this.#node.context;
     if (diskMonitor.noSpaceError !== null) throw diskMonitor.noSpaceError;
     return this.#ingest;

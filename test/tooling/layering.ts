@@ -26,7 +26,7 @@ export const modules = [
  * The layers within `replication`, each of which may import only the layers before it. The files directly in that
  * directory assemble the layers.
  */
-const replicationLayers = ['transport', 'replica', 'maintenance', 'membership', 'ap'].map(
+const replicationLayers = ['transport', 'replica', 'maintenance', 'membership', 'ap', 'policy'].map(
   (name) => `src/replication/${name}`,
 );
 
@@ -110,7 +110,12 @@ const rules: Readonly<Record<string, ImportRule>> = {
   'src/replication/transport': {
     ...createSimulatedRule(
       'replication',
-      ['src/store/shape.ts', 'src/store/log/entry.ts', 'src/store/log/trim-record.ts'],
+      [
+        'src/store/shape.ts',
+        'src/store/log/entry.ts',
+        'src/store/log/policy-record.ts',
+        'src/store/log/trim-record.ts',
+      ],
       ['src/otlp', 'src/store'],
     ),
     packages: ['msgpackr', ...purePackages],

@@ -67,6 +67,7 @@ export async function clusterRoutes(
       retention,
       packing: cluster.packingStatus,
       clockAlarm,
+      policy: cluster.policy?.status ?? null,
       archive: archiveStatus && hideOtherTenantsRules(archiveStatus, principal.grantedTenants),
     };
   });

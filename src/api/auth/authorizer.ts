@@ -38,6 +38,8 @@ export const readRoute = { config: { role: 'read' } } as const;
 
 /** The part of an HTTP or gRPC request that is available before its body is read. */
 export interface RequestMetadata {
+  /** The request target. Absent for gRPC. */
+  readonly url?: string | undefined;
   readonly headers: IncomingHttpHeaders;
   /** Alternating names and values as received, including the duplicates that `headers` omits. */
   readonly rawHeaders: readonly string[];

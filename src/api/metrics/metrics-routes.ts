@@ -2,10 +2,18 @@
 import type { FastifyInstance } from 'fastify';
 import { collectDefaultMetrics, Registry } from 'prom-client';
 import type { ServerOptions, StatusOptions } from '../api-options.ts';
-import { registerNodeMetrics } from './node-metrics.ts';
+import { policyConflictMetric, registerNodeMetrics } from './node-metrics.ts';
 import { coalescePerTurn } from './coalesce.ts';
+import { authenticationSettings } from '../../common/safety-policy.ts';
 
 export async function metricsRoutes(server: FastifyInstance, options: StatusOptions): Promise<void> {
+  const { cluster, metrics } = options;
+  // Other metrics name tenants and services, so a node that cannot authenticate clients reports only its conflicts.
+  server.addHook('preHandler', async (_request, reply) => {
+    if (cluster.policy?.getError(authenticationSettings) == null) return undefined;
+    const { registry } = metrics;
+    return reply.type(registry.contentType).send(`${await registry.getSingleMetricAsString(policyConflictMetric)}\n`);
+  });
   serveMetrics(server, options, 'node', () => registerNodeMetrics(options));
 }
 

@@ -6,6 +6,9 @@
 import { spaceLevels } from '../../platform/disk-space.ts';
 import { transferReasons } from '../../replication/transport/transport.ts';
 import type { StatusOptions } from '../api-options.ts';
+import { conflictSettings } from '../../common/safety-policy.ts';
+
+export const policyConflictMetric = 'quorate_policy_conflict';
 
 export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metrics }: StatusOptions): void {
   metrics.registerAll({
@@ -27,6 +30,15 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
       () => spaceLevels.indexOf(cluster.health.disk.level),
     ],
   });
+  metrics.registerLabeledGauge(
+    'setting',
+    policyConflictMetric,
+    "1 if this node's flags weaken this setting of the cluster's safety policy, so that it rejects the affected requests. Run `quorate cluster status` for details.",
+    () => {
+      const weakened = new Set(cluster.policy?.listConflicts().map(({ setting }) => setting));
+      return Object.fromEntries(conflictSettings.map((setting) => [setting, Number(weakened.has(setting))]));
+    },
+  );
   metrics.registerHistogram(
     'quorate_log_sync_duration_seconds',
     'Duration of synced log writes in seconds.',

@@ -20,6 +20,7 @@ import type { TraceStore } from '../../service/trace-store.ts';
 import type { ApiResources } from './api-resources.ts';
 import { createServerOptions, bindServers } from './servers.ts';
 import { withStrictAccessCheck } from '../auth/strict-tenants.ts';
+import { withPolicyCheck } from '../auth/policy-check.ts';
 
 export interface NodeApiDeps {
   readonly platform: Pick<Platform, 'clock' | 'executor' | 'random'>;
@@ -97,7 +98,7 @@ function createApiOptions(
   const serverOptions = createServerOptions(config, serverDeps);
   return {
     ...serverOptions,
-    authorizer: withStrictAccessCheck(serverOptions.authorizer),
+    authorizer: withPolicyCheck(withStrictAccessCheck(serverOptions.authorizer), store.cluster),
     store,
     cluster: store.cluster,
     archive: store.archive,

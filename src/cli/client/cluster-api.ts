@@ -6,6 +6,7 @@ import type { RetentionStatus } from '../../replication/maintenance/expiry.ts';
 import type { PackingStatus } from '../../replication/maintenance/packer.ts';
 import { CommandError } from '../command.ts';
 import { fetchResponse, parseJsonBody } from './fetch-json.ts';
+import type { PolicyStatus } from '../../replication/policy/policy-guard.ts';
 
 /**
  * The fields of the response that commands use. Null means that the node does not know the value. Older nodes omit the
@@ -38,6 +39,7 @@ export interface ClusterStatus extends Partial<Pick<HealthStatus, 'disk' | 'logW
   readonly packing?: PackingStatus | null;
   /** A description of a clock problem and its remedy, or null if there is none. */
   readonly clockAlarm?: string | null;
+  readonly policy?: PolicyStatus | null;
   readonly archive?: ArchiveStatus | null;
 }
 

@@ -138,6 +138,7 @@ export async function recoverDirectory(
  * Drops the log metadata (`facts`) that the appended entries replace. A base from a backup or from the leader may refer
  * to an entry beyond the end of the log, which would shadow the entries of the new cluster. `early` has each disk's
  * newest replicated local block, which must be replicated again if it is beyond the end (rule H10 in docs/protocol.md).
+ * The safety policy is kept for its history, but never refers to an entry beyond the end (rule K5).
  */
 function deriveNewClusterMetadata(
   { facts }: BaseRecord,
@@ -145,9 +146,19 @@ function deriveNewClusterMetadata(
   end: LogPosition,
 ): LogMetadata | undefined {
   if (facts === undefined) return undefined;
-  const { modeEpoch, erased } = facts;
+  const { modeEpoch, erased, policy } = facts;
   const early = Object.fromEntries(Object.entries(facts.early).filter(([, { index }]) => index <= end.index));
-  return toStoredMetadata({ modeEpoch, early, ...(deletions === null && erased !== undefined && { erased }) });
+  return toStoredMetadata({
+    modeEpoch,
+    early,
+    ...(deletions === null && erased !== undefined && { erased }),
+    ...(policy !== undefined && {
+      policy: {
+        ...policy,
+        newest: policy.newest.index <= end.index ? policy.newest : { index: end.index, hash: end.hash },
+      },
+    }),
+  });
 }
 
 /** Returns the format level that the carried entries require. */

@@ -99,6 +99,7 @@ export class Redactor {
    * counts once per export.
    */
   readonly counts = { removed: 0, hashed: 0, cards: 0 };
+  readonly rules: RedactionRules;
   readonly #namesToRemove: AttributeNames;
   readonly #namesToHash: AttributeNames;
   readonly #hashKey: Uint8Array;
@@ -124,6 +125,7 @@ export class Redactor {
 
   constructor(rules: RedactionRules) {
     const { remove, hash, hashKey, cards, prompts } = rules;
+    this.rules = rules;
     this.#namesToRemove = new AttributeNames(remove);
     this.#namesToHash = new AttributeNames(hash);
     this.#redactsErrorTag =

@@ -6,7 +6,15 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { asIndex, emptyLog, type Entry, type LogBase, type LogIndex, type Term } from '../../raft/types.ts';
+import {
+  asIndex,
+  emptyLog,
+  type Entry,
+  type EntryRef,
+  type LogBase,
+  type LogIndex,
+  type Term,
+} from '../../raft/types.ts';
 import { readAllBlockIds } from '../../store/blocks/block-merger.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
@@ -71,6 +79,7 @@ export class Applier {
       if (this.#applied < this.#core.base.position.index) this.#applyBase(this.#core.base);
       else await this.#applyBatch();
       if (this.#deps.isStopped()) return;
+      this.persistPolicy();
       this.#deps.readQueue.onApplied(this.#applied);
       if (this.#applied < this.#core.commit) await executor.nextTurn();
     }
@@ -124,6 +133,18 @@ export class Applier {
     const { requestedState } = this.#deps.hardState;
     if (this.#lastTombstoneIndex > (requestedState?.commit ?? 0) && this.#core.durable >= this.#lastTombstoneIndex)
       this.#deps.saveHardState();
+  }
+
+  /** Returns the newest `policy` entry if it is committed and durable here, but the hard state does not refer to it. */
+  findUnsavedPolicy(): EntryRef | null {
+    const newest = this.#deps.metadata.current.policy?.newest;
+    if (newest === undefined || newest.index <= (this.#deps.hardState.requestedState?.policy?.index ?? 0)) return null;
+    return newest.index <= Math.min(this.#core.commit, this.#core.durable) ? newest : null;
+  }
+
+  /** Saves the hard state if the policy has changed, so that it applies immediately after a restart (rule K3). */
+  persistPolicy(): void {
+    if (this.findUnsavedPolicy() !== null) this.#deps.saveHardState();
   }
 
   #applyEntry(entry: Entry): void {

@@ -1,12 +1,12 @@
 /**
  * Proposes the entries that the leader originates itself: trims, archive records, tombstones (`erase` entries), mode
- * changes, change events (`notice` entries) and no-ops.
+ * changes, policies, change events (`notice` entries) and no-ops.
  *
  * These entries are validated against applied state. Except for a no-op, a proposal therefore returns `busy` until the
- * leader has applied an entry of its own term. At most one trim, `archive` or `erase` entry is unapplied at a time,
- * because each changes what the next may contain.
+ * leader has applied an entry of its own term. At most one trim, `archive`, `erase` or `policy` entry is unapplied at a
+ * time, because each changes what the next may contain.
  */
-import { getRequiredFormatLevel } from '../../raft/format-level.ts';
+import { getRequiredFormatLevel, minFormatLevelForPolicy } from '../../raft/format-level.ts';
 import type { ProposeResult } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import {
@@ -36,7 +36,7 @@ export interface ControlProposerDeps extends Pick<ReplicaOptions, 'metadata' | '
 type ControlKind = Exclude<EntryKind, 'block' | 'configuration' | 'format-level'>;
 
 /** The kinds of entry of which at most one is unapplied at a time. */
-const exclusiveKinds: ReadonlySet<ControlKind> = new Set(['trim', 'archive', 'erase']);
+const exclusiveKinds: ReadonlySet<ControlKind> = new Set(['trim', 'archive', 'erase', 'policy']);
 
 export class ControlProposer {
   readonly #deps: ControlProposerDeps;
@@ -62,6 +62,9 @@ export class ControlProposer {
     if (this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';
     if (index > getTrimLimit(metadata.current, this.#deps.log.clusterId) || this.#hasPendingExclusiveEntry)
       return 'busy';
+    // Until the first `policy` entry, only the old base shows that the log has spans with unrecorded rules (rule K4).
+    const isUnrecorded = metadata.current.policy === undefined && this.#core.base.formatLevel < minFormatLevelForPolicy;
+    if (isUnrecorded && base.formatLevel >= minFormatLevelForPolicy) return 'busy';
     return this.#propose('trim', encodeTrim({ ...base, facts: toStoredMetadata(metadata.current) }));
   }
 
@@ -86,12 +89,17 @@ export class ControlProposer {
   }
 
   /**
-   * Whether a trim, `archive` or `erase` entry of this term is still unapplied. Each of these entries depends on the
+   * Whether one of this term's `exclusiveKinds` entries is still unapplied. Each of these entries depends on the
    * previous one. For example, a new archive starts at the log's base, and from then on limits trimming.
    */
   get #hasPendingExclusiveEntry(): boolean {
     const { term, index } = this.#lastExclusiveEntry;
     return term === this.#core.term && index > this.#deps.applier.applied;
+  }
+
+  /** Proposes a `policy` entry that was derived from the applied one. Returns `busy` if a newer one may exist. */
+  proposePolicy(payload: Uint8Array): ProposeResult {
+    return this.#hasPendingExclusiveEntry ? 'busy' : this.#proposeWhenReady('policy', payload);
   }
 
   /** Appends an empty entry to advance the log's latest timestamp. */

@@ -45,6 +45,8 @@ export interface ReplicaOptions {
   readonly onMembershipChange: () => void;
   /** Called when the leader changes or is lost. */
   readonly onLeaderChange: (leader: ReplicaId | null, term: Term) => void;
+  /** Called when this replica has caught up with a new leader, which may be itself. */
+  readonly onCaughtUp?: () => void;
   /** Called when an increase of the format level is committed. */
   readonly onFormatLevelChange: (level: number) => void;
   readonly link: Pick<PeerLink, 'send'>;

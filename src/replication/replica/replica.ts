@@ -399,6 +399,7 @@ export class Replica {
       this.#writeHardState().then(() => {
         this.#runOrFail(() => this.#core.onLogDurable(position.index, sequence));
         this.#applier.persistTombstoneCommit();
+        this.#applier.persistPolicy();
         this.writeSampler.onDurable(this.#options.self, position.index);
         this.#wake();
       }, this.#fatal);
@@ -435,9 +436,11 @@ export class Replica {
     const recordedConfiguration = hardState.requestedState?.configuration ?? null;
     const isNewer =
       committedConfiguration.index <= commit && committedConfiguration.index > (recordedConfiguration?.index ?? 0);
+    const policy = this.#applier.findUnsavedPolicy() ?? hardState.requestedState?.policy;
     // On disk, `promised` is the durable tail, and `own` is the end of the local log.
     return hardState.write({
       ...state,
+      ...(policy !== undefined && { policy }),
       term: this.#core.term,
       vote: this.#core.vote,
       promised: this.#getTailToRecord(),
@@ -529,6 +532,7 @@ export class Replica {
       );
       if (this.#knownLeader === knownLeader) this.#isCaughtUp = succeeded;
     }
+    if (this.#isCaughtUp) this.#runOrFail(() => this.#options.onCaughtUp?.());
   }
 
   #runOrFail(action: () => void): void {

@@ -12,7 +12,7 @@ import { asIndex, type Entry, type LogBase, type LogIndex } from '../../raft/typ
 import { decodeEntry, encodeEntry, getEntryRecord, attachRecord, verifyEntry } from '../../store/log/entry.ts';
 import { decodeTrim, encodeTrim } from '../../store/log/trim-record.ts';
 import { hash, list, logIndex, replicaId, shape, wholeNumber } from '../../store/shape.ts';
-import { packFields, type HeaderFields, FrameError, readHeader } from './frame-header.ts';
+import { packFields, type HeaderFields, FrameError, readHeader, unpackFields } from './frame-header.ts';
 import { encodeFrame, type Frame, getHeaderFields } from './frame.ts';
 import { maxLongStringLength, type PeerMessage, peerMessage } from './transport.ts';
 
@@ -61,6 +61,11 @@ function splitMessage(message: Message | Exclude<PeerMessage, { kind: 'raft' }>)
     const { entry, ...fields } = message;
     return { fields: { ...fields, index: entry.index }, body: [encodeEntry(entry)] };
   }
+  if ('policy' in message && message.policy !== undefined) {
+    const { policy, ...fields } = message;
+    const body = packFields(policy);
+    return { fields: { ...fields, crc: crc32(body) }, body: [body] };
+  }
   // An error message (`sentence`) can quote user input, and the receiver closes the connection if it is too long.
   if ('result' in message && 'sentence' in message.result && message.result.sentence.length > maxLongStringLength) {
     const truncatedText = `${message.result.sentence.slice(0, maxLongStringLength - 1).toWellFormed()}…`;
@@ -105,6 +110,11 @@ function attachBody(message: HeaderFields, tag: 'kind' | 'type', body: Uint8Arra
     case 'erase-traces':
       if (crc32(body) !== parseChecksumHeader(message).crc) throw new FrameError('payload checksum mismatch');
       message.set('payload', body);
+      return true;
+    case 'report':
+      if (!message.has('crc')) return false;
+      if (crc32(body) !== parseChecksumHeader(message).crc) throw new FrameError('policy checksum mismatch');
+      message.set('policy', unpackFields(body));
       return true;
     case 'fetched':
       message.set('entry', decodeVerifiedEntry(body, parseIndexHeader(message).index));

@@ -5,6 +5,7 @@
  */
 import {
   minFormatLevelForPackTransfer,
+  minFormatLevelForPolicy,
   minFormatLevelForTakeOver,
   supportedFormatLevels,
   getRequiredFormatLevel,
@@ -32,6 +33,7 @@ const levelsByKind: Partial<Record<PeerMessage['kind'], number>> = {
 
 export function getMessageFormatLevel(message: PeerMessage): number {
   if (message.kind === 'change-archive' && message.change.what === 'take-over') return minFormatLevelForTakeOver;
+  if (message.kind === 'report' && message.policy !== undefined) return minFormatLevelForPolicy;
   if (message.kind === 'fetched') return getRequiredFormatLevel(message.entry);
   if (message.kind !== 'raft') return levelsByKind[message.kind] ?? supportedFormatLevels.oldest;
   const entries = message.message.type === 'append' ? message.message.entries : [];

@@ -35,6 +35,7 @@ import {
   wholeNumber,
   boolean,
 } from '../../store/shape.ts';
+import { safetyPolicy } from '../../store/log/policy-record.ts';
 
 /** The version of the handshake. Later messages are versioned by the format level, so this number does not change. */
 export const protocolVersion = 1;
@@ -201,6 +202,17 @@ const nodeStats = shape({
   ),
 });
 
+/** A node's safety settings, and its progress in applying the cluster's (rules K1, K3). */
+export type PolicyReport = Read<typeof policyReport>;
+const policyReport = shape({
+  policy: safetyPolicy,
+  /** The values of `--confirm-policy-change`. */
+  confirmations: list(shortString),
+  hasArchive: boolean,
+  /** The `policy` entry that the node's hard state refers to, or 0. */
+  durableIndex: logIndex,
+});
+
 /** A reading of a node's monotonic clock, which is meaningful only within one boot. */
 const timestamp = shape({ boot: bootId, monotonicMs: wholeNumber });
 
@@ -362,6 +374,8 @@ export const peerMessage = variants('kind', {
      * the report was created after that time, however long it was in transit (rule H11).
      */
     echo: optional(timestamp),
+    /** Sent only to peers that support policies. It travels in the frame body, because rules can be long. */
+    policy: optional(policyReport),
   },
 });
 

@@ -1,5 +1,5 @@
 /**
- * Tracks `LogMetadata`: the mode epoch, the newest local blocks, and the heads of the archive and tombstone journals.
+ * Tracks `LogMetadata`: the mode epoch, the newest local blocks, the safety policy and the heads of the journals.
  * The metadata is accumulated entry by entry, and is stored in base records and index flush records, so that it
  * survives trimming and restarts (rule H3 in docs/protocol.md).
  */
@@ -31,6 +31,7 @@ import {
 import { getClusterEpoch } from '../epoch.ts';
 import { toArchiveState } from './archive-record.ts';
 import { toTombstoneState } from './tombstone-record.ts';
+import { policyState, toPolicyState } from './policy-record.ts';
 
 const archiveState: Reader<ArchiveState> = shape({
   epoch: string,
@@ -48,6 +49,7 @@ export const storedMetadata: Reader<LogMetadata> = shape({
   early: dictionary(string, shape({ start: wholeNumber, number: wholeNumber, index: logIndex })),
   archive: optional(archiveState),
   erased: optional(shape({ newest: storedEntryRef } satisfies ReadersOf<TombstoneState>)),
+  policy: optional(policyState),
 } satisfies ReadersOf<LogMetadata>);
 
 type LocalBlockLocation = LogMetadata['early'][string];
@@ -80,6 +82,7 @@ function readEntryMetadata(entry: Entry): LogMetadata | undefined {
   const { kind, payload, index } = entry;
   if (kind === 'archive') return { ...emptyMetadata, archive: toArchiveState(entry) };
   if (kind === 'erase') return { ...emptyMetadata, erased: toTombstoneState(entry) };
+  if (kind === 'policy') return { ...emptyMetadata, policy: toPolicyState(entry) };
   if (kind === 'mode') return { ...emptyMetadata, modeEpoch: decodeMode(payload) };
   const block = kind === 'block' ? readLocalBlockId(payload) : null;
   if (block === null) return undefined;
@@ -164,11 +167,13 @@ function mergeMetadata(a: LogMetadata, b: LogMetadata | undefined): LogMetadata 
   const modeEpoch = Math.max(a.modeEpoch, b.modeEpoch);
   const archive = pickNewer(a.archive, b.archive);
   const erased = pickNewer(a.erased, b.erased);
+  const policy = pickNewer(a.policy, b.policy);
   return {
     modeEpoch,
     early: newestLocalBlocks,
     ...(archive === undefined ? {} : { archive }),
     ...(erased === undefined ? {} : { erased }),
+    ...(policy === undefined ? {} : { policy }),
   };
 }
 
@@ -193,7 +198,7 @@ export function getTrimLimit(metadata: LogMetadata, clusterId: string | null): L
 
 /** Returns undefined for empty metadata, so that the record omits the field, as Quorate 0.2 does. */
 export function toStoredMetadata(metadata: LogMetadata): LogMetadata | undefined {
-  const { modeEpoch, early, archive, erased } = metadata;
-  const isEmpty = modeEpoch === 0 && Object.keys(early).length === 0 && archive === undefined && erased === undefined;
+  const { modeEpoch, early, archive, erased, policy } = metadata;
+  const isEmpty = modeEpoch === 0 && Object.keys(early).length === 0 && (archive ?? erased ?? policy) === undefined;
   return isEmpty ? undefined : metadata;
 }

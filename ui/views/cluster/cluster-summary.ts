@@ -155,6 +155,7 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
           : `${id} is out of disk space, and stores no new spans.`,
       ),
     ...(clockAlarm === null ? [] : [clockAlarm]),
+    ...(cluster.policy?.conflicts ?? []).map(({ message }) => `${message}.`),
     ...(ready || notReadyReason === null || isBriefElection ? [] : [`${capitalize(notReadyReason)}.`]),
   ];
 }

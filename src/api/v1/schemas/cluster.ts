@@ -6,6 +6,7 @@ import { transferReasons } from '../../../replication/transport/transport.ts';
 import type { StatusOptions } from '../../api-options.ts';
 import { optionalArchiveStatus } from './archive.ts';
 import { boolean, integer, number, numbers, object, schemaFor, string, strings } from './object.ts';
+import { conflictSettings, policySettings } from '../../../common/safety-policy.ts';
 
 type Cluster = StatusOptions['cluster'];
 
@@ -97,6 +98,31 @@ const nodeHealth = {
   eventLoopDelayP99Ms: [number, 'The 99th percentile of the recent event loop delay of this node, in milliseconds.'],
 } as const;
 
+const policyStatus = object({
+  settings: [
+    z.array(
+      object({
+        name: [z.enum(policySettings), 'The setting.'],
+        version: [
+          integer,
+          'How often it has changed. `--confirm-policy-change NAME:VERSION` allows a node to weaken it.',
+        ],
+      }),
+    ),
+    'The recorded settings that are in force.',
+  ],
+  conflicts: [
+    z.array(
+      object({
+        node: [string, 'The node ID.'],
+        settings: [z.array(z.enum(conflictSettings)), 'The settings that its flags weaken.'],
+        message: [string, 'The problem and its remedy.'],
+      }),
+    ),
+    'The connected nodes whose flags weaken the policy.',
+  ],
+});
+
 export const clusterStatus = modeStatus.extend(
   object({
     id: [string, 'The ID of this node.'],
@@ -179,6 +205,7 @@ export const clusterStatus = modeStatus.extend(
       'The progress of packing on this node, or null until it has joined a cluster.',
     ],
     clockAlarm: [string.nullable(), 'A problem with the clocks and its remedy, or null.'],
+    policy: [policyStatus.nullable(), 'The safety policy, or null until this node has joined a cluster.'],
     archive: [optionalArchiveStatus, 'The status of the archive, or null if there is none.'],
   }).shape,
 );

@@ -18,6 +18,7 @@ import { formatTable } from '../../output/table.ts';
 import { formatPacking } from './packing-status.ts';
 import { formatUnreplicated } from './unreplicated.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
+import { formatConfirmation } from '../../../common/safety-policy.ts';
 
 const columnLegend = `Columns:
   APPLIED   last log entry visible to queries on the node
@@ -71,6 +72,8 @@ async function collectMemberReports(status: ClusterStatus): Promise<MemberReport
       reports.set(id, await fetchMemberStatus({ id, http }, status.clusterId));
     } catch (error) {
       hasWrongNode ||= error instanceof WrongNodeError;
+      // The policy alarm already explains why this node rejects requests.
+      if (error instanceof ApiRequestError && status.policy?.conflicts.some(({ node }) => node === id) === true) return;
       errors.push(
         error instanceof WrongNodeError
           ? error.message
@@ -129,6 +132,16 @@ function renderUnreplicated({ mode, members, unsettled: undrainedIds = [] }: Clu
   return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
 }
 
+function renderPolicy({ policy }: ClusterStatus): string {
+  const { settings = [], conflicts = [] } = policy ?? {};
+  const names = settings.map(({ name, version }) => formatConfirmation(name, version));
+  const lines = [
+    ...(names.length === 0 ? [] : [`safety policy: ${names.join(', ')}`]),
+    ...conflicts.map(({ message }) => `policy alarm: ${message}`),
+  ];
+  return lines.map((line) => `\n\n${line}`).join('');
+}
+
 function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, ClusterStatus>): string {
   const leader = status.leader === null ? 'no leader' : `leader ${status.leader}`;
   const level = status.formatLevel === null ? '' : `, format level ${status.formatLevel}`;
@@ -162,7 +175,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const archive = mergeArchiveStatus(status, [...reports.values()]);
   const archiveSection =
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
-  const details = `${unreplicated}${formatVersions(status.members)}${retention}${archiveSection}${transferSection}${joinRequestLines.join('')}`;
+  const details = `${unreplicated}${formatVersions(status.members)}${renderPolicy(status)}${retention}${archiveSection}${transferSection}${joinRequestLines.join('')}`;
   return `${headline}, ${reportedBy}${jointSuffix}\n\n${table}\n\n${health}${packingSection}${details}`;
 }
 

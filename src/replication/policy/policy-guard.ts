@@ -1,0 +1,270 @@
+/**
+ * Compares this node's flags with the cluster's safety policy and, on the leader, records changes of the policy
+ * (section K of docs/protocol.md). A new cluster without safety settings never writes a `policy` entry.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
+import { type ConflictSetting, type PolicySetting, policySettings } from '../../common/safety-policy.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { waitUntil } from '../../platform/timers.ts';
+import { minFormatLevelForPolicy } from '../../raft/format-level.ts';
+import {
+  emptyLog,
+  type LogIndex,
+  type NodeId,
+  type PolicyRecord,
+  type PolicyState,
+  type ReplicaId,
+  toNodeId,
+} from '../../raft/types.ts';
+import { getClusterEpoch } from '../../store/epoch.ts';
+import type { BlockLog } from '../../store/log/block-log.ts';
+import type { HardState, HardStateFile } from '../../store/log/hard-state.ts';
+import { getArchiveState, type LogMetadataTracker } from '../../store/log/log-metadata.ts';
+import { encodePolicyRecord, toPolicyState } from '../../store/log/policy-record.ts';
+import type { LocalWriteService } from '../ap/local-writes.ts';
+import type { PeerRegistry } from '../membership/peers.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { PolicyReport } from '../transport/transport.ts';
+import {
+  archiveConflict,
+  emptyPolicy,
+  formatConflicts,
+  listConflicts,
+  type PolicyConflict,
+  type PolicyFlags,
+} from './policy-conflicts.ts';
+import { planPolicyRecord } from './policy-plan.ts';
+
+export interface PolicyGuardOptions {
+  readonly self: ReplicaId;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Returns the same object until the flags change, which a reload of the `--auth` file can cause. */
+  readonly getPolicyFlags: () => PolicyFlags;
+  readonly hasArchive: boolean;
+  readonly log: BlockLog;
+  readonly hardState: HardStateFile;
+  readonly metadata: LogMetadataTracker;
+  readonly replica: Replica;
+  readonly peers: PeerRegistry;
+  readonly localWrites: LocalWriteService;
+}
+
+/** The policy as the cluster status shows it. It omits the redaction rules, whose names can be sensitive. */
+export interface PolicyStatus {
+  /** The settings that are in force. */
+  readonly settings: readonly { readonly name: PolicySetting; readonly version: number }[];
+  readonly conflicts: readonly {
+    readonly node: string;
+    readonly settings: readonly ConflictSetting[];
+    readonly message: string;
+  }[];
+}
+
+/** The result of comparing `flags` with `state`. It is cached, because every request needs it. */
+interface Evaluation {
+  readonly state: PolicyState | undefined;
+  readonly flags: PolicyFlags;
+  readonly record: PolicyRecord;
+  readonly conflicts: readonly PolicyConflict[];
+}
+
+const pollIntervalMs = 10;
+
+const hasConflictIn = (conflicts: readonly PolicyConflict[], settings: readonly ConflictSetting[]): boolean =>
+  conflicts.some(({ setting }) => settings.includes(setting));
+
+export class PolicyGuard {
+  readonly #options: PolicyGuardOptions;
+  #cachedEvaluation: Evaluation | null = null;
+  #hasCaughtUp = false;
+  #loggedAlarm: string | null = null;
+  #stopped = false;
+
+  constructor(options: PolicyGuardOptions) {
+    this.#options = options;
+  }
+
+  get #evaluation(): Evaluation {
+    const state = this.#options.metadata.current.policy;
+    const flags = this.#options.getPolicyFlags();
+    const cached = this.#cachedEvaluation;
+    if (cached !== null && cached.state === state && cached.flags === flags) return cached;
+    const record = this.#toRecord(state);
+    const conflicts = listConflicts(record, flags);
+    return (this.#cachedEvaluation = { state, flags, record, conflicts });
+  }
+
+  /** Whether the cluster began below the format level for policies, and has not recorded one since. */
+  get #isUnrecorded(): boolean {
+    const { metadata, replica } = this.#options;
+    return metadata.current.policy === undefined && replica.base.formatLevel < minFormatLevelForPolicy;
+  }
+
+  #toRecord(state: PolicyState | undefined): PolicyRecord {
+    const epoch = getClusterEpoch(this.#options.log.clusterId ?? '');
+    // A restored or recovered cluster inherits everything except the policy itself (rule K5).
+    if (state !== undefined) return state.epoch === epoch ? state : { ...state, epoch, policy: emptyPolicy };
+    return {
+      epoch,
+      policy: emptyPolicy,
+      versions: { auth: 0, 'client-certificates': 0, tenants: 0, redaction: 0 },
+      hadTenants: false,
+      history: [],
+      preUpgradeRedactions: this.#isUnrecorded ? null : [],
+    };
+  }
+
+  /** The policy and its history according to the applied log. */
+  get record(): PolicyRecord {
+    return this.#evaluation.record;
+  }
+
+  /** Whether the cluster is archiving, regardless of this node's flags. */
+  get usesArchive(): boolean {
+    const { metadata, log } = this.#options;
+    return getArchiveState(metadata.current, log.clusterId)?.holdsBack === true;
+  }
+
+  get #durableIndex(): LogIndex {
+    return this.#options.hardState.state?.policy?.index ?? emptyLog.index;
+  }
+
+  get #appliedIndex(): LogIndex {
+    return this.#options.metadata.current.policy?.newest.index ?? emptyLog.index;
+  }
+
+  /** Whether the entry that the hard state refers to was unreadable at startup, and has not been applied since. */
+  get #hasLostRecord(): boolean {
+    return this.#appliedIndex < this.#durableIndex;
+  }
+
+  /** Returns the error for a request that depends on `settings`, or null if this node may serve it (rule K2). */
+  getError(settings: readonly PolicySetting[] = policySettings): QuorateError | null {
+    const { conflicts } = this.#evaluation;
+    if (hasConflictIn(conflicts, settings))
+      return new QuorateError('unavailable', formatConflicts(toNodeId(this.#options.self), conflicts));
+    return this.#options.replica.isCaughtUp || !this.#mayLackStricterPolicy(settings)
+      ? null
+      : new QuorateError('not-ready', "this node is fetching the cluster's safety policy: retry or try another node");
+  }
+
+  /** Whether a newer `policy` entry exists, with which this node's flags may conflict (rule K3). */
+  #mayLackStricterPolicy(settings: readonly PolicySetting[]): boolean {
+    // Every request for spans depends on tenants. The others remain available, so that operators can repair the node.
+    if (this.#hasLostRecord && settings.includes('tenants')) return true;
+    const { record, flags } = this.#evaluation;
+    return this.#options.peers.connected.some(({ node }) => {
+      const report = this.#getReport(node);
+      if (report === null || report.durableIndex <= this.#appliedIndex) return false;
+      return hasConflictIn(listConflicts({ ...record, policy: report.policy }, flags), settings);
+    });
+  }
+
+  /**
+   * Whether a block may be written now. A node that has not caught up since it started may have missed a policy. In AP
+   * mode it cannot wait for a leader, and relies on its disk and on its peers' reports (rule K3).
+   */
+  get canWrite(): boolean {
+    return (this.#hasCaughtUp || this.#options.localWrites.canAckLocally) && this.getError() === null;
+  }
+
+  /** Resolves with `canWrite` once that is true, or once the write could no longer succeed. */
+  async waitUntilWritable(): Promise<boolean> {
+    const { clock, replica } = this.#options;
+    const isDone = (): boolean => this.#stopped || this.#hasCaughtUp || this.canWrite || replica.isLeaderless;
+    await waitUntil(clock, isDone, { deadlineMs: clock.monotonicMs() + limits.writeDeadlineMs, pollIntervalMs });
+    return this.canWrite && !this.#stopped;
+  }
+
+  /** Returns the conflicts of this node or of a connected peer, according to this node's log. */
+  listConflicts(node = toNodeId(this.#options.self)): readonly PolicyConflict[] {
+    const report = this.#getReport(node);
+    if (report === null) return [];
+    return [
+      ...listConflicts(this.record, report),
+      ...(this.usesArchive && !report.hasArchive ? [archiveConflict] : []),
+    ];
+  }
+
+  get status(): PolicyStatus {
+    const { self, peers } = this.#options;
+    const { policy, versions } = this.record;
+    const nodes = [toNodeId(self), ...peers.connected.map(({ node }) => node)].toSorted();
+    return {
+      settings: policySettings
+        .filter((name) => !isDeepStrictEqual(policy[name], emptyPolicy[name]))
+        .map((name) => ({ name, version: versions[name] })),
+      conflicts: nodes.flatMap((node) => {
+        const conflicts = this.listConflicts(node);
+        if (conflicts.length === 0) return [];
+        return [{ node, settings: conflicts.map(({ setting }) => setting), message: formatConflicts(node, conflicts) }];
+      }),
+    };
+  }
+
+  get report(): PolicyReport {
+    const { getPolicyFlags, hasArchive } = this.#options;
+    return { ...getPolicyFlags(), hasArchive, durableIndex: this.#durableIndex };
+  }
+
+  /** Returns null unless the node is connected, and its current process has reported its flags. */
+  #getReport(node: NodeId): PolicyReport | null {
+    const { self, peers } = this.#options;
+    if (node === toNodeId(self)) return this.report;
+    const peer = peers.get(node);
+    if (peer?.connected !== true || peer.report?.timestamp?.boot !== peer.hello.boot) return null;
+    return peer.report.policy ?? null;
+  }
+
+  /** Called several times per second, and whenever this node has caught up with a leader. */
+  poll(): void {
+    if (this.#stopped) return;
+    const { isCaughtUp, isLeaderless, status } = this.#options.replica;
+    this.#hasCaughtUp ||= isCaughtUp;
+    // A node that is catching up passes through obsolete policies.
+    if (isCaughtUp || isLeaderless) this.#logConflicts();
+    if (status.role === 'leader' && status.formatLevel >= minFormatLevelForPolicy) this.#proposeChanges();
+  }
+
+  #logConflicts(): void {
+    const { self, logger } = this.#options;
+    const conflicts = this.listConflicts();
+    const alarm = conflicts.length === 0 ? null : formatConflicts(toNodeId(self), conflicts);
+    if (alarm !== null && alarm !== this.#loggedAlarm)
+      logger.warn({ reason: alarm }, 'flags conflict with the safety policy');
+    this.#loggedAlarm = alarm;
+  }
+
+  #proposeChanges(): void {
+    const { replica, logger } = this.#options;
+    const { voters, outgoing } = replica.configuration.configuration;
+    const { record } = this;
+    const nextRecord = planPolicyRecord(
+      record,
+      [...voters, ...outgoing].map((voter) => this.#getReport(toNodeId(voter))),
+    );
+    // An upgraded cluster cannot trim until it has an entry, so that one does not wait for all voters.
+    if (isDeepStrictEqual(nextRecord, record) && !this.#isUnrecorded) return;
+    if (replica.controlProposer.proposePolicy(encodePolicyRecord(nextRecord)) !== 'appended') return;
+    if (nextRecord.policy !== record.policy)
+      logger.info({ policy: nextRecord.policy, versions: nextRecord.versions }, 'recording the safety policy');
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+}
+
+/**
+ * Reads the `policy` entry that the hard state refers to, so that a node enforces it before replaying the log. Returns
+ * undefined if the entry is unreadable or has been trimmed.
+ */
+export async function readDurablePolicy(log: BlockLog, state: HardState | null): Promise<PolicyState | undefined> {
+  if (state?.policy === undefined) return undefined;
+  const entry = await log.readStoredEntry(state.policy.index).catch(() => null);
+  return entry?.kind === 'policy' && entry.hash === state.policy.hash ? toPolicyState(entry) : undefined;
+}
