@@ -40,6 +40,7 @@ const candidates: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^NAME=/, ['x-team=sre', 'authorization=Basic%20YQ']],
   [/^HOST:PORT/, ['10.0.0.1:4318', '[::1]:4318']],
   [/URL|ORIGIN/, ['http://a.example', 'https://b.example:8443', 'nats://a.example', 'nats://b.example:4222']],
+  [/BUCKET/, ['/srv/a', 's3://traces/quorate']],
   [/FILE|DIR/, ['/srv/a', '/srv/my files/b']],
   [/^AGE/, ['7d', '30d']],
   [/^TIME/, ['2026-12-21T13:52Z', '2026-12-22 10:00 UTC']],
