@@ -50,7 +50,7 @@ const tags = [
   },
   {
     name: 'Cluster',
-    paths: /\/(cluster|log|openapi|tenants)/,
+    paths: /\/v1\/(cluster|log|openapi|tenants)\b/,
     description: 'Status, membership, backups and metadata.',
   },
   { name: 'Deletions', paths: /\/deletions/, description: 'Permanent deletion of traces.' },
@@ -197,8 +197,18 @@ function buildErrorResponse(status: number): object {
   };
 }
 
+/** Without a format, generated clients use 32 bits, which cannot hold a log index or a time in milliseconds. */
+function setNumberFormat(schema: JsonSchema): void {
+  const types = [schema.type].flat();
+  if (types.includes('number')) schema.format = 'double';
+  if (types.includes('integer') && (schema.maximum ?? Infinity) >= 2 ** 31) schema.format = 'int64';
+}
+
 function convertRequestSchema(schema: z.ZodType): JsonSchema {
-  const jsonSchema = z.toJSONSchema(schema, { io: 'input' });
+  const jsonSchema = z.toJSONSchema(schema, {
+    io: 'input',
+    override: ({ jsonSchema: nested }) => setNumberFormat(nested),
+  });
   delete jsonSchema.$schema;
   return jsonSchema;
 }
@@ -214,12 +224,10 @@ function buildResponseSchemas(): Record<string, JsonSchema> {
       if (jsonSchema.additionalProperties === false) delete jsonSchema.additionalProperties;
       // `maxItems` already bounds a tuple, and some client generators reject `items: false`.
       if (jsonSchema.items === false) delete jsonSchema.items;
+      setNumberFormat(jsonSchema);
       // Zod bounds every integer by the safe range, which only adds noise.
       if (jsonSchema.minimum === Number.MIN_SAFE_INTEGER) delete jsonSchema.minimum;
-      if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) {
-        delete jsonSchema.maximum;
-        jsonSchema.format = 'int64';
-      }
+      if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) delete jsonSchema.maximum;
     },
   }).schemas;
   for (const schema of Object.values(jsonSchemas)) {
