@@ -83,7 +83,6 @@ data:
       memory_limiter:
         check_interval: 1s
         limit_mib: 200
-      batch:
     exporters:
       otlp_http:
         endpoint: https://quorate:4318
@@ -94,10 +93,15 @@ data:
           reload_interval: 1m
         retry_on_failure:
           max_elapsed_time: 0
+        sending_queue:
+          sizer: bytes
+          queue_size: 50000000
+          # Without a limit in bytes, a batch can exceed --request-bytes-max, and is then dropped.
+          batch: { sizer: bytes, min_size: 1000000, max_size: 4000000 }
     service:
       extensions: [health_check]
       pipelines:
         traces:
           receivers: [otlp]
-          processors: [memory_limiter, batch]
+          processors: [memory_limiter]
           exporters: [otlp_http]

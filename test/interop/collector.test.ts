@@ -9,6 +9,7 @@ import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { type JsonMap, computeShiftSeconds, sendRecordedSpans } from '../support/corpus.ts';
@@ -45,6 +46,18 @@ afterEach(() => rmSync(directory, { recursive: true }));
 async function startNode(): Promise<TestNode> {
   const node = await TestNode.start();
   onTestFinished(async () => node.stop());
+  return node;
+}
+
+/** Ends an outage: starts a node, and forwards `proxyPort` to its gRPC port. */
+async function startNodeBehind(proxyPort: number): Promise<TestNode> {
+  const node = await startNode();
+  const [host = '', grpcPort = ''] = node.grpcAddress.split(':');
+  const proxy = createServer(
+    (client) => void pipeline(client, connect(Number(grpcPort), host), client, () => undefined),
+  );
+  proxy.listen(proxyPort, '127.0.0.1');
+  onTestFinished(() => void proxy.close());
   return node;
 }
 
@@ -96,7 +109,7 @@ async function startCollector(installDirectory: string, files: readonly string[]
   onTestFinished(async () => void (await stop('SIGKILL')));
   const url = `http://127.0.0.1:${port}`;
   await eventually('the Collector', async () => (await fetch(url).catch(() => null)) !== null, { timeoutMs: 60_000 });
-  return { url, stop };
+  return { url, stop, getLog: () => log };
 }
 
 async function waitForSpans(node: TestNode): Promise<void> {
@@ -195,15 +208,48 @@ test('the persistent queue preserves spans while no node is reachable, even if t
   await sendLogs(killed.url, [record]);
   await killed.stop('SIGKILL');
 
-  const node = await startNode();
-  const [host = '', grpcPort = ''] = node.grpcAddress.split(':');
-  const proxy = createServer(
-    (client) => void pipeline(client, connect(Number(grpcPort), host), client, () => undefined),
-  );
-  proxy.listen(proxyPort, '127.0.0.1');
-  onTestFinished(() => void proxy.close());
+  const node = await startNodeBehind(proxyPort);
   const collector = await startCollector(installDirectory, files, port);
   await waitForSpans(node);
   await waitForRecord(node);
   await collector.stop('SIGTERM');
 });
+
+test.for(['memory', 'persistent'])(
+  'the %s queue delivers a backlog that exceeds the request size limit',
+  async (queue, { skip }) => {
+    const installDirectory = await installCollector(skip);
+    const [port, proxyPort] = [await allocatePort(), await allocatePort()];
+    const files = writeDocumentedSettings(port, `127.0.0.1:${proxyPort}`).slice(0, queue === 'memory' ? 1 : 2);
+    const collector = await startCollector(installDirectory, files, port);
+    const startNs = toNs(Date.now());
+    const values = { prompt: 'You are a support agent. '.repeat(4_000) };
+    const traces: string[] = [];
+    const send = async (count: number): Promise<void> => {
+      const batch = Array.from({ length: count }, (_, index) => `call-${traces.length + index}`);
+      traces.push(...batch);
+      await sendSpans(
+        collector.url,
+        batch.map((trace) => ({ trace, id: 'chat', startNs, endNs: startNs, values })),
+      );
+    };
+    // Batches grow once all ten senders are retrying. Each pause lets the Collector flush to another sender.
+    for (let sender = 0; sender < 13; sender++) await send(1).then(() => sleep(400));
+    for (let batch = 0; batch < 16; batch++) await send(50);
+
+    const node = await startNodeBehind(proxyPort);
+    const listStored = async (): Promise<string[]> => {
+      const page = (await (await fetch(`${node.url}/api/v1/traces?limit=1000`)).json()) as {
+        traces?: { traceId: string }[];
+      };
+      return (page.traces ?? []).map(({ traceId }) => traceId).toSorted();
+    };
+    const hasDropped = (): boolean => collector.getLog().includes('dropped_items');
+    await eventually('the backlog', async () => hasDropped() || (await listStored()).length === traces.length, {
+      timeoutMs: 180_000,
+      intervalMs: 500,
+    });
+    expect(hasDropped()).toBe(false);
+    expect(await listStored()).toEqual(traces.map((trace) => deriveTraceId(trace)).toSorted());
+  },
+);
