@@ -20,8 +20,8 @@ ENV MALLOC_ARENA_MAX=1 MALLOC_MMAP_THRESHOLD_=1048576 MALLOC_TRIM_THRESHOLD_=838
 # This loads what `quorate start` and `quorate gateway` load, so that its compiled code is in the image: the root may be read-only later.
 RUN ["/opt/quorate/lib/node", "--import", "/opt/quorate/lib/node.js", "--import", "/opt/quorate/lib/gateway.js", "--import", "/opt/quorate/lib/log.js", "/opt/quorate/lib/quorate.js", "--version"]
 
-# `quorate dev` keeps its data in XDG_STATE_HOME.
-ENV XDG_STATE_HOME=/data QUORATE_DATA=/data QUORATE_HTTP=0.0.0.0:4318 QUORATE_GRPC=0.0.0.0:4317
+# `quorate dev` keeps its data in XDG_STATE_HOME. [::] covers IPv4 and, where available, IPv6.
+ENV XDG_STATE_HOME=/data QUORATE_DATA=/data QUORATE_HTTP=[::]:4318 QUORATE_GRPC=[::]:4317
 VOLUME /data
 EXPOSE 4317 4318 4319
 # Healthy means ready: the node takes spans and answers lookups.

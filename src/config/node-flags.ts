@@ -85,7 +85,8 @@ const addressSettings = {
   http: {
     kind: 'scalar',
     placeholder: 'HOST:PORT',
-    description: 'Listen address for OTLP/HTTP, the web UI and the API. `localhost` binds both 127.0.0.1 and ::1.',
+    description:
+      'Listen address for OTLP/HTTP, the web UI and the API. `localhost` binds both 127.0.0.1 and ::1, and `[::]` binds all IPv4 and IPv6 addresses.',
     parse: parseAddress,
     default: 'localhost:4318',
   },

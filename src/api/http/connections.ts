@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
+import { allInterfaces } from '../../platform/hosts.ts';
 import type { Address } from '../../platform/pipe.ts';
 import type { ServerMetrics, Protocol } from '../metrics/server-metrics.ts';
 
@@ -34,6 +35,15 @@ export interface ConnectionManager {
    */
   readonly close: (closeServer: () => Promise<unknown>, timeoutMs?: number) => Promise<void>;
 }
+
+/**
+ * The hosts that cover both IP families, with one listener each. A single dual-stack socket would fail on a machine
+ * without IPv6, and would report IPv4 clients as `::ffff:10.0.0.1` in the audit log.
+ */
+const dualStackHosts = new Map([
+  ['localhost', { ipv4: '127.0.0.1', ipv6: '::1' }],
+  [allInterfaces, { ipv4: '0.0.0.0', ipv6: allInterfaces }],
+]);
 
 /** Enforces the connection limits on `server`. A connection above a limit is closed immediately. */
 export function limitConnections(
@@ -81,26 +91,26 @@ export function limitConnections(
     extraListeners.push(listener);
     return (listener.address() as AddressInfo).port;
   };
-  /** On a machine without IPv6, listen only on 127.0.0.1. */
-  const addIpv6Listener = (port: number): Promise<unknown> =>
-    addListener({ host: '::1', port }).catch((error: unknown) => {
+  /** Returns the bound port. */
+  const listenOnEachFamily = async (address: Address, bind: (address: Address) => Promise<number>): Promise<number> => {
+    const hosts = dualStackHosts.get(address.host);
+    if (hosts === undefined) return bind(address);
+    const port = await bind({ ...address, host: hosts.ipv4 });
+    await addListener({ host: hosts.ipv6, port }).catch((error: unknown) => {
       const { code } = error as NodeJS.ErrnoException;
       if (code !== 'EADDRNOTAVAIL' && code !== 'EAFNOSUPPORT') throw error;
     });
+    return port;
+  };
   return {
     listen: async (address, bind) => {
-      const isLocalhost = address.host === 'localhost';
-      await bind(isLocalhost ? { ...address, host: '127.0.0.1' } : address);
-      const { port } = server.address() as AddressInfo;
-      if (isLocalhost) await addIpv6Listener(port);
+      const port = await listenOnEachFamily(address, async (bindAddress) => {
+        await bind(bindAddress);
+        return (server.address() as AddressInfo).port;
+      });
       return { host: address.host, port };
     },
-    addListener: async ({ host, port }) => {
-      if (host !== 'localhost') return addListener({ host, port });
-      const boundPort = await addListener({ host: '127.0.0.1', port });
-      await addIpv6Listener(boundPort);
-      return boundPort;
-    },
+    addListener: (address) => listenOnEachFamily(address, addListener),
     close: async (closeServer, timeoutMs = limits.stopPatienceMs) => {
       const cancelTimeout = clock.after(timeoutMs, () => {
         for (const socket of sockets) socket.destroy();
@@ -121,7 +131,7 @@ async function createForwardingListener(server: Server, address: Address, protoc
   // connections would leak.
   const options = { allowHalfOpen: protocol === 'http', noDelay: true };
   const listener = createServer(options, (socket) => server.emit('connection', socket));
-  listener.listen(address);
+  listener.listen({ ...address, ipv6Only: address.host === allInterfaces });
   await once(listener, 'listening');
   return listener;
 }
