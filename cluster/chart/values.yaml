@@ -1,6 +1,10 @@
 # The number of members: 3 or 5. docs/kubernetes.md explains how to scale between them.
 replicas: 3
 
+# Set this to true in production. A member then stays Pending rather than share a machine with another member.
+# A number requires that many machines instead of `replicas`.
+minDomains: false
+
 # Your image. Pin a version: with `latest`, a restarted pod may run a different version than the others.
 image: quorate:latest
 
@@ -71,3 +75,7 @@ tls: false
 
 # Metrics and alerts, for the Prometheus operator.
 monitoring: false
+
+# Labels by which Prometheus selects the PodMonitors and the PrometheusRule.
+# kube-prometheus-stack requires `release: ITS-RELEASE-NAME`.
+monitoringLabels: {}

@@ -33,6 +33,8 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+          # Set this to `replicas` in production. Otherwise, members share a machine if too few are eligible.
+          # minDomains: 3
           labelSelector: { matchLabels: { app.kubernetes.io/name: quorate } }
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone

@@ -33,9 +33,39 @@ tests:
           - labels: ALERTS{alertname="QuorateNodeDown", alertstate="firing", severity="warning", job="quorate", instance="n1"}
             value: 1
 
+  - name: all pods in one of two namespaces are Pending
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quorate", namespace="production"}', values: '1x9 stale' }
+      - { series: 'up{job="quorate", namespace="staging"}', values: '1x20' }
+      - { series: 'quorate_ready{job="quorate", namespace="production"}', values: '1x9 stale' }
+      - { series: 'quorate_ready{job="quorate", namespace="staging"}', values: '1x20' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 9m }
+      - expr: count by (alertname, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples: [{ labels: '{alertname="QuorateDown", namespace="production"}', value: 1 }]
+
+  - name: QuoratePodMissing
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quorate", pod="quorate-0"}', values: '1x20' }
+      - { series: 'up{job="quorate", pod="quorate-1"}', values: '1x20' }
+      - { series: 'up{job="quorate", pod="quorate-2"}', values: '1x9 stale' }
+      - { series: 'quorate_ready{job="quorate", pod="quorate-0"}', values: '1x20' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: ALERTS{alertname="QuoratePodMissing", alertstate="firing", severity="warning", job="quorate"}
+            value: 1
+
   - name: QuorateNodeNotReady
     interval: 1m
     input_series:
+      - &up { series: 'up{job="quorate", instance="healthy"}', values: '1x3000' }
+      - &ready { series: 'quorate_ready{job="quorate", instance="healthy"}', values: '1x3000' }
       - { series: 'quorate_ready{job="quorate", instance="n1"}', values: '1x9 0x20' }
       - { series: 'quorate_ready{job="quorate", instance="n2"}', values: '1x30' }
     promql_expr_test:
@@ -49,6 +79,8 @@ tests:
   - name: QuorateNodeRestarts
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'process_start_time_seconds{job="quorate", instance="n1"}', values: '100x9 700 760 820x9' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 11m }
@@ -61,6 +93,8 @@ tests:
   - name: QuorateLeaderChanges
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_term{job="quorate", instance="n1"}', values: '3x9 4 5 6 7 8 9 9x9' }
       - { series: 'quorate_term{job="quorate", instance="n2"}', values: '3x9 4 5 6 6 6 9 9x9' }
     promql_expr_test:
@@ -74,6 +108,8 @@ tests:
   - name: QuorateDiskLow
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_disk_space_level{job="quorate", instance="n1"}', values: '0x9 1x9' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 9m }
@@ -86,6 +122,8 @@ tests:
   - name: QuorateDiskFillsUp
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - {
           series: 'quorate_disk_free_bytes{job="quorate", instance="n1"}',
           values: '100000000000x360 99999000000-40000000x360',
@@ -105,6 +143,8 @@ tests:
   - name: QuorateArchiveLags
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_archive_lag_seconds{job="quorate", instance="n1"}', values: '0+60x50' }
       - { series: 'quorate_archive_lag_seconds{job="quorate", instance="n2"}', values: '0x50' }
     promql_expr_test:
@@ -118,6 +158,8 @@ tests:
   - name: QuorateArchiveFileFaulty
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_archive_faulty_files{job="quorate", instance="n1"}', values: '0x4 2x4 0x4' }
       - { series: 'quorate_archive_faulty_files{job="quorate", instance="n2"}', values: '0x14' }
     promql_expr_test:
@@ -132,6 +174,8 @@ tests:
   - name: QuorateArchiveReadOnly
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_archive_read_only{job="quorate", instance="n1"}', values: '1x11' }
       - { series: 'quorate_is_leader{job="quorate", instance="n1"}', values: '1x11' }
     promql_expr_test:
@@ -145,6 +189,8 @@ tests:
   - name: QuorateArchiveVersionsRemain
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_archive_versions_remain{job="quorate", instance="n1"}', values: '0x4 1x4' }
       - { series: 'quorate_archive_versions_remain{job="quorate", instance="n2"}', values: '1x9' }
       - { series: 'quorate_is_leader{job="quorate", instance="n1"}', values: '1x9' }
@@ -160,6 +206,8 @@ tests:
   - name: QuorateDiskSlow
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - {
           series: 'quorate_log_sync_duration_seconds_bucket{job="quorate", instance="n1", le="0.5"}',
           values: '0+100x40',
@@ -183,6 +231,8 @@ tests:
   - name: QuorateMemberLags
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_member_lag_seconds{job="quorate", instance="n1", member="n3"}', values: '0x9 100+60x20' }
       - { series: 'quorate_member_lag_seconds{job="quorate", instance="n1", member="n2"}', values: '0x30' }
     promql_expr_test:
@@ -196,6 +246,8 @@ tests:
   - name: QuorateSpansOnOneNode
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_uncopied_seconds{job="quorate", instance="n1"}', values: '2x9 62+60x20' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m }
@@ -208,6 +260,8 @@ tests:
   - name: QuorateLogDamaged
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_log_entries_damaged{job="quorate", instance="n1"}', values: '0x4 2 0x4 1x30' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 25m }
@@ -220,6 +274,8 @@ tests:
   - name: QuorateDiskDamages
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_scrub_findings_total{job="quorate", instance="n1"}', values: '0x9 1x9' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 9m }
@@ -232,6 +288,8 @@ tests:
   - name: QuoratePackingFailed
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_packing_failed{job="quorate", instance="n1"}', values: '0x4 1 0x3 1x9' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m }
@@ -244,6 +302,8 @@ tests:
   - name: QuorateClockWrong
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_clock_alarm{job="quorate", instance="n1"}', values: '0x9 1x9' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m }
@@ -256,6 +316,8 @@ tests:
   - name: QuorateExportsRefused
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_otlp_requests_total{job="quorate", instance="n1", code="ok"}', values: '0+600x40' }
       - {
           series: 'quorate_otlp_requests_total{job="quorate", instance="n1", code="overloaded"}',
@@ -273,6 +335,8 @@ tests:
   - name: QuorateSpansRejected
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - {
           series: 'quorate_otlp_spans_rejected_total{job="quorate", instance="n1", reason="trace-id"}',
           values: '0x9 1+5x20',
@@ -289,6 +353,8 @@ tests:
   - name: QuorateCertificateExpires
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - {
           series: 'quorate_tls_certificate_not_after_timestamp_seconds{job="quorate", instance="n1", use="peers"}',
           values: '1210200x20',
@@ -308,6 +374,8 @@ tests:
   - name: QuorateFileRefused
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_auth_file_refused{job="quorate", instance="n1"}', values: '0x9 1x9' }
       - { series: 'quorate_tls_reload_failures_total{job="quorate", instance="n1", use="clients"}', values: '3x20' }
     promql_expr_test:
@@ -321,6 +389,8 @@ tests:
   - name: QuorateAuditFails
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_audit_failing{job="quorate", instance="n1"}', values: '0x9 1x9' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m }

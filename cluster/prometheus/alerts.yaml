@@ -1,12 +1,16 @@
 # Prometheus alerts. docs/operations.md has the runbook for each.
 # `critical` means that clients are losing spans, or soon will. Investigate a `warning` within a day.
 # The job that scrapes the nodes must be called `quorate` (see prometheus.yaml).
+# Aggregations keep `namespace`, so that a healthy cluster does not mask one in another Kubernetes namespace.
 groups:
   - name: quorate
     rules:
-      # An unreachable node has no quorate_ready series, so it counts as 0.
+      # An unreachable node has no quorate_ready series, so it counts as 0. A pod without an IP address has no
+      # `up` series either.
       - alert: QuorateDown
-        expr: max by (job) (quorate_ready or up{job="quorate"} * 0) == 0
+        expr: |
+          max by (job, namespace) (quorate_ready or max_over_time(up{job="quorate"}[1h]) * 0) == 0
+            or absent_over_time(up{job="quorate"}[1h])
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -20,6 +24,15 @@ groups:
         annotations:
           summary: The node at {{ $labels.instance }} is unreachable
           description: Prometheus cannot scrape this node. A three-node cluster keeps working, but cannot tolerate another failure.
+
+      # Replace 3 with the number of members. The Helm chart does so itself.
+      - alert: QuoratePodMissing
+        expr: count by (job, namespace) (up{job="quorate", pod!=""}) < 3
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Only {{ $value }} of the members have a running pod
+          description: The other pods are Pending or do not exist, so Prometheus does not scrape them.
 
       - alert: QuorateNodeNotReady
         expr: quorate_ready == 0
@@ -37,7 +50,7 @@ groups:
           description: Check the end of its log before each restart for the cause.
 
       - alert: QuorateLeaderChanges
-        expr: max by (job) (changes(quorate_term[15m])) > 5
+        expr: max by (job, namespace) (changes(quorate_term[15m])) > 5
         labels: { severity: warning }
         annotations:
           summary: The leader changed {{ $value }} times in 15 minutes
@@ -148,8 +161,8 @@ groups:
 
       - alert: QuorateExportsRefused
         expr: |
-          sum by (job, code) (rate(quorate_otlp_requests_total{code!~"ok|partial"}[5m]))
-            > on (job) group_left () 0.01 * sum by (job) (rate(quorate_otlp_requests_total[5m]))
+          sum by (job, namespace, code) (rate(quorate_otlp_requests_total{code!~"ok|partial"}[5m]))
+            > on (job, namespace) group_left () 0.01 * sum by (job, namespace) (rate(quorate_otlp_requests_total[5m]))
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -157,7 +170,7 @@ groups:
           description: Exporters retry after transient errors, and drop the spans otherwise.
 
       - alert: QuorateSpansRejected
-        expr: sum by (job, reason) (rate(quorate_otlp_spans_rejected_total[5m])) > 0
+        expr: sum by (job, namespace, reason) (rate(quorate_otlp_spans_rejected_total[5m])) > 0
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -3,7 +3,7 @@
  * docs/kubernetes.md.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -11,6 +11,7 @@ import { manifestDirectory, parseManifests, kustomizeAllComponents } from '../cl
 import type { Manifest } from '../cluster/manifest-schema.ts';
 import { derivePod, type StatefulSet } from '../cluster/pod.ts';
 import { eventually } from '../support/quorate-client.ts';
+import { install } from './install.ts';
 import { installKubernetes, startKubernetes } from './kubernetes-api.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-chart-'));
@@ -19,11 +20,19 @@ const chart = join(directory, readdirSync(directory)[0] ?? '');
 afterAll(() => rmSync(directory, { recursive: true }));
 const allComponents = ['--set=gateways=2,tls=true,monitoring=true'];
 
+/** Removes the label matchers that restrict an alert to its release, whose namespace the plain manifests cannot know. */
+const removeReleaseScope = (expr: string): string =>
+  expr
+    .replaceAll(/, namespace="[^"]*"/g, '')
+    .replaceAll(/job=~"[^"]*"(?:, )?/g, '')
+    .replaceAll('{}', '');
+
 /** Indexes the manifests by kind and name, and sorts their environment variables, whose order is irrelevant. */
 const normalize = (manifests: readonly Manifest[]): Record<string, Manifest> => {
-  const text = JSON.stringify(manifests, (name, value: unknown) =>
-    name === 'env' ? (value as { name: string }[]).toSorted((a, b) => a.name.localeCompare(b.name)) : value,
-  );
+  const text = JSON.stringify(manifests, (name, value: unknown) => {
+    if (name === 'expr') return removeReleaseScope(value as string);
+    return name === 'env' ? (value as { name: string }[]).toSorted((a, b) => a.name.localeCompare(b.name)) : value;
+  });
   const all = JSON.parse(text) as Manifest[];
   return Object.fromEntries(all.map((manifest) => [`${manifest.kind} ${manifest.metadata.name}`, manifest]));
 };
@@ -166,7 +175,7 @@ test('renders pods without a fixed user or group, for OpenShift', async ({ skip 
     join(await installKubernetes(skip), 'helm'),
     'quorate',
     chart,
-    `--set=gateways=2,${ids.join(',')}`,
+    `--set=gateways=2,tls=true,${ids.join(',')}`,
   );
   expect(text.match(/runAsNonRoot/g)).toHaveLength(2);
   expect(text).not.toContain('65532');
@@ -174,8 +183,72 @@ test('renders pods without a fixed user or group, for OpenShift', async ({ skip 
 
 test('renders the same objects without the values added after 0.6.0, as with --reuse-values', async ({ skip }) => {
   const helm = join(await installKubernetes(skip), 'helm');
-  const absent = '--set=serviceAccount=null,podSecurityContext=null,gatewaySettings=null,env=null,volumes=null';
+  const absent =
+    '--set=serviceAccount=null,podSecurityContext=null,gatewaySettings=null,env=null,volumes=null,minDomains=null,monitoringLabels=null';
   expect(renderChart(helm, 'quorate', chart, ...allComponents, absent)).toBe(
     renderChart(helm, 'quorate', chart, ...allComponents),
   );
+});
+
+test.for([
+  ['podSecurityContext.fsGroup=1000650000', 'fs-group: "1000650000"', 2],
+  ['podSecurityContext.fsGroup=null,podSecurityContext.runAsGroup=1000', 'fs-group: "1000"', 2],
+  ['replicas=5,minDomains=true', 'minDomains: 5', 1],
+  ['replicas=5,minDomains=3', 'minDomains: 3', 1],
+  ['replicas=5', 'minDomains', 0],
+  ['monitoringLabels.release=stack', '"release":"stack"', 3],
+] as const)('%s renders %s in %i objects', async ([values, expected, count], { skip }) => {
+  const text = renderChart(
+    join(await installKubernetes(skip), 'helm'),
+    'quorate',
+    chart,
+    ...allComponents,
+    `--set=${values}`,
+  );
+  expect(text.split(expected)).toHaveLength(count + 1);
+});
+
+const createPodSeries = (labels: string, count: number, up: string, ready = up): object[] =>
+  Array.from({ length: count }, (_, pod) => [
+    { series: `up{${labels}, pod="${pod}"}`, values: up },
+    { series: `quorate_ready{${labels}, pod="${pod}"}`, values: ready },
+  ]).flat();
+
+test.for([
+  { scenario: 'all pods are ready', pods: 5, up: '1x90', ready: '1x90', alerts: [] },
+  { scenario: 'one pod is Pending', pods: 4, up: '1x90', ready: '1x90', alerts: ['QuoratePodMissing'] },
+  { scenario: 'no pod ever started', pods: 0, up: '', ready: '', alerts: ['QuorateDown'] },
+  { scenario: 'all pods become Pending', pods: 5, up: '1x9 stale', ready: '1x9 stale', alerts: ['QuorateDown'] },
+  { scenario: 'no pod is ready', pods: 5, up: '1x90', ready: '0x90', alerts: ['QuorateDown', 'QuorateNodeNotReady'] },
+])('raises $alerts if $scenario, regardless of other releases', async ({ pods, up, ready, alerts }, { skip }) => {
+  const script = 'micromamba create --yes --prefix "$PWD" --override-channels --channel conda-forge prometheus';
+  const promtool = join(
+    await install({ name: 'prometheus', command: 'sh', args: ['-c', script] }, skip),
+    'bin/promtool',
+  );
+  const text = renderChart(
+    join(await installKubernetes(skip), 'helm'),
+    'quorate',
+    chart,
+    '--namespace=production',
+    '--set=monitoring=true,replicas=5',
+  );
+  const rule = parseManifests(text).find(({ kind }) => kind === 'PrometheusRule') as Manifest & { spec: object };
+  const ruleTest = {
+    interval: '1m',
+    input_series: [
+      ...createPodSeries('job="quorate", namespace="production"', pods, up, ready),
+      ...createPodSeries('job="quorate", namespace="staging"', 3, '1x90'),
+      ...createPodSeries('job="other-quorate", namespace="production"', 3, '0x90'),
+    ],
+    promql_expr_test: ['20m', '90m'].map((time) => ({
+      expr: 'group by (alertname) (ALERTS{alertstate="firing"})',
+      eval_time: time,
+      exp_samples: alerts.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
+    })),
+  };
+  writeFileSync(join(directory, 'rules.yaml'), JSON.stringify(rule.spec));
+  writeFileSync(join(directory, 'test.yaml'), JSON.stringify({ rule_files: ['rules.yaml'], tests: [ruleTest] }));
+  const { status, stderr } = spawnSync(promtool, ['test', 'rules', join(directory, 'test.yaml')], { encoding: 'utf8' });
+  expect(status, stderr).toBe(0);
 });

@@ -32,6 +32,7 @@ export function renderChartSchema(): string {
     $schema: 'http://json-schema.org/draft-07/schema#',
     ...objectSchema({
       replicas: { enum: [3, 5] },
+      minDomains: { type: ['boolean', 'integer'], minimum: 0 },
       image: stringSchema,
       settings: flagsSchema(nodeSettingNames),
       gatewaySettings: flagsSchema(Object.keys(gatewaySettings).filter((name) => !managedFlags.has(name))),
@@ -57,6 +58,7 @@ export function renderChartSchema(): string {
       gateways: { type: 'integer', minimum: 0 },
       tls: booleanSchema,
       monitoring: booleanSchema,
+      monitoringLabels: stringMapSchema,
       // Helm adds these two when the chart is used as a subchart.
       global: { type: 'object' },
       enabled: booleanSchema,

@@ -34,7 +34,11 @@ csi:
     csi.cert-manager.io/issuer-name: {{ .issuer }}
     csi.cert-manager.io/dns-names: {{ join "," .names }}
     csi.cert-manager.io/key-usages: digital signature,server auth,client auth
-    csi.cert-manager.io/fs-group: '65532'
+    {{- /* The files have mode 0440. Without this attribute, their group is 0, which pods on OpenShift are in. */}}
+    {{- $context := include "quorate.podSecurityContext" .root | fromJson }}
+    {{- with $context.fsGroup | default $context.runAsGroup }}
+    csi.cert-manager.io/fs-group: {{ int64 . | quote }}
+    {{- end }}
 {{- end }}
 
 {{/* `helm upgrade --reuse-values` ignores the defaults of a newer chart, so values that 0.6.0 lacks may be absent. */}}

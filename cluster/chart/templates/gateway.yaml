@@ -82,7 +82,7 @@ spec:
         {{- $service := printf "%s-gateway" $name }}
         {{- $full := printf "%s.${POD_NAMESPACE}" $service }}
         {{- $names := list $service $full (printf "%s.svc" $full) "localhost" }}
-        - {{- include "quorate.tls.volume" (dict "issuer" $name "names" $names) | nindent 10 }}
+        - {{- include "quorate.tls.volume" (dict "root" . "issuer" $name "names" $names) | nindent 10 }}
         {{- end }}
       {{- end }}
 ---

@@ -1,6 +1,7 @@
 {{- if .Values.monitoring }}
 {{- $name := include "quorate.name" . }}
 {{- $labels := include "quorate.labels" . }}
+{{- $extraLabels := .Values.monitoringLabels | default dict }}
 {{- $jobs := dict $name $labels }}
 {{- if .Values.gateways }}
 {{- $jobs = set $jobs (printf "%s-gateway" $name) (include "quorate.gateway.labels" .) }}
@@ -10,7 +11,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ $job }}
-  labels: {{ $podLabels }}
+  labels: {{ merge (fromYaml $podLabels) $extraLabels | toJson }}
 spec:
   jobLabel: app.kubernetes.io/name
   selector: { matchLabels: {{ $podLabels }} }
@@ -27,7 +28,20 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $name }}
-  labels: {{ $labels }}
-# The job is named after the release, so that one cluster does not mask the alerts of another.
-spec: {{- .Files.Get "alerts.yaml" | replace "job=\"quorate\"" (printf "job=%q" $name) | fromYaml | toYaml | nindent 2 }}
+  labels: {{ merge (fromYaml $labels) $extraLabels | toJson }}
+{{- /* Restrict every series to this release, so that other releases neither mask nor duplicate its alerts. */}}
+{{- $members := printf "job=%q, namespace=%q" $name .Release.Namespace }}
+{{- $servers := printf "job=~\"%s(-gateway)?\", namespace=%q" $name .Release.Namespace }}
+{{- $alerts := .Files.Get "alerts.yaml" | fromYaml }}
+{{- range $alerts.groups }}
+{{- range .rules }}
+{{- $expr := replace "job=\"quorate\"" $members .expr }}
+{{- $expr = regexReplaceAll `\bquorate_\w+` $expr (printf "${0}{%s}" $servers) | replace "}{" ", " }}
+{{- if eq .alert "QuoratePodMissing" }}
+{{- $expr = replace "< 3" (printf "< %d" (int $.Values.replicas)) $expr }}
+{{- end }}
+{{- $_ := set . "expr" $expr }}
+{{- end }}
+{{- end }}
+spec: {{- toYaml $alerts | nindent 2 }}
 {{- end }}

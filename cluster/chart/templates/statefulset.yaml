@@ -40,6 +40,9 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+          {{- with .Values.minDomains }}
+          minDomains: {{ kindIs "bool" . | ternary $.Values.replicas . }}
+          {{- end }}
           labelSelector: { matchLabels: {{ $labels }} }
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
@@ -89,7 +92,7 @@ spec:
         {{- $service := printf "%s.${POD_NAMESPACE}" $name }}
         {{- $ofPod := list "${POD_NAME}" (printf "${POD_NAME}.%s-peers" $name) }}
         {{- $names := concat $ofPod (list $name $service (printf "%s.svc" $service) (printf "%s-stale" $name) "localhost") }}
-        - {{- include "quorate.tls.volume" (dict "issuer" $name "names" $names) | nindent 10 }}
+        - {{- include "quorate.tls.volume" (dict "root" . "issuer" $name "names" $names) | nindent 10 }}
         {{- end }}
       {{- end }}
   volumeClaimTemplates:

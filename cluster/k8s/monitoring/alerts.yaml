@@ -8,9 +8,12 @@ spec:
   groups:
     - name: quorate
       rules:
-        # An unreachable node has no quorate_ready series, so it counts as 0.
+        # An unreachable node has no quorate_ready series, so it counts as 0. A pod without an IP address has no
+        # `up` series either.
         - alert: QuorateDown
-          expr: max by (job) (quorate_ready or up{job="quorate"} * 0) == 0
+          expr: |
+            max by (job, namespace) (quorate_ready or max_over_time(up{job="quorate"}[1h]) * 0) == 0
+              or absent_over_time(up{job="quorate"}[1h])
           for: 1m
           labels: { severity: critical }
           annotations:
@@ -24,6 +27,15 @@ spec:
           annotations:
             summary: The node at {{ $labels.instance }} is unreachable
             description: Prometheus cannot scrape this node. A three-node cluster keeps working, but cannot tolerate another failure.
+
+        # Replace 3 with the number of members. The Helm chart does so itself.
+        - alert: QuoratePodMissing
+          expr: count by (job, namespace) (up{job="quorate", pod!=""}) < 3
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: Only {{ $value }} of the members have a running pod
+            description: The other pods are Pending or do not exist, so Prometheus does not scrape them.
 
         - alert: QuorateNodeNotReady
           expr: quorate_ready == 0
@@ -41,7 +53,7 @@ spec:
             description: Check the end of its log before each restart for the cause.
 
         - alert: QuorateLeaderChanges
-          expr: max by (job) (changes(quorate_term[15m])) > 5
+          expr: max by (job, namespace) (changes(quorate_term[15m])) > 5
           labels: { severity: warning }
           annotations:
             summary: The leader changed {{ $value }} times in 15 minutes
@@ -71,6 +83,14 @@ spec:
           annotations:
             summary: The archive is {{ $value | humanizeDuration }} behind
             description: Spans do not expire until they are archived, so disk usage keeps growing. Run `quorate archive` for the cause and the time until the disks are full.
+
+        - alert: QuorateArchiveReadOnly
+          expr: quorate_archive_read_only == 1 and quorate_is_leader == 1
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: The cluster cannot change its archive
+            description: The cluster was restored, recovered or started from an old copy of its disks. Nothing is archived or purged until it takes over the archive. Run `quorate archive` for the steps.
 
         - alert: QuorateArchiveFileFaulty
           expr: quorate_archive_faulty_files > 0
@@ -140,12 +160,12 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: The clock on {{ $labels.instance }} is out of sync
-            description: Age-based retention is paused while this node is the leader.
+            description: Age-based retention and archiving may be paused. Run `quorate cluster status` for details.
 
         - alert: QuorateExportsRefused
           expr: |
-            sum by (job, code) (rate(quorate_otlp_requests_total{code!~"ok|partial"}[5m]))
-              > on (job) group_left () 0.01 * sum by (job) (rate(quorate_otlp_requests_total[5m]))
+            sum by (job, namespace, code) (rate(quorate_otlp_requests_total{code!~"ok|partial"}[5m]))
+              > on (job, namespace) group_left () 0.01 * sum by (job, namespace) (rate(quorate_otlp_requests_total[5m]))
           for: 10m
           labels: { severity: warning }
           annotations:
@@ -153,7 +173,7 @@ spec:
             description: Exporters retry after transient errors, and drop the spans otherwise.
 
         - alert: QuorateSpansRejected
-          expr: sum by (job, reason) (rate(quorate_otlp_spans_rejected_total[5m])) > 0
+          expr: sum by (job, namespace, reason) (rate(quorate_otlp_spans_rejected_total[5m])) > 0
           for: 10m
           labels: { severity: warning }
           annotations:

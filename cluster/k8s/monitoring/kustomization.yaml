@@ -5,3 +5,6 @@ resources:
   - pod-monitor.yaml
   - gateway-pod-monitor.yaml
   - alerts.yaml
+# kube-prometheus-stack selects only objects that are labeled with the name of its Helm release.
+# labels:
+#   - pairs: { release: kube-prometheus-stack }
