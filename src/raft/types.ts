@@ -219,6 +219,8 @@ export interface PolicyRecord {
    * the cluster has always recorded them. Null until all voters of an upgraded cluster have reported.
    */
   readonly preUpgradeRedactions: readonly RecordedRedaction[] | null;
+  /** No block from before that upgrade is above this index. It is 0 without an upgrade, and null until it is known. */
+  readonly preUpgradeIndex: LogIndex | null;
 }
 
 export interface PolicyState extends PolicyRecord {

@@ -40,6 +40,7 @@ export class TestNode {
       audit = null,
       tls = null,
       redaction = null,
+      policyConfirmations = [],
       logs = 'events',
       toolPorts = {},
       serviceGraph = false,
@@ -67,6 +68,7 @@ export class TestNode {
           | 'prices'
           | 'tls'
           | 'redaction'
+          | 'policyConfirmations'
           | 'logs'
           | 'selfTraces'
           | 'toolPorts'
@@ -103,6 +105,7 @@ export class TestNode {
         nats,
         prices,
         redaction,
+        policyConfirmations,
         logs,
         selfTraces,
         toolPorts,

@@ -21,6 +21,7 @@ import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
 import { SimRandom } from '../sim/platform/random.ts';
 import { SimScheduler } from '../sim/platform/scheduler.ts';
 import { encodeTestExport, decodeTestSpans, makeTraceId } from '../store/export-fixtures.ts';
+import type { PolicyOptions } from '../../src/service/policy-flags.ts';
 
 /** The delay between two passes of the scrub. */
 export const scrubIntervalMs = 20_000;
@@ -50,6 +51,8 @@ export class ClusterNode {
   /** The `--pack-after` flag. */
   packAfterMs: number | null = limits.packAfterMs;
   codec: Codec = simCodec;
+  /** The flags that the safety policy covers. */
+  policy: PolicyOptions = {};
   /** The `--archive` flag. If undefined, the cluster's archive is used. */
   archive: StoreOptions['archive'];
   /** Without a reader, the node rejects searches of the archive. */
@@ -124,6 +127,7 @@ export class ClusterNode {
       archive: (this.archive === undefined ? this.#cluster.archive : this.archive) ?? null,
       archiveReader: this.archiveReader,
       formats: this.formats,
+      ...this.policy,
       packAfterMs: this.packAfterMs,
       fatal: (error) => (this.failure = error),
     });

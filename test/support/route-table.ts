@@ -12,12 +12,30 @@ export interface BodyRoute {
 export async function recordBodyRoutes<Started>(
   start: () => Promise<Started>,
 ): Promise<{ readonly started: Started; readonly routes: readonly BodyRoute[] }> {
-  const routes: BodyRoute[] = [];
+  const { started, routes } = await recordRoutes(start);
+  return {
+    started,
+    routes: routes
+      .filter(({ method }) => !['GET', 'HEAD'].includes(method))
+      .map(({ method, path }) => ({ method, path })),
+  };
+}
+
+type RouteWithRole = BodyRoute & { readonly role: string };
+
+/** Returns the result of `start`, and all routes of its servers. */
+export async function recordRoutes<Started>(
+  start: () => Promise<Started>,
+): Promise<{ readonly started: Started; readonly routes: readonly RouteWithRole[] }> {
+  const routes: RouteWithRole[] = [];
   const onServer = (message: unknown): void => {
-    (message as { readonly fastify: FastifyInstance }).fastify.addHook('onRoute', ({ method: methods, url }) => {
-      for (const method of [methods].flat())
-        if (!['GET', 'HEAD'].includes(method)) routes.push({ method, path: url.replaceAll(/:\w+/g, 'a1'.repeat(16)) });
-    });
+    (message as { readonly fastify: FastifyInstance }).fastify.addHook(
+      'onRoute',
+      ({ method: methods, url, config }) => {
+        for (const method of [methods].flat())
+          routes.push({ method, role: config?.role ?? 'open', path: url.replaceAll(/:\w+/g, 'a1'.repeat(16)) });
+      },
+    );
   };
   subscribe('fastify.initialization', onServer);
   const started = await start().finally(() => unsubscribe('fastify.initialization', onServer));

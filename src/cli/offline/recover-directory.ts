@@ -33,6 +33,7 @@ import {
   type Entry,
   type LogMetadata,
   type LogPosition,
+  type PolicyState,
   toNodeId,
   type ReplicaId,
   toReplicaId,
@@ -138,7 +139,6 @@ export async function recoverDirectory(
  * Drops the log metadata (`facts`) that the appended entries replace. A base from a backup or from the leader may refer
  * to an entry beyond the end of the log, which would shadow the entries of the new cluster. `early` has each disk's
  * newest replicated local block, which must be replicated again if it is beyond the end (rule H10 in docs/protocol.md).
- * The safety policy is kept for its history, but never refers to an entry beyond the end (rule K5).
  */
 function deriveNewClusterMetadata(
   { facts }: BaseRecord,
@@ -153,12 +153,16 @@ function deriveNewClusterMetadata(
     early,
     ...(deletions === null && erased !== undefined && { erased }),
     ...(policy !== undefined && {
-      policy: {
-        ...policy,
-        newest: policy.newest.index <= end.index ? policy.newest : { index: end.index, hash: end.hash },
-      },
+      policy: clampPolicy(policy, end),
     }),
   });
+}
+
+/** The safety policy is kept for its history, but must not refer to entries beyond the end of the log (rule K5). */
+function clampPolicy(state: PolicyState, { index, hash }: LogPosition): PolicyState {
+  if (state.newest.index <= index) return state;
+  const preUpgradeIndex = (state.preUpgradeIndex ?? 0) > index ? null : state.preUpgradeIndex;
+  return { ...state, newest: { index, hash }, preUpgradeIndex };
 }
 
 /** Returns the format level that the carried entries require. */

@@ -39,7 +39,10 @@ const accessReasons = {
 } as const;
 
 /** Returns the settings that `flags` weaken without confirmation. */
-export function listConflicts({ policy, versions }: PolicyRecord, flags: PolicyFlags): PolicyConflict[] {
+export function listConflicts(
+  { policy, versions }: Pick<PolicyRecord, 'policy' | 'versions'>,
+  flags: PolicyFlags,
+): PolicyConflict[] {
   return policySettings.flatMap((setting) => {
     const reason = explainWeakening(setting, policy, flags.policy);
     const confirmation = formatConfirmation(setting, versions[setting]);

@@ -73,6 +73,8 @@ interface Evaluation {
 }
 
 const pollIntervalMs = 10;
+/** An export can wait for one deadline each in the queue, in `waitUntilWritable` and as a proposal. */
+const maxWriteLifetimeMs = 3 * limits.writeDeadlineMs;
 
 const hasConflictIn = (conflicts: readonly PolicyConflict[], settings: readonly ConflictSetting[]): boolean =>
   conflicts.some(({ setting }) => settings.includes(setting));
@@ -81,6 +83,8 @@ export class PolicyGuard {
   readonly #options: PolicyGuardOptions;
   #cachedEvaluation: Evaluation | null = null;
   #hasCaughtUp = false;
+  /** The monotonic time at which this process first saw the format level for policies. */
+  #upgradedAtMs: number | null = null;
   #loggedAlarm: string | null = null;
   #stopped = false;
 
@@ -115,6 +119,7 @@ export class PolicyGuard {
       hadTenants: false,
       history: [],
       preUpgradeRedactions: this.#isUnrecorded ? null : [],
+      preUpgradeIndex: this.#isUnrecorded ? null : emptyLog.index,
     };
   }
 
@@ -208,7 +213,21 @@ export class PolicyGuard {
 
   get report(): PolicyReport {
     const { getPolicyFlags, hasArchive } = this.#options;
-    return { ...getPolicyFlags(), hasArchive, durableIndex: this.#durableIndex };
+    return {
+      ...getPolicyFlags(),
+      hasArchive,
+      durableIndex: this.#durableIndex,
+      hasPreUpgradeBlocks: this.#hasPreUpgradeBlocks,
+    };
+  }
+
+  get #hasPreUpgradeBlocks(): boolean {
+    const { clock, localWrites } = this.#options;
+    if (this.#upgradedAtMs === null || localWrites.isBacklogUnknown) return true;
+    const settledForMs = clock.monotonicMs() - this.#upgradedAtMs - maxWriteLifetimeMs;
+    // An age of 0 is unknown.
+    const { blocks, ageMs } = localWrites.unreplicated;
+    return settledForMs < 0 || (blocks > 0 && (ageMs === 0 || ageMs >= settledForMs));
   }
 
   /** Returns null unless the node is connected, and its current process has reported its flags. */
@@ -227,7 +246,9 @@ export class PolicyGuard {
     this.#hasCaughtUp ||= isCaughtUp;
     // A node that is catching up passes through obsolete policies.
     if (isCaughtUp || isLeaderless) this.#logConflicts();
-    if (status.role === 'leader' && status.formatLevel >= minFormatLevelForPolicy) this.#proposeChanges();
+    if (status.formatLevel < minFormatLevelForPolicy) return;
+    this.#upgradedAtMs ??= this.#options.clock.monotonicMs();
+    if (status.role === 'leader') this.#proposeChanges();
   }
 
   #logConflicts(): void {
@@ -246,6 +267,7 @@ export class PolicyGuard {
     const nextRecord = planPolicyRecord(
       record,
       [...voters, ...outgoing].map((voter) => this.#getReport(toNodeId(voter))),
+      replica.status.last,
     );
     // An upgraded cluster cannot trim until it has an entry, so that one does not wait for all voters.
     if (isDeepStrictEqual(nextRecord, record) && !this.#isUnrecorded) return;

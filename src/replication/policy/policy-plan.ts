@@ -1,11 +1,16 @@
 /** Computes the record that the leader proposes, from the flags that the voters report (rule K1 in docs/protocol.md). */
 import { isDeepStrictEqual } from 'node:util';
 import { policySettings } from '../../common/safety-policy.ts';
-import type { PolicyRecord, RecordedRedaction } from '../../raft/types.ts';
+import type { LogIndex, PolicyRecord, RecordedRedaction } from '../../raft/types.ts';
 import { listConflicts, type PolicyFlags } from './policy-conflicts.ts';
+import type { PolicyReport } from '../transport/transport.ts';
 
 /** `voters` has null for a voter that has not reported. The result equals `record` if there is nothing to propose. */
-export function planPolicyRecord(record: PolicyRecord, voters: readonly (PolicyFlags | null)[]): PolicyRecord {
+export function planPolicyRecord(
+  record: PolicyRecord,
+  voters: readonly (PolicyReport | null)[],
+  lastIndex: LogIndex,
+): PolicyRecord {
   const reports = voters.filter((flags) => flags !== null);
   const hadTenants = record.hadTenants || reports.some((flags) => flags.policy.tenants);
   const candidate = reports[0]?.policy;
@@ -27,6 +32,8 @@ export function planPolicyRecord(record: PolicyRecord, voters: readonly (PolicyF
     hadTenants,
     history: policy === record.policy ? record.history : [...record.history, policy],
     preUpgradeRedactions: record.preUpgradeRedactions ?? listDistinctRedactions(reports),
+    preUpgradeIndex:
+      record.preUpgradeIndex ?? (reports.some((report) => report.hasPreUpgradeBlocks) ? null : lastIndex),
   };
 }
 

@@ -211,6 +211,8 @@ const policyReport = shape({
   hasArchive: boolean,
   /** The `policy` entry that the node's hard state refers to, or 0. */
   durableIndex: logIndex,
+  /** Whether a block that the node built below the format level for policies could still reach the log (rule K4). */
+  hasPreUpgradeBlocks: boolean,
 });
 
 /** A reading of a node's monotonic clock, which is meaningful only within one boot. */

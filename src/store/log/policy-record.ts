@@ -7,6 +7,7 @@ import { parseJson, validateFields } from '../record.ts';
 import {
   boolean,
   list,
+  logIndex,
   nullable,
   type Reader,
   type ReadersOf,
@@ -44,6 +45,7 @@ const recordFields = {
   hadTenants: boolean,
   history: list(safetyPolicy),
   preUpgradeRedactions: nullable(list(recordedRedaction)),
+  preUpgradeIndex: nullable(logIndex),
 } satisfies ReadersOf<PolicyRecord>;
 const policyRecord: Reader<PolicyRecord> = shape(recordFields);
 export const policyState: Reader<PolicyState> = shape({ newest: storedEntryRef, ...recordFields });

@@ -1,0 +1,165 @@
+/** How a cluster records and enforces its safety policy (section K of docs/protocol.md). */
+import { expect, test } from 'vitest';
+import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
+import { minFormatLevelForPolicy, supportedFormatLevels } from '../../../src/raft/format-level.ts';
+import { modes, type PolicyRecord } from '../../../src/raft/types.ts';
+import type { PolicyOptions } from '../../../src/service/policy-flags.ts';
+import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../../service/store-cluster.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
+
+const withKey = (key: string, ...policyConfirmations: string[]): PolicyOptions => ({
+  redactor: new Redactor({ remove: [], hash: ['user.id'], hashKey: Buffer.from(key), cards: false, prompts: false }),
+  policyConfirmations,
+});
+const getRecord = (node: ClusterNode): PolicyRecord | undefined => node.runningStore.cluster.policy?.record;
+const rejection = (confirmation: string): object => ({
+  code: 'unavailable',
+  message: expect.stringContaining(`--confirm-policy-change ${confirmation} `),
+});
+
+async function setUp(flags: Partial<ClusterNode>, options: Partial<StoreClusterOptions> = {}) {
+  const cluster = new StoreCluster({ logVerifyBytes: 500, ...options });
+  const random = new SeededRandom(1);
+  for (const node of cluster.nodes) Object.assign(node, flags);
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  await cluster.runFor(3_000);
+  const write = (node: ClusterNode): Promise<unknown> =>
+    cluster.scheduler.complete(node.runningStore.write(createSmallExport(random, { spans: 1 }).body));
+  const restart = async (node: ClusterNode, policy: PolicyOptions, settleMs = 3_000): Promise<void> => {
+    node.crash();
+    node.policy = policy;
+    await cluster.start(node);
+    await cluster.runFor(settleMs);
+  };
+  return { cluster, nodes: cluster.nodes, write, restart };
+}
+
+test('a new cluster without safety settings writes no entry', async () => {
+  const { nodes } = await setUp({});
+  expect(nodes[0].runningStore.cluster.replicaStatus?.last).toBe(1);
+  expect(getRecord(nodes[0])).toMatchObject({ history: [], preUpgradeRedactions: [] });
+});
+
+test('authentication is recorded once the last voter has it, although the voters disagree about redaction', async () => {
+  const { nodes, write, restart } = await setUp({});
+  for (const node of nodes) {
+    expect(getRecord(node)?.policy.auth).toBe(false);
+    await restart(node, { hasAuth: true, ...withKey(node.id) });
+    for (const writer of nodes) await write(writer);
+  }
+  expect(nodes[0].runningStore.cluster.policy?.status).toEqual({
+    settings: [{ name: 'auth', version: 1 }],
+    conflicts: [],
+  });
+});
+
+test('nothing is recorded while a voter is down', async () => {
+  const { nodes, restart } = await setUp({});
+  nodes[2].crash();
+  for (const node of nodes.slice(0, 2)) await restart(node, { hasAuth: true });
+  expect(getRecord(nodes[0])?.history).toEqual([]);
+});
+
+test.each(modes)(
+  'in %s mode, a confirmed key rotation rejects no export, and confirms no later change',
+  async (mode) => {
+    const { nodes, write, restart } = await setUp({ mode, policy: withKey('first') });
+    for (const node of nodes) {
+      await restart(node, withKey('second', 'redaction:1'));
+      for (const writer of nodes) await write(writer);
+    }
+    expect(new Set(getRecord(nodes[0])?.history.map(({ redaction }) => redaction.keyFingerprint)).size).toBe(2);
+
+    await restart(nodes[0], withKey('third', 'redaction:1'));
+    await expect(write(nodes[0])).rejects.toMatchObject(rejection('redaction:2'));
+    expect(nodes[0].runningStore.ready).toBe(true);
+    expect(nodes[0].logLines).toContain('warn: flags conflict with the safety policy');
+    expect(nodes[1].runningStore.cluster.policy?.status.conflicts).toMatchObject([
+      { node: 'n1', settings: ['redaction'] },
+    ]);
+  },
+);
+
+test('the policy stays if all voters lose a flag', async () => {
+  const { nodes, write, restart } = await setUp({ policy: withKey('first') });
+  for (const node of nodes) await restart(node, {});
+  for (const node of nodes) await expect(write(node)).rejects.toMatchObject(rejection('redaction:1'));
+});
+
+test('without a quorum, a node enforces the policy before it replays the log, and accepts a confirmation', async () => {
+  const { nodes, write, restart } = await setUp(
+    { mode: 'ap', policy: withKey('first') },
+    { tuning: { indexFlushEntries: 1_000 } },
+  );
+  for (const node of nodes) node.crash();
+  await restart(nodes[0], {}, 0);
+  expect(nodes[0].runningStore.getAdmissionError()).toMatchObject(rejection('redaction:1'));
+  await restart(nodes[0], withKey('second', 'redaction:1'));
+  await expect(write(nodes[0])).resolves.toMatchObject({ mode: 'ap' });
+});
+
+test('a node that starts from a snapshot stores nothing before it has learned the policy', async () => {
+  const { cluster, nodes, write, restart } = await setUp(
+    { policy: withKey('first') },
+    { retention: { ageMs: 2_000, bytes: null }, tuning: { trimEveryMs: 500 } },
+  );
+  await write(nodes[0]);
+  await cluster.runUntil(() => nodes[0].runningStore.cluster.status.retention.trimmedTo > 2);
+  const node = nodes[2];
+  node.crash();
+  node.disk.keyValues.clear();
+  node.disk.slotFiles.clear();
+  await restart(node, {}, 0);
+  await cluster.runUntil(() => getRecord(node) !== undefined);
+  expect(getRecord(node)?.history).toEqual([]);
+  await expect(write(node)).rejects.toMatchObject(rejection('redaction:1'));
+  expect(cluster.sentMessages.filter((message) => /^n3>.* forward$/.test(message))).toEqual([]);
+});
+
+test('the policy applies from startup after its entry was packed and the index was lost', async () => {
+  const { cluster, nodes, write, restart } = await setUp(
+    { policy: withKey('first'), packAfterMs: 4_000 },
+    { tuning: { packSavingsPercentMin: -1_000, packPollMs: 250 } },
+  );
+  for (let count = 0; count < 20; count += 1) await write(nodes[0]);
+  await cluster.runFor(20_000);
+  expect(nodes[0].readEntryFromDisk(2)).toBeUndefined();
+  for (const node of nodes) node.crash();
+  nodes[0].disk.keyValues.delete('index');
+  await restart(nodes[0], {}, 0);
+  expect(nodes[0].runningStore.getAdmissionError()).toMatchObject(rejection('redaction:1'));
+});
+
+test('an upgrade records the rules of the older spans, and later changes keep them', async () => {
+  const formats = { ...supportedFormatLevels, newest: minFormatLevelForPolicy - 1 };
+  const { cluster, nodes, write, restart } = await setUp({ formats, policy: withKey('first') });
+  for (const node of nodes) {
+    expect(getRecord(node)?.preUpgradeRedactions).toBeNull();
+    node.formats = supportedFormatLevels;
+    await restart(node, withKey('first'));
+    for (const writer of nodes) await write(writer);
+  }
+  const firstRules = getRecord(nodes[0])?.policy.redaction;
+  for (const node of nodes) await restart(node, withKey('second', 'redaction:1'));
+  expect(getRecord(nodes[0])).toMatchObject({ versions: { redaction: 2 }, preUpgradeRedactions: [firstRules] });
+  expect(cluster.unreadableMessages).toEqual([]);
+});
+
+test('the end of the older spans is recorded only after all local logs have replicated theirs', async () => {
+  const formats = { ...supportedFormatLevels, newest: minFormatLevelForPolicy - 1 };
+  const { cluster, nodes, write, restart } = await setUp({ formats, mode: 'ap' });
+  for (const node of nodes.slice(1)) node.crash();
+  await write(nodes[0]);
+  for (const node of nodes) {
+    node.formats = supportedFormatLevels;
+    await restart(node, {}, 0);
+  }
+  await cluster.runUntil(() => getRecord(nodes[0])?.preUpgradeRedactions != null);
+  expect(getRecord(nodes[0])?.preUpgradeIndex).toBeNull();
+  await cluster.runUntil(() => nodes[0].runningStore.cluster.unreplicated.blocks === 0);
+  const applied = nodes[0].runningStore.cluster.replicaStatus?.applied ?? Infinity;
+  await cluster.runFor(60_000);
+  expect(getRecord(nodes[0])?.preUpgradeIndex).toBeGreaterThanOrEqual(applied);
+});
