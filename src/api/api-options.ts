@@ -64,6 +64,7 @@ export interface ApiOptions extends ServerOptions {
     | 'files'
     | 'holds'
     | 'hasUnprotectedSpans'
+    | 'dependsOnPreviousOwner'
     | 'integrity'
     | 'latestEntryIndex'
     | 'prover'

@@ -6,20 +6,15 @@ import { QuorateError } from '../common/errors.ts';
 import { hourMs } from '../common/units.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { minFormatLevelForTakeOver } from '../raft/format-level.ts';
-import { asIndex, type LogIndex } from '../raft/types.ts';
+import type { LogIndex } from '../raft/types.ts';
 import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import { selectTraceHolds } from '../store/log/hold-list.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import type { ArchiveStep } from './archive-state.ts';
 import type { Archiver } from './archiver.ts';
-import {
-  findHoldsInRange,
-  formatHoldConflict,
-  planHoldChange,
-  createNotHeldRejection,
-  createRejection,
-} from './legal-holds.ts';
+import { findHoldsInRange } from './hold-guard.ts';
+import { formatHoldConflict, planHoldChange, createNotHeldRejection, createRejection } from './legal-holds.ts';
 
 const checkStatusHint = 'check `quorate archive` and retry if needed';
 const busyResult: ArchiveChangeResult = {
@@ -51,6 +46,9 @@ export async function proposeArchiveChange(
   const { group, context } = node;
   const { archiveJournal, log, logger } = context;
   if (group?.replica.status.role !== 'leader') return noLeaderRejection;
+  const successor = change.what === 'hold' ? await archiver?.findSuccessor() : null;
+  if (successor != null)
+    return createRejection('conflict', `cluster ${successor} has taken over the archive: place the hold there`);
   const archive = getArchiveState(group.metadata.current, log.clusterId);
   const isTakeOver = change.what === 'take-over';
   if (isTakeOver && archiver === null)
@@ -104,9 +102,11 @@ export async function proposeArchiveChange(
       return createRejection('conflict', `the archive has advanced since the request was made: ${checkStatusHint}`);
     const abandonment = planAbandonment(change.what, archiver);
     if ('outcome' in abandonment) return abandonment;
-    const first = abandonment.what === 'skip' ? abandonment.first : asIndex(archivedThrough + 1);
-    const last = abandonment.what === 'skip' ? abandonment.to : group.replica.status.last;
-    const affectedHolds = await findHoldsInRange(group.index, archiveJournal.holds, { first, last });
+    // Spans of a held trace can arrive at any time, so every hold needs the archive to continue.
+    const affectedHolds =
+      abandonment.what === 'stop'
+        ? archiveJournal.holds
+        : await findHoldsInRange(node, { first: abandonment.first, last: abandonment.to });
     if (affectedHolds.length > 0) return createRejection('conflict', formatHoldConflict(change.what, affectedHolds));
     step = abandonment.what === 'skip' ? abandonment : { what: 'stop', to: archivedThrough };
   }

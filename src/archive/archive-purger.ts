@@ -27,10 +27,10 @@ import { ArchiveFileError, type FileFault, listSkippedFiles } from '../common/ar
 import { getPurgeWatermark, listLiveFiles, type UnpurgedFile, listUnpurgedFiles } from './live-files.ts';
 import { findAdoptedFiles } from './ownership.ts';
 import type { SweepResult } from './sweep.ts';
-import { selectTraceHolds } from '../store/log/hold-list.ts';
+import { getHoldTenant, type HeldTrace, listHeldTraces } from '../store/log/hold-list.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import { toHex } from '../store/record.ts';
-import { isHeldByOtherTenant, parseHeldTrace, parseHeldTraceId } from './file-name.ts';
+import { isHeldByOtherTenant, parseHeldTraceId } from './file-name.ts';
 
 /**
  * A `clean` entry, which replaces the files in `names` with `files`. `to` is the index up to which the log is archived.
@@ -131,7 +131,7 @@ export class ArchivePurger {
     const { fileAcceptor, node, worker } = this.#options;
     const pendingRequest = fileAcceptor?.pendingRequest ?? null;
     if (pendingRequest === null) return null;
-    const { file, sha256 } = pendingRequest;
+    const { file, sha256, acceptLoss = false } = pendingRequest;
     const purgedThrough = group.replica.status.applied;
     try {
       // Apply all deletions, because the accepted contents may come from an old copy of the file.
@@ -139,10 +139,7 @@ export class ArchivePurger {
         afterIndex: emptyLog.index,
         lastIndex: purgedThrough,
       });
-      const { holds } = node.context.archiveJournal;
-      const copiedTrace = parseHeldTrace(file.name);
-      const relevantHolds = copiedTrace === null ? holds : selectTraceHolds(holds, copiedTrace);
-      const accepted = { sha256, heldTraceIds: relevantHolds.map(({ traceId }) => traceId) };
+      const accepted = { sha256, heldTraces: acceptLoss ? [] : await this.#findHeldTraces(file) };
       const files = await worker.purge({ file, deletedTraces, cleanTo: purgedThrough, accepted });
       this.#retryAtMs = 0;
       const atMs = node.context.platform.clock.nowMs();
@@ -151,6 +148,19 @@ export class ArchivePurger {
       pendingRequest.fail(toError(error));
       return null;
     }
+  }
+
+  /** Returns the held traces that the file may contain. The trace index can still have a file whose filter is lost. */
+  async #findHeldTraces(file: ArchivedFile): Promise<readonly HeldTrace[]> {
+    const { node, reader = null } = this.#options;
+    const { entries, holds } = node.context.archiveJournal;
+    const traces: HeldTrace[] = [];
+    for (const trace of listHeldTraces(holds)) {
+      if (isHeldByOtherTenant(file.name, new Set([getHoldTenant(trace)]))) continue;
+      const files = await this.#findFilesWithTrace(Buffer.from(trace.traceId, 'hex'), [file], listLiveFiles(entries));
+      if (reader === null || files.length > 0) traces.push(trace);
+    }
+    return traces;
   }
 
   /** Orphans and old versions can contain deleted traces too, and removing them need not wait for a faulty file. */

@@ -52,6 +52,8 @@ export interface PurgeTask {
   /** All traces that were deleted since the file was last purged, up to `cleanTo`. */
   readonly deletedTraces: readonly TenantTraceIds[];
   readonly cleanTo: LogIndex;
+  /** If present, all other traces are removed too, and the file is always rewritten. */
+  readonly retainedTraces?: readonly HeldTrace[];
   /** Present if an operator accepts contents that differ from the record in the log. */
   readonly accepted?: AcceptedContents;
 }
@@ -59,8 +61,14 @@ export interface PurgeTask {
 export interface AcceptedContents {
   /** The hash of the accepted contents, or null if the operator accepts that the file is missing. */
   readonly sha256: string | null;
-  /** The task fails if the file has lost one of these traces. */
-  readonly heldTraceIds: readonly string[];
+  /** The task fails if the file may have lost a part of these traces. */
+  readonly heldTraces: readonly HeldTrace[];
+}
+
+/** A file from which held traces are copied. */
+export interface CopySource extends ArchivedFile {
+  /** Omits the link to this file's Merkle tree (proofs/leaf-origin.ts), as nodes below format level 11 do. */
+  readonly omitsOrigin?: boolean;
 }
 
 export interface ArchiveWorker {
@@ -85,7 +93,9 @@ export interface ArchiveWorker {
   /**
    * Copies each of these traces from `file` into a separate file, skipping traces that it does not contain. Idempotent.
    */
-  copyTraces(file: ArchivedFile, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]>;
+  copyTraces(file: CopySource, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]>;
+  /** Returns, for each of `otherFiles`, the traces that it has in common with `file`. Changes nothing. */
+  findSharedTraces(file: ArchivedFile, otherFiles: readonly ArchivedFile[]): Promise<readonly (readonly HeldTrace[])[]>;
   /**
    * Deletes expired files, and any copies of held traces made from them that the log does not list. `listedCopies`
    * names the copies that the log does list, and is null if no trace was ever held. Missing files are ignored. Old

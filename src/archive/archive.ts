@@ -8,10 +8,11 @@ import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import { Sleeper, withTimeout } from '../platform/timers.ts';
-import { minFormatLevelForTenants } from '../raft/format-level.ts';
+import { minFormatLevelForTenants, minFormatLevelForTraceRetention } from '../raft/format-level.ts';
 import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
-import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
+import { toHeldTrace } from '../store/log/hold-list.ts';
+import { toHex } from '../store/record.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import {
@@ -33,7 +34,8 @@ import {
 } from './archive-status.ts';
 import type { ArchiveReader } from './archive-reader.ts';
 import { findCompleteFromMs } from './coverage.ts';
-import { findContentKinds, hasUnarchivedBlock } from './legal-holds.ts';
+import { HoldGuard } from './hold-guard.ts';
+import { findFileWithTrace } from './unarchived-blocks.ts';
 import { type ArchivePurgeProgress, computePurgeProgress, listLiveFiles } from './live-files.ts';
 import { encodeFileRecords } from './write-delegator.ts';
 import { type ArchiveOptions, Archiver } from './archiver.ts';
@@ -41,7 +43,7 @@ import { type Ownership, countUnadoptedFiles, getOwnership, isBehindArchive } fr
 import { divergedMessage } from './divergence-guard.ts';
 import { Prover } from './prover.ts';
 import { TakeOverService } from './take-over-service.ts';
-import { countRows, type FileContentKind } from './file-name.ts';
+import { countRows } from './file-name.ts';
 
 export interface OwnershipStatus {
   readonly ownership: Ownership;
@@ -67,6 +69,7 @@ export class Archive {
   readonly #node: RaftNode;
   readonly #archiver: Archiver | null;
   readonly #reader: ArchiveReader | null;
+  readonly #holdGuard: HoldGuard;
   readonly #location: string | null;
   readonly #settings: ArchiveSettings | null;
   readonly #pollSleeper: Sleeper;
@@ -81,6 +84,8 @@ export class Archive {
     const { reader = null, worker = null } = options ?? {};
     this.prover = new Prover(node, () => this.loadFiles(), reader);
     this.#reader = reader;
+    this.#holdGuard = new HoldGuard(node, reader);
+    node.context.trimGuard.current = this.#holdGuard;
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
     this.#archiver = options && new Archiver(node, { ...options, fileAcceptor: this.integrity.fileAcceptor });
     this.takeOverService = new TakeOverService(node, worker?.control ?? null, (change) => this.requestChange(change));
@@ -129,29 +134,31 @@ export class Archive {
     return this.#node.context.archiveJournal.holds;
   }
 
-  /** Whether the trace has spans that will expire from the log without being archived. See `hasUnarchivedBlock`. */
+  /** Whether the trace has spans or log records that are due to expire from the log without being archived. */
   async hasUnprotectedSpans(traceId: Uint8Array, tenant = defaultTenant): Promise<boolean> {
-    const { archiveJournal, log, logReader, platform, retention } = this.#node.context;
-    const { index, replica } = this.#node.requireGroup();
+    const { retention } = this.#node.context;
+    const { base, status } = this.#node.requireGroup().replica;
     // The leader's retention limits apply. A follower does not know them, but an earlier trim shows that they exist.
-    const mayLeaderTrim = replica.status.role !== 'leader' && replica.base.position.index > emptyLog.index;
-    if (retention.ageMs === null && retention.bytes === null && !mayLeaderTrim) return false;
-    const indexedBlocks = await index.lookup(computeFingerprint(traceId));
-    await this.loadFiles();
-    const { entries } = archiveJournal;
-    const [baseIndex, archivedThrough] = [log.base?.position.index ?? 0, entries.at(-1)?.to ?? 0];
-    const blocks = indexedBlocks.filter((block) => block > baseIndex && block <= archivedThrough);
-    const deadlineMs = platform.clock.monotonicMs() + limits.archiveReadMs;
-    const readBlockKinds = async (block: LogIndex): Promise<ReadonlySet<FileContentKind>> =>
-      findContentKinds(await logReader.readRange(block, block, limits.appendBytesMax, deadlineMs), platform.codec, {
-        traceId,
-        tenant,
-      });
-    const check = hasUnarchivedBlock({ traceId, tenant, blocks, entries, reader: this.#reader, readBlockKinds });
-    return withTimeout(platform.clock, check, {
-      timeoutMs: limits.archiveReadMs,
-      createError: () => new QuorateError('unavailable', 'timed out reading the archive: retry later'),
-    });
+    const mayLeaderTrim = status.role !== 'leader' && base.position.index > emptyLog.index;
+    const hasRetention = retention.ageMs !== null || retention.bytes !== null || mayLeaderTrim;
+    // If a limit is set later, the hold guard keeps the spans, provided that every possible leader has one.
+    if (!hasRetention && status.formatLevel >= minFormatLevelForTraceRetention) return false;
+    return this.#holdGuard.hasUnarchivedSpans(toHeldTrace(toHex(traceId), tenant));
+  }
+
+  /** Whether the trace may be in files that another cluster can still remove. Call `loadFiles` first. */
+  async dependsOnPreviousOwner(traceId: Uint8Array, tenant: string): Promise<boolean> {
+    const {
+      archiveJournal: { entries },
+      platform,
+    } = this.#node.context;
+    if (getOwnership(entries) === 'owned') return false;
+    const search = findFileWithTrace({ traceId, tenant, entries, reader: this.#reader }, this.files);
+    const timeout = { timeoutMs: limits.archiveReadMs, createError: () => new Error('timed out reading the archive') };
+    return withTimeout(platform.clock, search, timeout).then(
+      (file) => file !== null,
+      () => true,
+    );
   }
 
   /** The index of the latest `archive` entry that this node has applied. */
@@ -166,8 +173,13 @@ export class Archive {
     if (group === null || (archive === null && this.#location === null)) return null;
     const { files } = this;
     const { failure, ...counters } = this.#getProgress(group, archive);
+    const holdDelay = this.#holdGuard.delay;
     // Any client with read access can see the status, and a failure can name the copy of a held trace.
-    const progress = { ...counters, failure: failure && maskLegalHoldFileNames(failure) };
+    const progress = {
+      ...counters,
+      lagMs: Math.max(counters.lagMs, holdDelay?.lagMs ?? 0),
+      failure: failure === null ? (holdDelay?.failure ?? null) : maskLegalHoldFileNames(failure),
+    };
     const { entries } = context.archiveJournal;
     const ownership = getOwnership(entries);
     const isAwaitingTakeOver = ownership === 'inherited' && this.#archiver !== null;
@@ -188,7 +200,7 @@ export class Archive {
       ...(isAwaitingTakeOver ? { failure: this.#readOnlyReason } : {}),
       alarm: isAwaitingTakeOver
         ? `${this.#readOnlyReason}. ${readOnlyConsequences}`
-        : formatArchiveAlarm(progress, this.#estimateTimeToDiskFullMs(group)),
+        : (holdDelay?.alarm ?? formatArchiveAlarm(progress, this.#estimateTimeToDiskFullMs(group))),
       ownership,
       awaitsTakeOver: ownership !== 'owned',
       unadoptedFiles: countUnadoptedFiles(entries),

@@ -22,10 +22,15 @@ import { Backoff } from '../platform/backoff.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
-import { Sleeper } from '../platform/timers.ts';
+import { Sleeper, withTimeout } from '../platform/timers.ts';
 import { type ArchiveState, asIndex, emptyLog, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts';
 import { isRecovered, isSameLineage } from '../raft/cluster-id.ts';
-import { minFormatLevelForProofs, minFormatLevelForTakeOver, minFormatLevelForTenants } from '../raft/format-level.ts';
+import {
+  minFormatLevelForProofs,
+  minFormatLevelForTakeOver,
+  minFormatLevelForTenants,
+  minFormatLevelForTraceRetention,
+} from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { type ArchivedFile, type ArchiveSettings, hasTenantRules } from '../store/log/archive-record.ts';
@@ -104,7 +109,7 @@ export class Archiver {
     this.#worker = this.#guard.protect(options.worker);
     this.#pollSleeper = new Sleeper(node.context.platform.clock);
     this.#delegator = new WriteDelegator({ node, worker: options.worker, onWritten: this.#recordWritten.bind(this) });
-    this.#expirer = new FileExpirer(node, this.#worker, () => this.#isStopped);
+    this.#expirer = new FileExpirer(node, this.#worker, options.settings, () => this.#isStopped);
     this.#rangeReader = new RangeReader(node);
     const { archiveJournal, log } = node.context;
     options.worker.control?.enforceOwnership(() => buildClaim(archiveJournal.entries, log.clusterId ?? ''));
@@ -129,6 +134,21 @@ export class Archiver {
     if (nextDueRange !== null || nextIndex === undefined) return nextDueRange;
     if (this.#node.context.logReader.getRepairError(nextIndex) === null) return null;
     return { first: asIndex(this.#archivedThrough + 1), last: nextIndex };
+  }
+
+  /**
+   * Returns the cluster that has taken over the archive from this one, or null. An unreachable location counts as still
+   * owned, so that holds can be placed during an outage.
+   */
+  async findSuccessor(): Promise<string | null> {
+    const { control } = this.#options.worker;
+    const { archiveJournal, log, platform } = this.#node.context;
+    if (control === undefined || this.#isNewArchive || getOwnership(archiveJournal.entries) !== 'owned') return null;
+    const owner = await withTimeout(platform.clock, control.readOwner({}), {
+      timeoutMs: ownerCheckTimeoutMs,
+      createError: () => new Error('timed out reading the ownership marker'),
+    }).catch(() => null);
+    return owner === null || owner.cluster === log.clusterId ? null : owner.cluster;
   }
 
   /** Polls immediately and resets the backoff. Called after an operator has changed something. */
@@ -390,7 +410,9 @@ export class Archiver {
 
   #propose({ replica }: LogGroup, archive: ArchiveState | null, step: ArchiveStep): boolean {
     const { links } = this.#node.context.archiveJournal;
-    const { proofs = false, ...settings } = this.#options.settings;
+    const { proofs = false, traceWindowMs, ...baseSettings } = this.#options.settings;
+    const hasWindow = traceWindowMs !== undefined && replica.status.formatLevel >= minFormatLevelForTraceRetention;
+    const settings = hasWindow ? { ...baseSettings, traceWindowMs } : baseSettings;
     // Enable proofs only once all nodes support them, because older nodes would write the same files without a Merkle
     // tree.
     const hasProofs = proofs && replica.status.formatLevel >= minFormatLevelForProofs;
@@ -499,6 +521,8 @@ export class Archiver {
   }
 }
 
+/** Well below the deadline of the request that waits for the check. */
+const ownerCheckTimeoutMs = 1_500;
 /** Maximum number of due ranges to find in advance. The rest of a long backlog is scanned later. */
 const maxLookaheadRanges = 8;
 /** The minimum time that a follower is given to write a range. */

@@ -64,6 +64,7 @@ export class DivergenceGuard {
       copyTraces: (...args) => afterCheck(() => worker.copyTraces(...args)),
       remove: (...args) => afterCheck(() => worker.remove(...args)),
       removeRanges: (...args) => afterCheck(() => worker.removeRanges(...args)),
+      findSharedTraces: (...args) => worker.findSharedTraces(...args),
       hasFiles: (files) => worker.hasFiles(files),
       close: () => worker.close(),
     };

@@ -19,6 +19,8 @@ export interface AcceptFileRequest {
   readonly file: ArchivedFile;
   /** The hash of the contents that the operator inspected, or null to accept that the file is lost. */
   readonly sha256: string | null;
+  /** Accepts the file even if held traces may have lost spans. */
+  readonly acceptLoss?: boolean;
   readonly ticket: string;
   readonly by: string;
 }
@@ -49,7 +51,7 @@ export class FileAcceptor {
 
   /** Resolves with the key of the file that replaces the accepted one, or with null if it has no spans left. */
   async accept(acceptRequest: AcceptFileRequest): Promise<string | null> {
-    const { file, sha256, ticket, by } = acceptRequest;
+    const { file, sha256, acceptLoss = false, ticket, by } = acceptRequest;
     const { logger, platform } = this.#node.context;
     this.#checkPreconditions();
     const failures: Error[] = [];
@@ -61,7 +63,7 @@ export class FileAcceptor {
       },
     };
     const pendingRequest = this.#pendingRequest;
-    const logFields = { file: toParquetKey(file.name), recordedSha256: file.sha256, sha256, ticket, by };
+    const logFields = { file: toParquetKey(file.name), recordedSha256: file.sha256, sha256, acceptLoss, ticket, by };
     // Log the request before carrying it out, because its entry can be committed after this node has stopped.
     logger.warn(logFields, 'accepting an archive file that differs from the log');
     const isDone = (): boolean => this.pendingRequest !== pendingRequest || this.#isClosed || !this.#isLeader;

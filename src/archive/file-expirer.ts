@@ -1,15 +1,28 @@
-/** Removes archive files whose retention period has ended, but keeps their held traces. Runs on the leader. */
+/**
+ * Removes archive files whose retention period has ended, but keeps their held traces, and those that continue in a
+ * file with a longer period (rules J10 and J11 in docs/protocol.md). Runs on the leader.
+ */
 import { toError } from '../common/errors.ts';
+import { minFormatLevelForTraceRetention } from '../raft/format-level.ts';
 import type { ArchiveState, LogIndex } from '../raft/types.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
-import type { ArchivedFile, Hold } from '../store/log/archive-record.ts';
+import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import { listHeldTraces } from '../store/log/hold-list.ts';
+import { hasTrace, toHeldTraceSet } from '../store/tombstone-set.ts';
 import type { ArchiveStep } from './archive-state.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { ArchiveExpiryClock } from './expiry-clock.ts';
 import { parseHeldTraceId } from './file-name.ts';
-import { listHeldCopies, listExpiredFiles, listFilesToDelete, listLiveFiles, listSkippedRanges } from './live-files.ts';
+import {
+  listHeldCopies,
+  listExpiredFiles,
+  listFilesToDelete,
+  listLiveFiles,
+  listSkippedRanges,
+  listUnpurgedFiles,
+} from './live-files.ts';
+import { findContinuations } from './trace-continuations.ts';
 
 /** Soft limit on the copies of held traces in one `expire` entry. The remaining files expire at the next poll. */
 const maxHeldCopiesPerEntry = 1_000;
@@ -19,6 +32,7 @@ type ExpireStep = ArchiveStep<'expire'>;
 export class FileExpirer {
   readonly #node: RaftNode;
   readonly #worker: ArchiveWorker;
+  readonly #settings: ArchiveSettings;
   readonly #isStopped: () => boolean;
   /**
    * The last `archive` entry whose removed or skipped files have been deleted from the object store. Null until this
@@ -29,9 +43,10 @@ export class FileExpirer {
   #holdsAtLastCheck: readonly Hold[] = [];
   #expiryClock = new ArchiveExpiryClock();
 
-  constructor(node: RaftNode, worker: ArchiveWorker, isStopped: () => boolean) {
+  constructor(node: RaftNode, worker: ArchiveWorker, settings: ArchiveSettings, isStopped: () => boolean) {
     this.#node = node;
     this.#worker = worker;
+    this.#settings = settings;
     this.#isStopped = isStopped;
   }
 
@@ -60,38 +75,58 @@ export class FileExpirer {
     const { holds } = archiveJournal;
     // A change of holds bypasses the interval between expiry checks, so that released traces expire immediately.
     if (timeMs === null || (nowMs < this.#nextCheckAtMs && this.#holdsAtLastCheck === holds)) return;
-    const { names, held: heldCopies } = await this.#copyHeldTraces(listExpiredFiles(archiveJournal, timeMs), holds);
+    const { names, held: heldCopies } = await this.#prepareExpiry(timeMs, holds);
     // If the journal has advanced in the meantime, the proposal fails and the next poll retries (rule J2).
     if (names.length > 0 && !propose({ what: 'expire', to: archive.to, names, held: heldCopies })) return;
     this.#holdsAtLastCheck = holds;
     this.#nextCheckAtMs = heldCopies.length < maxHeldCopiesPerEntry ? nowMs + nodeLimits.archiveExpireEveryMs : nowMs;
   }
 
-  /**
-   * Copies held traces out of expiring files. Returns the names of the files that may now expire, which excludes
-   * unreadable ones, and the copies.
-   */
-  async #copyHeldTraces(
-    files: readonly ArchivedFile[],
-    holds: readonly Hold[],
-  ): Promise<Pick<ExpireStep, 'names' | 'held'>> {
-    const traces = listHeldTraces(holds);
+  /** Returns the names of the files that may now expire, which excludes unreadable ones, and their replacements. */
+  async #prepareExpiry(timeMs: number, holds: readonly Hold[]): Promise<Pick<ExpireStep, 'names' | 'held'>> {
+    const { archiveJournal, logger } = this.#node.context;
     const names: string[] = [];
-    const heldCopies: ArchivedFile[] = [];
-    for (const file of files) {
-      if (heldCopies.length >= maxHeldCopiesPerEntry || this.#isStopped()) break;
+    const held: ArchivedFile[] = [];
+    for (const file of listExpiredFiles(archiveJournal, timeMs)) {
+      if (held.length >= maxHeldCopiesPerEntry || this.#isStopped()) break;
       try {
-        if (traces.length > 0 && parseHeldTraceId(file.name) === null)
-          heldCopies.push(...(await this.#worker.copyTraces(file, traces)));
+        const replacements =
+          parseHeldTraceId(file.name) === null ? await this.#preserveTraces(file, timeMs, holds) : [];
+        if (replacements === null) continue;
+        held.push(...replacements);
         names.push(file.name);
       } catch (error) {
-        const { message } = toError(error);
-        this.#node.context.logger.warn(
-          { error: message, file: file.name },
-          'cannot expire an archive file: failed to copy traces under legal hold out of it',
+        logger.warn(
+          { error: toError(error).message, file: file.name },
+          'cannot expire an archive file: failed to preserve its held or longer-lived traces',
         );
       }
     }
-    return { names, held: heldCopies };
+    return { names, held };
+  }
+
+  /** Writes the traces that outlive the file to new files. Returns null if the file must wait for a later check. */
+  async #preserveTraces(file: ArchivedFile, timeMs: number, holds: readonly Hold[]): Promise<ArchivedFile[] | null> {
+    const [node, worker] = [this.#node, this.#worker];
+    const continuations = await findContinuations(file, { node, worker, settings: this.#settings, timeMs });
+    if (continuations === null) return null;
+    const { traces: retainedTraces, untilMs: keepUntilMs } = continuations;
+    const { replica, tombstones, tombstoneTracker } = node.requireGroup();
+    const { applied, formatLevel } = replica.status;
+    const hasOlderMembers = formatLevel < minFormatLevelForTraceRetention;
+    const replacements: ArchivedFile[] = [];
+    if (retainedTraces.length > 0) {
+      // A pending purge would write different contents under the same name (rule J4).
+      const unpurgedFiles = listUnpurgedFiles(node.context.archiveJournal.entries, tombstones.newestIndex);
+      if (hasOlderMembers || tombstoneTracker.isRebuilding || unpurgedFiles.some((item) => item.file === file))
+        return null;
+      const task = { file: { ...file, keepUntilMs }, deletedTraces: [], retainedTraces, cleanTo: applied };
+      replacements.push(...(await worker.purge(task)));
+    }
+    const retained = toHeldTraceSet(retainedTraces);
+    const traces = listHeldTraces(holds);
+    const tracesToCopy = traces.filter((trace) => !hasTrace(retained, trace));
+    if (tracesToCopy.length === 0) return replacements;
+    return [...replacements, ...(await worker.copyTraces({ ...file, omitsOrigin: hasOlderMembers }, tracesToCopy))];
   }
 }

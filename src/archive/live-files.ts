@@ -111,14 +111,14 @@ export function computePurgeProgress(
   return { files: purgedFileCount, left: remainingFileCount, sinceMs };
 }
 
-/**
- * Returns when the file expires, or Infinity if it never does. The retention period comes from the file's directory
- * name.
- */
-export function computeExpiryMs({ name, lastMs }: ArchivedFile): number {
+/** Returns the retention period in the file's directory name, or Infinity if there is none. */
+export function getRetentionMs({ name }: ArchivedFile): number {
   const [, days] = /^keep=(\d+)d\//.exec(name) ?? [];
-  return days === undefined ? Infinity : lastMs + Number(days) * dayMs;
+  return days === undefined ? Infinity : Number(days) * dayMs;
 }
+
+/** Returns when the file expires, or Infinity if it never does. */
+export const computeExpiryMs = (file: ArchivedFile): number => file.keepUntilMs ?? file.lastMs + getRetentionMs(file);
 
 /**
  * Returns the files that have expired by `timeMs`. The copy of a held trace expires as soon as the trace is released.

@@ -65,6 +65,7 @@ export type FileContents = Omit<ArchivedFile, 'name' | 'first' | 'last' | 'first
 export interface LocationOperations {
   /** Reads the location's owner, file names and published state, without changing anything. */
   readonly survey: (request: { readonly epoch: string }) => Promise<LocationSurvey>;
+  readonly readOwner: (request: object) => Promise<LocationSurvey['owner']>;
   readonly readOwnState: (request: {
     readonly epoch: string;
     readonly knownKeys: readonly string[] | null;

@@ -11,15 +11,17 @@ import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
 import { getAppliedArchiveState } from './archive-state.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
 import { divergedMessage } from './divergence-guard.ts';
-import { parseRevision } from './file-name.ts';
+import { hasRange, parseFileRange, parseHeldTrace, parseRevision, toStem } from './file-name.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { LocationSurvey } from './location-control.ts';
 import { isBehindArchive } from './ownership.ts';
-import { formatTenantSuffix } from '../store/log/hold-list.ts';
+import { formatTenantSuffix, selectTraceHolds } from '../store/log/hold-list.ts';
 
 export interface TakeOverPlan extends AdoptionPlan, CompliancePlan {
   /** Problems that the take-over cannot resolve, other than skipped files. */
   readonly warnings: readonly string[];
+  /** Why a held trace may lose spans, which requires --accept-loss. Null if none can. */
+  readonly holdConflict: string | null;
 }
 
 /**
@@ -85,7 +87,34 @@ export async function planTakeOver(
         `${name} is corrupt (${reason}), so the holds, deletions or checksums in it are not applied: restore the object, or remove it to accept their loss`,
     ),
   ];
-  return { ...adoptionPlan, ...compliancePlan, warnings };
+  const plan = { ...adoptionPlan, ...compliancePlan, warnings };
+  return { ...plan, holdConflict: findHoldConflict(plan, survey, holds) };
+}
+
+function findHoldConflict(
+  plan: AdoptionPlan & CompliancePlan,
+  survey: LocationSurvey,
+  ownHolds: readonly Hold[],
+): string | null {
+  const [lostHold] = plan.lostHolds;
+  if (lostHold !== undefined)
+    return `${formatLostHold(lostHold)}: restore the backup again to keep the trace, or use --accept-loss to purge it (without --yes, this lists all affected holds)`;
+  const corruptList = survey.unreadableStateFiles.find(({ name }) => name.includes('-holds-'));
+  if (corruptList !== undefined)
+    return `the list of legal holds in ${corruptList.name} is corrupt, so held traces could expire: restore the object, or place the holds again and use --accept-loss`;
+  const holds = [...ownHolds, ...plan.addedHolds].filter((hold) => !plan.endedHolds.includes(hold));
+  // A skipped revision still has the traces. Without published state, held copies are the only sign of an expiry.
+  const skippedStems = new Set(plan.skippedFiles.map(({ name }) => toStem(name)));
+  const heldCopies = survey.hasState ? [] : survey.names.filter((name) => parseHeldTrace(name) !== null);
+  const expiredRanges = heldCopies.flatMap((name) => parseFileRange(name) ?? []);
+  const missingFile = [...plan.missingFiles, ...plan.missingNewFiles].find(({ name }) => {
+    const trace = parseHeldTrace(name);
+    if (skippedStems.has(toStem(name)) || (trace === null && hasRange(name, expiredRanges))) return false;
+    return (trace === null ? holds : selectTraceHolds(holds, trace)).length > 0;
+  });
+  return missingFile === undefined
+    ? null
+    : `archive file ${missingFile.name} is missing, and may contain held traces: restore it, check --archive, or use --accept-loss to drop all missing files`;
 }
 
 const formatLostHold = (hold: Hold): string =>
@@ -174,13 +203,10 @@ function findRejectionReason(
   if (owner !== null && !isSameLineage(owner.cluster, log.clusterId ?? ''))
     return `the archive belongs to unrelated cluster ${owner.cluster}: check --archive`;
   if (acceptLoss) return null;
-  const [lostHold] = plan.lostHolds;
-  if (lostHold !== undefined)
-    return `${formatLostHold(lostHold)}: restore the backup again to keep the trace, or use --accept-loss to purge it (without --yes, this lists all affected holds)`;
-  if (owner !== null) return null;
+  if (owner !== null || plan.lostHolds.length > 0) return plan.holdConflict;
   if (plan.missingFiles.length > 0)
     return `the location has no quorate-archive.json and is missing ${plan.missingFiles.length} of the archived files: mount its disk, check --archive, or use --accept-loss to drop these files`;
   if (names.length > 0 && listLiveFiles(archiveJournal.entries).length === 0)
     return 'the location has no quorate-archive.json, so its files may belong to an unrelated cluster: check --archive, then use --accept-loss to adopt them';
-  return null;
+  return plan.holdConflict;
 }

@@ -4,6 +4,7 @@
  */
 import { toError, QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
+import { minFormatLevelForTraceRetention } from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { encodeJournal } from '../store/log/journal-chain.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
@@ -53,6 +54,8 @@ export class TakeOverService {
   async takeOver(options: TakeOverOptions & { readonly by: string }): Promise<void> {
     const { refusal, owner } = await this.preview(options);
     if (refusal !== null) throw new QuorateError('conflict', refusal);
-    await this.#submitChange({ what: 'take-over', from: owner, inPlace: options.inPlace, by: options.by });
+    const { inPlace, acceptLoss, by } = options;
+    const canRecheck = this.#node.requireGroup().replica.status.formatLevel >= minFormatLevelForTraceRetention;
+    await this.#submitChange({ what: 'take-over', from: owner, inPlace, by, ...(canRecheck && { acceptLoss }) });
   }
 }

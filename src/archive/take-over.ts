@@ -82,6 +82,12 @@ export class TakeOverAttempt {
     await control.fence({ cluster: log.clusterId ?? '', from: request.from, epochs });
 
     const plan = await planTakeOver(node, await control.survey({ epoch }), request);
+    // The request was checked before the fence, when both clusters could still change their holds and deletions.
+    // The error appears in the cluster status, so it must not name a hold.
+    if (request.acceptLoss === false && plan.holdConflict !== null)
+      throw new Error(
+        'held traces would lose spans: run `quorate archive take-over` for details, and resolve the conflict or add --accept-loss',
+      );
     await this.#changeHolds(plan);
     for (const deletion of plan.deletions) await this.#proposeDeletion(deletion);
     await this.#adoptFiles(plan.adoptions);
@@ -103,11 +109,11 @@ export class TakeOverAttempt {
   async #changeHolds({ addedHolds: added, endedHolds: ended }: TakeOverPlan): Promise<void> {
     if (added.length === 0 && ended.length === 0) return;
     const { archiveJournal } = this.#deps.node.context;
-    await this.#commitArchiveEntry(() => ({
-      what: 'holds',
-      holdsBack: true,
-      ...createHoldsUpdate(archiveJournal.holdsEntries, { added, ended }),
-    }));
+    await this.#commitArchiveEntry(() => {
+      if (added.some((hold) => hasTrace(this.#group.tombstones, hold)))
+        throw new Error('a held trace was deleted during the take-over, which will restart');
+      return { what: 'holds', holdsBack: true, ...createHoldsUpdate(archiveJournal.holdsEntries, { added, ended }) };
+    });
   }
 
   async #proposeDeletion(deletion: InheritedDeletion): Promise<void> {

@@ -13,7 +13,7 @@ export const archiveChangeSettings = defineSettings({
 /** Settings of `quorate archive take-over`. */
 export const takeOverSettings = defineSettings({
   'accept-loss': createBooleanSetting(
-    'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive. This flag also overrides the legal holds of the previous cluster: traces that this cluster has deleted are purged even if they were held.',
+    'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive. This flag also overrides the legal holds of the previous cluster: traces that this cluster has deleted are purged even if they were held, and a corrupt list of holds or a missing file that may contain held traces is ignored.',
   ),
   'in-place': createBooleanSetting(
     "Adopts the previous cluster's files in place instead of copying them under new names. Applies only if that cluster ran Quorate 0.6.0 or older. Use this flag only if that cluster will never run again, because it could still delete the files.",
@@ -28,6 +28,9 @@ export const archiveAcceptSettings = defineSettings({
     description: 'Ticket or reason for accepting the file, for example "case 12". Recorded in the audit log.',
     requiredHint: 'TICKET, the reason for accepting the file',
   },
+  'accept-loss': createBooleanSetting(
+    'Accepts the file even if traces under a legal hold may have lost spans or been altered. The holds stay in place.',
+  ),
   lost: createBooleanSetting('Declares the file permanently lost and removes it from the archive.'),
   ...archiveChangeSettings,
 });

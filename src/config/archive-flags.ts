@@ -15,6 +15,8 @@ export interface ArchiveConfig {
    * without a tenant applies to all tenants. If the list is empty, traces are kept forever.
    */
   readonly keep: readonly { readonly service: string; readonly days: number; readonly tenant?: string }[];
+  /** Spans of a trace that arrive within this time share its longest retention period. */
+  readonly traceWindowMs?: number;
   /** Whether to record the hashes that proofs need. */
   readonly proofs?: boolean;
   /** The path of the DuckDB executable. Null selects the bundled library, or else the executable on the PATH. */

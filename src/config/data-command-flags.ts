@@ -114,7 +114,7 @@ export const recoverSettings = defineSettings({
     default: '<the addresses in the log>',
   },
   'accept-loss': createBooleanSetting(
-    'Recovers from the node specified by --keep even if another node has more data. The additional data is lost.',
+    'Recovers from the node specified by --keep even if another node has more data, or the list of legal holds is incomplete. The additional data and the missing holds are lost.',
   ),
   yes: createBooleanSetting(
     'Performs the recovery, which modifies the data directory. Without --yes, the command is a dry run.',
@@ -186,6 +186,6 @@ export const restoreSettings = defineSettings({
     onRepeat: 'reject',
   },
   'accept-loss': createBooleanSetting(
-    'Restores even if the list of legal holds is missing from the backup. You must then place the holds again.',
+    'Restores even if the list of legal holds is missing from the backup. You must then place the holds again. Also allows --until and --deletions to discard spans of held traces.',
   ),
 });

@@ -215,9 +215,16 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
 function resolveArchiveConfig(values: SettingValues<typeof nodeSettings>): NodeConfig['archive'] {
   const { archive: location, 'archive-keep': keep = [], 'archive-proofs': proofs = false, duckdb = null } = values;
   const everyMs = values['archive-every'] ?? getDefaultValue(nodeSettings['archive-every']);
-  if (location !== undefined) return { location, everyMs, keep, proofs, duckdb };
+  const traceWindowMs = values['archive-trace-window'];
+  if (location !== undefined)
+    return { location, everyMs, keep, proofs, duckdb, ...(traceWindowMs !== undefined && { traceWindowMs }) };
   const hint = 'with a directory or an S3 bucket';
-  rejectOrphanFlags(values, ['archive-every', 'archive-keep', 'archive-proofs', 'duckdb'], 'archive', hint);
+  rejectOrphanFlags(
+    values,
+    ['archive-every', 'archive-keep', 'archive-trace-window', 'archive-proofs', 'duckdb'],
+    'archive',
+    hint,
+  );
   return null;
 }
 

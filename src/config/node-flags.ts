@@ -268,11 +268,19 @@ const storageSettings = {
     kind: 'list',
     placeholder: 'SERVICE=AGE,...',
     description:
-      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, but spans that arrive more than a minute apart can expire separately. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
+      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, provided that its spans arrive within --archive-trace-window. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
     parse: parseRetentionRules,
     diagnose: diagnoseRetentionRules,
     onRepeat: 'reject',
     default: '<forever>',
+  },
+  'archive-trace-window': {
+    kind: 'scalar',
+    placeholder: 'AGE',
+    description:
+      'Spans and log records of a trace that arrive within this interval of each other are all kept for the longest --archive-keep period that applies to any of them. Those that arrive further apart can expire separately. Use the same value on all nodes.',
+    parse: parseDurationMs,
+    default: '5m',
   },
   'archive-proofs': createBooleanSetting(
     'Records hashes of archived traces, so that `quorate trace prove` can show an auditor that a trace has not changed since a checkpoint. Applies only to new archive files, and requires --archive. Use the same value on all nodes. See proofs.md.',

@@ -68,6 +68,9 @@ export const minFormatLevelForTenants = 9;
 /** The lowest level at which resources may have a redaction stamp. An older binary would miss duplicate spans. */
 export const minFormatLevelForRedactionStamps = 11;
 
+/** The lowest level at which every leader keeps held and longer-lived traces (rules J10 and J11 in docs/protocol.md). */
+export const minFormatLevelForTraceRetention = 11;
+
 /** The lowest level that a node must support to receive whole packs from the leader. */
 export const minFormatLevelForPackTransfer = 10;
 

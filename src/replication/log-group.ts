@@ -57,6 +57,7 @@ import { SegmentBuilder } from './maintenance/segment-builder.ts';
 import { Packer } from './maintenance/packer.ts';
 import { Scrubber } from './maintenance/scrub.ts';
 import type { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
+import type { TrimGuard } from './maintenance/retention.ts';
 import { TracePurger } from './maintenance/trace-purger.ts';
 import { version } from '../common/version.ts';
 import { TombstoneTracker } from './tombstone-tracker.ts';
@@ -73,6 +74,8 @@ export interface NodeContext {
   readonly retention: RetentionLimits;
   /** Whether this node archives the log. */
   readonly hasArchive: boolean;
+  /** Set by the archive, which is created after the node. */
+  readonly trimGuard: { current: TrimGuard | null };
   readonly getPolicyFlags: () => PolicyFlags;
   /** The age at which entries are packed, or null if packing is off. */
   readonly packAfterMs: number | null;

@@ -130,6 +130,7 @@ export class RaftNode {
       retention: options.retention ?? { ageMs: null, bytes: null },
       hasArchive: options.hasArchive ?? false,
       getPolicyFlags: options.getPolicyFlags ?? (() => noPolicyFlags),
+      trimGuard: { current: null },
       packAfterMs: options.packAfterMs === undefined ? limits.packAfterMs : options.packAfterMs,
       formats: options.formats ?? supportedFormatLevels,
       self: toReplicaId(node, incarnation),

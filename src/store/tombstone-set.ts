@@ -133,6 +133,15 @@ export function toTraceSet(groups: readonly TenantTraceIds[]): TraceSet {
   return traces;
 }
 
+/** Like `toTraceSet`, for traces with hex IDs in any order. */
+export const toHeldTraceSet = (traces: readonly { readonly traceId: string; readonly tenant?: string }[]): TraceSet =>
+  toTraceSet(
+    Array.from(
+      Map.groupBy(traces, ({ tenant }) => tenant),
+      ([tenant, group]) => ({ tenant, traceIds: Buffer.from(group.map(({ traceId }) => traceId).join(''), 'hex') }),
+    ),
+  );
+
 /** Whether `traces` contains the trace with this hex ID and tenant. An omitted tenant means `default`. */
 export const hasTrace = (
   traces: Pick<TraceSet, 'has'>,

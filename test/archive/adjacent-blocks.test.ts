@@ -86,6 +86,7 @@ class FakeLeader {
       },
       getExpiryTimeMs: () => Infinity,
       getTrimLimit: () => archivedTo,
+      trimGuard: { current: { checkTrim: async (through) => ({ through, isCurrent: () => true }) } },
       archiveLookbackMs: marginMs,
     });
     await retention.poll();

@@ -1,99 +1,34 @@
 /**
  * A held trace stays in the archive until it is released, regardless of the retention rules. A span is "unprotected" if
- * it is in the log but will not be in the archive, so that a hold cannot keep it from expiring.
+ * it is in the log but will not be in the archive, so that a hold could keep it only by pausing retention.
  */
 import { expect, test } from 'vitest';
 import { type FileContentKind, parseHeldTrace, parseHeldTraceId, toHeldCopyName } from '../../src/archive/file-name.ts';
-import { hasUnarchivedBlock } from '../../src/archive/legal-holds.ts';
-import { toError } from '../../src/common/errors.ts';
+import { findUnarchivedBlock, type TraceBlocks } from '../../src/archive/unarchived-blocks.ts';
 import { minFormatLevelForTenants } from '../../src/raft/format-level.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
 import type { ArchivedFile, Hold } from '../../src/store/log/archive-record.ts';
-import { maxHoldChanges, toHeldTrace } from '../../src/store/log/hold-list.ts';
+import { maxHoldChanges } from '../../src/store/log/hold-list.ts';
 import { parseEntryKey, journalKey } from '../../src/store/log/log-keys.ts';
 import { encodeSpanFields, encodeSpansAsExport, traceIdA } from '../otlp/bytes.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
-import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
+import type { ClusterNode } from '../service/store-cluster.ts';
 import { FakeArchive } from './fake-archive.ts';
-import { hasTrace, MemoryWorker } from './memory-worker.ts';
+import {
+  archiveAndExpire,
+  dayMs,
+  everyMs,
+  getMessage,
+  HoldCluster,
+  skipNextRange,
+  toHexTraceId,
+} from './hold-cluster.ts';
+import { MemoryWorker } from './memory-worker.ts';
 
-const everyMs = 5_000;
-const dayMs = 86_400_000;
-const toHexTraceId = (trace: number): string => Buffer.from(makeTraceId(trace)).toString('hex');
 const readBlockKinds = async (): Promise<ReadonlySet<FileContentKind>> => new Set(['spans']);
 
-class HoldCluster extends StoreCluster {
-  readonly worker: MemoryWorker;
-
-  constructor(worker: MemoryWorker, options: Partial<StoreClusterOptions> = {}) {
-    const settings = { everyMs, keep: [{ service: '*', days: 2 }] };
-    super({
-      ...{ logVerifyBytes: 1e6, archive: { location: 'memory', settings, worker } },
-      ...options,
-      tuning: { archiveMarginMs: 1_000, ...options.tuning },
-    });
-    this.worker = worker;
-  }
-
-  async startAll(): Promise<void> {
-    await this.start(...this.nodes);
-    await this.waitUntilCaughtUp();
-    await this.runFor(2_000);
-  }
-
-  get follower(): ClusterNode {
-    return this.nodes.find((node) => node !== this.leader && node.store !== null) as ClusterNode;
-  }
-
-  /** Resolves with the error message if the hold is rejected, or with null on success. */
-  async hold(trace: number, ticket: string, via = this.follower, tenant?: string): Promise<string | null> {
-    const { archive } = via.runningStore;
-    const change = {
-      what: 'hold',
-      ...toHeldTrace(toHexTraceId(trace), tenant),
-      ticket,
-      by: 'ada',
-      seen: archive.latestEntryIndex,
-    } as const;
-    return this.scheduler.complete(archive.requestChange(change).then(() => null, getMessage));
-  }
-
-  async release(
-    trace: number,
-    ticket: string | null = null,
-    via = this.follower,
-    tenant?: string,
-  ): Promise<string | null> {
-    const change = { what: 'release', ...toHeldTrace(toHexTraceId(trace), tenant), ticket } as const;
-    return this.scheduler.complete(via.runningStore.archive.requestChange(change).then(() => null, getMessage));
-  }
-
-  /**
-   * Advances all wall clocks. Then writes a trace, which advances the expiry clock, and replaces the leader, because a
-   * new leader checks for expired files immediately.
-   */
-  async advanceDays(days: number, trace: number): Promise<void> {
-    for (const { skew } of this.nodes) skew.offsetMs += days * dayMs;
-    await this.runFor(3_000);
-    await this.write(this.nodes.find(({ store }) => store?.ready === true) as ClusterNode, [trace]);
-    await this.runFor(2 * everyMs + 2_000);
-    const { leader } = this;
-    leader?.crash();
-    await this.runUntil(() => this.leader !== null && this.leader.runningStore.ready);
-    if (leader !== null) await this.start(leader);
-    await this.waitUntilCaughtUp();
-    await this.runFor(5_000);
-  }
-
-  findFilesWithTrace(trace: number): readonly string[] {
-    return [...this.worker.files].flatMap(([name, entries]) =>
-      entries.some(({ payload }) => hasTrace(payload, toHexTraceId(trace))) ? [name] : [],
-    );
-  }
-}
-
-const getMessage = (error: unknown): string => toError(error).message;
+const hasUnarchivedBlock = async (trace: TraceBlocks): Promise<boolean> => (await findUnarchivedBlock(trace)) !== null;
 const listTickets = (holds: readonly Hold[]): string[] => holds.map(({ ticket }) => ticket);
 
 test('a held trace, including its later spans, outlives its files and expires when it is released', async () => {
@@ -317,19 +252,6 @@ test('a held copy protects its trace after a take-over has adopted it', async ()
     hasUnarchivedBlock({ traceId: makeTraceId(trace), blocks: [file.last], entries, reader: null, readBlockKinds });
   expect([await check(1), await check(2)]).toEqual([false, true]);
 });
-
-async function archiveAndExpire(cluster: HoldCluster): Promise<void> {
-  await cluster.runFor(2 * everyMs + 2_000);
-  await cluster.advanceDays(3, 10);
-}
-
-async function skipNextRange(cluster: HoldCluster): Promise<void> {
-  cluster.worker.failureMessage = 'the bucket is unreachable';
-  await cluster.runFor(2 * everyMs + 2_000);
-  const { archive } = cluster.follower.runningStore;
-  const expected = asIndex(archive.status?.archivedTo ?? 0);
-  await cluster.scheduler.complete(archive.requestChange({ what: 'skip', expected }));
-}
 
 test("another trace's held copy of the same range does not protect a trace", async () => {
   const cluster = new HoldCluster(new MemoryWorker(), { retention });

@@ -38,6 +38,7 @@ export class MemoryLocation extends MemoryWorker {
       ...(await readPublishedState(this.#stateStore, epoch)),
     }),
     readOwnState: (request) => readOwnState(this.#stateStore, request),
+    readOwner: async () => (this.owner === null ? null : { cluster: this.owner, writer: 'nodes' }),
     fence: async ({ cluster }) => void (this.owner = cluster),
     inspect: async ({ name }) => {
       await this.beforeInspect(name);

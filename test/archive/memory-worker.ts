@@ -8,6 +8,7 @@ import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { removeTracesSync } from '../../src/store/blocks/trace-removal.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
+import { scanTraceIds } from '../sim/deleted-traces.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { createMemoryStore } from './memory-store.ts';
 import type { HeldTrace } from '../../src/store/log/hold-list.ts';
@@ -23,6 +24,8 @@ export class MemoryWorker implements ArchiveWorker {
   readonly adjacentEntries = new Map<string, readonly Entry[]>();
   /** If set, writes, purges and copies fail with this message. */
   failureMessage: string | null = null;
+  /** If set, overrides the retention period of new files, which is otherwise that of the first rule. */
+  keepDays: number | null = null;
   /** The number of writes, including repeats. */
   writeCount = 0;
   /** Awaited during each write and purge, to simulate latency. */
@@ -50,7 +53,7 @@ export class MemoryWorker implements ArchiveWorker {
     for await (const batch of readBlocks(first)) entries.push(...batch);
     const [firstEntry, lastEntry] = [entries[0], entries.at(-1)];
     if (firstEntry === undefined || lastEntry === undefined) return [];
-    const folder = keep[0] === undefined ? 'always' : `${keep[0].days}d`;
+    const folder = keep[0] === undefined ? 'always' : `${this.keepDays ?? keep[0].days}d`;
     const name = formatFileName({ epoch, keep: folder, firstMs: firstEntry.timeMs, first, last, cleanTo });
     const adjacentEntries: Entry[] = [];
     for await (const batch of readAdjacentBlocks()) adjacentEntries.push(...batch);
@@ -72,10 +75,18 @@ export class MemoryWorker implements ArchiveWorker {
     ];
   }
 
-  async purge({ file, deletedTraces, cleanTo }: PurgeTask): Promise<readonly ArchivedFile[]> {
+  async purge({ file, deletedTraces, retainedTraces, cleanTo }: PurgeTask): Promise<readonly ArchivedFile[]> {
     if (this.failureMessage !== null) throw new Error(this.failureMessage);
     await this.delay();
     const originalEntries = this.files.get(file.name) ?? [];
+    if (retainedTraces !== undefined) {
+      const name = toPurgedName(file.name, cleanTo);
+      this.files.set(
+        name,
+        originalEntries.filter(({ payload }) => retainedTraces.some(({ traceId }) => hasTrace(payload, traceId))),
+      );
+      return [{ ...file, name, cleanTo }];
+    }
     const entries = originalEntries.map((entry) => ({
       ...entry,
       payload: removeTracesSync(entry.payload, toTraceSet(deletedTraces), simCodec),
@@ -104,6 +115,14 @@ export class MemoryWorker implements ArchiveWorker {
         this.files.set(name, matchingEntries);
         return [{ ...file, name, sha256: last.hash, spans: matchingEntries.length }];
       }),
+    );
+  }
+
+  async findSharedTraces(file: ArchivedFile, otherFiles: readonly ArchivedFile[]): Promise<HeldTrace[][]> {
+    const listIds = ({ name }: ArchivedFile): Set<string> =>
+      new Set(this.files.get(name)?.flatMap(({ payload }) => scanTraceIds(payload)));
+    return otherFiles.map((other) =>
+      Array.from(listIds(file).intersection(listIds(other)), (traceId) => ({ traceId })),
     );
   }
 

@@ -49,6 +49,10 @@ export class DeletedTraces {
     return this.#deletedBy.size === 0;
   }
 
+  has(key: string): boolean {
+    return this.#deletedBy.has(key);
+  }
+
   /** Called when an entry is applied for the first time on any node. */
   onCommitted({ kind, index, payload }: Entry): void {
     if (kind !== 'erase') return;

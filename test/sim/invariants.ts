@@ -138,6 +138,7 @@ export const invariants = {
   V2: 'A held trace is never lost: before an archive file expires, its held traces are copied into separate files, which remain until the hold is released. No file is deleted before the log records its expiry.',
   V4: 'When the log records that an archive file is purged of a deletion, the file has no span of the deleted traces. This holds for as long as the log references the file, even if uploads complete late.',
   V5: 'If a request to place or release a hold succeeds, the committed log reflected it at some point during the request.',
+  V6: 'A trim removes a span of a held trace only if an archive file that the log references has that span.',
 
   // Deletion
   Y1: 'Once the deletion of a trace is acknowledged, no linearizable read returns or counts the trace, nor does any read on a node that was connected. This holds even if clients resend the trace.',

@@ -242,6 +242,16 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ['archive'],
   },
   {
+    id: 'trim-ignores-holds',
+    name: 'retention trims the only copy of a held trace',
+    from: 'rule J10',
+    file: 'src/replication/maintenance/retention.ts',
+    find: 'if (permit.through >= endIndex) return',
+    replace: 'if (permit.through >= 0) return',
+    caughtBy: ['V6'],
+    needs: ['archive'],
+  },
+  {
     id: 'archive-looks-back',
     name: 'retention trims spans that the next archive file still needs to read',
     from: 'rule J1',

@@ -1,5 +1,5 @@
 /**
- * A simulated object store for the archive, which also checks the log's guarantees about it (invariants V1 to V4). It
+ * A simulated object store for the archive, which also checks the log's guarantees about it (the V invariants). It
  * has no conditional writes. Uploads can fail, succeed without a response, or complete late, even after their process
  * has died.
  *
@@ -78,6 +78,8 @@ export class SimArchive {
   readonly #files = new Map<string, StoredFile>();
   /** Hashes of the committed blocks that are not archived yet, by index. */
   readonly #blocks = new Map<LogIndex, string>();
+  /** The committed blocks that have not been trimmed, in seeds with holds. */
+  readonly #untrimmedBlocks = new Set<Entry>();
   /** Null until archiving has started. */
   #archivedTo: LogIndex | null = null;
   /** If true, files expire as soon as possible. */
@@ -189,6 +191,8 @@ export class SimArchive {
         },
         sweep: (task) => sweepOrphans(bucket, task),
         hasFiles: (archivedFiles) => Promise.resolve(archivedFiles.every(({ name }) => this.#files.has(name))),
+        // All files of a seed have the same retention period, so none is compared with another.
+        findSharedTraces: () => Promise.reject(new Error('files were compared although none is longer-lived')),
         copyTraces: async (file, traces) => {
           await sleep(random.between(10, 400));
           if (random.chance(0.2)) throw new Error('a copy was refused');
@@ -275,6 +279,7 @@ export class SimArchive {
   onCommitted(entry: Entry): void {
     if (!this.#isEnabled) return;
     if (entry.kind === 'block') this.#blocks.set(entry.index, entry.hash);
+    if (entry.kind === 'block' && this.hasHolds) this.#untrimmedBlocks.add(entry);
     if (entry.kind === 'archive') this.#applyArchiveRecord(entry);
     if (entry.kind === 'erase') {
       this.#deleted.onCommitted(entry);
@@ -346,6 +351,22 @@ export class SimArchive {
     if (this.#archivedTo !== null && lost.length > 0)
       this.#options.reportViolation(`V1: ${lost.length} blocks up to ${base} expired before they were archived`);
     for (const blockIndex of lost) this.#blocks.delete(blockIndex);
+    for (const block of this.#untrimmedBlocks) {
+      if (block.index > base) continue;
+      this.#untrimmedBlocks.delete(block);
+      for (const key of this.#holds.map(toKey))
+        if (scanTraceKeys(block.payload).includes(key) && !this.#deleted.has(key) && !this.#isArchived(block, key))
+          this.#options.reportViolation(`V6: entry ${block.index} was trimmed with the only copy of held trace ${key}`);
+    }
+  }
+
+  /** Whether a file that the log references has the block's part of the trace. */
+  #isArchived({ hash }: Entry, key: string): boolean {
+    return this.#referenced.keys().some((name) => {
+      const trace = parseHeldTrace(name);
+      if (trace === null) return this.#files.get(name)?.blocks.includes(hash) === true;
+      return toKey(trace) === key && this.#copies.get(name)?.includes(hash) === true;
+    });
   }
 }
 

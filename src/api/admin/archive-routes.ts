@@ -47,10 +47,15 @@ async function integrityRoutes(server: FastifyInstance, { archive, clock }: Opti
 
   serve(routes.verifyArchive, async ({ query }) => archive.integrity.verify(query.after));
 
-  serve(routes.acceptArchiveFile, async ({ body: { name, ticket, sha256 }, request }) => {
+  serve(routes.acceptArchiveFile, async ({ body: { name, ticket, sha256, acceptLoss }, request }) => {
     const inspection = await archive.integrity.inspect(name);
     const { file, faults, stored: storedFile } = inspection;
-    const outcome = { file: file.name, recordedSha256: file.sha256, sha256: storedFile?.sha256 ?? null };
+    const outcome = {
+      file: file.name,
+      recordedSha256: file.sha256,
+      sha256: storedFile?.sha256 ?? null,
+      ...(acceptLoss && { holds: 'overridden' }),
+    };
     request.outcome = { ...outcome, result: 'not accepted' };
     if (sha256 === undefined) return inspection;
     if (faults.length === 0)
@@ -64,7 +69,7 @@ async function integrityRoutes(server: FastifyInstance, { archive, clock }: Opti
       );
     const actor = getActorName(request.principal);
     request.outcome = { ...outcome, result: 'unconfirmed' };
-    const replacedBy = await archive.integrity.fileAcceptor.accept({ file, sha256, ticket, by: actor });
+    const replacedBy = await archive.integrity.fileAcceptor.accept({ file, sha256, acceptLoss, ticket, by: actor });
     request.outcome = { ...outcome, result: 'accepted', replacedBy };
     return { ...inspection, replacedBy };
   });

@@ -28,13 +28,19 @@ export async function holdRoutes(
     return trace !== null;
   };
 
-  /** Returns false if the client's tenant lacks the trace, because the trace index also covers other tenants. */
-  const hasUnprotectedSpans = async (traceId: string, principal: Principal): Promise<boolean> => {
-    const tenant = requireOneTenant(principal);
-    const resultOrError = await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'), tenant).catch(toError);
-    if (resultOrError === false || !(await isStored(traceId, principal))) return false;
-    if (resultOrError instanceof Error) throw resultOrError;
-    return true;
+  /** Rejects a hold that could be enforced only by pausing retention indefinitely. */
+  const requireEnforceable = async (traceId: string, tenant: string): Promise<void> => {
+    const prefix = `cannot place a legal hold on trace ${traceId}`;
+    const isUnprotected = await archive
+      .hasUnprotectedSpans(Buffer.from(traceId, 'hex'), tenant)
+      .catch((error: unknown) => {
+        throw new QuorateError('unavailable', `${prefix}: ${toError(error).message}`);
+      });
+    if (isUnprotected)
+      throw new QuorateError(
+        'conflict',
+        `${prefix}: some of its spans or log records were skipped by the archive or removed from it. Before they expire from the log, save the spans with \`quorate trace get --format json\`, and the log records with \`--format logs\``,
+      );
   };
 
   serve(routes.listHolds, async ({ principal, query }) => {
@@ -46,6 +52,11 @@ export async function holdRoutes(
   serve(routes.placeHold, async ({ body: { traceId, ticket }, principal, query }) => {
     const trace = toHeldTrace(traceId, requireOneTenant(principal));
     const seenEntryIndex = archive.latestEntryIndex;
+    await archive.loadFiles();
+    const isDeleted = (): boolean => cluster.isDeleted(Buffer.from(traceId, 'hex'), getHoldTenant(trace));
+    // An existing hold already keeps all spans of the trace.
+    if (selectTraceHolds(archive.holds, trace).length === 0 && !isDeleted())
+      await requireEnforceable(traceId, getHoldTenant(trace));
     const isMissing = !query.allowMissing && !(await isStored(traceId, principal));
     // If there is no archive, let the leader report that instead of the missing trace.
     const { holdsBack: blocksRetention = false, place: archiveLocation = null } = archive.status ?? {};
@@ -61,25 +72,17 @@ export async function holdRoutes(
         throw new QuorateError('conflict', error.message, { details: { isStored: false } });
       });
     // Check for a deletion only after placing the hold, because a deletion can commit between the lookup and the hold.
-    if (cluster.isDeleted(Buffer.from(traceId, 'hex'), getHoldTenant(trace))) {
+    if (isDeleted()) {
       await archive.requestChange({ what: 'release', ...trace, ticket });
       throw new QuorateError('conflict', `cannot place a legal hold on trace ${traceId}: it has been deleted`);
     }
     const holds = selectTraceHolds(archive.holds, trace);
-    const createPlacedError = (code: 'conflict' | 'unavailable', problem: string): QuorateError =>
-      new QuorateError(code, `the hold on trace ${traceId} was placed, but ${problem}`, {
-        details: { isPlaced: true, holds },
-      });
-    const isIncomplete = await hasUnprotectedSpans(traceId, principal).catch((error: unknown) => {
-      throw createPlacedError(
-        'unavailable',
-        `it may not protect every span (${toError(error).message}): repeat the request to check`,
-      );
-    });
-    if (!isIncomplete) return { holds };
-    throw createPlacedError(
+    if (!(await archive.dependsOnPreviousOwner(Buffer.from(traceId, 'hex'), getHoldTenant(trace)))) return { holds };
+    // The hold stays recorded, because files start to expire as soon as the take-over completes.
+    throw new QuorateError(
       'conflict',
-      'it cannot protect spans or log records that were skipped by the archive or have expired from it: before they expire from the log, save the spans with `quorate trace get --format json`, and the log records with `--format logs`',
+      `the hold on trace ${traceId} was recorded, but the archive's owner can still remove its spans: run \`quorate archive take-over\``,
+      { details: { isPlaced: true, holds } },
     );
   });
 

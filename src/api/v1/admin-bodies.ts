@@ -17,7 +17,7 @@ export const descriptions = {
     'The `configurationIndex` from the cluster status. If the membership has changed since, the request fails with 409.',
   force: 'Remove the member even if some spans exist only on its disk.',
   acceptLoss:
-    'Take over a location that has no ownership marker and lacks archived files. The missing files are dropped from the archive. This also allows purging traces that this cluster has deleted but that are under a legal hold in the previous cluster.',
+    'Take over a location that has no ownership marker and lacks archived files. The missing files are dropped from the archive. This also allows purging traces that this cluster has deleted but that are under a legal hold in the previous cluster, and ignoring a corrupt list of holds or a missing file that may contain held traces.',
   inPlace:
     'Adopt the files of a previous cluster that ran Quorate 0.6.0 or older without copying them to new names. Use it only if that cluster can never run again.',
   ticket: `The reason for the request, such as a case number. At most ${limits.ticketCharactersMax} characters. It is stored permanently.`,
@@ -154,6 +154,10 @@ export const fileAcceptance = declareBody(
           .regex(sha256Pattern)
           .nullable()
           .describe('The `stored.sha256` from the inspection, or null to accept that the file is lost.'),
+        acceptLoss: z
+          .boolean()
+          .optional()
+          .describe('Accept the file even if traces under a legal hold may have lost spans or been altered.'),
       })
       .optional()
       .describe('Accepts the stored file in place of the recorded one. Without it, the file is only inspected.'),
@@ -163,10 +167,12 @@ export const fileAcceptance = declareBody(
       'the body must be {"file": "NAME", "ticket": "TICKET"} to inspect a file; to accept it, add "accept": {"sha256": "HASH"} with the stored hash, or with null for a lost file';
     const { accept, ...fields } = requireKnownKeys(body, schema, message);
     const request = validate(schema, fields, message);
+    const acceptance = validate(schema.shape.accept, accept, message);
     return {
       name: request.file,
       ticket: parseTicket(request.ticket),
-      sha256: validate(schema.shape.accept, accept, message)?.sha256,
+      sha256: acceptance?.sha256,
+      acceptLoss: acceptance?.acceptLoss ?? false,
     };
   },
 );

@@ -8,6 +8,8 @@ import { parquetMetadataAsync } from 'hyparquet';
 import { KiB, MiB, nsPerUs } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { createMutex } from '../../platform/semaphore.ts';
+import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
+import type { HeldTrace } from '../../store/log/hold-list.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { CandidateResult, CandidateQuery, StoredContents, TraceLocation } from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
@@ -17,7 +19,7 @@ import { readMerkleLeaves } from './merkle-leaves.ts';
 import { runDuckDbQuery, findDuckDb } from './duckdb.ts';
 import { defaultProvenanceSql, findProvenanceMismatch, hasProvenanceColumns } from './parquet/provenance-columns.ts';
 import { type FileBytes, openUnverified } from './parquet/file-bytes.ts';
-import { buildTraceFilter, readTraceFromFile } from './parquet/read-trace.ts';
+import { buildTraceFilter, readTraceIdentities, readTraceFromFile } from './parquet/read-trace.ts';
 import { copySparsely } from './parquet/sparse-copy.ts';
 import {
   toFilterObject,
@@ -62,6 +64,22 @@ export class FileReader {
       return buildTraceFilter(this.#openBytes(file, false));
     });
     return filter.subarray(0, new FilterReader(filter, `filter file ${file.name}`).prefixBytes);
+  }
+
+  async readFilter(file: ArchivedFile): Promise<FilterReader> {
+    return new FilterReader(await this.readFilterPrefix(file), `filter file ${file.name}`);
+  }
+
+  /** Returns the IDs and tenants of the file's traces that have these fingerprints. */
+  async identifyTraces(
+    file: ArchivedFile,
+    filter: FilterReader,
+    fingerprints: ReadonlySet<Fingerprint>,
+  ): Promise<readonly HeldTrace[]> {
+    if (fingerprints.size === 0) return [];
+    const groups = new Set<number>();
+    for (const [fingerprint, group] of filter.listTraces()) if (fingerprints.has(fingerprint)) groups.add(group);
+    return readTraceIdentities(this.#openBytes(file, false), groups, fingerprints);
   }
 
   /** Lookups run one at a time, because the decoded rows of a few row groups would exhaust memory. */

@@ -8,11 +8,14 @@ import { BlockBuilder } from '../../store/blocks/block-builder.ts';
 import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { HeldTrace } from '../../store/log/hold-list.ts';
+import type { CopySource } from '../archive-worker.ts';
 import type { TraceLocation } from '../archive-reader.ts';
 import { getContentKind, toFilterKey, toHeldCopyName, toParquetKey, parseHeldTrace } from '../file-name.ts';
-import { FilterReader } from '../filter-file.ts';
+import type { FilterReader } from '../filter-file.ts';
+import { appendLeafOrigin } from '../proofs/leaf-origin.ts';
 import { selectTenantSpans } from '../tenant-spans.ts';
 import { createLookupReader, type FileReader } from './file-reader.ts';
+import { ignoreLostFilter, readMerkleLeaves } from './merkle-leaves.ts';
 import { writeParquetFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readSpanBatches } from './parquet/row-groups.ts';
@@ -22,7 +25,7 @@ import type { VerifyingReader } from './object-store/verifying-reader.ts';
 export async function copyHeldTraces(
   verifyingReader: VerifyingReader,
   codec: Codec,
-  file: ArchivedFile,
+  file: CopySource,
   traces: readonly HeldTrace[],
 ): Promise<readonly ArchivedFile[]> {
   const { store } = verifyingReader;
@@ -32,6 +35,8 @@ export async function copyHeldTraces(
     traces.map(({ traceId }) => [computeFingerprint(Buffer.from(traceId, 'hex')), []]),
   );
   for (const [fingerprint, group] of await listTraces(reader, file)) groupsByTrace.get(fingerprint)?.push(group);
+  const needsLeaves = file.omitsOrigin !== true && groupsByTrace.values().some((groups) => groups.length > 0);
+  const originalLeaves = needsLeaves ? await readMerkleLeaves(verifyingReader, file).catch(ignoreLostFilter) : null;
   const copies: ArchivedFile[] = [];
   for (const { traceId, tenant = defaultTenant } of traces) {
     const id = Buffer.from(traceId, 'hex');
@@ -42,7 +47,9 @@ export async function copyHeldTraces(
     const spanBatches = readSpanBatches(blocks, { codec, includesTrace: null, kind });
     const written = await writeParquetFile(path, spanBatches, { kind, proofs: file.tree !== undefined });
     const name = toHeldCopyName(file.name, traceId, tenant);
-    if (written !== null) copies.push(await storeFile(store, { ...file, name }, { path, written }));
+    if (written === null) continue;
+    const leaves = written.leaves && originalLeaves ? appendLeafOrigin(written.leaves, originalLeaves) : written.leaves;
+    copies.push(await storeFile(store, { ...file, name }, { path, written: { ...written, leaves } }));
   }
   return copies;
 }
@@ -88,7 +95,7 @@ export async function removeOrphanedCopies(
 }
 
 const listTraces = async (reader: FileReader, file: ArchivedFile): Promise<ReturnType<FilterReader['listTraces']>> =>
-  new FilterReader(await reader.readFilterPrefix(file), `filter file ${file.name}`).listTraces();
+  (await reader.readFilter(file)).listTraces();
 
 /** Yields the trace's spans as blocks, one row group at a time, because a trace can be larger than memory. */
 async function* readTraceBlocks(

@@ -1,6 +1,6 @@
 /** Reads the leaves of an archive file's Merkle tree, which are stored at the end of its filter. */
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { ArchiveFileError } from '../../common/archive-faults.ts';
+import { ArchiveFileError, listSkippedFiles } from '../../common/archive-faults.ts';
 import { merkleHashSizeBytes, buildMerkleTree } from '../proofs/merkle-tree.ts';
 import { toFilterObject, type VerifyingReader } from './object-store/verifying-reader.ts';
 
@@ -25,5 +25,15 @@ export async function readMerkleLeaves(
   const leaves = Buffer.concat(chunks).subarray(filterBytes - merkleHashSizeBytes * tree.leaves, filterBytes);
   if (leaves.length === merkleHashSizeBytes * tree.leaves && buildMerkleTree(leaves).root === tree.root) return leaves;
   if (fileError !== undefined) throw fileError;
+  return null;
+}
+
+/**
+ * Returns null if the error reports a permanently lost filter, which must not block a rewrite. Rethrows for a filter
+ * that is in cold storage or unreadable, because it may become available again.
+ */
+export function ignoreLostFilter(error: unknown): null {
+  const [fault] = listSkippedFiles(error);
+  if (fault === undefined || fault.problem === 'cold' || fault.problem === 'unreadable') throw error;
   return null;
 }

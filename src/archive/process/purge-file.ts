@@ -8,51 +8,51 @@
 import { openAsBlob } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { toError } from '../../common/errors.ts';
-import { computeFingerprint, type Fingerprint } from '../../store/blocks/fingerprint.ts';
-import { toTraceSet } from '../../store/tombstone-set.ts';
+import type { TraceSet } from '../../store/blocks/trace-removal.ts';
+import { toHeldTraceSet, toTraceSet } from '../../store/tombstone-set.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { AcceptedContents, PurgeTask } from '../archive-worker.ts';
-import { listSkippedFiles } from '../../common/archive-faults.ts';
+import type { PurgeTask } from '../archive-worker.ts';
 import {
   getContentKind,
   toPurgedName,
   toParquetKey,
   parseHeldTrace,
-  parseHeldTraceId,
   toHeldCopyName,
   withoutHeldTrace,
 } from '../file-name.ts';
-import { FilterReader } from '../filter-file.ts';
-import { readMerkleLeaves } from './merkle-leaves.ts';
-import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
+import { requireHeldTraces } from './accepted-holds.ts';
+import { ignoreLostFilter, readMerkleLeaves } from './merkle-leaves.ts';
+import { writeParquetFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readStoredSpans } from './parquet/stored-spans.ts';
-import { toFilterObject, toParquetObject, type VerifyingReader } from './object-store/verifying-reader.ts';
+import { toParquetObject, type VerifyingReader } from './object-store/verifying-reader.ts';
 
 /** Implements `ArchiveWorker.purge`. The same file and trace IDs produce the same bytes. */
 export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTask): Promise<readonly ArchivedFile[]> {
-  const { file, deletedTraces, cleanTo: purgedThrough, accepted } = task;
+  const { file, retainedTraces, cleanTo: purgedThrough, accepted } = task;
   const { store } = verifyingReader;
   const kind = getContentKind(file.name);
   const [sourcePath, path] = [await store.createTempPath(), await store.createTempPath()];
   try {
     const sourceExists = await downloadSource(verifyingReader, task, sourcePath);
     const spanBatches = sourceExists
-      ? readStoredSpans(await openAsBlob(sourcePath), toTraceSet(deletedTraces), kind)
+      ? readStoredSpans(await openAsBlob(sourcePath), selectExcludedTraces(task), kind)
       : null;
     const writtenFile =
       spanBatches &&
       (await writeParquetFile(path, spanBatches, { kind }).catch((error: unknown) => {
         throw new Error(`failed to rewrite archive file ${toParquetKey(file.name)}: ${toError(error).message}`);
       }));
-    if (accepted !== undefined) await requireHeldTraces(verifyingReader, file, accepted, writtenFile);
+    if (accepted !== undefined)
+      await requireHeldTraces(verifyingReader, file, accepted, writtenFile && { path, filter: writtenFile.filter });
     if (writtenFile === null) return [];
-    if (writtenFile.spans === file.spans && accepted === undefined) return [file];
+    if (writtenFile.spans === file.spans && accepted === undefined && retainedTraces === undefined) return [file];
     // Keep the original Merkle leaves, so that a span that was altered before an operator accepted the file cannot get
     // a valid inclusion proof.
     const leaves = await readMerkleLeaves(verifyingReader, file).catch(ignoreLostFilter);
     const fileMetadata = { ...file, name: buildNextRevisionName(task), cleanTo: purgedThrough };
-    return [await storeFile(store, fileMetadata, { path, written: { ...writtenFile, leaves } })];
+    const newFile = await storeFile(store, fileMetadata, { path, written: { ...writtenFile, leaves } });
+    return [file.keepUntilMs === undefined ? newFile : { ...newFile, keepUntilMs: file.keepUntilMs }];
   } finally {
     for (const tempPath of [sourcePath, path]) await rm(tempPath, { force: true });
   }
@@ -88,38 +88,9 @@ function buildNextRevisionName({ file: { name }, cleanTo: purgedThrough }: Purge
   return trace === null ? nextName : toHeldCopyName(nextName, trace.traceId, trace.tenant);
 }
 
-/**
- * Returns null if the error reports a permanently lost filter, which must not block a deletion. Rethrows for a filter
- * that is in cold storage or unreadable, because it may become available again.
- */
-function ignoreLostFilter(error: unknown): null {
-  const [fault] = listSkippedFiles(error);
-  if (fault === undefined || fault.problem === 'cold' || fault.problem === 'unreadable') throw error;
-  return null;
-}
-
-/**
- * Rejects if the new file lacks a held trace that the original contained, according to the original's filter or name.
- */
-async function requireHeldTraces(
-  verifyingReader: VerifyingReader,
-  file: ArchivedFile,
-  { heldTraceIds }: AcceptedContents,
-  writtenFile: WrittenFile | null,
-): Promise<void> {
-  if (heldTraceIds.length === 0) return;
-  const listTraces = (filter: Uint8Array | null): ReadonlySet<Fingerprint> =>
-    new Set(filter && new FilterReader(filter, 'filter file').listTraces().map(([fingerprint]) => fingerprint));
-  const originalTraces = listTraces(await verifyingReader.readAll(toFilterObject(file)).catch(ignoreLostFilter));
-  const remainingTraces = listTraces(writtenFile?.filter ?? null);
-  const lostTraceId = heldTraceIds.find((traceId) => {
-    const fingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));
-    return (
-      (originalTraces.has(fingerprint) || parseHeldTraceId(file.name) === traceId) && !remainingTraces.has(fingerprint)
-    );
-  });
-  if (lostTraceId !== undefined)
-    throw new Error(
-      `held trace ${lostTraceId} is no longer in archive file ${toParquetKey(file.name)}: restore the file from a copy, or release the hold first`,
-    );
+function selectExcludedTraces({ deletedTraces, retainedTraces }: PurgeTask): Pick<TraceSet, 'has'> {
+  const deleted = toTraceSet(deletedTraces);
+  if (retainedTraces === undefined) return deleted;
+  const retained = toHeldTraceSet(retainedTraces);
+  return { has: (...trace) => deleted.has(...trace) || !retained.has(...trace) };
 }

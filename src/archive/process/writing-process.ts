@@ -7,7 +7,7 @@ import type { ArchiveListener } from '../../common/archive-faults.ts';
 import { archiveWriterUrl } from '../../common/program-files.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { ArchiveWorker, PurgeTask, WriteTask } from '../archive-worker.ts';
+import type { ArchiveWorker, CopySource, PurgeTask, WriteTask } from '../archive-worker.ts';
 import type { FileNameRange } from '../file-name.ts';
 import type { LocationControl, LocationRequest, OwnerClaim } from '../location-control.ts';
 import type { SweepResult, SweepTask } from '../sweep.ts';
@@ -20,7 +20,8 @@ type WriterCall =
   /** Purges deleted traces from a file. */
   | { readonly kind: 'clean'; readonly task: PurgeTask }
   | { readonly kind: 'sweep'; readonly task: SweepTask; readonly files: readonly ArchivedFile[] }
-  | { readonly kind: 'copy'; readonly file: ArchivedFile; readonly traces: readonly HeldTrace[] }
+  | { readonly kind: 'find-shared'; readonly file: ArchivedFile; readonly otherFiles: readonly ArchivedFile[] }
+  | { readonly kind: 'copy'; readonly file: CopySource; readonly traces: readonly HeldTrace[] }
   | { readonly kind: 'remove'; readonly files: readonly ArchivedFile[]; readonly copies: readonly string[] | null }
   | { readonly kind: 'remove-ranges'; readonly ranges: readonly FileNameRange[] }
   /** Returns the subset of the files that are intact in the object store. */
@@ -51,6 +52,7 @@ class WritingProcess implements ArchiveWorker {
   readonly control: LocationControl = {
     enforceOwnership: (getClaim) => void (this.#getClaim = getClaim),
     survey: (request) => this.#request({ kind: 'control', request: { operation: 'survey', ...request } }),
+    readOwner: () => this.#request({ kind: 'control', request: { operation: 'readOwner' } }),
     readOwnState: (request) => this.#request({ kind: 'control', request: { operation: 'readOwnState', ...request } }),
     inspect: (request) => this.#request({ kind: 'control', request: { operation: 'inspect', ...request } }),
     fence: (request) => this.#request({ kind: 'control', request: { operation: 'fence', ...request } }),
@@ -107,7 +109,14 @@ class WritingProcess implements ArchiveWorker {
     return this.#request({ kind: 'sweep', task, files });
   }
 
-  copyTraces(file: ArchivedFile, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]> {
+  findSharedTraces(
+    file: ArchivedFile,
+    otherFiles: readonly ArchivedFile[],
+  ): Promise<readonly (readonly HeldTrace[])[]> {
+    return this.#request({ kind: 'find-shared', file, otherFiles });
+  }
+
+  copyTraces(file: CopySource, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]> {
     return this.#request({ kind: 'copy', file, traces });
   }
 

@@ -22,6 +22,7 @@ import {
 import type { ObjectStore } from './object-store/object-store.ts';
 import { publishState, readOwnState, readPublishedState } from './published-state.ts';
 import { type BlockEntry, writeRangeFiles } from './range-writer.ts';
+import { findSharedTraces } from './shared-traces.ts';
 import { removeFiles } from './remove-files.ts';
 import { VerifyingReader } from './object-store/verifying-reader.ts';
 import { emitEvent, reportFatalError, type RequestContext, serveRequests } from './worker-rpc.ts';
@@ -109,6 +110,8 @@ async function handleRequest(request: WriterRequest, context: Context): Promise<
       return removeRanges(store, request.ranges);
     case 'copy':
       return copyHeldTraces(createVerifyingReader(store), realCodec, request.file, request.traces);
+    case 'find-shared':
+      return findSharedTraces(createVerifyingReader(store), request.file, request.otherFiles);
     case 'find':
       return selectIntactFiles(store, request.files);
     default: {
@@ -135,6 +138,7 @@ process.on('uncaughtException', (error) =>
 
 function controlLocation(store: ObjectStore, request: LocationRequest): Promise<unknown> {
   if (request.operation === 'survey') return surveyLocation(store, request.epoch);
+  if (request.operation === 'readOwner') return readMarker(store);
   if (request.operation === 'readOwnState') return readOwnState(store, request);
   // A take-over has to write the marker before this cluster owns the location.
   if (request.operation === 'fence') return fenceStore(unguardedStore, request);

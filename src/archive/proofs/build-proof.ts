@@ -12,14 +12,15 @@ import { parseObjectKey } from '../sweep.ts';
 import { selectTenantSpans } from '../tenant-spans.ts';
 import { initialChainHash, extendChainHash } from './checkpoint.ts';
 import { computeEntryDigest, type FileWithTree, hasTree, proveSummary, summarizeFiles } from './entry-digest.ts';
-import { merkleHashSizeBytes, buildInclusionPath } from './merkle-tree.ts';
+import { type LeafInclusion, readLeafOrigin } from './leaf-origin.ts';
+import { buildInclusionPath, findLeafIndex } from './merkle-tree.ts';
 import { collectIdentities, type TraceIdentities } from './proof-coverage.ts';
 import { hashScope, hashScopeSpans, hashSpan, computeTraceLeaf, type ProofScope } from './trace-leaves.ts';
 import { encodeProof, type TraceProof } from './trace-proof.ts';
 
 export type ProofReader = Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'>;
 type ProofPart = TraceProof['parts'][number];
-type LocatedPart = Omit<ProofPart, 'entry' | 'file' | 'summary'> & { readonly source: FileWithTree };
+type LocatedPart = LeafInclusion & Pick<ProofPart, 'scopes'>;
 
 export interface ProofSources {
   readonly files: readonly ArchivedFile[];
@@ -44,6 +45,7 @@ export async function buildProof(
   { files, payloads, reader }: ProofSources,
   tenant = defaultTenant,
 ): Promise<ProofResult> {
+  const archiveRecords = payloads.map(decodeArchiveRecord);
   const locatedParts: LocatedPart[] = [];
   const provenMessages: Uint8Array[] = [];
   let [totalBytes, hasSpansWithoutTree] = [0, false];
@@ -59,13 +61,15 @@ export async function buildProof(
     totalBytes += messages.reduce((sum, { length }) => sum + length, 0);
     if (totalBytes > limits.lookupBytesMax) throw new QuorateError('too-large', 'this trace is too large for a proof');
     const scopes = messages.flatMap(groupSpansByScope);
-    const part = { ...(await findLeaf(reader, { file, traceId, scopes })), scopes, source: file };
+    const part = { ...(await findLeaf(reader, { file, traceId, scopes }, archiveRecords)), scopes };
     // Two files with the same spans, for example after a retried export, have the same tree.
-    if (!locatedParts.some(({ source }) => source.tree.root === file.tree.root)) locatedParts.push(part);
+    if (!locatedParts.some(({ root }) => root === part.root)) locatedParts.push(part);
     provenMessages.push(...messages);
   }
   const proof =
-    locatedParts.length === 0 ? null : { traceId: Buffer.from(traceId), ...buildChain(payloads, locatedParts) };
+    locatedParts.length === 0
+      ? null
+      : { traceId: Buffer.from(traceId), ...buildChain(payloads, archiveRecords, locatedParts) };
   return {
     proof: proof && encodeProof(proof),
     ...collectIdentities(provenMessages),
@@ -99,7 +103,7 @@ async function locateTenantTrace(
 }
 
 /** Groups the spans of a TracesData message by scope. A span that was stored twice is listed once. */
-function groupSpansByScope(message: Uint8Array): ProofScope[] {
+export function groupSpansByScope(message: Uint8Array): ProofScope[] {
   const { spanCount, scopes, spans } = walkExportSync(message, noSpanLimits);
   const scopeGroups = scopes.map(({ resourceBytes, scopeBytes }) => ({
     resource: Buffer.from(resourceBytes),
@@ -118,16 +122,20 @@ function groupSpansByScope(message: Uint8Array): ProofScope[] {
   return scopeGroups;
 }
 
-/** Returns the position of the trace's leaf in the file's Merkle tree, and the leaf's inclusion path. */
+/** Locates the trace's leaf in the oldest Merkle tree that the journal records for these spans. */
 async function findLeaf(
   reader: ProofReader,
   { file, traceId, scopes }: { readonly file: FileWithTree; readonly traceId: Uint8Array } & Pick<ProofPart, 'scopes'>,
-): Promise<Pick<ProofPart, 'leaf' | 'path'>> {
+  archiveRecords: readonly ArchiveRecord[],
+): Promise<LeafInclusion> {
   const expectedLeaf = computeTraceLeaf(traceId, scopes.flatMap(hashScopeSpans));
   const leaves = Buffer.from((await reader.readLeaves(file)) ?? []);
-  for (let leafIndex = 0; merkleHashSizeBytes * leafIndex < leaves.length; leafIndex += 1)
-    if (expectedLeaf.equals(leaves.subarray(merkleHashSizeBytes * leafIndex, merkleHashSizeBytes * (leafIndex + 1))))
-      return { leaf: leafIndex, path: buildInclusionPath(leaves, leafIndex).map((hash) => Buffer.from(hash)) };
+  const leaf = findLeafIndex(leaves, expectedLeaf);
+  const origin = leaf === 0 ? readLeafOrigin(leaves) : null;
+  // A restored cluster can adopt the copy of a held trace without ever having listed the original file.
+  if (origin && archiveRecords.flatMap(summarizeFiles).some(({ root }) => root === origin.root)) return origin;
+  if (leaf >= 0)
+    return { root: file.tree.root, leaf, path: buildInclusionPath(leaves, leaf).map((hash) => Buffer.from(hash)) };
   throw new QuorateError(
     'conflict',
     `cannot build a proof for this trace: archive file ${toParquetKey(file.name)} was rewritten manually, and its rows differ from those originally archived`,
@@ -140,12 +148,12 @@ async function findLeaf(
  */
 function buildChain(
   payloads: readonly Uint8Array[],
+  archiveRecords: readonly ArchiveRecord[],
   locatedParts: readonly LocatedPart[],
 ): Omit<TraceProof, 'traceId'> {
-  const archiveRecords = payloads.map(decodeArchiveRecord);
-  const parts = locatedParts.map(({ source, ...part }) => {
+  const parts = locatedParts.map(({ root, ...part }) => {
     const findFileIndex = (record: ArchiveRecord): number =>
-      summarizeFiles(record).findIndex(({ root }) => root === source.tree.root);
+      summarizeFiles(record).findIndex((file) => file.root === root);
     const entryPosition = archiveRecords.findIndex((record) => findFileIndex(record) >= 0);
     const fileIndex = findFileIndex(archiveRecords[entryPosition] as ArchiveRecord);
     const summary = proveSummary(payloads[entryPosition] as Uint8Array, fileIndex);

@@ -58,3 +58,11 @@ export function computeRootFromPath(
   if (subtreeRoot === null) return null;
   return isLeft ? hashNode(subtreeRoot, sibling) : hashNode(sibling, subtreeRoot);
 }
+
+/** Returns -1 if the leaf is not in the tree. */
+export function findLeafIndex(leaves: Uint8Array, leaf: Uint8Array): number {
+  for (let offset = 0; offset < leaves.length; offset += merkleHashSizeBytes)
+    if (leaves[offset] === leaf[0] && Buffer.compare(leaf, leaves.subarray(offset, offset + merkleHashSizeBytes)) === 0)
+      return offset / merkleHashSizeBytes;
+  return -1;
+}

@@ -3,9 +3,14 @@
  * `--until`, so this also reads the entries after the restored range. Entries before the range are read only if the
  * backup's `archive` and `deletions` files are insufficient, as in a backup by Quorate 0.6.0 or older.
  */
+import { findContentKinds } from '../../archive/unarchived-blocks.ts';
+import type { Codec } from '../../platform/codec.ts';
+import { BlockReader } from '../../store/blocks/block-reader.ts';
+import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
+import { findMissingHolds, getHoldTenant } from '../../store/log/hold-list.ts';
 import type { Entry, LogIndex } from '../../raft/types.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
-import { toArchiveState } from '../../store/log/archive-record.ts';
+import { type Hold, toArchiveState } from '../../store/log/archive-record.ts';
 import type { BaseRecord } from '../../store/log/base-record.ts';
 import { type DeletionList, addMissingDeletions } from '../../store/log/deletion-list.ts';
 import { decodeTombstoneRecord, type TombstonePart } from '../../store/log/tombstone-record.ts';
@@ -47,9 +52,11 @@ export class BackupStateCollector {
 
   /**
    * Returns the state to carry over. `losses` describes what cannot be preserved. An incomplete list of holds is
-   * reported by `archive.hasAllHolds` instead.
+   * reported by `archive.hasAllHolds` instead. `droppedHolds` are those whose traces are deleted.
    */
-  async finish(): Promise<CarriedState & { readonly losses: readonly string[] }> {
+  async finish(): Promise<
+    CarriedState & { readonly losses: readonly string[]; readonly droppedHolds: readonly Hold[] }
+  > {
     const { base, endIndex, deletions: deletionList } = this.#options;
     await this.#scanFiles(({ last }) => last > endIndex);
     let archive = await this.#readArchive();
@@ -73,21 +80,46 @@ export class BackupStateCollector {
     );
     const needsNewJournal = (deletionList?.parts.length ?? 0) > 0 || tombstones.some(({ index }) => index > endIndex);
     if (archive !== null && archive.chain?.isComplete !== true) this.#losses.push(incompleteJournalMessage);
+    const holds = dropHoldsOnDeletedTraces(archive?.holds ?? [], parts);
     return {
-      archive: archive && { ...archive, holds: dropHoldsOnDeletedTraces(archive.holds, parts) },
+      archive: archive && { ...archive, holds },
+      droppedHolds: findMissingHolds(holds, archive?.holds ?? []),
       deletions: needsNewJournal ? parts : null,
-      losses: this.#losses,
+      losses: [...this.#losses],
     };
   }
 
   /**
-   * Adds the entries of the matching files. Corruption outside the restored range does not prevent a restore, because
-   * operators use `--until` to work around corruption.
+   * Returns the holds whose traces have spans after the restored range. Archived spans do not count, because a take-over
+   * adopts their files. Call `finish` first.
    */
-  async #scanFiles(predicate: (file: BackupFile) => boolean): Promise<void> {
+  async findTruncatedHolds(holds: readonly Hold[], codec: Codec): Promise<readonly Hold[]> {
+    if (holds.length === 0) return [];
+    const keptThrough = this.#archiveEntries
+      .values()
+      .reduce<number>((max, entry) => Math.max(max, toArchiveState(entry).to), this.#options.endIndex);
+    const holdsByFingerprint = Map.groupBy(holds, ({ traceId }) => computeFingerprint(Buffer.from(traceId, 'hex')));
+    const truncatedHolds = new Set<Hold>();
+    const checkBlock = (entry: Entry): void => {
+      if (entry.kind !== 'block' || entry.index <= keptThrough) return;
+      for (const { fingerprint } of new BlockReader(entry.payload, codec).slices())
+        for (const hold of holdsByFingerprint.get(fingerprint) ?? []) {
+          const trace = { traceId: Buffer.from(hold.traceId, 'hex'), tenant: getHoldTenant(hold) };
+          if (findContentKinds([entry], codec, trace).size > 0) truncatedHolds.add(hold);
+        }
+    };
+    await this.#scanFiles(({ last }) => last > keptThrough, checkBlock);
+    return [...truncatedHolds];
+  }
+
+  /**
+   * Visits the entries of the matching files. Corruption outside the restored range does not prevent a restore,
+   * because operators use `--until` to work around corruption.
+   */
+  async #scanFiles(predicate: (file: BackupFile) => boolean, visit = this.add.bind(this)): Promise<void> {
     for (const file of this.#options.files.filter(predicate))
       try {
-        for await (const entry of (await openBackupFile(file, null)).entries) this.add(entry);
+        for await (const entry of (await openBackupFile(file, null)).entries) visit(entry);
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
         this.#losses.push(`deletions and holds recorded only in ${file.name}: ${error.message}`);

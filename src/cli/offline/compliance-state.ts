@@ -85,6 +85,8 @@ export interface CarryOverPlan extends CarriedState {
   readonly deletionCount: number;
   /** Messages that describe what cannot be preserved. */
   readonly losses: readonly string[];
+  /** Why the recovery requires --accept-loss, or null. */
+  readonly holdConflict: string | null;
 }
 
 /** Starts from the state of `chosenSource`, and adds the deletions and holds that only the other directories have. */
@@ -119,6 +121,9 @@ export function planCarryOver(sources: readonly SourceState[], chosenSource: Sou
     archive: archive && { ...archive, holds, hasAllHolds },
     deletions: needsNewJournal ? deletions : null,
     deletionCount: groupCompleteDeletions(deletions).length,
+    holdConflict: hasAllHolds
+      ? null
+      : "the list of legal holds is incomplete, so held traces could expire or be deleted: add another node's directory to --data, or use --keep ID with --accept-loss and place the holds again",
     losses: [
       ...(hasAllDeletions ? [] : ['deletions: the list of deleted traces in the provided directories is incomplete']),
       ...(hasAllHolds ? [] : ['legal holds: the list of holds in the provided directories is incomplete']),

@@ -6,6 +6,7 @@
 import { limits } from '../../common/limits.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
+import { isSameLineage } from '../../raft/cluster-id.ts';
 import { createVoterConfiguration } from '../../raft/configuration.ts';
 import { minFormatLevelForDeletion, getRequiredFormatLevel } from '../../raft/format-level.ts';
 import { type Entry, type LogIndex, type NodeId, toReplicaId } from '../../raft/types.ts';
@@ -13,6 +14,9 @@ import { type BaseRecord, encodeBaseRecord } from '../../store/log/base-record.t
 import type { DeletionList } from '../../store/log/deletion-list.ts';
 import { encodeEntry, getPosition } from '../../store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../../store/log/hard-state.ts';
+import type { Hold } from '../../store/log/archive-record.ts';
+import { formatTenantSuffix } from '../../store/log/hold-list.ts';
+import { hasTrace, toTraceSet } from '../../store/tombstone-set.ts';
 import { LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import { baseKey, entryKey, journalKey, getJournalKind } from '../../store/log/log-keys.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
@@ -35,9 +39,11 @@ export interface RestoreOptions {
   readonly until: RestorePoint;
   /** Deleted traces, which are not restored even if they were deleted after `until`. Null if none are known. */
   readonly deletions?: DeletionList | null;
+  /** The part of `deletions` that the operator supplied. */
+  readonly providedDeletions?: DeletionList | null;
   /** The entries in the backup's `archive` file. */
   readonly journal?: readonly Entry[];
-  /** Restores even if legal holds may be missing. */
+  /** Restores even if legal holds may be missing, or held traces would lose spans. */
   readonly acceptLoss?: boolean;
   /** Called after each write. */
   readonly onProgress?: (index: LogIndex, last: LogIndex) => void;
@@ -61,11 +67,22 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
   const { base, endEntry } = range;
   const stateCollector = new BackupStateCollector({ files, base, endIndex: endEntry.index, journal, deletions });
   const { formatLevel, modeEpoch } = await writeLog(options, range, stateCollector);
-  const carriedState = await stateCollector.finish();
+  const { droppedHolds, ...carriedState } = await stateCollector.finish();
   const isMissingHolds = carriedState.archive?.hasAllHolds === false;
   if (isMissingHolds && !acceptLoss)
     throw new Error(
       `${missingHoldsMessage}: if the backup had an \`archive\` file, copy it back into the backup directory; otherwise, restore with --accept-loss and place the holds again`,
+    );
+  const truncatedHolds = await stateCollector.findTruncatedHolds(carriedState.archive?.holds ?? [], platform.codec);
+  const heldLosses = [
+    ...truncatedHolds.map((hold) => `${formatHeldTrace(hold)} has unarchived spans or log records after --until`),
+    ...selectUnreleasedHolds(droppedHolds, options, base).map(
+      (hold) => `${formatHeldTrace(hold)} is in the --deletions file of an unrelated cluster`,
+    ),
+  ];
+  if (heldLosses.length > 0 && !acceptLoss)
+    throw new Error(
+      `${heldLosses[0]}: change that flag, or restore with --accept-loss, which lists all affected holds`,
     );
   const incarnation = Buffer.from(platform.random.bytes(16)).toString('hex');
   const hardStateFile = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
@@ -94,9 +111,23 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     localBlockCount: 0,
   };
   const recoveryResult = await recoverDirectory(platform, expectedSource, carriedState);
-  const losses = [...(isMissingHolds ? [missingHoldsMessage] : []), ...carriedState.losses];
+  const losses = [...(isMissingHolds ? [missingHoldsMessage] : []), ...heldLosses, ...carriedState.losses];
   const first = (base.position.index + 1) as LogIndex;
   return { ...recoveryResult, ...carriedState, losses, first, endTimeMs: endEntry.timeMs };
+}
+
+const formatHeldTrace = (hold: Hold): string =>
+  `trace ${hold.traceId}${formatTenantSuffix(hold)}, which is held for ${JSON.stringify(hold.ticket)},`;
+
+/** A deletion shows that a hold was released only if it comes from the cluster that had the hold. */
+function selectUnreleasedHolds(
+  droppedHolds: readonly Hold[],
+  { providedDeletions = null }: RestoreOptions,
+  { clusterId }: BaseRecord,
+): readonly Hold[] {
+  if (providedDeletions === null || isSameLineage(providedDeletions.clusterId, clusterId)) return [];
+  const deletedTraces = toTraceSet(providedDeletions.parts);
+  return droppedHolds.filter((hold) => hasTrace(deletedTraces, hold));
 }
 
 interface RestoreRange {

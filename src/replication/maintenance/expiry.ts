@@ -27,6 +27,7 @@ export interface ExpiryCoordinatorOptions {
   readonly index: RetentionEnforcerOptions['index'];
   readonly retention: RetentionLimits;
   readonly hasArchive: boolean;
+  readonly trimGuard: RetentionEnforcerOptions['trimGuard'];
   readonly limits: Pick<Limits, 'archiveMarginMs' | 'trimEveryMs' | 'clockToleranceMs'>;
   /** Provides each peer's last clock reading, or null if none has been accepted. */
   readonly peers: { getClockReading(replica: ReplicaId): ClockReading | null };
@@ -95,6 +96,7 @@ export class ExpiryCoordinator {
       log: { readRange: (first, last, maxBytes) => logReader.tryReadRange(first, last, maxBytes) },
       replica,
       getExpiryTimeMs: () => this.#clockGuard.expiryTimeMs,
+      trimGuard: this.#options.trimGuard,
       getTrimLimit: () => this.#trimLimit,
     });
     // A crash may have left trimmed entries on disk.

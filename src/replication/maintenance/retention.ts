@@ -9,6 +9,7 @@
  *   by size:  X is the lowest window boundary such that the on-disk size of all later entries is within the limit
  *   archive:  X is at most the last archived entry (rule J3), and precedes the entries that the next archive file must
  *             reread (its lookback, rule J1)
+ *   holds:    X precedes every block that has the only copy of spans under a legal hold (rule J10)
  *
  * - The newest window never expires by size, so that recently acknowledged spans remain readable.
  * - A restored log is not yet packed (rewritten as compressed columns), so it can be several times the size limit.
@@ -30,7 +31,21 @@ import type { WindowInfo } from '../../store/index/window-list.ts';
 import { buildBase } from './build-base.ts';
 import { hasBlockWithin } from './archive-lookback.ts';
 
+export interface TrimPermit {
+  /** The last entry that may be trimmed. */
+  readonly through: LogIndex;
+  /** False once the legal holds may have changed. */
+  readonly isCurrent: () => boolean;
+}
+
+/** Checks a trim against the legal holds. The archive implements it. */
+export interface TrimGuard {
+  checkTrim(endIndex: LogIndex): Promise<TrimPermit>;
+}
+
 export interface RetentionEnforcerOptions {
+  /** `current` is null until the archive has installed its guard. Nothing is trimmed until then. */
+  readonly trimGuard: { readonly current: TrimGuard | null };
   readonly retention: RetentionLimits;
   /** The minimum interval between trims. */
   readonly trimIntervalMs: number;
@@ -103,7 +118,12 @@ export class RetentionEnforcer {
     if (expiredThrough <= baseIndex || clock.monotonicMs() - this.#proposedAtMs < this.#options.trimIntervalMs)
       return null;
     const endIndex = await this.#limitToArchived(expiredThrough, windows);
-    return endIndex <= baseIndex ? null : this.#proposeTrim(asIndex(endIndex));
+    const guard = this.#options.trimGuard.current;
+    if (guard === null || endIndex <= baseIndex || !(await this.#wouldRemoveBlock(asIndex(endIndex)))) return null;
+    const permit = await guard.checkTrim(asIndex(endIndex));
+    if (permit.through >= endIndex) return this.#proposeTrim(asIndex(endIndex), permit);
+    const window = windows.findLast(({ last }) => last <= permit.through);
+    return window && (await this.#wouldRemoveBlock(window.last)) ? this.#proposeTrim(window.last, permit) : null;
   }
 
   /**
@@ -177,12 +197,12 @@ export class RetentionEnforcer {
     return false;
   }
 
-  async #proposeTrim(endIndex: LogIndex): Promise<LogIndex | null> {
+  async #proposeTrim(endIndex: LogIndex, permit: TrimPermit): Promise<LogIndex | null> {
     const { clock, log, replica } = this.#options;
     const readRange = (first: LogIndex, last: LogIndex): Promise<Entry[]> => log.readRange(first, last, 0);
-    if (!(await this.#wouldRemoveBlock(endIndex))) return null;
     const { base, configuration, status } = replica;
     const newBase = await buildBase(endIndex, { readRange, base, configuration, formatLevel: status.formatLevel });
+    if (!permit.isCurrent()) return null;
     if (!this.#isLeader || endIndex <= this.#baseIndex || replica.controlProposer.proposeTrim(newBase) !== 'appended')
       return null;
     this.#proposedAtMs = clock.monotonicMs();

@@ -138,7 +138,7 @@ const archiveChange = variants('what', {
   hold: { traceId: shortString, tenant: optional(shortString), ticket: longString, by: longString, seen: logIndex },
   release: { traceId: shortString, tenant: optional(shortString), ticket: nullable(longString) },
   /** Makes this cluster the archive's owner. See the `take-over` record in src/store/log/archive-record.ts. */
-  'take-over': { from: nullable(shortString), inPlace: boolean, by: longString },
+  'take-over': { from: nullable(shortString), inPlace: boolean, acceptLoss: optional(boolean), by: longString },
 });
 
 /**

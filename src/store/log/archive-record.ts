@@ -59,6 +59,11 @@ export interface ArchivedFile {
    * and deleted traces keep their leaves. Absent if the file has no proofs.
    */
   readonly tree?: MerkleTreeHead;
+  /**
+   * Overrides the retention period in the name (format level 11). The file has expired, except for the traces that
+   * continue in other files, the first of which expires at this time.
+   */
+  readonly keepUntilMs?: number;
 }
 
 export interface MerkleTreeHead {
@@ -83,6 +88,7 @@ export const archivedFile: Reader<ArchivedFile> = shape({
   filterSha256: string,
   cleanTo: logIndex,
   tree: optional(shape({ root: string, leaves: wholeNumber } satisfies ReadersOf<MerkleTreeHead>)),
+  keepUntilMs: optional(wholeNumber),
 } satisfies ReadersOf<ArchivedFile>);
 
 /** A retention rule from --archive-keep: traces that involve `service` are kept for `days`. */
@@ -106,6 +112,8 @@ export interface ArchiveSettings {
   readonly everyMs: number;
   /** The retention rules. If empty, all traces are kept indefinitely. */
   readonly keep: readonly KeepRule[];
+  /** The value of --archive-trace-window, if it is set (format level 11). */
+  readonly traceWindowMs?: number;
   /** Whether files get a Merkle tree. Defaults to false. */
   readonly proofs?: boolean;
   /**
@@ -120,6 +128,7 @@ export const hasTenantRules = ({ keep }: ArchiveSettings): boolean => keep.some(
 const settings = shape({
   everyMs: wholeNumber,
   keep: list(shape({ service: string, days: wholeNumber, tenant: optional(string) } satisfies ReadersOf<KeepRule>)),
+  traceWindowMs: optional(wholeNumber),
   proofs: optional(boolean),
   hasTenants: optional(boolean),
 } satisfies ReadersOf<ArchiveSettings>);
@@ -182,7 +191,8 @@ const archiveRecord = variants(
     clean: { names: list(string), files: list(archivedFile), cleanTo: logIndex, atMs: wholeNumber },
     /**
      * The files in `names` have reached the end of their retention. They are no longer read, and the leader deletes
-     * them. Their held traces are preserved in `held`, one trace per file.
+     * them. Their held traces are preserved in `held`, one trace per file. It also lists the revisions that
+     * keep longer-lived traces (`keepUntilMs`).
      */
     expire: { names: list(string), held: list(archivedFile) },
     /**
@@ -213,9 +223,16 @@ const archiveRecord = variants(
     },
     /**
      * An operator requested a take-over, which the leader carries out. `from` is the cluster in the archive's marker at
-     * that time, or null if there was no marker. With `inPlace`, no file is renamed.
+     * that time, or null if there was no marker. With `inPlace`, no file is renamed. `acceptLoss` is absent below
+     * format level 11.
      */
-    'take-over': { from: nullable(string), inPlace: boolean, by: string, atMs: wholeNumber },
+    'take-over': {
+      from: nullable(string),
+      inPlace: boolean,
+      acceptLoss: optional(boolean),
+      by: string,
+      atMs: wholeNumber,
+    },
     /**
      * Adds `files` to the journal and removes the files in `names`. Unlike with other records, the removed files are
      * never deleted from the object store.

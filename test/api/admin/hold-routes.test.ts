@@ -1,7 +1,7 @@
 /** Legal holds over HTTP: their lifecycle, validation errors and authorization. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { Archive } from '../../../src/archive/archive.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
@@ -108,23 +108,20 @@ test('rejects clients that are not admins of all services', async () => {
       expect(await send(method, route, requestBody, client)).toMatchObject({ status: 403 });
 });
 
-test('a hold that cannot protect all spans is placed, but the request fails', async () => {
-  vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockResolvedValueOnce(true);
-  expect(await send('POST', path, { traceId, ticket: 'late' })).toEqual({
-    status: 409,
-    summary: expect.stringContaining('was placed, but it cannot protect') as string,
-  });
-  expect((await send('GET', path)).summary).toContain('late by ada');
-});
-
 test.each([
   ['finds some', () => Promise.resolve(true), 409],
   ['fails', () => Promise.reject(new Error('the archive is unreachable')), 503],
-])("if the check for unprotected spans %s, only a hold on the caller's own trace fails", async (_, check, status) => {
-  const spy = vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockImplementation(check);
-  onTestFinished(() => spy.mockRestore());
-  const hold = (id: string) => send('POST', `${path}?allowMissing=true`, { traceId: id, ticket: 'late' });
-  expect(await hold(traceId)).toEqual({ status, summary: expect.stringContaining('was placed') as string });
-  // The caller has no trace with this ID. An error would reveal that another tenant has one.
-  expect(await hold('f'.repeat(32))).toMatchObject({ status: 200 });
+])('if the check for unprotected spans %s, the hold is not placed', async (_, check, status) => {
+  vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockImplementationOnce(check);
+  expect(await send('POST', path, { traceId, ticket: 'late' })).toMatchObject({ status });
+  expect((await send('GET', path)).summary).toEqual([]);
+});
+
+test('a hold that depends on a take-over is recorded, but the request fails', async () => {
+  vi.spyOn(Archive.prototype, 'dependsOnPreviousOwner').mockResolvedValueOnce(true);
+  expect(await send('POST', path, { traceId, ticket: 'early' })).toEqual({
+    status: 409,
+    summary: expect.stringContaining('archive take-over') as string,
+  });
+  expect((await send('GET', path)).summary).toEqual(['early by ada']);
 });

@@ -98,7 +98,7 @@ test('an accepted file that cannot be decoded fails with its cause, and leaves n
   const path = join(location, `spans/${file.name}.parquet`);
   const bytes = readFileSync(path).fill(7, 4, 1_000);
   writeFileSync(path, bytes);
-  const accepted = { sha256: createHash('sha256').update(bytes).digest('hex'), heldTraceIds: [] };
+  const accepted = { sha256: createHash('sha256').update(bytes).digest('hex'), heldTraces: [] };
   await expect(worker.purge({ file, deletedTraces: [], cleanTo: asIndex(20), accepted })).rejects.toThrow(
     'the file is corrupt',
   );
@@ -119,9 +119,9 @@ test('purges a manually rewritten file only after its exact contents are accepte
   };
   await expect(worker.purge(task)).rejects.toThrow(`${file.name}.parquet is corrupt`);
   for (const sha256 of [file.sha256, null])
-    await expect(worker.purge({ ...task, accepted: { sha256, heldTraceIds: [] } })).rejects.toThrow('has changed');
+    await expect(worker.purge({ ...task, accepted: { sha256, heldTraces: [] } })).rejects.toThrow('has changed');
 
-  const [purged] = await worker.purge({ ...task, accepted: { sha256: replacement.sha256, heldTraceIds: [] } });
+  const [purged] = await worker.purge({ ...task, accepted: { sha256: replacement.sha256, heldTraces: [] } });
   expect(purged).toMatchObject({ name: file.name.replace('-c000000000014', '-c000000000020'), spans: 4 });
   expect(readAsText(`spans/${purged?.name}.parquet`)).not.toContain('user1');
   expect(readdirSync(join(location, 'unfinished'))).toEqual([]);

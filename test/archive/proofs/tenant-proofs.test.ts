@@ -148,6 +148,24 @@ describe.each([
   );
 });
 
+test.each(clients)('the held copy of $tenant is proven exactly as its expired file was', async ({ tenant }) => {
+  expect(await prove(tenant, copies)).toEqual(await prove(tenant, [file]));
+});
+
+test.each([
+  ['was made below format level 11', true],
+  ['was adopted without its source', false],
+])('a held copy that %s is proven by its own tree', async (_, omitsOrigin) => {
+  const source = await writeFile(omitsOrigin ? 41 : 51, clients);
+  const held = await copyHeldTraces(verifyingReader, realCodec, { ...source, omitsOrigin }, [{ traceId }]);
+  const history = [
+    encodePayload({ what: 'files', files: omitsOrigin ? [source] : [] }),
+    encodePayload({ what: 'expire', names: [], held }),
+  ];
+  const proof = decode(await prove('default', held, { payloads: history }));
+  expect([proof.before.entries, countDistinctSpans(verifyProofs([proof], []))]).toEqual([1, 1]);
+});
+
 test('a tenant without the trace gets the same result as for an empty archive', async () => {
   const { tree: _, ...fileWithoutTree } = file;
   expect(await prove('empty', [file, fileWithoutTree, ...copies])).toEqual(await prove('empty', []));

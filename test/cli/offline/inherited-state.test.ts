@@ -2,7 +2,7 @@
  * Legal holds, deletions and the archive survive every kind of recovery and restore. A take-over transfers the archive
  * to the new cluster, which then also adopts the holds, deletions and files that the previous cluster added later.
  */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { unknownHoldTicket } from '../../../src/archive/compliance-plan.ts';
 import { parseHeldTraceId } from '../../../src/archive/file-name.ts';
 import { planCarryOver } from '../../../src/cli/offline/compliance-state.ts';
@@ -29,6 +29,8 @@ class RecoveryCluster extends StoreCluster {
   readonly location: MemoryLocation;
   /** The losses that the last recovery or restore reported. */
   losses: readonly string[] = [];
+  /** Why the last recovery required --accept-loss, or null. */
+  holdConflict: string | null = null;
 
   constructor(location = new MemoryLocation()) {
     super({
@@ -128,6 +130,7 @@ class RecoveryCluster extends StoreCluster {
     for (const node of others) sources.push(await read(node));
     const carried = planCarryOver(sources, chosen);
     this.losses = carried.losses;
+    this.holdConflict = carried.holdConflict;
     await this.scheduler.complete(recoverDirectory(bootPlatform(this, keptNode.disk), chosen, carried));
     return startSingleNode(this, keptNode.id, keptNode.disk);
   }
@@ -203,6 +206,9 @@ describe('the new cluster keeps holds and deletions, and changes the archive onl
     await cluster.runFor(8_000);
     expect(listFileNames(node)).toEqual([...cluster.location.files.keys()].toSorted());
     expect(cluster.filterArchived([1, 2, 3, 10, 11, 12, 20, 21])).toEqual([1, 10, 11, 12, 20, 21]);
+    // These nodes have no archive reader, so retention cannot confirm that a rewritten file has the held trace.
+    await cluster.release(node, 1);
+    await cluster.runFor(1_500);
     expect(node.runningStore.archive.status).toMatchObject({ awaitsTakeOver: false, alarm: null, failure: null });
   });
 });
@@ -325,6 +331,7 @@ test('a recovery reports the holds as lost if their entry is corrupt, and the no
   cluster.first.disk.flipBit('log', { gte: journalKey(index), lt: journalKey(asIndex(index + 1)) });
   const node = await cluster.recover();
   expect(cluster.losses).toEqual([expect.stringContaining('legal holds')]);
+  expect(cluster.holdConflict).toContain('--accept-loss');
   expect(await cluster.listHeldTraces(node)).toEqual([]);
 });
 
@@ -480,6 +487,83 @@ test('purging a trace that the previous cluster holds requires --accept-loss', a
   expect(await cluster.takeOverAndSettle(node)).toEqual([]);
 });
 
+test('a hold that the previous cluster places just before the fence stops the take-over', async () => {
+  const [cluster] = await RecoveryCluster.prepare();
+  const { control, state } = cluster.location;
+  const saved = await cluster.backUp();
+  await cluster.hold(cluster.first, 10);
+  await cluster.runFor(2_000);
+  const node = await cluster.restore(saved);
+  await cluster.deleteTrace(node, 10);
+  const lateState = [...state].filter(([key]) => key.includes('-holds-'));
+  for (const [key] of lateState) state.delete(key);
+  const { fence } = control;
+  vi.spyOn(control, 'fence').mockImplementation((request) => {
+    for (const [key, bytes] of lateState) state.set(key, bytes);
+    return fence(request);
+  });
+  const { archive } = node.runningStore;
+  await cluster.scheduler.complete(archive.takeOverService.takeOver({ acceptLoss: false, inPlace: false, by: 'ada' }));
+  await cluster.runFor(8_000);
+  expect(cluster.filterArchived([10])).toEqual([10]);
+  expect(archive.status).toMatchObject({ ownership: 'taking-over', failure: expect.stringContaining('--accept-loss') });
+  expect(JSON.stringify(archive.status)).not.toContain(toHexTraceId(10));
+  expect(await cluster.takeOverAndSettle(node, true)).toEqual([expect.stringContaining(toHexTraceId(10))]);
+});
+
+test.each<[string, (location: MemoryLocation) => unknown]>([
+  [
+    'the list of holds is corrupt',
+    ({ state }) => state.set(state.keys().find((key) => key.includes('-holds-')) ?? '', Buffer.of(0)),
+  ],
+  ['a file that may contain a held trace is missing', ({ files }) => files.delete([...files.keys()][0] ?? '')],
+])('a take-over requires --accept-loss if %s', async (_, damage) => {
+  const [cluster] = await RecoveryCluster.prepare();
+  const node = await cluster.restore(await cluster.backUp());
+  damage(cluster.location);
+  await expect(cluster.takeOver(node)).rejects.toThrow(/held traces.*--accept-loss/);
+  await cluster.takeOver(node, true);
+});
+
+test.each<[string, (cluster: RecoveryCluster) => Promise<Backup & Partial<RestoreOptions>>]>([
+  [
+    '--until',
+    async (cluster) => {
+      const until = { index: (await cluster.write(cluster.first, [4, 1])).get(4) ?? 0 };
+      return { ...(await cluster.backUp()), until };
+    },
+  ],
+  [
+    "an unrelated cluster's --deletions",
+    async (cluster) => {
+      const saved = await cluster.backUp();
+      const parts = saved.deletions?.parts.map((part) => ({ ...part, traceIds: makeTraceId(1) })) ?? [];
+      const deletions = { clusterId: 'f'.repeat(32), atMs: 0, parts };
+      return { ...saved, deletions, providedDeletions: deletions };
+    },
+  ],
+])('a restore requires --accept-loss if %s would discard spans of a held trace', async (_, prepareOptions) => {
+  const [cluster] = await RecoveryCluster.prepare();
+  const options = await prepareOptions(cluster);
+  await expect(cluster.restore(options)).rejects.toThrow(/case 12.*--accept-loss/);
+  await cluster.restore({ ...options, acceptLoss: true });
+  expect(cluster.losses).toEqual([expect.stringContaining(toHexTraceId(1))]);
+});
+
+test('until the take-over, a held trace stays in the log, because the previous owner can remove its file', async () => {
+  const [cluster] = await RecoveryCluster.prepare();
+  await cluster.write(cluster.first, [4]);
+  await cluster.hold(cluster.first, 4);
+  await cluster.runUntil(() => cluster.filterArchived([4], listFileNames(cluster.first)).length > 0);
+  const node = await cluster.recover();
+  const dependsOnOwner = (): Promise<boolean> =>
+    cluster.scheduler.complete(node.runningStore.archive.dependsOnPreviousOwner(makeTraceId(4), 'default'));
+  await cluster.runFor(8_000);
+  expect([await cluster.readSpanNames(node, 4), await dependsOnOwner()]).toEqual([['span of 4'], true]);
+  await cluster.takeOverAndSettle(node);
+  expect([await cluster.readSpanNames(node, 4), await dependsOnOwner()]).toEqual([[], false]);
+});
+
 test.each(['the same cluster', 'a recovered cluster', 'a second restore'])(
   'a deletion that a hold blocked is applied by %s only after the release',
   async (successor) => {
@@ -510,7 +594,7 @@ test.each(['holds', 'deletions', 'files'])('a corrupt list of %s is reported unt
   const corruptKey = state.keys().find((key) => key.includes(kind)) ?? '';
   state.set(corruptKey, Buffer.from('corrupt'));
   for (let attempt = 0; attempt < 2; attempt += 1)
-    expect(await cluster.takeOverAndSettle(node)).toEqual([expect.stringContaining(corruptKey)]);
+    expect(await cluster.takeOverAndSettle(node, kind === 'holds')).toEqual([expect.stringContaining(corruptKey)]);
   state.delete(corruptKey);
   expect(await cluster.takeOverAndSettle(node)).toEqual([]);
 });

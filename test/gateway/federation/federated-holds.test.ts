@@ -63,11 +63,18 @@ test.each([
 test.each([
   [409, () => Promise.resolve(true)],
   [503, () => Promise.reject(new Error('the bucket is unreachable'))],
-])('a hold is placed in every cell even if the cell with the trace responds with %i', async (status, check) => {
+])('no hold is placed if the cell with the trace cannot enforce it, and responds with %i', async (status, check) => {
   const traceId = await storeIn(a);
-  vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockImplementationOnce(check);
+  vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockImplementationOnce(check).mockImplementationOnce(check);
+  expect(await requestJson(url, 'POST', path, { traceId, ticket: 'late' })).toMatchObject({ status });
+  expect(await listTickets(traceId)).toEqual([[], []]);
+});
+
+test('a hold is recorded in every cell even if the cell with the trace awaits a take-over', async () => {
+  const traceId = await storeIn(a);
+  vi.spyOn(Archive.prototype, 'dependsOnPreviousOwner').mockResolvedValueOnce(true);
   expect(await requestJson(url, 'POST', path, { traceId, ticket: 'late' })).toMatchObject({
-    status,
+    status: 409,
     body: { error: { isPlaced: true, cells: [{ cell: 'a' }], holds: [{ cells: ['a', 'b'] }] } },
   });
   expect(await listTickets(traceId)).toEqual([['late'], ['late']]);

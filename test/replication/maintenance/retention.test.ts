@@ -75,6 +75,7 @@ class FakeLeader {
       log: this,
       replica: this,
       getTrimLimit: () => this.archivedTo,
+      trimGuard: { current: { checkTrim: async (through) => ({ through, isCurrent: () => true }) } },
       archiveLookbackMs: 2 * second,
       getExpiryTimeMs: () => this.nowMs,
     });

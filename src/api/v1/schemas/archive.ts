@@ -26,6 +26,7 @@ const archiveSettings = object({
     ),
     'The rules of `--archive-keep`, except those for tenants that the client cannot read. If none is set, all traces are kept forever.',
   ],
+  traceWindowMs: [number.optional(), 'The value of `--archive-trace-window`, in milliseconds, if it is set.'],
   proofs: [boolean.optional(), 'Whether new files get a Merkle tree.'],
 });
 
@@ -90,6 +91,10 @@ const archivedFile = object({
   sha256: [string, 'The SHA-256 of the Parquet file.'],
   filterSha256: [string, 'The SHA-256 of its filter.'],
   cleanTo: [integer, 'The file reflects all deletions up to this log entry.'],
+  keepUntilMs: [
+    number.optional(),
+    'When the file expires, if it keeps only traces that continue in longer-lived files.',
+  ],
   tree: [
     object({ root: [hexId, 'The root hash.'], leaves: [integer, 'The number of leaves.'] }).optional(),
     'The Merkle tree over its traces. Absent if the file has no proofs.',

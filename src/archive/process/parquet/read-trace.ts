@@ -4,8 +4,10 @@
  */
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { KiB, nsPerUs } from '../../../common/units.ts';
-import { readWriter } from '../../../otlp/provenance.ts';
+import { readTenant, readWriter } from '../../../otlp/provenance.ts';
 import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
+import { computeFingerprint, type Fingerprint } from '../../../store/blocks/fingerprint.ts';
+import { formatHeldTraceKey, type HeldTrace, toHeldTrace } from '../../../store/log/hold-list.ts';
 import type { FileContentKind } from '../../file-name.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { type ByteRange, compressors, type FileBytes, getChunkRange, listRowRanges } from './file-bytes.ts';
@@ -65,6 +67,26 @@ export async function readTraceFromFile(
       builder.add(row as unknown as ParquetRow);
   }
   return builder.finish();
+}
+
+/** Returns the distinct traces in these row groups that have one of the fingerprints. */
+export async function readTraceIdentities(
+  file: FileBytes,
+  rowGroups: Iterable<number>,
+  fingerprints: ReadonlySet<Fingerprint>,
+): Promise<readonly HeldTrace[]> {
+  const metadata = await parquetMetadataAsync(file);
+  const options = { file, metadata, compressors, parsers, utf8: false, columns: ['TraceId', 'ResourcePart'] };
+  const rowRanges = listRowRanges(metadata);
+  const traces = new Map<string, HeldTrace>();
+  for (const group of rowGroups)
+    for (const row of await parquetReadObjects({ ...options, ...rowRanges[group] })) {
+      const traceId = Buffer.from(row['TraceId'] as Bytes).toString();
+      if (!fingerprints.has(computeFingerprint(Buffer.from(traceId, 'hex')))) continue;
+      const trace = toHeldTrace(traceId, readTenant({ resourceBytes: row['ResourcePart'] as Bytes }));
+      traces.set(formatHeldTraceKey(trace), trace);
+    }
+  return [...traces.values()];
 }
 
 /** Builds a filter that lists the traces of each row group, but no attributes. */

@@ -22,7 +22,7 @@ export const archiveAccept = defineCommand({
   describe: 'Accept an archive file that fails verification because it was lost or manually rewritten',
   args: { file: 'File name, as reported by `quorate verify --url` or in an error message' },
   settings: archiveAcceptSettings,
-  run: async ({ url, ticket, lost, yes }, argv) => {
+  run: async ({ url, ticket, lost, yes, 'accept-loss': acceptLoss }, argv) => {
     const leaderUrl = await findLeaderUrl(url);
     const fileName = String(argv['file']);
     const notFoundMessage = `file ${fileName} not found in the archive: run \`quorate verify --url\` to list the files that fail verification`;
@@ -40,7 +40,11 @@ export const archiveAccept = defineCommand({
       return;
     }
     const sha256 = inspection.stored?.sha256 ?? null;
-    const { replacedBy } = (await send({ file: fileName, ticket, accept: { sha256 } })) as {
+    const { replacedBy } = (await send({
+      file: fileName,
+      ticket,
+      accept: { sha256, ...(acceptLoss && { acceptLoss }) },
+    })) as {
       readonly replacedBy: string | null;
     };
     process.stdout.write(

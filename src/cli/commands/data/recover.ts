@@ -47,6 +47,8 @@ export const recoverCommand = defineCommand({
     const carryOver = planCarryOver(sources, plan.chosen);
     process.stdout.write(`${formatReport(sources, plan, carryOver)}\n\n`);
     if (plan.rejectionReason !== null) throw new CommandError(`recovery aborted: ${plan.rejectionReason}`);
+    if (carryOver.holdConflict !== null && !acceptLoss && plan.chosen.interruptedRecovery === null)
+      throw new CommandError(`recovery aborted: ${carryOver.holdConflict}`);
     if (plan.chosen.interruptedRecovery === null) await assertVotersStopped(plan, settings);
     if (settings.yes) await executeRecovery(plan.chosen, carryOver);
     else

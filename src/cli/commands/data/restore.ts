@@ -40,6 +40,7 @@ export const restoreCommand = defineCommand({
         node: asNodeId(id),
         until,
         deletions,
+        providedDeletions,
         journal: archiveJournal,
         acceptLoss,
         onProgress: (index, last) => bar.show('entries', index, last),

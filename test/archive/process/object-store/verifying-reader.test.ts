@@ -256,7 +256,7 @@ describe('accepting a faulty file', () => {
   ): Promise<readonly ArchivedFile[]> =>
     purgeFile(open(), {
       ...{ file: target, deletedTraces: [], cleanTo: asIndex(9) },
-      accepted: { sha256, heldTraceIds: held.map(({ traceId }) => traceId) },
+      accepted: { sha256, heldTraces: held },
     });
 
   test('keeps the original Merkle tree, and is rejected if a held trace is missing', async () => {

@@ -1,0 +1,86 @@
+/** A trace whose spans are in files with different retention periods stays whole (rule J11 in docs/protocol.md). */
+import { expect, test } from 'vitest';
+import { minFormatLevelForTraceRetention, supportedFormatLevels } from '../../src/raft/format-level.ts';
+import type { ArchiveSettings } from '../../src/store/log/archive-record.ts';
+import { everyMs, HoldCluster } from './hold-cluster.ts';
+import { MemoryWorker } from './memory-worker.ts';
+
+const keep = [
+  { service: '*', days: 2 },
+  { service: 'payment', days: 400 },
+];
+
+function createCluster(settings: Partial<ArchiveSettings> = {}): HoldCluster {
+  const worker = new MemoryWorker();
+  return new HoldCluster(worker, { archive: { location: 'memory', settings: { everyMs, keep, ...settings }, worker } });
+}
+
+/** Archives a span of trace 1 for each retention period, with a trace whose number is that period. */
+async function archiveParts(cluster: HoldCluster, periodsDays: readonly number[], gapMs: number): Promise<void> {
+  const archiveDelayMs = 2 * everyMs + 2_000;
+  await cluster.startAll();
+  for (const days of periodsDays) {
+    cluster.worker.keepDays = days;
+    await cluster.write(cluster.nodes[0], [1, days]);
+    await cluster.runFor(archiveDelayMs);
+    for (const { skew } of cluster.nodes) skew.offsetMs += gapMs - archiveDelayMs - 3_000;
+    await cluster.runFor(3_000);
+  }
+  cluster.worker.keepDays = 9_000;
+}
+
+const countParts = (cluster: HoldCluster): number[] => [1, 2].map((trace) => cluster.findFilesWithTrace(trace).length);
+
+test.each([
+  { periods: [400, 2], gapMs: 70_000, settings: {}, parts: 2 },
+  { periods: [2, 400], gapMs: 295_000, settings: {}, parts: 2 },
+  { periods: [400, 2], gapMs: 310_000, settings: {}, parts: 1 },
+  { periods: [400, 2], gapMs: 3_500_000, settings: { traceWindowMs: 3_600_000 }, parts: 2 },
+])('of parts kept for $periods days and $gapMs ms apart, $parts outlive the shorter period', async (scenario) => {
+  const cluster = createCluster(scenario.settings);
+  await archiveParts(cluster, scenario.periods, scenario.gapMs);
+  // The window in the log applies even if the leader's flags have changed.
+  for (const node of cluster.nodes) {
+    node.crash();
+    node.archive = { location: 'memory', settings: { everyMs, keep }, worker: cluster.worker };
+  }
+  await cluster.startAll();
+  await cluster.advanceDays(3, 10);
+  expect(countParts(cluster)).toEqual([scenario.parts, 0]);
+  await cluster.advanceDays(400, 11);
+  expect(countParts(cluster)).toEqual([0, 0]);
+});
+
+test('a held trace is copied only when its longest period ends', async () => {
+  const cluster = createCluster();
+  await archiveParts(cluster, [400, 2], 70_000);
+  expect(await cluster.hold(1, 'case 12')).toBeNull();
+  const listPeriods = (): unknown[] => cluster.findFilesWithTrace(1).map((name) => name.split('/')[0]);
+  await cluster.advanceDays(3, 10);
+  expect(listPeriods()).toEqual(['keep=400d', 'keep=2d']);
+  await cluster.advanceDays(400, 11);
+  expect(listPeriods()).toEqual(['keep=hold', 'keep=hold']);
+});
+
+test('a file does not expire while its neighbor is unreadable', async () => {
+  const cluster = createCluster();
+  await archiveParts(cluster, [400, 2], 70_000);
+  cluster.worker.findSharedTraces = () => Promise.reject(new Error('the file is in cold storage'));
+  await cluster.advanceDays(3, 10);
+  expect(countParts(cluster)).toEqual([2, 1]);
+});
+
+test('the whole file is kept until the last member has been upgraded', async () => {
+  const cluster = createCluster();
+  const [, , oldNode] = cluster.nodes;
+  oldNode.formats = { oldest: 1, newest: minFormatLevelForTraceRetention - 1 };
+  await archiveParts(cluster, [400, 2], 70_000);
+  await cluster.advanceDays(3, 10);
+  expect(countParts(cluster)).toEqual([2, 1]);
+  oldNode.crash();
+  oldNode.formats = supportedFormatLevels;
+  await cluster.start(oldNode);
+  await cluster.waitUntilCaughtUp();
+  await cluster.advanceDays(1, 11);
+  expect(countParts(cluster)).toEqual([2, 0]);
+});
