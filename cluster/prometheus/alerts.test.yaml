@@ -313,6 +313,18 @@ tests:
           - labels: ALERTS{alertname="QuorateClockWrong", alertstate="firing", severity="warning", job="quorate", instance="n1"}
             value: 1
 
+  - name: QuoratePolicyConflict
+    interval: 1m
+    input_series:
+      - { series: 'quorate_policy_conflict{job="quorate", instance="n1", setting="auth"}', values: '0x9 1x9' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 10m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 11m
+        exp_samples:
+          - labels: ALERTS{alertname="QuoratePolicyConflict", alertstate="firing", severity="critical", job="quorate", instance="n1", setting="auth"}
+            value: 1
+
   - name: QuorateExportsRefused
     interval: 1m
     input_series:

@@ -159,6 +159,14 @@ groups:
           summary: The clock on {{ $labels.instance }} is out of sync
           description: Age-based retention and archiving may be paused. Run `quorate cluster status` for details.
 
+      - alert: QuoratePolicyConflict
+        expr: quorate_policy_conflict == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The flags of {{ $labels.instance }} weaken the safety policy ({{ $labels.setting }})
+          description: The node rejects the affected requests until its flags are corrected or the change is confirmed.
+
       - alert: QuorateExportsRefused
         expr: |
           sum by (job, namespace, code) (rate(quorate_otlp_requests_total{code!~"ok|partial"}[5m]))

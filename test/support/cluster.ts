@@ -136,9 +136,10 @@ export class TestCluster {
   }
 
   /** Starts a new node, which waits to be added to the cluster. */
-  async startJoiningNode(id: string, program?: string): Promise<QuorateClient> {
+  async startJoiningNode(id: string, program?: string, settings: NodeEnvironment = {}): Promise<QuorateClient> {
     const node = await this.#cluster.addJoiningNode(id);
     if (program !== undefined) node.program = program;
+    node.environment = { ...node.environment, ...settings };
     const client = new QuorateClient({ id, url: node.http });
     this.#clients.set(id, client);
     await node.start({ ready: false });

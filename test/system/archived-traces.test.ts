@@ -131,7 +131,7 @@ test('returns 404 to a client that may read only another service', async () => {
   const response = await get(`/api/v1/traces/${lateTraceId}`, { authorization: `Bearer ${deriveTestToken('mail')}` });
   expect(response.status).toBe(404);
   await node.stopAndKeepData();
-  node = await TestNode.start({ archive }, node.dataDir);
+  node = await TestNode.start({ archive, policyConfirmations: ['auth:1'] }, node.dataDir);
 });
 
 test('returns a partial result or 503, never 404, while the archive is unavailable', async () => {

@@ -121,7 +121,7 @@ test.each(releases)(
       await eventually('404 in the default tenant', async () => (await fetch(url)).status === 404);
     }
 
-    const n4 = await cluster.startJoiningNode('n4');
+    const n4 = await cluster.startJoiningNode('n4', undefined, { QUORATE_TENANT_HEADER: String(hasTenants) });
     await eventually('n4 is added', async () => {
       const { status } = await cluster.client(first).sendAdminRequest('POST', '/api/v1/cluster/members', { id: 'n4' });
       return status === 200;
