@@ -11,9 +11,9 @@ import { type GenAiCall, type GenAiSpan, readGenAiCall, type TokenCounts, type T
 import { type ConversationStep, createEmptyStep, mergeToolUse, type MutableStep } from './conversation-step.ts';
 import { readEvaluations, type ReportedEvaluation } from './evaluations.ts';
 import { type LocatedEvent, mergeEventSteps, type SpanStep } from './event-steps.ts';
-import { scalarToString } from './json-value.ts';
 import type { ChatMessage, MessagePart } from './messages.ts';
 import { findModelCalls, type ReportingSpan, sumTokens } from './model-calls.ts';
+import { readRecordedUsage } from './recorded-calls.ts';
 
 export type TracedSpan = GenAiSpan &
   Pick<
@@ -99,7 +99,9 @@ export class ConversationReader {
       const context = call === null ? parent : createChildContext(parent, span, call, step);
       contexts[depth] = context;
       const { spanId, name, startTimeUnixNano: startNs, endTimeUnixNano: endNs } = span;
-      if (step !== null) spanSteps.push({ step, startNs, requestId: readRequestId(span) ?? call?.responseId ?? null });
+      const recordedUsage = readRecordedUsage(span);
+      if (step !== null)
+        spanSteps.push({ step, startNs, requestId: recordedUsage.requestId ?? call?.responseId ?? null });
       for (const event of readAgentEvents(span.events))
         agentEvents.push({ event, spanId, spanStartNs: startNs, agents: context.agents });
       // Evaluation events can be on any span, but evaluation attributes are read only from GenAI spans.
@@ -108,6 +110,7 @@ export class ConversationReader {
       const metadata = call && { ...call, tool: null, input: [], output: [] };
       const enclosingModelStep = parent.enclosingStep?.tool === null ? parent.enclosingStep : null;
       visitedSpans.push({
+        ...recordedUsage,
         name,
         startNs,
         endNs,
@@ -210,9 +213,6 @@ export class ConversationReader {
     };
   }
 }
-
-const readRequestId = ({ attributes }: TracedSpan): string | null =>
-  scalarToString(attributes.find(([key]) => key === 'request_id')?.[1]);
 
 function getAgentPath(
   { agents }: AncestorContext,

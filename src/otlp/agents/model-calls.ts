@@ -1,15 +1,17 @@
 /**
  * Counts each model call of a trace once, even if several instrumentation layers report it. The trace view, the
- * conversation view and the usage report all use this computation. The same tokens can be reported twice in three ways:
+ * conversation view and the usage report all use this computation. The same tokens can be reported twice in four ways:
  *
  * - A framework and the client library below it both have a span for the call. The two spans are merged.
  * - Two instrumentations report the call side by side. The spans overlap in time, and have the same response ID or
  *   token counts.
  * - An agent or a chain reports the total of the calls below it. Only the excess over those calls is counted.
+ * - A log record reports a call that also has a span (recorded-calls.ts).
  */
 import type { BilledTokens, CallMetadata, TokenCounts } from './call.ts';
+import { addRecordedCalls, type RecordedUsage } from './recorded-calls.ts';
 
-export interface ReportingSpan {
+export interface ReportingSpan extends Partial<RecordedUsage> {
   readonly name: string;
   readonly startNs: bigint;
   readonly endNs: bigint;
@@ -17,6 +19,8 @@ export interface ReportingSpan {
   readonly depth: number;
   /** Null if this is not a GenAI span. */
   readonly metadata: CallMetadata | null;
+  /** Set on a copy of a span that stands for one of its log records. */
+  readonly isRecord?: boolean;
 }
 
 /** The fields that determine the price of a call. */
@@ -62,7 +66,7 @@ export function findModelCalls<Span extends ReportingSpan>(spans: readonly Span[
   const calls: MutableCall<Span>[] = [];
   /** The subtrees whose parent has not been reached yet, indexed by depth. */
   const pendingSubtrees: Subtree<Span>[] = [];
-  for (const span of spans.toReversed()) {
+  for (const span of addRecordedCalls(spans).toReversed()) {
     const subtree = pendingSubtrees.splice(span.depth + 1).reduce(mergeSubtrees, createSubtree());
     if (span.metadata !== null) calls.push(...accountForSpan(span, span.metadata, subtree));
     while (pendingSubtrees.length <= span.depth) pendingSubtrees.push(createSubtree());
@@ -134,7 +138,7 @@ function mergeDuplicates<Span extends ReportingSpan>(
 ): readonly MutableCall<Span>[] {
   const callsByKey = new Map<string, MutableCall<Span>[]>();
   return calls.filter((call) => {
-    if (call.isTotal) return true;
+    if (call.isTotal || call.spans[0].isRecord === true) return true;
     const { responseId, tokens } = call;
     const keys = [
       ...(responseId === null ? [] : [`id ${responseId}`]),

@@ -160,5 +160,5 @@ export const recordMetadataNames: readonly string[] = [
   ...['event.name', severityKey],
   // Codex and Claude Code, which also send numbers as strings.
   ...['event.kind', 'call_id', 'success', 'decision', 'error_type', 'duration_ms', 'prompt_length', 'output_length'],
-  ...['input', 'output', 'cached', 'reasoning', 'tool'].map((kind) => `${kind}_token_count`),
+  ...['input', 'output', 'cached', 'cache_write', 'reasoning', 'tool'].map((kind) => `${kind}_token_count`),
 ];

@@ -7,17 +7,27 @@ import { nsPerMs } from '../../common/units.ts';
 import { overlapsInTime, type ReportingSpan } from '../../otlp/agents/model-calls.ts';
 import { isRecordScope, withoutRecordMarker } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
+import { genAiKeys } from '../../otlp/agents/genai-keys.ts';
+import { span as spanSchema } from '../../otlp/schema.ts';
+import { writeObject } from '../../otlp/write-object.ts';
 import { TraceSpanFeeder } from '../aggregate/trace-span-feeder.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
-import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
+import { TraceMatcher } from '../filter/trace-matcher.ts';
+import {
+  buildCallCondition,
+  findAgentKeyword,
+  includeRecordedModels,
+  usageReportCondition,
+} from '../language/agent-keywords.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import { isTraceScoped } from '../language/implicit-groups.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
 import type { SpanVisitor, SpanSlice } from '../scan/span-slice.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
+import { ensureRanked } from '../search/ranking.ts';
 import { search, type SearchOptions, drainSearch } from '../search/search.ts';
-import { clampProgress, type TimeRangeNs, withLookback } from '../time-range.ts';
+import { allTime, clampProgress, type TimeRangeNs } from '../time-range.ts';
 import { decodeShortFields } from '../traceql/span-decoder.ts';
 import {
   type CallCostEstimator,
@@ -59,12 +69,12 @@ export function toCallSelection(query: TraceCondition): CallSelection | null {
     return isTraceScoped(condition) ? { condition: everySpan, traces: query } : { condition, traces: null };
   }
   const operands = query.kind === 'and' ? query.operands : [query];
-  const [first, ...others] = operands.filter(
-    (operand) => !((operand.kind === 'some' || operand.kind === 'none') && isTraceScoped(operand.spans)),
-  );
+  const [first, ...others] = operands.filter((operand) => !selectsWholeTraces(operand));
   if (others.length > 0 || (first !== undefined && first.kind !== 'some')) return null;
   return { condition: first?.spans ?? everySpan, traces: query };
 }
+
+const selectsWholeTraces = (query: TraceCondition): boolean => 'spans' in query && isTraceScoped(query.spans);
 
 export interface UsageRequest {
   readonly calls: CallSelection;
@@ -92,11 +102,11 @@ export async function computeAgentUsage(request: UsageRequest, options: SearchOp
     else accumulator.markIncomplete();
     return false;
   });
-  const traces = calls.traces ?? {
-    kind: 'some',
-    spans: { kind: 'and', operands: [calls.condition, usageReportCondition] },
+  const condition: SpanCondition = {
+    kind: 'and',
+    operands: [includeRecordedModels(calls.condition), usageReportCondition],
   };
-  const searchedToNs = await visitTraces(traces, steps.time, {
+  const searchedToNs = await visitTraces({ ...calls, condition }, steps.time, {
     ...options,
     visit: (traceId, spans) => counter.add(traceId, spans),
   });
@@ -109,6 +119,8 @@ export class ModelCallCounter {
   readonly #accumulator: UsageAccumulator;
   readonly #shouldCount: (call: TraceCall<SpanSlice>, traceId: string) => boolean;
   readonly #matcher: SpanMatcher;
+  /** Keyed by span and model, because one span can have the records of thousands of calls. */
+  readonly #verdicts = new WeakMap<SpanSlice, Map<string | null, boolean>>();
   readonly #fields = new SpanFields();
   /**
    * Keyed by response ID, to detect duplicates: two instrumentations without a common parent span record the same call
@@ -129,11 +141,15 @@ export class ModelCallCounter {
 
   *add(traceId: string, spans: readonly SpanSlice[]): Generator<void, void, void> {
     const { steps, by, estimateCost } = this.#request;
-    for (const call of findTraceCalls(yield* readCallSpans(spans))) {
+    const callSpans = yield* readCallSpans(spans);
+    const hasRecordedCalls = callSpans.some(({ recordedCalls = [] }) => recordedCalls.length > 0);
+    for (const call of findTraceCalls(callSpans)) {
       const [{ startNs }] = call.spans;
       if (startNs < steps.time.fromNs || startNs > steps.time.toNs) continue;
       if (
-        !call.spans.some(({ source }) => this.#matches(source)) ||
+        !call.spans.some(({ source }) =>
+          hasRecordedCalls ? this.#matchesWithModel(source, call.model) : this.#matches(source),
+        ) ||
         !this.#shouldCount(call, traceId) ||
         this.#isDuplicate(call)
       )
@@ -145,6 +161,19 @@ export class ModelCallCounter {
       );
       yield;
     }
+  }
+
+  /** Tests the span as if it named the model, which only a log record may do. */
+  #matchesWithModel(span: SpanSlice, model: string | null): boolean {
+    const verdicts = this.#verdicts.get(span) ?? new Map<string | null, boolean>();
+    let verdict = verdicts.get(model);
+    if (verdict === undefined) {
+      const attributes = model === null ? [] : [{ key: genAiKeys.model[0], value: { stringValue: model } }];
+      const bytes = Buffer.concat([span.bytes.subarray(span.start, span.end), writeObject(spanSchema, { attributes })]);
+      verdict = this.#matches({ ...span, bytes, start: 0, end: bytes.length });
+      this.#verdicts.set(span, verdicts.set(model, verdict));
+    }
+    return verdict;
   }
 
   #matches({ scope, bytes, start, end }: SpanSlice): boolean {
@@ -185,19 +214,41 @@ async function countToolCalls(
     return { ...accumulator.result(), searchedToNs: end.searchedToNs };
   }
   const feeder = new TraceSpanFeeder({ kind: 'some', spans: condition }, time, { addSpan });
-  const searchedToNs = await visitTraces(calls.traces, time, { ...options, visit: (_, spans) => feeder.add(spans) });
+  const searchedToNs = await visitTraces({ ...calls, condition }, time, {
+    ...options,
+    visit: (_, spans) => feeder.add(spans),
+  });
   return { ...accumulator.result(), searchedToNs };
 }
 
-/** Whether the query requires a span that names an agent or conversation, or contains a message. */
-const requiresTraceKeyword = (query: TraceCondition): boolean =>
-  'operands' in query ? query.operands.some(requiresTraceKeyword) : query.kind === 'some' && isTraceScoped(query.spans);
+/** Whether the query is limited to one conversation, whose few traces the index finds quickly. */
+function namesConversation(query: TraceCondition): boolean {
+  if (query.kind === 'and') return query.operands.some(namesConversation);
+  const found = query.kind === 'some' ? findAgentKeyword(query.spans) : null;
+  return found?.keyword === 'conversation' && found.test.kind === 'equals';
+}
 
-/** Resolves with the time after which all matching traces were visited, or with null if none remain. */
-async function visitTraces(traces: TraceCondition, time: TimeRangeNs, options: SearchOptions): Promise<bigint | null> {
-  const searchTime = requiresTraceKeyword(traces) ? withLookback(time) : time;
-  const { searchedToNs } = await drainSearch(
-    search({ traces, time: searchTime, limit: Infinity, after: null }, options),
-  );
-  return clampProgress(searchedToNs, time);
+/**
+ * Visits at least the selected traces that have a call in the time range. The spans that select a trace can start at any
+ * time. Resolves with the time after which all such traces were visited, or with null if none remain.
+ */
+async function visitTraces(
+  { condition, traces: query }: CallSelection,
+  time: TimeRangeNs,
+  options: SearchOptions,
+): Promise<bigint | null> {
+  // The conditions on calls are tested separately, because they may hold only for a call in a log record.
+  const traces = query?.kind === 'and' ? { ...query, operands: query.operands.filter(selectsWholeTraces) } : query;
+  const page = { limit: Infinity, after: null };
+  if (traces !== null && namesConversation(traces)) {
+    const { searchedToNs } = await drainSearch(search({ ...page, traces, time: allTime }, options));
+    return searchedToNs !== null && searchedToNs > time.toNs ? time.toNs : clampProgress(searchedToNs, time);
+  }
+  const matcher = traces && new TraceMatcher(ensureRanked(traces), allTime);
+  const visit: SearchOptions['visit'] = function* (traceId, spans, ...rest) {
+    if (matcher !== null) yield* matcher.evaluate(spans);
+    if (matcher?.rank !== null) yield* options.visit?.(traceId, spans, ...rest) ?? [];
+  };
+  const request = { ...page, traces: { kind: 'some', spans: condition }, time } as const;
+  return clampProgress((await drainSearch(search(request, { ...options, visit }))).searchedToNs, time);
 }

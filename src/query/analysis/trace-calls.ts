@@ -9,6 +9,7 @@ import {
   type ReportingSpan,
   sumTokens,
 } from '../../otlp/agents/model-calls.ts';
+import { readRecordedUsage } from '../../otlp/agents/recorded-calls.ts';
 import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
@@ -49,6 +50,7 @@ export const toCallSpan = <Source>(span: DecodedSpan, source: Source): CallSpan<
   endNs: span.endTimeUnixNano,
   isError: span.status.code === statusCode.error,
   metadata: readCallMetadata(span),
+  ...readRecordedUsage(span),
 });
 
 /**
@@ -135,14 +137,14 @@ export function toUsage(
   value: string | null,
   estimateCost: CallCostEstimator,
 ): ModelUsage {
-  const [{ startNs, endNs, isError }] = call.spans;
+  const [{ startNs, endNs, isError, isRecord }] = call.spans;
   const totals = { calls: 1, ...sumTokens([call]) };
   const cost = priceCall(call, estimateCost);
   return {
     value: value && replaceLongValue(value),
     model: call.model && replaceLongValue(call.model),
     ...totals,
-    errors: isError ? 1 : 0,
+    errors: isError && isRecord !== true ? 1 : 0,
     tookNs: Math.max(0, Number(endNs - startNs)),
     cost,
     unpriced: cost === null && isBillable(call) ? totals : noUsage,

@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { genAiKeys, callKindKeys } from '../../otlp/agents/genai-keys.ts';
+import { codexInputKey, recordedModelKey } from '../../otlp/agents/recorded-calls.ts';
 import { type SpanCondition, type ValueTest, matchAttribute } from './query.ts';
 import { hasAttribute } from './record-condition.ts';
 
@@ -55,7 +56,7 @@ export const usageReportCondition: SpanCondition = {
   kind: 'or',
   operands: [
     buildCallCondition('model'),
-    ...[...genAiKeys.read, ...genAiKeys.uncached, ...genAiKeys.written].map(hasAttribute),
+    ...[...genAiKeys.read, ...genAiKeys.uncached, ...genAiKeys.written, codexInputKey].map(hasAttribute),
   ],
 };
 
@@ -70,4 +71,14 @@ export function findAgentKeyword(
   return keyword !== undefined && isDeepStrictEqual(condition, buildAgentCondition(keyword, test))
     ? { keyword, test }
     : null;
+}
+
+/** Relaxes a condition, so that `model:` also matches the spans whose usage records name the model. */
+export function includeRecordedModels(condition: SpanCondition): SpanCondition {
+  if (condition.kind !== 'and' && condition.kind !== 'or') return condition;
+  const found = findAgentKeyword(condition);
+  if (found === null) return { ...condition, operands: condition.operands.map(includeRecordedModels) };
+  return found.keyword === 'model'
+    ? { kind: 'or', operands: [condition, matchAttribute(recordedModelKey, found.test)] }
+    : condition;
 }
