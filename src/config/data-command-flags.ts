@@ -1,6 +1,7 @@
 /** The flags of `quorate verify`, `reindex`, `export`, `import`, `recover`, `backup` and `restore`. */
 import { resolve } from 'node:path';
 import {
+  createChoiceSetting,
   parseDurationMs,
   parseNodeId,
   parseTime,
@@ -80,6 +81,11 @@ export const importSettings = defineSettings({
     default: '30d',
     requires: 'from',
   },
+  logs: createChoiceSetting(
+    ['all', 'off'],
+    'all',
+    'Whether to import the log records that have a trace ID. The nodes also apply their own --logs setting.',
+  ),
   ...connectionSettings,
   url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
 });

@@ -1,5 +1,5 @@
 /**
- * One run of `quorate import`: reads the sources, sends their spans, checkpoints its progress, and reports what was
+ * One run of `quorate import`: reads the sources, sends their data, checkpoints its progress, and reports what was
  * skipped. A corrupt line, span or file is reported, and does not affect the rest.
  *
  * A "record" here is a part of the input that can be translated on its own, not an OTLP log record.
@@ -20,6 +20,7 @@ import { getRemainingPeriods, type SourceReader } from './source-reader.ts';
 import { SpanSender } from './send-spans.ts';
 import { incrementCount, RecordError, translateRecords, type TranslatedRecords } from './to-otlp.ts';
 import { SourceError, decodeInput } from './decode-input.ts';
+import { itemNames } from '../client/post-export.ts';
 
 /** How long the import keeps retrying while the cluster or the source is unavailable. */
 export const maxOutageMs = 600_000;
@@ -68,10 +69,12 @@ export class ImportRun {
   readonly #url: string;
   readonly #clusterId: string | null;
   readonly #targetTenant: TargetTenant;
+  readonly #sendsLogs: boolean;
   readonly #bar = new ProgressBar();
   readonly #sender: SpanSender;
   readonly #otherSignalCounts = new Map<string, number>();
   readonly #warningCounts = new Map<string, number>();
+  readonly #logWarningCounts = new Map<string, number>();
   readonly #checkpointFiles: { write(): void; remove(): void }[] = [];
   #problemCount = 0;
   /** The number of records that could not be translated. */
@@ -88,11 +91,13 @@ export class ImportRun {
     url: string,
     clusterId: string | null,
     targetTenant: TargetTenant = { name: defaultTenant, isExplicit: false },
+    sendsLogs = true,
   ) {
+    this.#sendsLogs = sendsLogs;
     this.#targetTenant = targetTenant;
     this.#url = url;
     this.#clusterId = clusterId;
-    this.#sender = new SpanSender({ url, maxOutageMs, onRetry: (reason) => this.#reportRetry(reason) });
+    this.#sender = new SpanSender({ url, sendsLogs, maxOutageMs, onRetry: (reason) => this.#reportRetry(reason) });
   }
 
   async importFiles(files: readonly InputFile[]): Promise<void> {
@@ -237,7 +242,8 @@ export class ImportRun {
   }
 
   get #hasLosses(): boolean {
-    return this.#previousRunHadLosses || this.#problemCount + this.#sender.rejectedSpanCounts.size > 0;
+    const { traces, logs } = this.#sender.rejectedCounts;
+    return this.#previousRunHadLosses || this.#problemCount + traces.size + logs.size > 0;
   }
 
   /** Saves the checkpoints and exits. Called on a signal. */
@@ -256,12 +262,13 @@ export class ImportRun {
   finish(): void {
     this.#bar.clear();
     for (const checkpointFile of this.#checkpointFiles) checkpointFile.remove();
-    const { acknowledgedSpanCount, traceCountText, rejectedSpanCounts } = this.#sender;
+    const { acknowledgedCounts: counted, traceCountText, rejectedCounts } = this.#sender;
+    const logsText = counted.logs === 0 ? '' : ` and ${pluralize(counted.logs, 'log record')}`;
     const resumeNote = this.#isResumed ? ' The rest had been sent before the import was interrupted.' : '';
     process.stdout.write(
-      acknowledgedSpanCount === 0
+      counted.traces + counted.logs === 0
         ? `Nothing was sent to ${this.#url}.${resumeNote}\n`
-        : `Sent ${pluralize(acknowledgedSpanCount, 'span')} from ${traceCountText} to ${this.#url}.${resumeNote}\n`,
+        : `Sent ${pluralize(counted.traces, 'span')}${logsText} from ${traceCountText} to ${this.#url}.${resumeNote}\n`,
     );
     if (this.#sourceReader !== null) {
       const { name, counts, tenant } = this.#sourceReader;
@@ -269,7 +276,6 @@ export class ImportRun {
       process.stdout.write(
         `Found ${pluralize(counts.found, 'trace')} in ${name}: ${formatCount(counts.found - skippedCount)} imported, ${formatCount(skippedCount)} skipped.\n`,
       );
-      if (name === 'Quorate') process.stdout.write('Only spans were imported. Any log records remain in the source.\n');
       if (tenant !== null)
         process.stdout.write(`Only tenant "${sanitizeForTerminal(tenant)}" of the source was imported.\n`);
     }
@@ -279,11 +285,17 @@ export class ImportRun {
       );
     for (const [warning, spanCount] of this.#warningCounts)
       process.stdout.write(`Warning: ${pluralize(spanCount, 'span')} had ${warning}.\n`);
-    for (const [reason, rejectedSpans] of rejectedSpanCounts)
-      process.stdout.write(`Rejected: ${pluralize(rejectedSpans, 'span')}, because ${sanitizeForTerminal(reason)}.\n`);
+    for (const [warning, count] of this.#logWarningCounts)
+      process.stdout.write(`Warning: ${pluralize(count, 'log export')} had an invalid value (${warning}).\n`);
+    for (const signal of ['traces', 'logs'] as const)
+      for (const [reason, count] of rejectedCounts[signal])
+        process.stdout.write(
+          `Rejected: ${pluralize(count, itemNames[signal])}, because ${sanitizeForTerminal(reason)}.\n`,
+        );
+    if (rejectedCounts.logs.size > 0) process.stdout.write('To import only spans, pass --logs off.\n');
     for (const [signal, exportCount] of this.#otherSignalCounts)
       process.stdout.write(
-        `Skipped: ${pluralize(exportCount, 'export')} with ${signal}. This command imports only spans.\n`,
+        `Skipped: ${pluralize(exportCount, 'export')} with ${signal}. This command imports only the spans and log records of traces.\n`,
       );
     if (this.#hasLosses) process.exitCode = 1;
   }
@@ -323,9 +335,13 @@ export class ImportRun {
       for (const traceId of truncatedTraceIds)
         reportProblem(`trace ${traceId}`, 'Jaeger truncated this trace, so part of it is missing');
       for (const [warning, spans] of warnings) incrementCount(this.#warningCounts, warning, spans);
-      for (const [reason, spans] of rejected) incrementCount(this.#sender.rejectedSpanCounts, reason, spans);
+      for (const [reason, spans] of rejected) incrementCount(this.#sender.rejectedCounts.traces, reason, spans);
       for (const [signal, exportCount] of otherSignalCounts)
         incrementCount(this.#otherSignalCounts, signal, exportCount);
+    }
+    for (const { rejectedLogs, logWarnings } of this.#sendsLogs ? translatedBatches : []) {
+      for (const [reason, count] of rejectedLogs) incrementCount(this.#sender.rejectedCounts.logs, reason, count);
+      for (const [warning, count] of logWarnings) incrementCount(this.#logWarningCounts, warning, count);
     }
     await this.#sender.add(
       translatedBatches.flatMap(({ requests }) => requests),
@@ -360,7 +376,7 @@ export class ImportRun {
   }
 
   #showProgress(label: string, done: number, total: number): void {
-    const text = `${pluralize(this.#sender.acknowledgedSpanCount, 'span')} sent: ${sanitizeForTerminal(label)}`;
+    const text = `${pluralize(this.#sender.acknowledgedCounts.traces, 'span')} sent: ${sanitizeForTerminal(label)}`;
     if (total > 0) this.#bar.show(text, done, total);
     else this.#bar.showStatus(text);
   }

@@ -213,14 +213,17 @@ function parseDurationNs(us: string | number): bigint {
 /** A number without a declared type becomes an integer if it has no fraction. */
 function convertTag({ key, type, value }: Tag): JsonObject {
   const text = typeof value === 'string' ? value : JSON.stringify(value ?? '');
-  const isInteger = /^-?\d{1,19}$/.test(text);
+  const isInteger = /^-?\d{1,19}$/.test(text) && BigInt.asIntN(64, BigInt(text)) === BigInt(text);
   const valueType = (
     type ?? (typeof value === 'number' ? (isInteger ? 'int64' : 'float64') : typeof value)
   ).toLowerCase();
   if (valueType === 'int64' && isInteger) return { key, value: { intValue: text } };
-  if (['float64', 'int64'].includes(valueType) && text !== '' && (text === 'NaN' || !Number.isNaN(Number(text))))
+  if (['float64', 'int64'].includes(valueType) && text.trim() !== '' && (text === 'NaN' || !Number.isNaN(Number(text))))
     return { key, value: { doubleValue: text } };
   if (valueType.startsWith('bool') && ['true', 'false'].includes(text))
     return { key, value: { boolValue: text === 'true' } };
-  return { key, value: valueType === 'binary' ? { bytesValue: text } : { stringValue: text } };
+  return {
+    key,
+    value: valueType === 'binary' && /^[\w+/-]*={0,2}$/.test(text) ? { bytesValue: text } : { stringValue: text },
+  };
 }

@@ -6,12 +6,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pluralize } from '../../common/format.ts';
 import { MiB } from '../../common/units.ts';
 import { splitTraces } from '../../otlp/regroup-spans.ts';
-import { decodeExportResponse } from '../../otlp/responses.ts';
+import type { Signal } from '../../otlp/constants.ts';
+import { restoreLogs } from '../../otlp/logs/restore-logs.ts';
+import { splitByScope } from '../../otlp/logs/scoped-spans.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import { runSync } from '../../platform/executor.ts';
 import { CommandError } from '../command.ts';
 import { countRejectedSpans, incrementCount, tryWalkExport } from './to-otlp.ts';
-import { postExport, readStatusMessage } from '../client/post-export.ts';
+import { postExport, readRejection, readStatusMessage } from '../client/post-export.ts';
+import { splitBySignal } from './log-exports.ts';
 
 const targetRequestBytes = MiB;
 /** Nodes accept much larger requests, but proxies in front of them may not. */
@@ -24,6 +27,7 @@ const maxCountedTraces = 1_000_000;
 
 export interface SenderOptions {
   readonly url: string;
+  readonly sendsLogs: boolean;
   /** How long to keep retrying while the cluster is unavailable. */
   readonly maxOutageMs: number;
   /** Called with the reason before an export is retried. */
@@ -43,9 +47,9 @@ export class SpanSender {
   #bufferedRequests: Uint8Array[] = [];
   #bufferedBytes = 0;
   #callbacks: (() => void)[] = [];
-  acknowledgedSpanCount = 0;
-  /** The number of permanently rejected spans, by reason. */
-  readonly rejectedSpanCounts = new Map<string, number>();
+  readonly acknowledgedCounts: Record<Signal, number> = { traces: 0, logs: 0 };
+  /** The number of permanently rejected spans and log records, by reason. */
+  readonly rejectedCounts: Readonly<Record<Signal, Map<string, number>>> = { traces: new Map(), logs: new Map() };
 
   constructor(options: SenderOptions) {
     this.#options = options;
@@ -82,7 +86,10 @@ export class SpanSender {
     this.#bufferedRequests = [];
     this.#callbacks = [];
     this.#bufferedBytes = 0;
-    const acknowledgment = this.#deliverExports(exports);
+    const { traces, logs } = splitBySignal(exports);
+    const acknowledgment = this.#deliverExports('traces', traces).then(() =>
+      this.#deliverExports('logs', this.#options.sendsLogs ? logs : []),
+    );
     // Prevents an unhandled rejection, because the promise is awaited only later.
     acknowledgment.catch(() => undefined);
     this.#inFlightBatches.push({ acknowledgment, callbacks });
@@ -95,29 +102,29 @@ export class SpanSender {
     for (const callback of oldestBatch?.callbacks ?? []) callback();
   }
 
-  async #deliverExports(exports: readonly Uint8Array[]): Promise<void> {
+  async #deliverExports(signal: Signal, exports: readonly Uint8Array[]): Promise<void> {
     if (exports.length === 0) return;
     // Concatenated protobuf messages form a single message.
     const mergedRequest = exports.length === 1 ? (exports[0] as Uint8Array) : Buffer.concat(exports);
     if (mergedRequest.length > maxRequestBytes) this.#recordInvalidSpans(mergedRequest);
     for (const request of runSync(splitTraces(mergedRequest, maxRequestBytes))) {
-      const rejection = await this.#post(request);
+      const rejection = await this.#post(signal, request);
       if (rejection === null) continue;
       const spanCount = this.#countSpans(request);
       if (spanCount > 1) this.#recordInvalidSpans(request);
       // Bisect the request, so that one invalid span does not cause the others to be lost.
       const halves = runSync(splitTraces(request, request.length / 2));
-      if (spanCount <= 1) incrementCount(this.rejectedSpanCounts, rejection, spanCount);
+      if (spanCount <= 1) incrementCount(this.rejectedCounts[signal], rejection, spanCount);
       else
         for (const part of halves.length > 1 ? halves : runSync(splitTraces(request, 1)))
-          await this.#deliverExports([part]);
+          await this.#deliverExports(signal, [part]);
     }
   }
 
   /** Call this before splitting a request: `splitTraces` omits invalid spans, so the cluster cannot report them. */
   #recordInvalidSpans(request: Uint8Array): void {
     const walkedExport = tryWalkExport(request);
-    if (walkedExport !== null) countRejectedSpans(this.rejectedSpanCounts, walkedExport.rejected);
+    if (walkedExport !== null) countRejectedSpans(this.rejectedCounts.traces, walkedExport.rejected);
   }
 
   #countSpans(request: Uint8Array): number {
@@ -126,18 +133,24 @@ export class SpanSender {
   }
 
   /** Returns null once the request is acknowledged, or the reason for a permanent rejection. Throws CommandError. */
-  async #post(request: Uint8Array): Promise<string | null> {
+  async #post(signal: Signal, request: Uint8Array): Promise<string | null> {
     const { url, maxOutageMs, onRetry } = this.#options;
     const startMs = performance.now();
     const backoff = new Backoff(minBackoffMs, maxBackoffMs);
+    const logs = signal === 'logs' ? runSync(restoreLogs(request, { keepsRepeatNumbers: true })) : null;
+    const count =
+      logs === null ? this.#countSpans(request) : splitByScope(logs).reduce((sum, { spans }) => sum + spans.length, 0);
     for (;;) {
-      const result = await postExport(url, 'traces', request);
+      const result = await postExport(url, signal, logs ?? request);
       let reason: string;
       if (result instanceof Error) reason = result.message;
       else {
         const { status, body } = result;
-        if (status === 200) {
-          this.#recordAcknowledged(request, body);
+        const rejection = readRejection(signal, count, result);
+        if (rejection !== null) {
+          this.acknowledgedCounts[signal] += count - rejection.count;
+          countRejectedSpans(this.rejectedCounts[signal], { count: rejection.count, firstMessage: rejection.reason });
+          this.#recordTraceIds(request);
           return null;
         }
         const message = readStatusMessage(body);
@@ -158,13 +171,10 @@ export class SpanSender {
     }
   }
 
-  #recordAcknowledged(request: Uint8Array, responseBody: Uint8Array): void {
-    const { rejectedSpans, message } = decodeExportResponse(responseBody);
+  #recordTraceIds(request: Uint8Array): void {
     const walkedExport = tryWalkExport(request);
     if (walkedExport === null) return;
-    const { spanCount, spans, rejected } = walkedExport;
-    this.acknowledgedSpanCount += spanCount + rejected.count - rejectedSpans;
-    countRejectedSpans(this.rejectedSpanCounts, { count: rejectedSpans, firstMessage: message });
+    const { spanCount, spans } = walkedExport;
     for (let row = 0; row < spanCount && this.#traceIds.size < maxCountedTraces; row += 1) {
       const offset = spans.traceIdOffset[row] as number;
       this.#traceIds.add(Buffer.from(request.buffer, request.byteOffset + offset, 16).toString('latin1'));

@@ -3,10 +3,13 @@ import { z } from 'zod';
 import { parseGapHeaders } from '../../common/gap-encoding.ts';
 import { defaultTenant, type TenantList } from '../../common/tenants.ts';
 import { CommandError } from '../command.ts';
+import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
+import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
+import { minFormatLevelForLogRecords, minFormatLevelForRepeatNumbers } from '../../raft/format-level.ts';
 import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
 import type { InputRecord } from './read-records.ts';
 import { JsonSplitter } from './split-json.ts';
-import { tryParseJson, type SourceClient } from './source-client.ts';
+import { RequestRejectedError, tryParseJson, type SourceClient } from './source-client.ts';
 import { tryWalkExport } from './to-otlp.ts';
 
 /** A time range in Unix milliseconds. */
@@ -91,7 +94,7 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
   const readTrace = async (id: string): Promise<InputRecord | null> => {
     const pages: Buffer[] = [];
     for (let path: string | undefined = `/api/v1/traces/${id}`; path !== undefined;) {
-      const response = await client.getOrNull(path, 'application/x-protobuf');
+      const response = await client.getOrNull(path, 'application/x-protobuf', { [storedRecordsHeader]: '1' });
       if (response === null) return null;
       pages.push(response.body);
       const gaps = parseGapHeaders(response.headers).filter(({ kind }) => kind !== 'more-pages');
@@ -100,29 +103,58 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
     }
     return toRecord(id, 'protobuf', Buffer.concat(pages));
   };
+  const listIds = async ({ fromMs, toMs }: SearchPeriod, filter: { readonly q?: string } = {}): Promise<string[]> => {
+    const ids: string[] = [];
+    const range = {
+      from: new Date(fromMs).toISOString(),
+      to: new Date(toMs).toISOString(),
+      limit: String(quoratePageSize),
+    };
+    for (let cursor: string | null = ''; cursor !== null;) {
+      const query = new URLSearchParams({ ...range, ...filter, ...(cursor === '' ? {} : { after: cursor }) });
+      const { value: page } = await client.fetchList(`/api/v1/traces?${String(query)}`, quoratePageSchema);
+      if (page.expired === true && hasArchive) onGap('has older traces in its archive, which cannot be imported');
+      ids.push(...page.traces.map(({ traceId }) => traceId));
+      cursor = page.next;
+    }
+    return ids;
+  };
+  const formatLevel = (tryParseJson(body) as { readonly formatLevel?: number | null }).formatLevel ?? 0;
+  /** An unfiltered search omits the traces that have only log records. */
+  const listIdsWithPlaceholders = async (period: SearchPeriod): Promise<string[]> => {
+    if (formatLevel < minFormatLevelForLogRecords) return [];
+    return formatLevel < minFormatLevelForRepeatNumbers
+      ? searchOldPlaceholders(client, period)
+      : listIds(period, { q: `${placeholderKey}=true` });
+  };
   return {
     name: 'Quorate',
     tenant: await findQuorateTenant(client),
     listServices: withoutServiceFilter,
     isPaginated: true,
     minPeriodMs: 1,
-    search: async (_, { fromMs, toMs }) => {
-      const listedTraces: ListedTrace[] = [];
-      const range = {
-        from: new Date(fromMs).toISOString(),
-        to: new Date(toMs).toISOString(),
-        limit: String(quoratePageSize),
-      };
-      for (let cursor: string | null = ''; cursor !== null;) {
-        const query = new URLSearchParams({ ...range, ...(cursor === '' ? {} : { after: cursor }) });
-        const { value: page } = await client.fetchList(`/api/v1/traces?${String(query)}`, quoratePageSchema);
-        if (page.expired === true && hasArchive) onGap('has older traces in its archive, which cannot be imported');
-        listedTraces.push(...page.traces.map(({ traceId: id }) => ({ id, read: () => readTrace(id) })));
-        cursor = page.next;
-      }
-      return listedTraces;
+    search: async (_, period) => {
+      const ids = new Set([...(await listIds(period)), ...(await listIdsWithPlaceholders(period))]);
+      return Array.from(ids, (id) => ({ id, read: () => readTrace(id) }));
     },
   };
+}
+
+/**
+ * Before 1.0.0, only TraceQL can select every placeholder. It has no pages, so this throws RequestRejectedError if the
+ * result may be incomplete, and the caller searches shorter periods.
+ */
+async function searchOldPlaceholders(client: SourceClient, { fromMs, toMs }: SearchPeriod): Promise<string[]> {
+  const query = new URLSearchParams({
+    q: `{ span.${placeholderKey} = true && event:name != "" }`,
+    start: String(Math.floor(fromMs / 1_000)),
+    end: String(Math.ceil(toMs / 1_000)),
+    limit: String(quoratePageSize),
+  });
+  const { value, headers } = await client.fetchList(`/tempo/api/search?${String(query)}`, tempoResultSchema);
+  const ids = (value.traces ?? []).map(({ traceID }) => traceID.padStart(32, '0'));
+  if (ids.length < quoratePageSize && !headers.has('quorate-searched-to')) return ids;
+  throw new RequestRejectedError(`${client.url} cannot list all traces that have only log records: upgrade it`);
 }
 
 /** Throws CommandError unless the client reads exactly one tenant, and that is the one that it requested. */

@@ -46,13 +46,17 @@ export class SourceClient {
   }
 
   /** Retries transient failures, and returns any other response regardless of its status. Throws CommandError. */
-  async request(path: string, accept = 'application/json'): Promise<SourceResponse> {
+  async request(
+    path: string,
+    accept = 'application/json',
+    extraHeaders: Readonly<Record<string, string>> = {},
+  ): Promise<SourceResponse> {
     const startMs = performance.now();
     for (;;) {
       let reason: string;
       try {
         const response = await fetch(this.url + path, {
-          headers: { ...this.#headers, accept },
+          headers: { ...this.#headers, ...extraHeaders, accept },
           signal: AbortSignal.timeout(timeoutMs),
         });
         const { status, headers, redirected } = response;
@@ -75,8 +79,12 @@ export class SourceClient {
   }
 
   /** Returns a successful response, or null for 404. Throws CommandError for anything else, including a login page. */
-  async getOrNull(path: string, accept?: string): Promise<SourceResponse | null> {
-    const response = await this.request(path, accept);
+  async getOrNull(
+    path: string,
+    accept?: string,
+    extraHeaders?: Readonly<Record<string, string>>,
+  ): Promise<SourceResponse | null> {
+    const response = await this.request(path, accept, extraHeaders);
     const { status, headers, body, redirected } = response;
     if (status === 404) return null;
     if (status === 200 || status === 206) {

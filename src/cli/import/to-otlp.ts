@@ -4,8 +4,15 @@ import { QuorateError } from '../../common/errors.ts';
 import { defaultTenant } from '../../common/tenants.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import { enumValuesByName, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
-import { translateLogs } from '../../otlp/logs/translate-logs.ts';
-import { type MessageSchema, resourceSpans, scopeSpans, span as spanSchema, tracesData } from '../../otlp/schema.ts';
+import type { TranslatedLogs } from '../../otlp/logs/translate-logs.ts';
+import {
+  type FieldSchema,
+  type MessageSchema,
+  resourceSpans,
+  scopeSpans,
+  span as spanSchema,
+  tracesData,
+} from '../../otlp/schema.ts';
 import type { JsonObject, JsonValue } from '../../otlp/read-object.ts';
 import { walkExportSync, type WalkedExport } from '../../otlp/walk.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
@@ -14,6 +21,7 @@ import { writeObject } from '../../otlp/write-object.ts';
 import { runSync } from '../../platform/executor.ts';
 import { isMarkedTruncated, type JaegerSpan, type JaegerTrace, convertJaegerTrace } from './jaeger-traces.ts';
 import type { InputRecord } from './read-records.ts';
+import { encodeNumberedRecords, tryTranslateLogs } from './log-exports.ts';
 
 /** A record cannot be translated into spans. The message gives the reason. */
 export class RecordError extends Error {
@@ -24,6 +32,10 @@ export class RecordError extends Error {
 interface TranslationReport {
   /** The number of spans that cannot be sent, by reason. */
   readonly rejected: Map<string, number>;
+  /** The same for log records. */
+  readonly rejectedLogs: Map<string, number>;
+  /** The number of log exports that are sent with a modified value, by their first modification. */
+  readonly logWarnings: Map<string, number>;
   /** The number of exports of other signals, by signal. */
   readonly otherSignalCounts: Map<string, number>;
   /** The number of spans that are sent with a modified value, by modification. */
@@ -35,12 +47,14 @@ interface TranslationReport {
 }
 
 export interface TranslatedRecords extends TranslationReport {
-  /** The encoded ExportTraceServiceRequest messages. */
+  /** TracesData messages with spans and stored log records. */
   readonly requests: readonly Uint8Array[];
 }
 
 /** The field of a ResourceSpans in which Quorate's JSON has the tenant. */
 const tenantKey = 'quorateTenant';
+/** The highest value of `--any-value-depth-max`. The target applies its own. */
+const maxValueDepth = 100;
 const exportStartPattern = /^\s*\{\s*"resourceSpans"/;
 /** Matches the start of an element of `resourceSpans`. */
 const resourceStartPattern = /^\s*\{\s*"(resource|scopeSpans|instrumentationLibrarySpans|schemaUrl)"/;
@@ -52,6 +66,10 @@ export function translateRecords(records: readonly InputRecord[]): TranslatedRec
     otlp: [],
     zipkin: [],
     rejected: new Map(),
+    rejectedLogs: new Map(),
+    logWarnings: new Map(),
+    logs: [],
+    replacedFields: new Set(),
     otherSignalCounts: new Map(),
     warnings: new Map(),
     truncatedTraceIds: new Set(),
@@ -108,11 +126,11 @@ function parseJsonLossless(text: string): unknown {
   }
 }
 
-const otherSignals = { resourceMetrics: 'metrics', resourceLogs: 'log records', resourceProfiles: 'profiles' };
+const otherSignals = { resourceMetrics: 'metrics', resourceProfiles: 'profiles' };
 
 function translateJsonValues(values: readonly JsonValue[], state: TranslationState): Uint8Array[] {
   for (const value of values) collectValue(value, state);
-  const requests: Uint8Array[] = [];
+  const requests = [...state.logs];
   if (state.otlp.length > 0) requests.push(encodeTraces({ resourceSpans: state.otlp }));
   if (state.zipkin.length > 0) requests.push(...translateZipkinJson(state.zipkin, state.rejected));
   for (const span of state.zipkin)
@@ -125,6 +143,9 @@ interface TranslationState extends TranslationReport {
   /** ResourceSpans messages in OTLP JSON. */
   readonly otlp: JsonValue[];
   readonly zipkin: JsonObject[];
+  readonly logs: Uint8Array[];
+  /** The fields of the current span or resource whose values were dropped. */
+  readonly replacedFields: Set<string>;
 }
 
 export const incrementCount = (counts: Map<string, number>, name: string, amount = 1): unknown =>
@@ -136,7 +157,11 @@ export function countRejectedSpans(
   { count, firstMessage }: Pick<WalkedExport['rejected'], 'count' | 'firstMessage'>,
 ): void {
   if (count > 0 && firstMessage !== null)
-    incrementCount(countsByReason, firstMessage.replace(/^span \d+: /, ''), count);
+    incrementCount(
+      countsByReason,
+      firstMessage.replace(/^(span|log record) \d+: /, '').replaceAll(/\blog record \d+/g, 'a log record'),
+      count,
+    );
 }
 
 function collectValue(value: JsonValue | null, state: TranslationState): void {
@@ -146,6 +171,8 @@ function collectValue(value: JsonValue | null, state: TranslationState): void {
   }
   if (typeof value !== 'object' || value === null) throw new RecordError('not a trace');
   const list = value['resourceSpans'] ?? value['resource_spans'] ?? value['batches'];
+  const resourceLogs = value['resourceLogs'] ?? value['resource_logs'];
+  if (Array.isArray(resourceLogs)) addJsonLogs(resourceLogs, state);
   const wrappedValue = value['trace'] ?? value['result'] ?? value['data'] ?? value['_source'];
   if (Array.isArray(list)) for (const item of list) addResourceSpans(item, state);
   else if (Array.isArray(value['spans']) && ('traceID' in value || 'processes' in value))
@@ -156,13 +183,49 @@ function collectValue(value: JsonValue | null, state: TranslationState): void {
   else if ('traceId' in value && 'id' in value) state.zipkin.push(value);
   else if (typeof wrappedValue === 'object' && wrappedValue !== null && !('schema' in value))
     collectValue(wrappedValue, state);
-  else handleValueWithoutSpans(value, state);
+  else if (!Array.isArray(resourceLogs)) handleValueWithoutSpans(value, state);
 }
 
 function addResourceSpans(value: JsonValue, state: TranslationState): void {
-  state.otlp.push(canonicalize(resourceSpans, value, state));
-  const tenant = (value as JsonObject)[tenantKey];
-  state.tenants.add(typeof tenant === 'string' ? tenant : defaultTenant);
+  const resource = canonicalize(resourceSpans, value, state);
+  state.otlp.push(resource);
+  if (state.replacedFields.size > 0) {
+    const spans = ([resource['scopeSpans'] ?? []].flat() as JsonObject[]).flatMap((scope) => scope['spans'] ?? []);
+    reportReplacedFields(state, ' in the resource or scope', spans.length);
+  }
+  addTenant(value, state);
+}
+
+function reportReplacedFields({ replacedFields, warnings }: TranslationState, location = '', spanCount = 1): void {
+  for (const name of replacedFields)
+    incrementCount(warnings, `an invalid ${name}${location}, which was dropped`, spanCount);
+  replacedFields.clear();
+}
+
+function addTenant(resource: JsonValue, { tenants }: TranslationState): void {
+  const tenant = (resource as JsonObject)[tenantKey];
+  tenants.add(typeof tenant === 'string' ? tenant : defaultTenant);
+}
+
+function addJsonLogs(resourceLogs: JsonValue[], state: TranslationState): void {
+  try {
+    const json = Buffer.from(JSON.stringify({ resourceLogs }));
+    const { request, hint } = decodeJsonExport(json, { anyValueDepthMax: maxValueDepth }, 'logs');
+    const translated = tryTranslateLogs(request);
+    if (translated === null) throw new RecordError('invalid OTLP logs');
+    if (hint !== null) incrementCount(state.logWarnings, hint.replaceAll(/\[\d+\]/g, ''));
+    for (const resource of resourceLogs) addTenant(resource, state);
+    state.logs.push(finishLogs(translated, state));
+  } catch (error) {
+    throw error instanceof JsonError ? new RecordError(`invalid OTLP logs (${error.message})`) : error;
+  }
+}
+
+/** Reports the log records that cannot be sent, and returns the others. */
+function finishLogs(translated: TranslatedLogs, state: TranslationState): Uint8Array {
+  countRejectedSpans(state.rejectedLogs, translated.walked.rejected);
+  if (translated.unselected.count > 0) incrementCount(state.otherSignalCounts, 'log records that have no trace ID');
+  return encodeNumberedRecords(translated);
 }
 
 const emptyResponseKeys = ['trace', 'result', 'data', 'traces', 'total', 'limit', 'offset', 'errors', 'metrics'];
@@ -260,9 +323,11 @@ function translateProtobuf(bytes: Buffer, state: TranslationState): Uint8Array {
   if (inspectExport(bytes, state)) return bytes;
   const innerMessage = readFirstField(bytes);
   if (inspectExport(innerMessage, state)) return innerMessage;
-  if (hasLogRecords(bytes)) {
-    incrementCount(state.otherSignalCounts, otherSignals.resourceLogs);
-    return new Uint8Array(0);
+  const logs = tryTranslateLogs(bytes);
+  // Require a valid trace ID, because the random IDs in a Zipkin message can parse as an empty log record.
+  if (logs !== null && logs.walked.spanCount > 0) {
+    for (const scope of logs.walked.scopes) state.tenants.add(readTenant(scope));
+    return finishLogs(logs, state);
   }
   try {
     const { request, rejected } = runSync(translateZipkinSpans(bytes, true, 0));
@@ -280,20 +345,6 @@ function inspectExport(bytes: Uint8Array, { tenants }: TranslationState): boolea
   if (walkedExport === null || walkedExport.spanCount === 0) return false;
   for (const scope of walkedExport.scopes) tenants.add(readTenant(scope));
   return true;
-}
-
-/**
- * Whether the bytes are an OTLP logs export. At least one log record must have a valid trace ID, because the random IDs
- * in a Zipkin message can parse as an empty log record.
- */
-function hasLogRecords(bytes: Uint8Array): boolean {
-  const options = { policy: 'all', limits: noSpanLimits, deletedTraces: null, receivedAtMs: 0 } as const;
-  try {
-    return runSync(translateLogs(bytes, options)).walked.spanCount > 0;
-  } catch (error) {
-    if (error instanceof WireError) return false;
-    throw error;
-  }
 }
 
 /** Returns null if the bytes are not an OTLP export. The returned columns are valid only until the next call. */
@@ -324,7 +375,16 @@ function canonicalize(message: MessageSchema, value: JsonValue | null, state: Tr
     const mayHaveLegacyNames = message === resourceSpans || message === scopeSpans;
     const name = (mayHaveLegacyNames ? legacyFieldNames.get(camelCaseKey) : undefined) ?? camelCaseKey;
     const field = message.fields.find((candidate) => candidate.name === name);
-    if (field === undefined || fieldValue === null) continue;
+    if (field === undefined || (fieldValue === null && field.type !== 'double')) continue;
+    if (field.type === 'int64' && isOutsideRange(fieldValue, -(2n ** 63n), 2n ** 63n)) {
+      // The JavaScript exporter writes every whole number as an integer.
+      object['doubleValue'] = Number(fieldValue);
+      continue;
+    }
+    if (fieldValue === null || wouldBeMisread(field, fieldValue) || (message.oneof && Object.keys(object).length > 0)) {
+      state.replacedFields.add(name);
+      continue;
+    }
     const convert = (item: JsonValue): JsonValue => {
       if (field.message !== null) return canonicalize(field.message, item, state);
       // Grafana's download puts maps and arrays into stringValue.
@@ -339,11 +399,41 @@ function canonicalize(message: MessageSchema, value: JsonValue | null, state: Tr
   return object;
 }
 
+function isOutsideRange(value: JsonValue | null, min: bigint, end: bigint): boolean {
+  if (!Number.isInteger(value) && !(typeof value === 'string' && /^-?\d+$/.test(value))) return false;
+  return BigInt(value as string | number) < min || BigInt(value as string | number) >= end;
+}
+
+/** Whether `writeObject` would silently encode another value, such as NaN for "n/a" or 0 for an empty string. */
+function wouldBeMisread({ type }: FieldSchema, value: JsonValue): boolean {
+  if (type === 'message' || type === 'string') return false;
+  if (type === 'id' || type === 'bytes')
+    return typeof value === 'string' ? !/^[\w+/-]*={0,2}$/.test(value) : Array.isArray(value);
+  if (typeof value === 'boolean') return type !== 'bool';
+  if (typeof value === 'object' || String(value).trim() === '') return true;
+  switch (type) {
+    case 'double':
+      return !Number.isFinite(Number(value)) && !(typeof value === 'string' && /^(NaN|[+-]?Infinity)$/.test(value));
+    case 'bool':
+      return isOutsideRange(value, 0n, 2n);
+    case 'enum':
+      return isOutsideRange(value, -(2n ** 31n), 2n ** 31n);
+    case 'fixed64':
+      return isOutsideRange(value, 0n, 2n ** 64n);
+    case 'int64':
+      return false;
+    default:
+      return !Number.isInteger(Number(value)) || isOutsideRange(value, 0n, 2n ** 32n);
+  }
+}
+
 /** Returns null for a span with an invalid value, so that the other spans are still imported. */
 function canonicalizeSpan(value: JsonValue | null, state: TranslationState): JsonObject | null {
   try {
-    const span = canonicalize(spanSchema, value, state);
+    const spanState = { ...state, replacedFields: new Set<string>() };
+    const span = canonicalize(spanSchema, value, spanState);
     writeObject(spanSchema, span);
+    reportReplacedFields(spanState);
     return span;
   } catch {
     incrementCount(state.rejected, 'a field has a value of the wrong type for OTLP');

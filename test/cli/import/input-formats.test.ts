@@ -3,6 +3,7 @@ import { Readable } from 'node:stream';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { readRecords } from '../../../src/cli/import/read-records.ts';
+import { splitBySignal } from '../../../src/cli/import/log-exports.ts';
 import { RecordError, translateRecords } from '../../../src/cli/import/to-otlp.ts';
 import { SourceError, decodeInput } from '../../../src/cli/import/decode-input.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
@@ -205,6 +206,24 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
       [containing('wrong type')],
     ],
   ),
+  ...[
+    ...[
+      ...['n/a', '12,5', '', '1e999', true, null].map((doubleValue) => ({ doubleValue })),
+      ...[
+        { intValue: '' },
+        { intValue: true },
+        { boolValue: 2 },
+        { bytesValue: 'not base64!' },
+        { stringValue: 'a', intValue: 1 },
+      ],
+    ].map((value) => ({ attributes: [{ key: 'total', value }] })),
+    ...[{ startTimeUnixNano: -1 }, { flags: 'sampled' }, { droppedEventsCount: -1 }, { parentSpanId: '<none>' }],
+  ].map((change): [string, string, number, string[]] => [
+    `a span with ${JSON.stringify(change)}`,
+    createGrafanaJson({}, change),
+    2,
+    [containing('which was dropped')],
+  ]),
   ['JSON that Tempo truncated', JSON.stringify({ trace: exports[0], status: 'PARTIAL' }), 1, [containing('truncated')]],
   [
     'protobuf that Tempo truncated',
@@ -353,7 +372,7 @@ test.each([
   }
 });
 
-test('log records are reported, and are not imported as spans', () => {
+test('log records are not mistaken for spans', () => {
   const record = { trace: 'pay', span: 'charge', timeNs: 1n, eventName: 'paid', body: 'receipt' };
   const json = Buffer.from(JSON.stringify(buildLogsExport([record])));
   const protobuf = Buffer.from(decodeJsonExport(json, limits, 'logs').request);
@@ -364,11 +383,8 @@ test('log records are reported, and are not imported as spans', () => {
     const { requests, rejected, otherSignalCounts } = translateRecords([
       { format, bytes, location: '', problem: null },
     ]);
-    expect([Buffer.concat(requests).length, rejected.size, [...otherSignalCounts]]).toEqual([
-      0,
-      0,
-      [['log records', 1]],
-    ]);
+    const { traces, logs } = splitBySignal(requests);
+    expect([traces.length, logs.length, rejected.size, otherSignalCounts.size]).toEqual([0, 1, 0, 0]);
   }
 });
 

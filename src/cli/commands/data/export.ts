@@ -11,22 +11,16 @@ import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../commo
 import { exportSettings } from '../../../config/data-command-flags.ts';
 import { exportLocalLog, type LocalExport } from '../../offline/export-local-log.ts';
 import type { Signal } from '../../../otlp/constants.ts';
-import { decodeExportResponse } from '../../../otlp/responses.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
-import { postExport, readStatusMessage } from '../../client/post-export.ts';
+import { itemNames, postExport, readRejection, type Rejection, readStatusMessage } from '../../client/post-export.ts';
 
 const maxAttempts = 10;
 const retryDelayMs = 1_000;
-const logsUnsupportedMessage =
-  'the cluster does not accept log records: upgrade it, or start its nodes without --logs off';
-const logsForwardedMessage = 'the gateway sends log records only to its --logs-to backend: set --url to a node';
-const logsNotStoredMessage = 'the gateway or the nodes did not store them: set --url to a node to see the reason';
 const tenantsUnsupportedMessage = 'the cluster does not support tenants: upgrade it';
-const itemNames: Readonly<Record<Signal, string>> = { traces: 'span', logs: 'log record' };
 
 export const exportCommand = defineCommand({
   command: 'export',
@@ -78,12 +72,6 @@ export const exportCommand = defineCommand({
 const isSelected = (tenant: string, selectedTenants: readonly string[] | null): boolean =>
   selectedTenants?.includes(tenant) ?? true;
 
-/** The spans or log records that the cluster did not store. */
-interface Rejection {
-  readonly count: number;
-  readonly reason: string;
-}
-
 /** Sends each export to its own tenant, and counts the results. A rejected tenant does not affect the others. */
 class TenantSender {
   readonly sentCounts = new Map<Signal, number>();
@@ -129,17 +117,10 @@ async function sendExport(url: string, { tenant, signal, request, count }: Local
     let reason = 'no response';
     if (!(response instanceof Error)) {
       const { status, headers, body } = response;
-      if (status === 200) {
-        if (tenant !== defaultTenant && !headers.has(strictTenantsHeader))
-          return { count, reason: tenantsUnsupportedMessage };
-        if (signal === 'logs' && !headers.has('quorate-mode')) return { count, reason: logsForwardedMessage };
-        // With this header, the body describes only the gateway's --logs-to backend.
-        const unstoredCount = headers.get('quorate-unstored-records');
-        if (unstoredCount !== null) return { count: Number(unstoredCount), reason: logsNotStoredMessage };
-        const { rejectedSpans, message } = decodeExportResponse(body);
-        return { count: rejectedSpans, reason: message };
-      }
-      if (status === 404 && signal === 'logs') return { count, reason: logsUnsupportedMessage };
+      if (status === 200 && tenant !== defaultTenant && !headers.has(strictTenantsHeader))
+        return { count, reason: tenantsUnsupportedMessage };
+      const rejection = readRejection(signal, count, response);
+      if (rejection !== null) return rejection;
       const message = readStatusMessage(body);
       reason = message === '' ? `HTTP ${status}` : `HTTP ${status}: ${sanitizeForTerminal(message)}`;
       if (status === 403) return { count, reason };

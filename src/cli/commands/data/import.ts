@@ -36,10 +36,15 @@ export const importCommand = defineCommand({
     await assertServerHonorsTenant(url);
     const clusterId = await fetchClusterId(url);
     const [tenant = null, secondTenant] = selectedTenants ?? (await fetchSelectedTenants(url)) ?? [];
-    const importRun = new ImportRun(url, clusterId, {
-      name: secondTenant === undefined ? tenant : null,
-      isExplicit: selectedTenants !== null,
-    });
+    const importRun = new ImportRun(
+      url,
+      clusterId,
+      {
+        name: secondTenant === undefined ? tenant : null,
+        isExplicit: selectedTenants !== null,
+      },
+      settings.logs !== 'off',
+    );
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => importRun.stop());
     try {
       if (sourceUrl === null) await importRun.importFiles(files);
