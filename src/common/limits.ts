@@ -487,8 +487,12 @@ export const limits = {
   indexFlushMs: 15_000,
   /** Number of full index windows per flush. Flushing eight at once would stall every node at the same entry. */
   indexFlushWindows: 1,
-  /** Number of fully expired index windows that are retained, so that a lookup can report that part of a trace has expired. */
+  /** Number of fully expired index windows that are retained. A trace that outlasts them gets an expiry marker. */
   indexExpiredWindows: 16,
+  /** A large index drops its expired windows in batches of this fraction of its size. */
+  indexDropFraction: 1 / 8,
+  /** Maximum number of posting records that one flush reads to compute expiry markers. */
+  indexJoinRecordsMax: 32_768,
   /** Maximum number of expired index windows deleted in one step. */
   indexGcWindowsMax: 64,
   /** Maximum number of index keys deleted in one batch. */

@@ -76,6 +76,9 @@ export const hourlyRollupsKey = (window: number): Uint8Array => encodeKey(window
 /** The key of one bucket of the trace signatures, for the group of windows that ends with this window. */
 export const signaturesKey = (window: number, bucket: number): Uint8Array =>
   encodeKey(window, recordKinds.window, 8, bucket);
+/** The key of one bucket of the expiry markers that apply while this is the first window. */
+export const expiryMarkersKey = (window: number, bucket: number): Uint8Array =>
+  encodeKey(window, recordKinds.window, 10, bucket);
 export const bucketKey = (window: number, bucket: number): Uint8Array => encodeKey(window, recordKinds.bucket, bucket);
 export const flushKey = (window: number): Uint8Array => encodeKey(window, recordKinds.flush);
 /** Returns the window that a key belongs to. */

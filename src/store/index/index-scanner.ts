@@ -6,6 +6,7 @@
 import type { Executor } from '../../platform/executor.ts';
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
+import type { EntryRange } from '../packs/pack-format.ts';
 import { bucketKey, type StoredWindow } from './index-records.ts';
 import { IndexDigest } from './index-digest.ts';
 import { invariant } from '../../raft/invariant.ts';
@@ -15,6 +16,8 @@ import type { WindowList } from './window-list.ts';
 
 const recordsPerRead = 64;
 const referencesPerYield = 1_024;
+
+type WindowFilter = (window: EntryRange) => boolean;
 
 export class IndexScanner {
   readonly #store: IndexStore;
@@ -75,17 +78,17 @@ export class IndexScanner {
    * Returns the digest of the postings for the blocks in (afterIndex, lastIndex]. `lastIndex` must be applied, and the
    * index must cover every entry after `afterIndex`.
    */
-  computeDigest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
-    return this.#store.protect(() => this.#computeDigest(afterIndex, lastIndex));
+  computeDigest(afterIndex: LogIndex, lastIndex: LogIndex, isIncluded?: WindowFilter): Promise<IndexDigest> {
+    return this.#store.protect(() => this.#computeDigest(afterIndex, lastIndex, isIncluded));
   }
 
-  async #computeDigest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
+  async #computeDigest(afterIndex: LogIndex, lastIndex: LogIndex, isIncluded?: WindowFilter): Promise<IndexDigest> {
     invariant(
       afterIndex + 1 >= this.#windows.first,
       `cannot scan after entry ${afterIndex}: the index starts at entry ${this.#windows.first}`,
     );
     const digest = new IndexDigest();
-    await this.#visitPairs(afterIndex, lastIndex, (fingerprint, block) => digest.add(fingerprint, block));
+    await this.#visitPairs(afterIndex, lastIndex, (fingerprint, block) => digest.add(fingerprint, block), isIncluded);
     return digest;
   }
 
@@ -106,6 +109,7 @@ export class IndexScanner {
     afterIndex: LogIndex,
     lastIndex: LogIndex,
     visit: (fingerprint: Fingerprint, block: LogIndex) => void,
+    isIncluded: WindowFilter = () => true,
   ): Promise<void> {
     const visitPostings = function* (postings: Iterable<Posting>): Generator<void, void> {
       let referenceCount = 0;
@@ -119,8 +123,8 @@ export class IndexScanner {
     };
     const memoryWindows = this.#windows.inMemory;
     const storedWindows = this.#windows.stored.filter(({ first, last }) => first <= lastIndex && last > afterIndex);
-    for (const window of memoryWindows) await this.#executor.run(visitPostings(window.postings()));
-    for (const window of storedWindows) {
+    for (const window of memoryWindows.filter(isIncluded)) await this.#executor.run(visitPostings(window.postings()));
+    for (const window of storedWindows.filter(isIncluded)) {
       const buckets = window.listBuckets();
       while (buckets.length > 0) {
         const batch = buckets.splice(0, recordsPerRead);

@@ -14,11 +14,12 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import { emptyLog, type EntryHash, type LogMetadata, type LogIndex } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
+import { ExpiryMarkerJoin, ExpiryMarkers } from './expiry-markers.ts';
 import {
   bucketKey,
   decodeFlushRecord,
@@ -77,7 +78,7 @@ export interface TraceIndexOptions extends IndexStoreOptions {
   readonly flushEntries?: number;
   readonly flushMs?: number;
   readonly flushWindows?: number;
-  /** The number of fully trimmed windows to keep. */
+  /** The number of fully trimmed windows to keep. With 0, dropped windows leave no expiry markers either. */
   readonly expiredWindows?: number;
   /** The memory limit for the Bloom filters of windows on disk. */
   readonly maxFilterBytes?: number;
@@ -90,6 +91,8 @@ export interface AppliedPosition {
 }
 
 const emptyPosition: AppliedPosition = { applied: emptyLog.index, hash: emptyLog.hash };
+/** An index of up to this many windows drops each one as soon as it can. */
+const unbatchedWindows = 48;
 
 export class TraceIndex {
   readonly scanner: IndexScanner;
@@ -100,6 +103,9 @@ export class TraceIndex {
   /** Keyed by guard, because the cached windows read through it. */
   readonly #searchableWindowCaches = new WeakMap<ReadGuard, SearchableWindowCache>();
   #firstWindow = 0;
+  #expiryMarkers = new ExpiryMarkers();
+  /** Null unless windows are about to be dropped. */
+  #markerJoin: ExpiryMarkerJoin | null = null;
   /** The first window according to the newest flush record. */
   #durableFirstWindow = 0;
   /** All entries up to this log index are trimmed. */
@@ -158,6 +164,7 @@ export class TraceIndex {
       throw new CorruptionError('index', 'written by another cluster or data directory');
     }
     this.#windows.stored = await loadWindows(this.#store, flushRecord.firstWindow, lastWindow);
+    this.#expiryMarkers = await ExpiryMarkers.load(this.#store, flushRecord.firstWindow);
     this.#firstWindow = flushRecord.firstWindow;
     this.#durableFirstWindow = flushRecord.firstWindow;
     if (this.#windows.stored.at(-1)?.last !== flushRecord.applied)
@@ -230,6 +237,8 @@ export class TraceIndex {
     invariant(this.#activeFlush === null, 'cannot reset the index during a flush');
     this.#windows.stored = [];
     this.#firstWindow = 0;
+    this.#expiryMarkers = new ExpiryMarkers();
+    this.#markerJoin = null;
     this.#durableFirstWindow = 0;
     this.#windows.full = [];
     this.#windows.open = new IndexWindow(position.applied, position.hash);
@@ -249,8 +258,8 @@ export class TraceIndex {
   }
 
   /**
-   * Records that the log is trimmed up to `base`. The next `maybeFlush` drops the fully trimmed windows, except the
-   * newest `expiredWindows`, which let a lookup detect that part of a trace has expired. Safe to call at any time.
+   * Records that the log is trimmed up to `base`. Later calls of `maybeFlush` drop the fully trimmed windows, except
+   * the newest `expiredWindows`, which spare short traces an expiry marker. Safe to call at any time.
    */
   trimTo(base: LogIndex): void {
     if (base > this.#trimmedThroughIndex) this.#trimmedThroughIndex = base;
@@ -267,8 +276,25 @@ export class TraceIndex {
     return Math.min(this.#windows.stored.length, Math.max(0, count - expiredWindows));
   }
 
-  #dropExpiredWindows(): void {
+  /** Each drop reads the remaining postings, so a large index drops its windows in proportionally large batches. */
+  get #isDropDue(): boolean {
     const count = this.#expiredWindowCount;
+    const minCount = (this.#windows.stored.length - count - unbatchedWindows) * limits.indexDropFraction;
+    return count > 0 && (count >= minCount || this.#markerJoin !== null || this.#options.expiredWindows === 0);
+  }
+
+  async #dropExpiredWindows(): Promise<void> {
+    if (this.#options.expiredWindows === 0) return this.#dropWindows(this.#expiredWindowCount);
+    if (!this.#isDropDue) return;
+    const join = (this.#markerJoin ??= new ExpiryMarkerJoin(this.#store, this.#windows, this.#expiredWindowCount));
+    const markers = await join.advance(this.#expiryMarkers);
+    if (markers === null) return;
+    this.#markerJoin = null;
+    this.#expiryMarkers = markers;
+    this.#dropWindows(join.windowCount);
+  }
+
+  #dropWindows(count: number): void {
     for (const window of this.#windows.stored.slice(0, count)) this.#store.summaryReader.invalidate(window);
     this.#windows.stored = this.#windows.stored.slice(count);
     this.#firstWindow += count;
@@ -284,6 +310,12 @@ export class TraceIndex {
    */
   lookup(fingerprint: Fingerprint, limiter: Limiter = unlimited, ranges?: readonly EntryRange[]): Promise<LogIndex[]> {
     return this.#store.protect(() => this.#lookup(fingerprint, limiter, ranges));
+  }
+
+  /** Like `lookup`, but includes the first and the last block of the trace that the index has dropped. */
+  async lookupWithDropped(fingerprint: Fingerprint, limiter: Limiter): Promise<LogIndex[]> {
+    const droppedBlocks = this.#expiryMarkers.find(fingerprint);
+    return [...droppedBlocks, ...(await this.lookup(fingerprint, limiter))];
   }
 
   async #lookup(fingerprint: Fingerprint, limiter: Limiter, ranges?: readonly EntryRange[]): Promise<LogIndex[]> {
@@ -349,7 +381,7 @@ export class TraceIndex {
 
   /** Whether windows must be dropped, or have been dropped in memory but not yet in a flush record. */
   get #shouldDropWindows(): boolean {
-    return this.#expiredWindowCount > 0 || this.#durableFirstWindow < this.#firstWindow;
+    return this.#isDropDue || this.#durableFirstWindow < this.#firstWindow;
   }
 
   /** Writes all windows that are in memory. Rejects if the write fails, but no data is lost. */
@@ -375,8 +407,8 @@ export class TraceIndex {
   async #writeFullWindows(): Promise<void> {
     this.#lastFlushAttemptMs = this.#options.clock.monotonicMs();
     if (this.#store.hasWriteFailed) await this.#store.reopen();
+    await this.#dropExpiredWindows();
     // After a replay or a period without disk space, there can be more full windows than one batch should hold.
-    this.#dropExpiredWindows();
     for (let remaining = this.#windows.full.length; remaining > 0; remaining -= this.#options.flushWindows) {
       await this.#writeWindows(this.#windows.full.slice(0, Math.min(remaining, this.#options.flushWindows)));
     }
@@ -393,7 +425,7 @@ export class TraceIndex {
     const firstWindow = this.#firstWindow;
     const storedWindows: StoredWindow[] = [];
     const markedWindows: StoredWindow[] = [];
-    const operations: KeyValueOperation[] = [];
+    const operations = firstWindow > this.#durableFirstWindow ? this.#expiryMarkers.toOperations(firstWindow) : [];
     const addPut = (key: Uint8Array, value: Uint8Array): number => operations.push({ type: 'put', key, value });
     for (const window of windows) {
       const number = firstWindow + this.#windows.stored.length + storedWindows.length;

@@ -28,7 +28,7 @@ import { PartialRollupCache } from './partial-rollups.ts';
 import { rebuildWindow } from './window-rebuild.ts';
 import { SummaryBackfill } from './summary-backfill.ts';
 import type { IndexDigest } from './index-digest.ts';
-import type { EntryRange } from '../packs/pack-format.ts';
+import { type EntryRange, findFirstEndingAtOrAfter } from '../packs/pack-format.ts';
 import type { ReadGuard, SearchableWindow } from './searchable-window.ts';
 import type { WindowRollups } from './window-rollups.ts';
 import { TraceIndex, type TraceIndexOptions } from './trace-index.ts';
@@ -195,6 +195,11 @@ export class TraceIndexer {
     return this.#runGuarded(() => this.#traceIndex.lookup(fingerprint, limiter, ranges));
   }
 
+  /** Like `lookup`, but the result has an entry at or below the base if the trace is partly expired. */
+  lookupWithDropped(fingerprint: Fingerprint, limiter: Limiter = unlimited): Promise<LogIndex[]> {
+    return this.#runGuarded(() => this.#traceIndex.lookupWithDropped(fingerprint, limiter));
+  }
+
   /** Scans all windows for entries with a matching fingerprint. Rejects with `not-ready` during a rebuild. */
   findBlocks(predicate: (fingerprint: Fingerprint) => boolean): Promise<LogIndex[]> {
     const abortablePredicate = (fingerprint: Fingerprint): boolean => {
@@ -243,18 +248,25 @@ export class TraceIndexer {
 
   /**
    * Returns the digest of the postings and rollups of the entries in (afterIndex, lastIndex]. Rejects with `not-ready`
-   * during a rebuild, or if the trace index starts after `afterIndex + 1`.
+   * during a rebuild, or if the trace index starts after `afterIndex + 1`. Omits the windows that overlap
+   * `excludedRanges`, which must be in ascending order.
    */
-  async digest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
+  async digest(
+    afterIndex: LogIndex,
+    lastIndex: LogIndex,
+    excludedRanges: readonly EntryRange[] = [],
+  ): Promise<IndexDigest> {
+    const isIncluded = ({ first, last }: EntryRange): boolean =>
+      (excludedRanges[findFirstEndingAtOrAfter(excludedRanges, first)]?.first ?? Infinity) > last;
     const windows = this.getSearchableWindowsAfter(afterIndex).filter(
       ({ first, last }) => first <= lastIndex && last > afterIndex,
     );
     const digest = await this.#runGuarded(async () => {
       if (afterIndex + 1 < this.#traceIndex.first)
         throw new QuorateError('not-ready', `log entries after ${afterIndex} expired during the request: retry`);
-      return this.#traceIndex.scanner.computeDigest(afterIndex, lastIndex);
+      return this.#traceIndex.scanner.computeDigest(afterIndex, lastIndex, isIncluded);
     });
-    for (const { first, last, rollups: readRollups } of windows) {
+    for (const { first, last, rollups: readRollups } of windows.filter(isIncluded)) {
       const rollups = await (last <= lastIndex
         ? readRollups(unlimited)
         : this.#partialRollups.getRange(asIndex(Math.max(first, afterIndex + 1)), lastIndex));
