@@ -10,7 +10,7 @@ import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { type Principal, readRoute } from '../auth/authorizer.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { setReadHeaders } from '../query/freshness.ts';
+import { setReadHeaders, withLookupHeaders } from '../query/freshness.ts';
 import { openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import {
   getRepeatedParameter,
@@ -87,7 +87,8 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
   server.get<CompatibilityRequest>('/api/traces/:traceId', readRoute, async ({ params, query, principal }, reply) => {
     const traceId = parseJaegerTraceId(params.traceId);
     const options = parseResponseOptions(query);
-    const trace = await FullTraceReader.open(store.getScopedReadApi(principal), traceId, null);
+    const source = withLookupHeaders(reply, store.id, store.getScopedReadApi(principal));
+    const trace = await FullTraceReader.open(source, traceId, null);
     if (trace === null) throw new QuorateError('not-found', 'trace not found');
     setReadHeaders(reply, store.id, trace.freshness);
     return sendJsonStream(reply, encodeV1Traces([{ traceId, trace }], options, json), () => trace.release());

@@ -10,7 +10,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { readRoute } from '../auth/authorizer.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { setReadHeaders } from '../query/freshness.ts';
+import { setReadHeaders, withLookupHeaders } from '../query/freshness.ts';
 import { parseRequestTime } from '../query/time-range.ts';
 import { type OpenedTrace, openFoundTraces, openTraces } from '../query/full-trace-reader.ts';
 import {
@@ -72,7 +72,8 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   server.get<CompatibilityRequest>('/traces/:traceId', readRoute, async ({ params, query, principal }, reply) => {
     const isRaw = getBooleanParameter(normalizeParameters(query), 'rawTraces');
     const traceId = parseJaegerTraceId(padBase64Id(params.traceId));
-    return sendTraces(reply, openTraces(store.getScopedReadApi(principal), [traceId], null), isRaw);
+    const source = withLookupHeaders(reply, store.id, store.getScopedReadApi(principal));
+    return sendTraces(reply, openTraces(source, [traceId], null), isRaw);
   });
 
   /** Streams the traces, or responds with 404 if there are none. */

@@ -202,21 +202,21 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       after: z.string().optional().describe('Cursor from the previous result, to continue a search'),
     },
     async ({ query: queryString, limit, after: cursor = null }) => {
-      const { traces, end, query, turnCollector } = await search(queryString, limit, cursor);
+      const { traces, end, gaps, query, turnCollector } = await search(queryString, limit, cursor);
       const coverageNote =
         end.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(end.searchedToNs)} were searched. `;
       const nextPageHint =
         end.next === null
           ? []
           : [`${coverageNote}More traces may match. To continue, call again with after=${end.next}`];
-      const gapNotes = describeGaps(end.gaps, 'time range');
+      const gapNotes = describeGaps([...gaps, ...end.gaps], 'time range');
       if (traces.length > 0)
         return [
           ...traces.map((trace) => formatTraceSummary(trace, turnCollector.get(trace.traceId))),
           ...nextPageHint,
           ...gapNotes,
         ].join('\n');
-      if (end.next !== null) return ['No traces found so far.', ...nextPageHint].join('\n');
+      if (end.next !== null) return ['No traces found so far.', ...nextPageHint, ...gapNotes].join('\n');
       if (cursor !== null) return ['There are no more traces.', ...gapNotes].join('\n');
       if (isTraceIdLookup(query.traces)) return ['No matching traces.', ...gapNotes].join('\n');
       const explanation = await explainEmptyResult(reads, query, clock.nowMs());

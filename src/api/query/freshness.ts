@@ -1,7 +1,9 @@
 /** The `consistency` parameter of a read, and the response headers that report how fresh its result is. */
 import { badRequest } from '../../common/errors.ts';
+import { isPermanentGap } from '../../common/gaps.ts';
 import type { NodeId } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { TraceReadApi, TraceReadResult } from '../../service/trace-store.ts';
 import { type HeaderSink, markGaps } from './gap-responses.ts';
 
 /** Returns null if the parameter is absent, so that the cluster's mode determines the default. Throws `bad-request`. */
@@ -32,3 +34,26 @@ export function setReadHeaders(
   });
   markGaps(reply, gaps);
 }
+
+/** Like `setReadHeaders`. A fully expired trace is indistinguishable from one that never existed. */
+export function setLookupHeaders(reply: HeaderSink, nodeId: NodeId, page: TraceReadResult): void {
+  setReadHeaders(
+    reply,
+    nodeId,
+    page.trace === null ? { ...page, gaps: page.gaps.filter((gap) => !isPermanentGap(gap)) } : page,
+  );
+}
+
+/** Wraps `reads` so that each lookup is reported in the headers, even if it leads to "not found". */
+export const withLookupHeaders = (
+  reply: HeaderSink,
+  nodeId: NodeId,
+  reads: TraceReadApi,
+): Pick<TraceReadApi, 'read' | 'executor'> => ({
+  executor: reads.executor,
+  read: async (...request) => {
+    const page = await reads.read(...request);
+    setLookupHeaders(reply, nodeId, page);
+    return page;
+  },
+});

@@ -163,5 +163,6 @@ export const readHeaders = {
   'Quorate-Unsettled':
     'Nodes whose unreplicated spans may be missing, after a switch to `cp` mode or because a gateway could not query them in `ap` mode.',
   'Quorate-Partial': 'Why the response is incomplete, as a comma-separated list such as `page, expired, archive`.',
+  'Quorate-Lost': 'Present with `Quorate-Partial: expired` if spans may have been in an archive file that was lost.',
   'Quorate-Skipped-Files': 'Up to five faulty archive files that the read needed.',
 };

@@ -79,7 +79,6 @@ const traceLookupQuery = {
 const traceLookupHeaders = {
   ...readHeaders,
   Link: 'The URL of the next page, with `rel="next"`. Absent on the last page.',
-  'Quorate-Lost': 'Present with `Quorate-Partial: expired` if spans may have been in an archive file that was lost.',
 };
 
 export const readRoutes = {

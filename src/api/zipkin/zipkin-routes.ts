@@ -6,7 +6,7 @@ import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { type Principal, publicRoute, readRoute } from '../auth/authorizer.ts';
 import { sendJsonStream } from '../http/streaming.ts';
-import { setReadHeaders } from '../query/freshness.ts';
+import { setReadHeaders, withLookupHeaders } from '../query/freshness.ts';
 import { ListingService } from '../query/listings.ts';
 import {
   type CompatibilityRequest,
@@ -80,7 +80,8 @@ export async function zipkinRoutes(
 
   server.get<CompatibilityRequest>('/api/v2/trace/:traceId', readRoute, async ({ params, principal }, reply) => {
     const traceId = parseTraceId(params.traceId);
-    const trace = await FullTraceReader.openComplete(store.getScopedReadApi(principal), traceId, null);
+    const source = withLookupHeaders(reply, store.id, store.getScopedReadApi(principal));
+    const trace = await FullTraceReader.openComplete(source, traceId, null);
     if (trace === null) throw new QuorateError('not-found', `${params.traceId} not found`);
     setReadHeaders(reply, store.id, trace.freshness);
     return sendJsonStream(reply, encodeTrace(trace), () => trace.release());

@@ -144,7 +144,10 @@ export class CellFanOut {
       applied: asIndex(0),
       mode: this.#modes.has('ap') ? 'ap' : 'cp',
       consistency: this.#consistencies.has('stale') ? 'stale' : 'linearizable',
-      gaps: this.#gaps,
+      gaps: [
+        ...this.#gaps,
+        ...Array.from(this.#client.missingCells, (cell): Gap => ({ kind: 'cell-unreachable', cell })),
+      ],
     };
   }
 
