@@ -38,6 +38,7 @@ import { traceSearch } from './commands/trace/trace-search.ts';
 import { traceTail } from './commands/trace/trace-tail.ts';
 import { verifyCommand } from './commands/data/verify.ts';
 import { version } from '../common/version.ts';
+import { tenantsCommand } from './commands/trace/tenants.ts';
 
 /** Methods of yargs that are missing from its type declarations. */
 declare module 'yargs' {
@@ -117,6 +118,7 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
     ),
   )
   .command(deletionsCommand)
+  .command(tenantsCommand)
   .command(servicesCommand)
   .command(
     defineGroup(

@@ -333,6 +333,8 @@ export type DeletionGapReason =
   | 'expired'
   | 'backups'
   | 'old-version'
+  | 'other-tenants'
+  | 'unknown-tenant'
   | 'cell';
 
 /** A location that a deletion does not reach, or a reason why it may miss a match. */
@@ -340,7 +342,7 @@ export interface DeletionGap {
   readonly reason: DeletionGapReason;
   /** Whether a match may remain readable in the cluster or its archive. */
   readonly mayRemainReadable: boolean;
-  /** The nodes, archive files or attributes concerned. */
+  /** The nodes, archive files, attributes or tenants concerned. */
   readonly names: readonly string[];
   /** The cause and the remedy, in complete sentences. It never contains a value from the condition. */
   readonly message: string;
@@ -353,6 +355,13 @@ export interface DeletionCoverage {
   /** True if no gap has `mayRemainReadable`. */
   readonly complete: boolean;
   readonly gaps: readonly DeletionGap[];
+  /** The tenants that were searched. Absent if the server has no tenants. */
+  readonly tenants?: readonly string[];
+}
+
+/** The response of `GET /api/v1/tenants/stored`. Its gaps can hide further tenants. */
+export interface StoredTenants extends DeletionCoverage {
+  readonly tenants: readonly string[];
 }
 
 /** The response to `POST /api/v1/deletions`. */

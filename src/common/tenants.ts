@@ -9,6 +9,8 @@ export const anyTenant = '*';
 export const tenantHeader = 'x-scope-orgid';
 /** Makes a server reject a request whose `tenantHeader` it would otherwise ignore. See strict-tenants.ts. */
 export const strictTenantsHeader = 'quorate-strict-tenants';
+/** The value of `strictTenantsHeader` with which a gateway reports that its client did not select the tenant. */
+export const implicitTenantValue = 'implicit';
 /** Bounds metric cardinality, because each tenant has its own series. */
 export const maxTenants = 1_000;
 

@@ -109,6 +109,9 @@ export const deleteSettings = defineSettings({
     parse: (text) => text,
     default: '<none>',
   },
+  'all-tenants': createBooleanSetting(
+    'Deletes in every tenant that has data. --confirm then takes the total number of traces.',
+  ),
   confirm: {
     kind: 'scalar',
     placeholder: 'NUMBER',
@@ -133,6 +136,9 @@ export const deletionsSettings = defineSettings({
   json: jsonSetting,
   ...connectionSettings,
 });
+
+/** Settings of `quorate tenants`. */
+export const tenantsSettings = defineSettings({ json: jsonSetting, ...connectionSettings });
 
 /** Settings of `quorate services`. */
 export const servicesSettings = defineSettings({

@@ -14,7 +14,13 @@ import { withStrictAccessCheck } from '../api/auth/strict-tenants.ts';
 import type { UserResolver } from '../api/auth/users.ts';
 import { badRequest, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { defaultTenant, formatTenantHeader, strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
+import {
+  defaultTenant,
+  formatTenantHeader,
+  strictTenantsHeader,
+  tenantHeader,
+  implicitTenantValue,
+} from '../common/tenants.ts';
 
 export type UpstreamHeaders = Readonly<Record<string, string>>;
 
@@ -63,8 +69,10 @@ export function createGatewayAuthorizer(
   };
 }
 
-function createTenantHeaders({ tenants }: Principal): UpstreamHeaders {
+function createTenantHeaders({ tenants, isTenantOmitted }: Principal): UpstreamHeaders {
   const names = tenants === undefined ? defaultTenant : formatTenantHeader(tenants);
+  if (isTenantOmitted === true && names === defaultTenant)
+    return { [tenantHeader]: names, [strictTenantsHeader]: implicitTenantValue };
   // A node that ignores the header uses the default tenant anyway, so such requests may go to earlier releases.
   if (names === defaultTenant) return { [tenantHeader]: names };
   if (names.length > maxTenantHeaderBytes)

@@ -91,6 +91,7 @@ export type TraceService = Pick<
   | 'write'
   | 'writeLogs'
   | 'getScopedReadApi'
+  | 'getDeletionSearches'
   | 'requireArchiveAccess'
   | 'changes'
 >;
@@ -284,6 +285,11 @@ export class TraceStore {
       return { slices: [], isArchived, gaps: mergeGaps(gaps, toFaultGaps(listSkippedFiles(error))) };
     }
     return { slices, isArchived, gaps };
+  }
+
+  /** Returns the searches with which a deletion finds its traces and its gaps. */
+  getDeletionSearches(visibility: Visibility): SearchService {
+    return this.#createReadApi(visibility).searches;
   }
 
   /** Returns the read operations for a client. Every result is computed as if no other tenants and services existed. */

@@ -4,18 +4,17 @@ import type { Socket } from 'node:net';
 import type { FastifyRequest, RouteOptions } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
 import type { GrantedRole } from '../../config/client-roles.ts';
-import type { ReadAccess, ServiceSet } from '../../otlp/services.ts';
+import type { ServiceSet } from '../../otlp/services.ts';
 import type { ExportSource } from '../../service/ingest.ts';
 import type { TokenBucket } from './token-bucket.ts';
+import type { DeletionClient } from '../../service/deletion/deletion-backend.ts';
 
 /** The role that a route requires. An `open` route requires none. */
 export type Role = GrantedRole | 'open';
 
 /** The authenticated client of a request. */
-export interface Principal extends ReadAccess, Omit<ExportSource, 'origin'> {
+export interface Principal extends DeletionClient, Omit<ExportSource, 'origin'> {
   readonly name: string;
-  /** The tenants that the client may select, which can include `anyTenant`. Absent if the server has no tenants. */
-  readonly grantedTenants?: ReadonlySet<string>;
   /** Whether the client's role is limited to listed tenants, so that it may not act on the whole cluster. */
   readonly isTenantBound?: boolean;
   /** Set on a write whose X-Scope-OrgID header would be honored, but is empty. */

@@ -9,6 +9,8 @@ import {
   tenantHeader,
   defaultTenants,
   requireOneTenant,
+  implicitTenantValue,
+  strictTenantsHeader,
 } from '../../common/tenants.ts';
 import { type GrantedRole, type Permissions, roles as allRoles } from '../../config/client-roles.ts';
 import type { ServiceSet } from '../../otlp/services.ts';
@@ -44,7 +46,18 @@ export function selectTenants(
   // An entry without `tenants` reads only the default tenant, so it covers the whole cluster only as an administrator.
   const isClusterAdmin =
     clusterGrants.some(({ roles }) => roles.has('admin')) || (role === 'admin' && tenantLists.length === 0);
-  const scopedPrincipal = { ...principal, tenants, grantedTenants, isTenantBound: !hasAnyTenant && !isClusterAdmin };
+  const isTenantBound = !hasAnyTenant && !isClusterAdmin;
+  const isTenantOmitted =
+    role === 'admin' &&
+    !isTenantBound &&
+    ((request.headers[tenantHeader] ?? '') === '' || request.headers[strictTenantsHeader] === implicitTenantValue);
+  const scopedPrincipal = {
+    ...principal,
+    tenants,
+    grantedTenants,
+    isTenantBound,
+    ...(isTenantOmitted && { isTenantOmitted }),
+  };
   if (role !== 'write') {
     // An entry for specific tenants must not lift the service restriction of an entry for the whole cluster.
     const readPrincipal = { ...scopedPrincipal, clusterServices: findServices(clusterGrants, 'read', defaultTenant) };

@@ -84,6 +84,10 @@ export async function deletionRoutes(
     }
   });
 
+  serve(routes.listStoredTenants, ({ principal }, reply) =>
+    deletionBackend.listTenants(principal, createCancelSignal(reply)),
+  );
+
   serve(routes.listDeletions, async ({ principal }) => ({ deletions: await deletionBackend.list(principal) }));
 
   serve(routes.getDeletion, async ({ params: { number: deletionNumber }, principal }) => {

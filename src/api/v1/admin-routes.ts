@@ -372,6 +372,19 @@ export const adminRoutes = {
     query: { cell, consistency: ignoredField },
     response: { description: 'The tenants of the client.', json: 'tenantList' },
   },
+  listStoredTenants: {
+    ...deletionDefaults,
+    method: 'GET',
+    path: '/api/v1/tenants/stored',
+    summary: 'List the tenants that have data',
+    tenantScope: 'selected',
+    audit: notAudited,
+    query: { consistency: ignoredField },
+    response: {
+      description: 'The selected tenants that have data. Without `X-Scope-OrgID`, all that the client administers.',
+      json: 'storedTenants',
+    },
+  },
   getDeletionPermission: {
     ...statusDefaults,
     path: '/api/v1/deletions/allowed',

@@ -17,7 +17,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../service/deletion/deletion-backend.ts';
-import { createGap, getReportedGaps, assertGapsCannotChangeMatches } from '../../service/deletion/gaps.ts';
+import {
+  createGap,
+  getReportedGaps,
+  assertGapsCannotChangeMatches,
+  summarizeGaps,
+} from '../../service/deletion/gaps.ts';
 import { findFileGaps } from '../../service/deletion/location-gaps.ts';
 import { DeletionSearchPlan } from '../../service/deletion/search-plan.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
@@ -31,6 +36,7 @@ import type {
   DeletionGap,
   DeletionGapReason,
   DeletionResult,
+  StoredTenants,
 } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { DeletionCriteria } from '../../service/deletion/traces-to-delete.ts';
@@ -143,7 +149,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const searchPlan = new DeletionSearchPlan(query, null);
       const searchRecords = async function* (recordBody: object): ReturnType<typeof searchCells> {
         for await (const { cell, line } of searchCells(admin, recordBody, signal)) {
-          for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
+            for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
           const cellGaps = 'traceIds' in line ? [] : readCellGaps(cell, line);
           assertNoExclusionMissed(query.traces, cellGaps);
           recordSearchGaps.push(...cellGaps.filter((gap) => !recordSearchGaps.some((known) => isSameGap(known, gap))));
@@ -165,17 +171,20 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const foundIds = new Set<string>();
       const isById = /^trace:[\da-f]{32}$/.test(conditionText);
       const gaps = [...listGoneCellGaps(admin), ...(isById ? [] : plan.findGapsCausedByHolds())];
+      let tenants: DeletionPreview['tenants'];
       const createChunk = (increment: Pick<DeletionMatches, 'traceIds' | 'spans' | 'matching'>): DeletionMatches => ({
         ...increment,
         searchedToNs: null,
         uncopied: [...unreplicatedNodes],
-        gaps: [...gaps],
+        gaps: mergeUnknownTenantGaps(gaps, admin.cells.length),
+        ...(tenants && { tenants }),
       });
       const spanCondition = getPrimarySpanCondition(query.traces);
       const checkedLines: CellLine[] = [];
       const searchAndCheck = async function* (): AsyncGenerator<void, void, void> {
         const matches = new Map<string, string>();
         for await (const { cell, line } of searchCells(admin, body, signal)) {
+        tenants ??= line.tenants;
           checkedLines.push({ cell, line });
           for (const id of getTraceIds(line)) matches.set(id, cell);
           yield;
@@ -258,6 +267,20 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         nodes: results.flatMap(({ nodes }) => nodes),
         archive: mergePurgeProgress(results),
         gaps: [...listGoneCellGaps(admin), ...holdGaps, ...results.flatMap(getReportedGaps)],
+      };
+    },
+
+    async listTenants(client, signal) {
+      const admin = createAdmin(client);
+      const results = await admin.runOnAllOrThrow('the list of tenants is incomplete', (cell) =>
+        cell.requestJson<StoredTenants>({ path: '/api/v1/tenants/stored', signal }),
+      );
+      return {
+        ...summarizeGaps([
+          ...listGoneCellGaps(admin),
+          ...results.flatMap(({ cell, value }) => readCellGaps(cell.name, value)),
+        ]),
+        tenants: [...new Set(results.flatMap(({ value }) => value.tenants))].toSorted(),
       };
     },
 
@@ -395,6 +418,14 @@ function createPartialDeletionError(
 
 const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): DeletionGap[] =>
   getReportedGaps(response).map((gap) => ({ ...gap, cell }));
+
+/** A tenant is unknown only if no cell knows it. */
+function mergeUnknownTenantGaps(gaps: readonly DeletionGap[], cellCount: number): DeletionGap[] {
+  const { unknown = [], others = [] } = Object.groupBy(gaps, ({ reason }) =>
+    reason === 'unknown-tenant' ? 'unknown' : 'others',
+  );
+  return unknown.length < cellCount ? others : [...others, ...unknown.slice(0, 1).map(({ cell: _, ...gap }) => gap)];
+}
 
 const isSameGap = (a: DeletionGap, b: DeletionGap): boolean =>
   a.cell === b.cell && a.reason === b.reason && isDeepStrictEqual(a.names, b.names);

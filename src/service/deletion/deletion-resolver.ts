@@ -45,9 +45,12 @@ export async function resolveDeletion(
   const foundField = traceId === null ? {} : { found: traceIds.size > 0 };
   // A trace that has expired from the cluster can still exist in backups, from which only a tombstone removes it.
   if (traceId !== null && traceIds.size === 0) traceIds.add([traceId]);
-  const coverage = summarizeGaps(
-    getReportedGaps(totals).filter((gap) => traceId === null || !gapsCoveredByTombstone.has(gap.reason)),
-  );
+  const coverage = {
+    ...(totals.tenants && { tenants: totals.tenants }),
+    ...summarizeGaps(
+      getReportedGaps(totals).filter((gap) => traceId === null || !gapsCoveredByTombstone.has(gap.reason)),
+    ),
+  };
   if (traceIds.size === 0 && totals.unfinished === undefined) throw createNoMatchError(coverage);
   if (confirmedCount === undefined || confirmedCount === traceIds.size || confirmedCount === totals.unfinished?.confirm)
     return { traceIds: traceIds.bytes, spans: totals.spans, ticket, gaps: coverage.gaps, ...foundField };
@@ -107,12 +110,13 @@ export async function collectTotals(
 }
 
 export function pickTotals(preview: DeletionPreview): DeletionPreview {
-  const { traces, spans, matching, uncopied, unfinished } = preview;
+  const { traces, spans, matching, uncopied, unfinished, tenants } = preview;
   return {
     traces,
     spans,
     matching,
     uncopied,
+    ...(tenants && { tenants }),
     ...(unfinished && { unfinished }),
     ...summarizeGaps(getReportedGaps(preview)),
   };

@@ -23,6 +23,8 @@ const mayRemainReadableByReason: Readonly<Record<DeletionGapReason, boolean>> = 
   'archive-not-adopted': true,
   'old-version': true,
   cell: true,
+  'other-tenants': true,
+  'unknown-tenant': false,
   'hash-key': false,
   'node-down': false,
   'time-range': false,

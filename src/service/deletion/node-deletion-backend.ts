@@ -4,18 +4,18 @@
  */
 import { type FileFault, maskLegalHoldFileNames } from '../../common/archive-faults.ts';
 import { createBugError, QuorateError } from '../../common/errors.ts';
-import type { Deletion, DeletionGap } from '../../common/api-types.ts';
+import type { Deletion, DeletionGap, DeletionCoverage } from '../../common/api-types.ts';
 import { isPermanentGap, listFaults } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { includePlaceholderSpans } from '../../query/language/record-condition.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import { type TimeRangeNs, allTime } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import type { SearchService } from '../searches.ts';
-import type { CompletedDeletion, DeletionService } from './deletions.ts';
-import { findTracesToDelete } from './traces-to-delete.ts';
+import type { CompletedDeletion, DeletionService, SearchBarrier } from './deletions.ts';
+import { findTracesToDelete, type DeletionCriteria } from './traces-to-delete.ts';
 import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import type { DeletionBackend, DeletionClient } from './deletion-backend.ts';
-import { assertGapsCannotChangeMatches } from './gaps.ts';
+import { assertGapsCannotChangeMatches, summarizeGaps } from './gaps.ts';
 import {
   backupsGap,
   findArchiveGaps,
@@ -25,14 +25,15 @@ import {
   findTimeGaps,
 } from './location-gaps.ts';
 import { DeletionSearchPlan } from './search-plan.ts';
-import { requireOneTenant } from '../../common/tenants.ts';
+import { requireOneTenant, anyTenant, defaultTenant } from '../../common/tenants.ts';
 import type { TraceService } from '../trace-store.ts';
 import type { ClusterAdmin } from '../../replication/cluster-admin.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { RedactionRules } from '../../otlp/redaction/redaction-rules.ts';
+import { createUnknownTenantGap, findOmittedTenantGaps, findStoredTenants } from './tenant-scope.ts';
 
 interface Options {
-  readonly store: Pick<TraceService, 'id' | 'getScopedReadApi'>;
+  readonly store: Pick<TraceService, 'id' | 'getDeletionSearches'>;
   readonly cluster: Pick<ClusterAdmin, 'status'>;
   readonly archive: Pick<Archive, 'status' | 'files' | 'integrity' | 'loadFiles' | 'getPurgeProgress'>;
   readonly deletions: Pick<
@@ -43,6 +44,10 @@ interface Options {
 }
 
 export function createNodeDeletionBackend({ archive, cluster, store, deletions, redaction }: Options): DeletionBackend {
+  const getSearches = ({ tenants }: DeletionClient): SearchService =>
+    store.getDeletionSearches(Visibility.forClient({ services: null, tenants }));
+  /** Finds the names of tenants. Its traces must never reach a client. */
+  const getClusterSearches = (): SearchService => store.getDeletionSearches(Visibility.all);
   const listTenantDeletions = (client: DeletionClient): CompletedDeletion[] =>
     deletions.completedDeletions.filter((deletion) => getDeletionTenant(deletion) === requireOneTenant(client));
   const addProgress = ({ index: entryIndex, ...deletion }: CompletedDeletion, client: DeletionClient): Deletion => ({
@@ -61,25 +66,49 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       unsearchedFiles.some(({ name }) => fault.name.includes(`/${name}.`)),
     );
   };
+  /** Waits until a search sees all acknowledged spans. Rejects with `conflict` if it would skip the archive. */
+  const prepareSearch = async (): Promise<SearchBarrier> => {
+    const barrier = await deletions.prepareSearch();
+    // Until the file list is fully loaded, the status may count only some of the files.
+    await archive.loadFiles();
+    const { hasArchive } = await getClusterSearches().estimateArchiveSearch(allTime);
+    const { files: fileCount = 0, holdsBack: blocksRetention = false } = archive.status ?? {};
+    if (!hasArchive && fileCount > 0 && blocksRetention)
+      throw new QuorateError(
+        'conflict',
+        'this node cannot search the archive, which may contain matching traces: use a node that runs with --archive',
+      );
+    return barrier;
+  };
+  const findScopeGaps = async (
+    criteria: DeletionCriteria,
+    client: DeletionClient,
+    signal: AbortSignal,
+  ): Promise<DeletionGap[]> => {
+    if (client.isTenantOmitted === true && client.grantedTenants?.has(anyTenant) === true)
+      return findOmittedTenantGaps(getClusterSearches(), criteria, signal);
+    const tenant = requireOneTenant(client);
+    if (tenant === defaultTenant || listTenantDeletions(client).some(({ spans }) => spans > 0)) return [];
+    try {
+      const { tenants } = await findStoredTenants(getSearches(client), { limit: 1 }, signal);
+      return tenants.length === 0 ? [createUnknownTenantGap(tenant)] : [];
+    } catch (error) {
+      // This warning must not make a deletion by ID depend on DuckDB.
+      if (error instanceof QuorateError) return [];
+      throw error;
+    }
+  };
   return {
     async *find({ query, time }, client, signal) {
-      const tenants = client.tenants && new Set([requireOneTenant(client)]);
-      const { searches } = store.getScopedReadApi({ services: null, tenants });
-      const barrier = await deletions.prepareSearch();
-      // Until the file list is fully loaded, the status may count only some of the files.
-      await archive.loadFiles();
-      const { hasArchive } = await searches.estimateArchiveSearch(time);
-      const { files: fileCount = 0, holdsBack: blocksRetention = false } = archive.status ?? {};
-      if (!hasArchive && fileCount > 0 && blocksRetention)
-        throw new QuorateError(
-          'conflict',
-          'this node cannot search the archive, which may contain matching traces: use a node that runs with --archive',
-        );
+      const scope = describeScope(client);
+      const searches = getSearches(client);
+      const barrier = await prepareSearch();
       const barrierGaps = findBarrierGaps(barrier);
       assertGapsCannotChangeMatches(query.traces, barrierGaps);
       const plan = new DeletionSearchPlan(query, redaction);
       const gaps = [
         ...(await probeForeignHashes(plan, time, searches)),
+        ...(await findScopeGaps({ query, time }, client, signal)),
         ...barrierGaps,
         ...findArchiveGaps(archive.status),
       ];
@@ -91,6 +120,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       ))
         yield {
           ...batch,
+          ...scope,
           uncopied: undrainedPeers,
           gaps: [
             ...plan.gaps,
@@ -114,7 +144,15 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         ...findFileGaps(Visibility.forClient(client).maskFaults(listUnsearchedFaults())),
         backupsGap,
       ];
-      return { ...recordedDeletion, gaps };
+      return { ...recordedDeletion, ...describeScope(client), gaps };
+    },
+    listTenants: async (client, signal) => {
+      const barrierGaps = findBarrierGaps(await prepareSearch());
+      const searches =
+        client.isTenantOmitted === true || client.tenants === undefined ? getClusterSearches() : getSearches(client);
+      const { tenants, gaps } = await findStoredTenants(searches, {}, signal);
+      const fileGaps = findFileGaps(Visibility.forClient(client).maskFaults(listFaults(gaps)));
+      return { ...summarizeGaps([...barrierGaps, ...findArchiveGaps(archive.status), ...fileGaps]), tenants };
     },
     list: async (client) =>
       listTenantDeletions(client)
@@ -122,6 +160,9 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         .toReversed(),
   };
 }
+
+const describeScope = (client: DeletionClient): Pick<DeletionCoverage, 'tenants'> =>
+  client.tenants === undefined ? {} : { tenants: [requireOneTenant(client)] };
 
 /**
  * Masks trace IDs in the purge error for restricted clients. The error can name a legal hold file, whose name contains

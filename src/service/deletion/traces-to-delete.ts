@@ -151,27 +151,14 @@ async function* readRankedPages(
   signal: AbortSignal,
   { tracesPerPage }: DeletionSearchTuning,
 ): AsyncGenerator<{ readonly page: DeletionCandidates & SkippedData; readonly logToken: string | null }, void, void> {
-  let shouldSearchArchive = await searchService.needsArchive({ query, time });
-  let pageToken: string | null = null;
+  const createCollector = (): MatchingSpanCollector =>
+    new MatchingSpanCollector(query.traces, { order: 'newest', maxSpansPerTrace: 0, columns: [] });
+  let collector = createCollector();
   let gaps: readonly Gap[] = [];
-  for (;;) {
-    signal.throwIfAborted();
-    const collector = new MatchingSpanCollector(query.traces, { order: 'newest', maxSpansPerTrace: 0, columns: [] });
-    const pageRequest: SearchPageRequest = {
-      query,
-      time,
-      limit: tracesPerPage,
-      after: pageToken,
-      visit: collector.visit,
-      timeBudgetMs: shouldSearchArchive ? limits.archiveSearchMs / 2 : limits.searchStreamMs,
-      ...(shouldSearchArchive && { archive: signal }),
-    };
-    const { traces, end } = await searchService.readPage(pageRequest, null);
-    if (!shouldSearchArchive && (await searchService.needsArchive({ query, time }))) {
-      // Traces may have expired from the log before this page reached them, so repeat it with the archive.
-      shouldSearchArchive = true;
-      continue;
-    }
+  for await (const { traces, end, includesArchive } of readSearchPages(searchService, { query, time }, signal, {
+    limit: tracesPerPage,
+    visit: (...trace) => collector.visit(...trace),
+  })) {
     gaps = mergeGaps(gaps, end.gaps);
     const page = {
       traceIds: traces.map(({ traceId }) => traceId),
@@ -180,8 +167,39 @@ async function* readRankedPages(
       searchedToNs: end.searchedToNs,
       gaps,
     };
-    pageToken = end.next;
-    yield { page, logToken: shouldSearchArchive ? null : pageToken };
+    collector = createCollector();
+    yield { page, logToken: includesArchive ? null : end.next };
+  }
+}
+
+type SearchPage = Awaited<ReturnType<SearchService['readPage']>> & { readonly includesArchive: boolean };
+
+/** Yields all pages of a search, which includes the archive if that can affect the result. */
+export async function* readSearchPages(
+  searchService: DeletionSearchService,
+  criteria: DeletionCriteria,
+  signal: AbortSignal,
+  options: Pick<SearchPageRequest, 'limit' | 'visit'>,
+): AsyncGenerator<SearchPage, void, void> {
+  let includesArchive = await searchService.needsArchive(criteria);
+  let pageToken: string | null = null;
+  for (;;) {
+    signal.throwIfAborted();
+    const pageRequest: SearchPageRequest = {
+      ...criteria,
+      ...options,
+      after: pageToken,
+      timeBudgetMs: includesArchive ? limits.archiveSearchMs / 2 : limits.searchStreamMs,
+      ...(includesArchive && { archive: signal }),
+    };
+    const page = await searchService.readPage(pageRequest, null);
+    if (!includesArchive && (await searchService.needsArchive(criteria))) {
+      // Traces may have expired from the log before this page reached them, so repeat it with the archive.
+      includesArchive = true;
+      continue;
+    }
+    pageToken = page.end.next;
+    yield { ...page, includesArchive };
     if (pageToken === null) return;
   }
 }

@@ -143,6 +143,7 @@ test('every route and gRPC method declares the expected role', () => {
     'POST /api/v1/deletions/found': 'admin',
     'POST /api/v1/deletions': 'admin',
     'GET /api/v1/deletions': 'admin',
+    'GET /api/v1/tenants/stored': 'admin',
     'GET /api/v1/deletions/:number': 'admin',
     'GET /api/v1/deletions/allowed': 'read',
     'GET /tempo/api/echo': 'open',

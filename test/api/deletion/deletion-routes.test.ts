@@ -67,6 +67,7 @@ beforeEach(async () => {
         for (const id of queries.at(-1) === 'user.id=0' ? [] : ids)
           yield { traceIds: [id], spans: 5, matching: 2, searchedToNs: null, uncopied: ['n2'], gaps: [] };
       },
+      listTenants: async () => ({ tenants: [], complete: true, gaps: [] }),
       deleteTraces: async (command) => {
         commands.push(command);
         const { ticket, by, spans } = command;

@@ -6,6 +6,7 @@ import type {
   Deletion,
   DeletionGap,
   DeletionResult,
+  StoredTenants,
 } from '../../../common/api-types.ts';
 import { boolean, hexId, integer, nanoseconds, number, object, schemaFor, string, strings } from './object.ts';
 
@@ -13,7 +14,7 @@ export const deletionGap = schemaFor<DeletionGap>()(
   object({
     reason: [string, 'A stable code, such as `node-down`. Clients must accept codes that they do not know.'],
     mayRemainReadable: [boolean, 'Whether a match may remain readable in the cluster or its archive.'],
-    names: [strings, 'The affected nodes, archive files or attributes.'],
+    names: [strings, 'The affected nodes, archive files, attributes or tenants.'],
     message: [string, 'The cause and the remedy. It never contains a value from the condition.'],
     cell: [string.optional(), 'On a gateway with several cells, the affected cell.'],
   }),
@@ -22,7 +23,16 @@ export const deletionGap = schemaFor<DeletionGap>()(
 export const deletionCoverage = object({
   complete: [boolean.optional(), 'True if no gap has `mayRemainReadable`. Releases before 0.7.0 omit it.'],
   gaps: [z.array(deletionGap).optional(), 'Where the deletion does not reach, and why it may miss a match.'],
+  tenants: [strings.optional(), 'The tenants that were searched. Absent if the server has no tenants.'],
 });
+
+export const storedTenants = schemaFor<StoredTenants>()(
+  object({
+    tenants: [strings, 'The tenants that have spans or log records in the log or the archive.'],
+    complete: [boolean, 'False if data that could not be searched may belong to further tenants.'],
+    gaps: [z.array(deletionGap), 'The data that could not be searched.'],
+  }),
+);
 
 export const deletionPreview = schemaFor<DeletionPreview>()(
   object({

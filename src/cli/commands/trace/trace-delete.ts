@@ -15,7 +15,13 @@ import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { formatInTenantPhrase, formatTraceCount } from './deletions.ts';
-import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } from '../../client/fetch-json.ts';
+import {
+  createTruncatedResponseError,
+  fetchJson,
+  fetchLines,
+  clientTimeoutMs,
+  type FetchOptions,
+} from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { reportQueryError } from './query-error.ts';
@@ -23,6 +29,9 @@ import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { assertServerHonorsTenant } from '../../client/tenant-selection.ts';
 import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
+import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../common/tenants.ts';
+import { getSelectedTenants } from '../../client/credentials.ts';
+import { fetchStoredTenants } from './tenants.ts';
 
 type DeleteSettings = ResolvedSettings<typeof deleteSettings>;
 
@@ -32,7 +41,8 @@ const idleTimeoutMs = clientTimeoutMs + limits.archiveSearchMs;
 
 const examples = `Examples:
   quorate trace delete 4bf92f3577b34da6a3ce929d0e0e4736          delete one trace immediately
-  quorate trace delete --where user.id=4711 --ticket DSR-812     preview the matches, then confirm`;
+  quorate trace delete --where user.id=4711 --ticket DSR-812     preview the matches, then confirm
+  quorate trace delete --where user.id=4711 --all-tenants        search every tenant`;
 
 export const traceDelete = defineCommand({
   command: 'delete [trace-id]',
@@ -44,87 +54,157 @@ export const traceDelete = defineCommand({
     const { where: condition } = settings;
     if ((typeof argv['trace-id'] === 'string') === (condition !== null))
       throw new ConfigError('specify either a trace ID or --where CONDITION');
+    if (settings['all-tenants'] && getSelectedTenants() !== null)
+      throw new ConfigError('specify either --all-tenants or --tenant (QUORATE_TENANT), not both');
     await assertServerHonorsTenant(settings.url);
     if (condition !== null) return deleteWhere(condition, settings);
     if (settings.from !== null || settings.to !== null || settings.confirm !== null)
       throw new ConfigError(
         '--from, --to and --confirm require --where: a trace ID deletes the whole trace immediately',
       );
-    const traceId = parseTraceIdArgument(argv, '; to delete by condition, use --where');
-    const { url, ticket } = settings;
-    // Only a server older than 0.7.0 responds with 404.
-    const notFoundMessage = formatTraceNotFound(traceId);
-    const body = { traceId, ...(ticket === null ? {} : { ticket }) };
-    const result = (await fetchJson(url, deletionsPath, { body, notFoundMessage, idleTimeoutMs })) as DeletionResult;
-    // An older server does not report gaps, so `getReportedGaps` assumes one. That assumption is needless if there is
-    // no archive, because a deletion by ID then has no gaps.
-    const { complete: isComplete, gaps } = summarizeGaps(
-      result.archive === null ? (result.gaps ?? []) : getReportedGaps(result),
-    );
-    if (result.found ?? result.spans > 0) printResult(result, isComplete);
-    else
-      process.stdout.write(
-        `Trace ${traceId} was not found${formatInTenantPhrase(result)}. Its ID was recorded as deletion ${result.deletion}, so the trace will be purged from backups and its new spans will be rejected. If you expected it to exist, check the ID.\n`,
-      );
-    printGaps(gaps);
-    requireCompleteDeletion(gaps);
+    return deleteById(parseTraceIdArgument(argv, '; to delete by condition, use --where'), settings);
   },
 });
 
-async function deleteWhere(condition: string, settings: DeleteSettings): Promise<void> {
-  const traceIds = new TraceIdList();
-  const preview = await findMatches(condition, settings, traceIds).catch((error: unknown) =>
-    reportQueryError(condition, error),
+/** The tenants to delete in, and the gaps that may hide others. Null leaves the choice to `--tenant` and the server. */
+async function resolveScope({
+  url,
+  'all-tenants': allTenants,
+}: DeleteSettings): Promise<{ readonly tenants: readonly (string | null)[]; readonly gaps: readonly DeletionGap[] }> {
+  if (!allTenants) return { tenants: [null], gaps: [] };
+  const { tenants, gaps } = await fetchStoredTenants(url);
+  return { tenants: tenants.length === 0 ? [null] : tenants, gaps };
+}
+
+const createRequestOptions = (tenant: string | null, body: unknown): FetchOptions => ({
+  body,
+  idleTimeoutMs,
+  ...(tenant !== null && { headers: { [tenantHeader]: tenant, [strictTenantsHeader]: '1' } }),
+});
+
+/** Deletes in one tenant at a time. A failure ends the command, so its message names the tenants that remain. */
+async function deleteInEach<Target extends { readonly tenant: string | null }>(
+  targets: readonly Target[],
+  deleteIn: (target: Target) => Promise<void>,
+): Promise<void> {
+  for (const [index, target] of targets.entries())
+    await deleteIn(target).catch((error: unknown) => {
+      if (targets.length === 1 || !(error instanceof CommandError)) throw error;
+      const remaining = targets.slice(index).map(({ tenant }) => tenant ?? defaultTenant);
+      throw new CommandError(
+        `the deletion is unfinished in ${formatTenants(remaining)}; in the first of them, ${error.message}`,
+      );
+    });
+}
+
+async function deleteById(traceId: string, settings: DeleteSettings): Promise<void> {
+  const { url, ticket } = settings;
+  const scope = await resolveScope(settings);
+  const gaps = [...scope.gaps];
+  // Only a server older than 0.7.0 responds with 404.
+  const notFoundMessage = formatTraceNotFound(traceId);
+  const body = { traceId, ...(ticket === null ? {} : { ticket }) };
+  await deleteInEach(
+    scope.tenants.map((tenant) => ({ tenant })),
+    async ({ tenant }) => {
+      const result = (await fetchJson(url, deletionsPath, {
+        ...createRequestOptions(tenant, body),
+        notFoundMessage,
+      })) as DeletionResult;
+      // An older server does not report gaps, so `getReportedGaps` assumes one. That assumption is needless if there is
+      // no archive, because a deletion by ID then has no gaps.
+      gaps.push(...(result.archive === null ? (result.gaps ?? []) : getReportedGaps(result)));
+      if (result.found ?? result.spans > 0) printResult(result, gaps);
+      else
+        process.stdout.write(
+          `Trace ${traceId} was not found${formatScopePhrase(result)}. Its ID was recorded as deletion ${result.deletion}, so the trace will be purged from backups and its new spans will be rejected. If you expected it to exist, check the ID.\n`,
+        );
+    },
   );
-  if (preview === undefined) return;
-  const { traces: traceCount, spans: spanCount, unfinished: unfinishedDeletion } = preview;
-  const { url, ticket, confirm: confirmedCount } = settings;
-  const searchGaps = getReportedGaps(preview);
-  const isEmpty = traceCount === 0 && unfinishedDeletion === undefined;
-  if (confirmedCount !== null && confirmedCount !== traceCount && confirmedCount !== unfinishedDeletion?.confirm) {
-    printGaps(searchGaps);
-    throw new CommandError(
-      `--confirm is ${confirmedCount}, but the condition matches ${formatTraceCount(traceCount)}: nothing was deleted; review the matches and confirm their count`,
+  printGaps(gaps);
+  requireCompleteDeletion(gaps);
+}
+
+interface TenantMatches {
+  readonly tenant: string | null;
+  readonly preview: DeletionPreview;
+  readonly traceIds: TraceIdList;
+}
+
+async function deleteWhere(condition: string, settings: DeleteSettings): Promise<void> {
+  const scope = await resolveScope(settings);
+  const searches: TenantMatches[] = [];
+  for (const tenant of scope.tenants) {
+    const traceIds = new TraceIdList();
+    const preview = await findMatches(condition, tenant, settings, traceIds).catch((error: unknown) =>
+      reportQueryError(condition, error),
     );
+    if (preview === undefined) return;
+    searches.push({ tenant, preview, traceIds });
   }
-  process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatMatches(preview)}\n`);
-  printGaps(searchGaps);
-  const countToConfirm = traceCount === 0 ? (unfinishedDeletion?.confirm ?? 0) : traceCount;
-  if (isEmpty || (confirmedCount === null && !(await promptForConfirmation(countToConfirm)))) {
-    requireCompleteDeletion(searchGaps);
+  const searchedTenants = searches.flatMap(({ preview }) => preview.tenants ?? []);
+  if (searchedTenants.length > 0) process.stdout.write(`Searched ${formatTenants(searchedTenants)}.\n`);
+  const gaps = [...scope.gaps, ...searches.flatMap(({ preview }) => getReportedGaps(preview))];
+  const matches = searches.filter(({ preview }) => preview.traces > 0 || preview.unfinished !== undefined);
+  if (!(await confirmMatches(matches, gaps, settings.confirm))) {
+    requireCompleteDeletion(gaps, 'nothing was deleted, and ');
     return;
   }
-  const requestPath = `${deletionsPath}${formatQueryString({ ticket, spans: String(spanCount) })}`;
-  const result = (await fetchJson(url, requestPath, { body: traceIds.bytes, idleTimeoutMs })) as DeletionResult;
-  const { complete: isComplete, gaps } = summarizeGaps([...searchGaps, ...getReportedGaps(result)]);
-  printResult(result, isComplete);
-  const printedMessages = new Set(searchGaps.map(formatGap));
+  const printedMessages = new Set(gaps.map(formatGap));
+  await deleteInEach(matches, async ({ tenant, preview, traceIds }) => {
+    const path = `${deletionsPath}${formatQueryString({ ticket: settings.ticket, spans: String(preview.spans) })}`;
+    const result = (await fetchJson(
+      settings.url,
+      path,
+      createRequestOptions(tenant, traceIds.bytes),
+    )) as DeletionResult;
+    gaps.push(...getReportedGaps(result));
+    printResult(result, gaps);
+  });
   printGaps(gaps.filter((gap) => !printedMessages.has(formatGap(gap))));
   requireCompleteDeletion(gaps);
 }
 
-async function promptForConfirmation(traceCount: number): Promise<boolean> {
-  if (!process.stdin.isTTY || !process.stdout.isTTY) {
-    process.stdout.write(
-      `Nothing was deleted. Add --confirm ${traceCount} to delete ${traceCount === 1 ? 'it' : 'them'}.\n`,
+/** Prints the matches, and returns whether to delete them. If not, the last line states that nothing was deleted. */
+async function confirmMatches(
+  matches: readonly TenantMatches[],
+  gaps: readonly DeletionGap[],
+  confirmedCount: number | null,
+): Promise<boolean> {
+  const sum = (count: (preview: DeletionPreview) => number): number =>
+    matches.reduce((total, { preview }) => total + count(preview), 0);
+  const traceCount = sum(({ traces }) => traces);
+  const retryCount = sum(({ traces, unfinished }) => unfinished?.confirm ?? traces);
+  if (confirmedCount !== null && confirmedCount !== traceCount && confirmedCount !== retryCount) {
+    printGaps(gaps);
+    throw new CommandError(
+      `--confirm is ${confirmedCount}, but the condition matches ${formatTraceCount(traceCount)}: nothing was deleted; review the matches and confirm their count`,
     );
-    return false;
   }
-  if ((await promptUser(`Type ${traceCount} to confirm: `)) === String(traceCount)) return true;
-  process.stdout.write('Nothing was deleted.\n');
+  if (matches.length === 0) process.stdout.write(`${formatNoMatch(gaps)}\n`);
+  for (const { tenant, preview } of matches)
+    process.stdout.write(`${tenant === null ? '' : `${sanitizeForTerminal(tenant)}: `}${formatMatches(preview)}\n`);
+  printGaps(gaps);
+  if (confirmedCount !== null) return true;
+  const count = traceCount === 0 ? retryCount : traceCount;
+  const isInteractive = process.stdin.isTTY && process.stdout.isTTY;
+  if (count > 0 && isInteractive && (await promptUser(`Type ${count} to confirm: `)) === String(count)) return true;
+  const hint = count === 0 || isInteractive ? '' : ` Add --confirm ${count} to delete ${count === 1 ? 'it' : 'them'}.`;
+  process.stdout.write(`Nothing was deleted.${hint}\n`);
   return false;
 }
 
 /** Returns the totals of the matches, and adds their IDs to `traceIds`. */
 async function findMatches(
   condition: string,
+  tenant: string | null,
   { url, from, to }: DeleteSettings,
   traceIds: TraceIdList,
 ): Promise<DeletionPreview> {
   const bar = new ProgressBar();
   const body = { where: condition, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) };
   try {
-    for await (const line of fetchLines(url, `${deletionsPath}/found`, { body, idleTimeoutMs })) {
+    for await (const line of fetchLines(url, `${deletionsPath}/found`, createRequestOptions(tenant, body))) {
       const chunk = line as DeletionPreviewChunk | DeletionPreview;
       if (!('traceIds' in chunk)) return chunk;
       traceIds.add(chunk.traceIds);
@@ -144,6 +224,7 @@ async function findMatches(
 
 function formatNoMatch(gaps: readonly DeletionGap[]): string {
   if (!summarizeGaps(gaps).complete) return 'No matching trace was found, but the search was incomplete.';
+  if (gaps.some(({ reason }) => reason === 'unknown-tenant')) return 'No trace matches.';
   if (gaps.some(({ reason }) => reason === 'time-range')) return 'No trace matches in this time range.';
   if (gaps.some(({ reason }) => reason === 'hash-key')) return 'No trace matches the value or its current hash.';
   return 'No trace matches, so there is nothing to delete.';
@@ -175,32 +256,38 @@ function formatMatches(preview: DeletionPreview): string {
   return lines.join('\n');
 }
 
-function printResult(result: DeletionResult, isComplete: boolean): void {
+const formatTenants = (names: readonly string[]): string =>
+  `${names.length === 1 ? 'tenant' : 'tenants'} ${sanitizeForTerminal(names.join(', '))}`;
+
+/** Names the default tenant too, unless the server has no tenants. */
+const formatScopePhrase = (result: DeletionResult): string =>
+  result.tenants === undefined ? formatInTenantPhrase(result) : ` in ${formatTenants(result.tenants)}`;
+
+function printResult(result: DeletionResult, gaps: readonly DeletionGap[]): void {
   const { deletion: deletionNumber, tenant, cell, traces, spans } = result;
-  const unreadableNote = isComplete ? ' and can no longer be read' : '';
+  const unreadableNote = summarizeGaps(gaps).complete ? ' and can no longer be read' : '';
   const tenantFlag = tenant === undefined ? '' : ` --tenant ${sanitizeForTerminal(tenant)}`;
   // Each cell numbers its own deletions, so a number is ambiguous at a gateway.
   const statusCommand = `quorate deletions${cell === undefined ? ` ${deletionNumber}` : ''}${tenantFlag}`;
   process.stdout.write(
-    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted${formatInTenantPhrase(result)}${unreadableNote}. Run \`${statusCommand}\` to check the purge status.\n`,
+    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted${formatScopePhrase(result)}${unreadableNote}. Run \`${statusCommand}\` to check the purge status.\n`,
   );
 }
 
-function formatGap({ mayRemainReadable, cell, message }: DeletionGap): string {
-  return sanitizeForTerminal(
-    `${mayRemainReadable ? 'Incomplete' : 'Note'}${cell === undefined ? '' : ` (cell ${cell})`}: ${message}`,
-  );
+function formatGap({ reason, mayRemainReadable, cell, message }: DeletionGap): string {
+  const label = mayRemainReadable ? 'Incomplete' : reason === 'unknown-tenant' ? 'Warning' : 'Note';
+  return sanitizeForTerminal(`${label}${cell === undefined ? '' : ` (cell ${cell})`}: ${message}`);
 }
 
 function printGaps(gaps: readonly DeletionGap[]): void {
-  for (const gap of gaps) process.stdout.write(`${formatGap(gap)}\n`);
+  for (const gap of summarizeGaps(gaps).gaps) process.stdout.write(`${formatGap(gap)}\n`);
 }
 
 /** Throws if a match may remain readable, so that the command exits with code 1. */
-function requireCompleteDeletion(gaps: readonly DeletionGap[]): void {
+function requireCompleteDeletion(gaps: readonly DeletionGap[], messagePrefix = ''): void {
   const reasons = new Set(gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason));
   if (reasons.size > 0)
     throw new CommandError(
-      `matching spans may remain readable in the cluster or its archive (${sanitizeForTerminal([...reasons].join(', '))})`,
+      `${messagePrefix}matching spans may remain readable in the cluster or its archive (${sanitizeForTerminal([...reasons].join(', '))})`,
     );
 }

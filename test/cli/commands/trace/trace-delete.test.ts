@@ -109,7 +109,8 @@ describe('quorate trace delete', () => {
     const totals = { traces, spans: traces, matching: traces, uncopied: [], gaps };
     searchLines = [{ ...totals, traceIds: ids.slice(0, traces), searchedTo: null }, totals];
     result = { ...deletion, gaps: deletionGaps };
-    const { code, stdout } = await runQuorate('trace', 'delete', ...args);
+    const { code, stdout, stderr } = await runQuorate('trace', 'delete', ...args);
+    for (const text of [stdout, stdout + stderr]) expect(/nothing was deleted.*\n$/i.test(text)).toBe(!shouldDelete);
     expect([code, stdout]).toEqual([exitCode, expect.stringMatching(output)]);
     expect(requests.some(([request]) => !request.endsWith('/found'))).toBe(shouldDelete);
     if (exitCode !== 0) expect(stdout).not.toMatch(/nothing to delete|can no longer be read/);

@@ -1,0 +1,117 @@
+/** A deletion names the tenants that it searched and reports those that it omitted, on nodes and through gateways. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { DeletionCoverage } from '../../../src/common/api-types.ts';
+import { implicitTenantValue, strictTenantsHeader, tenantHeader } from '../../../src/common/tenants.ts';
+import { runCli } from '../../cli/run-quorate.ts';
+import { TestGateway } from '../../gateway/test-gateway.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { sendLogs } from '../../support/json-logs.ts';
+import { deriveTraceId, sendSpans, toNs } from '../../support/json-spans.ts';
+import { createTokenEntry, deriveTestToken, writeAuthFile } from '../../support/secrets.ts';
+import { asClient } from '../../support/tenants.ts';
+import { TestNode } from '../test-node.ts';
+
+const directory = createTestDirectory('tenant-scope', afterAll);
+const roles = ['read', 'write', 'admin'];
+const auth = writeAuthFile(join(directory, 'auth.json'), {
+  tokens: [
+    createTokenEntry('any', roles, { tenants: ['*'] }),
+    createTokenEntry('shop', roles, { tenants: ['shop'] }),
+    createTokenEntry('home', roles, { tenants: ['default'] }),
+    createTokenEntry('plain', roles),
+  ],
+});
+const createHeaders = (client: string, tenant: string | null): Record<string, string> => ({
+  ...asClient(client),
+  ...(tenant !== null && { [tenantHeader]: tenant }),
+});
+const urls = new Map<string, string>();
+const servers: (TestNode | TestGateway)[] = [];
+
+beforeAll(async () => {
+  const nodes = await Promise.all([TestNode.start({ auth }), TestNode.start({ trustsTenantHeader: true })]);
+  servers.push(...nodes);
+  const [startNs, values] = [toNs(Date.now()), { user: 'ada' }];
+  for (const { url } of nodes) {
+    for (const tenant of ['default', 'shop'])
+      await sendSpans(url, [{ trace: tenant, id: 's', startNs, endNs: startNs, values }], createHeaders('any', tenant));
+    const record = { trace: 'logs', span: 's', timeNs: startNs, values: { ...values, 'exception.type': 'Error' } };
+    await sendLogs(url, [record], createHeaders('any', 'logs'));
+  }
+  const emptyNode = await TestNode.start({ trustsTenantHeader: true });
+  const cells = join(directory, 'cells.json');
+  const entries = [emptyNode, nodes[1]].map(({ url }, index) => ({ name: `c${index}`, state: 'write', urls: [url] }));
+  writeFileSync(cells, JSON.stringify({ cells: entries }));
+  servers.push(emptyNode);
+  urls.set('a node', nodes[0].url);
+  for (const [name, options] of Object.entries({
+    'a gateway': { members: [nodes[0].url] },
+    'a gateway with --auth': { members: [nodes[1].url], auth },
+    'a gateway with cells': { cells, auth },
+  })) {
+    const gateway = await TestGateway.start(options);
+    servers.unshift(gateway);
+    urls.set(name, gateway.url);
+  }
+});
+afterAll(async () => {
+  for (const server of servers) await server.stop();
+});
+
+describe.each(['a node', 'a gateway', 'a gateway with --auth', 'a gateway with cells'])('on %s', (server) => {
+  const request = async (path: string, headers: Record<string, string>, body?: object): Promise<DeletionCoverage> => {
+    const response = await fetch(`${urls.get(server)}/api/v1/${path}`, {
+      headers: { ...headers, 'content-type': 'application/json' },
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    });
+    expect(response.status).toBe(200);
+    return (await response.json()) as DeletionCoverage;
+  };
+
+  test.each([
+    ['any', null, 'user=ada', 'default', ['other-tenants logs shop']],
+    ['any', null, `trace:${deriveTraceId('shop')}`, 'default', ['other-tenants shop']],
+    ['any', null, `trace:${deriveTraceId('logs')}`, 'default', ['other-tenants logs']],
+    ['any', null, `trace:${deriveTraceId('default')}`, 'default', []],
+    ['any', 'default', 'user=ada', 'default', []],
+    ['any', 'logs', 'user=bob', 'logs', []],
+    ['any', 'shpo', 'user=ada', 'shpo', ['unknown-tenant shpo']],
+    ['shop', null, 'user=ada', 'shop', []],
+    ['home', null, 'user=ada', 'default', []],
+  ])(
+    'client %s with tenant %s and %s searches %s and reports %j',
+    async (...[client, tenant, where, searched, expected]) => {
+      const { tenants, complete, gaps } = await request('deletions/found', createHeaders(client, tenant), { where });
+      expect(tenants).toEqual([searched]);
+      expect(
+        gaps.filter(({ reason }) => reason !== 'backups').map(({ reason, names }) => [reason, ...names].join(' ')),
+      ).toEqual(expected);
+      expect(complete).toBe(!expected.join().startsWith('other'));
+    },
+  );
+
+  test.each([
+    ['any', ['default', 'logs', 'shop']],
+    ['plain', ['default', 'logs', 'shop']],
+    ['shop', ['shop']],
+    ['home', ['default']],
+  ])('client %s lists %j, even if it claims to be a gateway', async (client, tenants) => {
+    const headers = { ...asClient(client), [strictTenantsHeader]: implicitTenantValue };
+    expect(await request('tenants/stored', headers)).toEqual({ tenants, complete: true, gaps: [] });
+  });
+});
+
+test('--all-tenants deletes in every tenant, and fails if the client cannot reach one', async () => {
+  const run = (client: string, ...args: string[]) => {
+    const tokenFile = join(directory, `${client}.token`);
+    writeFileSync(tokenFile, deriveTestToken(client));
+    return runCli([...args, '--url', urls.get('a gateway with cells') ?? '', '--token-file', tokenFile]);
+  };
+  const args = ['trace', 'delete', '--where', 'user=ada', '--all-tenants'];
+  expect(await run('plain', ...args)).toMatchObject({ code: 1, stdout: '' });
+  const { code, stdout } = await run('any', ...args, '--confirm', '3');
+  expect([code, stdout]).toEqual([0, expect.stringContaining('tenants default, logs, shop')]);
+  expect(await run('any', 'tenants')).toMatchObject({ code: 0, stdout: '' });
+});
