@@ -149,7 +149,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const searchPlan = new DeletionSearchPlan(query, null);
       const searchRecords = async function* (recordBody: object): ReturnType<typeof searchCells> {
         for await (const { cell, line } of searchCells(admin, recordBody, signal)) {
-            for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
+          for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
           const cellGaps = 'traceIds' in line ? [] : readCellGaps(cell, line);
           assertNoExclusionMissed(query.traces, cellGaps);
           recordSearchGaps.push(...cellGaps.filter((gap) => !recordSearchGaps.some((known) => isSameGap(known, gap))));
@@ -184,7 +184,6 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const searchAndCheck = async function* (): AsyncGenerator<void, void, void> {
         const matches = new Map<string, string>();
         for await (const { cell, line } of searchCells(admin, body, signal)) {
-        tenants ??= line.tenants;
           checkedLines.push({ cell, line });
           for (const id of getTraceIds(line)) matches.set(id, cell);
           yield;
@@ -203,6 +202,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
           if (clock.monotonicMs() > quietUntilMs) yield createChunk({ traceIds: [], spans: 0, matching: 0 });
       let previousTotals = { spans: 0, matching: 0 };
       for await (const { cell, line } of needsCheck ? checkedLines : searchCells(admin, body, signal)) {
+        tenants ??= line.tenants;
         for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
         // `findSplitTraces` searched only for what log records can match, so check the gaps of the full condition.
         // A pattern limit is harmless here, because the gateway applies the same limit as the cells.
