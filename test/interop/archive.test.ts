@@ -73,9 +73,9 @@ const clickhouseScript = `
 import json, sys
 from chdb import session
 query = session.Session().query
-[sql] = json.load(sys.stdin)
+statements = json.load(sys.stdin)
 query('CREATE DATABASE d'); query('USE d')
-# The table that the OpenTelemetry Collector's ClickHouse exporter creates.
+# The tables that the OpenTelemetry Collector's ClickHouse exporter creates.
 query('''CREATE TABLE otel_traces (Timestamp DateTime64(9), TraceId String, SpanId String, ParentSpanId String, TraceState String,
   SpanName LowCardinality(String), SpanKind LowCardinality(String), ServiceName LowCardinality(String),
   ResourceAttributes Map(LowCardinality(String), String), ScopeName String, ScopeVersion String,
@@ -83,8 +83,16 @@ query('''CREATE TABLE otel_traces (Timestamp DateTime64(9), TraceId String, Span
   Events Nested (Timestamp DateTime64(9), Name LowCardinality(String), Attributes Map(LowCardinality(String), String)),
   Links Nested (TraceId String, SpanId String, TraceState String, Attributes Map(LowCardinality(String), String))
   ) ENGINE = MergeTree ORDER BY Timestamp''')
-query(sql)
-print(str(query("SELECT count(), countIf(ServiceName = ''), sum(length(Events.Name)) > 0 FROM otel_traces", 'JSONCompactEachRow')).strip())
+query('''CREATE TABLE otel_logs (Timestamp DateTime64(9), TimestampTime DateTime DEFAULT toDateTime(Timestamp), TraceId String,
+  SpanId String, TraceFlags UInt8, SeverityText LowCardinality(String), SeverityNumber UInt8, ServiceName LowCardinality(String),
+  Body String, ResourceSchemaUrl LowCardinality(String), ResourceAttributes Map(LowCardinality(String), String),
+  ScopeSchemaUrl LowCardinality(String), ScopeName String, ScopeVersion LowCardinality(String),
+  ScopeAttributes Map(LowCardinality(String), String), LogAttributes Map(LowCardinality(String), String), EventName String
+  ) ENGINE = MergeTree ORDER BY Timestamp''')
+for sql in statements: query(sql)
+records = '''SELECT count() FROM otel_logs WHERE Body = 'declined' AND ServiceName = 'payment'
+  AND LogAttributes['exception.type'] = 'CardDeclined' AND length(TraceId) = 32 AND Timestamp > now() - INTERVAL 1 DAY'''
+print(str(query(f"SELECT count(), countIf(ServiceName = ''), sum(length(Events.Name)) > 0, ({records}) FROM otel_traces", 'JSONCompactEachRow')).strip())
 `;
 
 async function runPython(packages: string, script: string, input: unknown): Promise<unknown> {
@@ -113,7 +121,8 @@ test.for(['400d', 'zz'])(
     );
     const { url } = await startNodeWithSpans();
     const values = { 'exception.type': 'CardDeclined' };
-    await sendLogs(url, [{ trace: 'pay', span: 'charge', service: 'payment', body: 'declined', values }]);
+    const record = { trace: 'pay', span: 'charge', service: 'payment', body: 'declined', values };
+    await sendLogs(url, [record, record]);
     const archive = join(directory, `archive-${keep}`);
     const write = async (): Promise<void> =>
       expect(await runQuorate(['archive', 'write', '--url', url, '--to', archive])).toMatchObject({
@@ -137,7 +146,7 @@ test.for(['400d', 'zz'])(
     const sql = readDocumentedSql(archive);
     const forClickhouse = sql.filter((statement) => statement.includes('INFILE'));
     const forDuckdb = sql.filter((statement) => !statement.includes('INFILE'));
-    expect([forClickhouse.length, forDuckdb.length]).toEqual([1, 6]);
+    expect([forClickhouse.length, forDuckdb.length]).toEqual([2, 6]);
     const counts = (await runPython(packages, duckdbScript, [archive, ...forDuckdb])) as number[];
     const [all, customerRows = 0, failedDays = 0, traceRows, exceptions, tenants, copied, remaining, before] = counts;
     expect({ all, exceptions, copied, remaining }).toEqual({ all: spans + 1, exceptions: 2, copied: 1, remaining: 0 });
@@ -147,7 +156,7 @@ test.for(['400d', 'zz'])(
     ]);
     expect(Math.min(customerRows, failedDays)).toBeGreaterThan(0);
     expect(traceRows).toBe(before);
-    expect(await runPython(packages, clickhouseScript, forClickhouse)).toEqual([spans + 1, 0, 1]);
+    expect(await runPython(packages, clickhouseScript, forClickhouse)).toEqual([spans + 1, 0, 1, 3]);
   },
 );
 

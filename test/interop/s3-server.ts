@@ -27,7 +27,12 @@ export async function startS3(dataDir: string, skip: Skip): Promise<S3Server> {
     join(installDir, 'bin/minio'),
     ['server', dataDir, '--address', `127.0.0.1:${port}`, '--console-address', `127.0.0.1:${consolePort}`],
     {
-      env: { ...process.env, MINIO_ROOT_USER: keys.accessKeyId, MINIO_ROOT_PASSWORD: keys.secretAccessKey },
+      env: {
+        ...process.env,
+        MINIO_UPDATE: 'off',
+        MINIO_ROOT_USER: keys.accessKeyId,
+        MINIO_ROOT_PASSWORD: keys.secretAccessKey,
+      },
       stdio: 'ignore',
     },
   );

@@ -8,6 +8,7 @@ import { readTenant, readWriter } from '../../../otlp/provenance.ts';
 import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import { computeFingerprint, type Fingerprint } from '../../../store/blocks/fingerprint.ts';
 import { formatHeldTraceKey, type HeldTrace, toHeldTrace } from '../../../store/log/hold-list.ts';
+import { sha256Hex } from '../../../platform/digest.ts';
 import type { FileContentKind } from '../../file-name.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { type ByteRange, compressors, type FileBytes, getChunkRange, listRowRanges } from './file-bytes.ts';
@@ -117,6 +118,8 @@ class TracesDataBuilder {
   readonly #scopeGroups: ScopeRows[] = [];
   /** The groups that can still receive rows. */
   readonly #openScopeGroups = new Map<string, ScopeRows>();
+  /** Rows share the values of a dictionary page, so a large resource is hashed once per row group. */
+  readonly #partDigests = new WeakMap<Bytes, string>();
   readonly #columns = new SpanColumns();
   readonly #rebuilder = new SpanRebuilder();
   #previousRow: ParquetRow | null = null;
@@ -125,14 +128,25 @@ class TracesDataBuilder {
     if (this.#previousRow !== null && isPossibleCopyFromOtherWriter(row, this.#previousRow))
       this.#openScopeGroups.clear();
     this.#previousRow = row;
-    const key = [row.ResourcePart, row.ScopePart].map((part) => Buffer.from(part).toString('latin1')).join('\n\n');
+    const group = this.#findGroup(row);
+    group.spans.push(row.Form === undefined || row.Form.length === 0 ? row.Exact : this.#rebuild(row, row.Form));
+  }
+
+  #findGroup(row: ParquetRow): ScopeRows {
+    const key = this.#hashPart(row.ResourcePart) + this.#hashPart(row.ScopePart);
     let group = this.#openScopeGroups.get(key);
     if (group === undefined) {
       group = { row, spans: [] };
       this.#openScopeGroups.set(key, group);
       this.#scopeGroups.push(group);
     }
-    group.spans.push(row.Form === undefined || row.Form.length === 0 ? row.Exact : this.#rebuild(row, row.Form));
+    return group;
+  }
+
+  #hashPart(part: Bytes): string {
+    let digest = this.#partDigests.get(part);
+    if (digest === undefined) this.#partDigests.set(part, (digest = sha256Hex(part)));
+    return digest;
   }
 
   finish(): Uint8Array | null {

@@ -3,12 +3,13 @@
  * are dropped. The same blocks always produce the same row groups. Log records are stored as Span messages
  * (stored-record.ts), and are grouped in the same way.
  */
-import { MiB } from '../../../common/units.ts';
+import { KiB, MiB } from '../../../common/units.ts';
 import { spanIdBytes, traceIdBytes } from '../../../otlp/constants.ts';
 import { isRecordScope } from '../../../otlp/logs/stored-record.ts';
 import { readTenant } from '../../../otlp/provenance.ts';
 import { SpanFields } from '../../../otlp/span-fields.ts';
 import type { Codec } from '../../../platform/codec.ts';
+import { sha256Hex } from '../../../platform/digest.ts';
 import { readRecordCount } from '../../../store/blocks/block-format.ts';
 import { BlockReader } from '../../../store/blocks/block-reader.ts';
 import type { Fingerprint } from '../../../store/blocks/fingerprint.ts';
@@ -26,8 +27,6 @@ export interface SpanRow {
   readonly scope: number;
   /** The sort key: trace ID, start time and span ID, as a Latin-1 string. */
   readonly key: string;
-  /** The previous row with the same key, or null. */
-  readonly previous: SpanRow | null;
 }
 
 export interface RowGroup {
@@ -36,14 +35,24 @@ export interface RowGroup {
 }
 
 const timeBytes = 8;
+/**
+ * Each row repeats its resource and scope, which readers decode for a thousand rows at a time. A row group therefore
+ * also ends once the parts of them that exceed a usual size add up to this limit.
+ */
+const [usualScopeBytes, maxExcessScopeBytes] = [16 * KiB, 32 * MiB];
+
+const hashRow = ({ scope, raw, start, end }: SpanRow): string => sha256Hex(raw.subarray(start, end)) + scope;
 
 class RowGroupBuilder {
-  readonly #lastRowByKey = new Map<string, SpanRow>();
+  /** The only row with each key, or null if there were several. Those are in `#rowDigests`. */
+  readonly #rowByKey = new Map<string, SpanRow | null>();
+  readonly #rowDigests = new Set<string>();
   readonly #rows: SpanRow[] = [];
   readonly #scopes = new ScopeTable();
   readonly #fields = new SpanFields();
   readonly #keyBuffer = Buffer.alloc(traceIdBytes + timeBytes + spanIdBytes);
   #sizeBytes = 0;
+  excessScopeBytes = 0;
 
   get rowCount(): number {
     return this.#rows.length;
@@ -65,15 +74,18 @@ class RowGroupBuilder {
     const fields = this.#fields;
     fields.read(raw, start, end);
     const key = this.#buildKey(raw);
-    const previous = this.#lastRowByKey.get(key) ?? null;
-    for (let candidate = previous; candidate !== null; candidate = candidate.previous)
-      if (
-        candidate.scope === scope &&
-        Buffer.compare(candidate.raw.subarray(candidate.start, candidate.end), raw.subarray(start, end)) === 0
-      )
-        return;
-    const row = { raw, start, end, traceIdOffset: fields.traceIdOffset, scope, key, previous };
-    this.#lastRowByKey.set(key, row);
+    const row = { raw, start, end, traceIdOffset: fields.traceIdOffset, scope, key };
+    const other = this.#rowByKey.get(key);
+    this.#rowByKey.set(key, other === undefined ? row : null);
+    if (other !== undefined) {
+      // All log records of a span can have the same key, so comparing them in pairs would take quadratic time.
+      if (other !== null) this.#rowDigests.add(hashRow(other));
+      const digest = hashRow(row);
+      if (this.#rowDigests.has(digest)) return;
+      this.#rowDigests.add(digest);
+    }
+    const { resourceBytes, scopeBytes } = getScope(this.#scopes.scopes, scope);
+    this.excessScopeBytes += Math.max(0, resourceBytes.length + scopeBytes.length - usualScopeBytes);
     this.#rows.push(row);
     this.#sizeBytes += end - start;
   }
@@ -147,7 +159,12 @@ export async function* buildRowGroups(
     for (const { raw, start, end, scope, scopes } of batch) {
       scopeIndexes[scope] ??= group.internScope(getScope(scopes, scope));
       group.add(raw, start, end, scopeIndexes[scope]);
-      if (group.rowCount < maxGroupSpans && group.sizeBytes < maxGroupBytes) continue;
+      if (
+        group.rowCount < maxGroupSpans &&
+        group.sizeBytes < maxGroupBytes &&
+        group.excessScopeBytes < maxExcessScopeBytes
+      )
+        continue;
       yield group.finish();
       group = new RowGroupBuilder();
       scopeIndexes = [];

@@ -26,7 +26,6 @@ function computeBatchSizes(rowBytes: readonly number[], resourceBytes: number): 
     traceIdOffset: 0,
     scope: 0,
     key: '',
-    previous: null,
   }));
   const scopes = [{ resourceBytes: new Uint8Array(resourceBytes), scopeBytes: raw }];
   return [...splitIntoBatches({ rows, scopes })].map(({ length }) => length);

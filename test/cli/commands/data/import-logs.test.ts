@@ -58,7 +58,7 @@ test("fails if the target's policy drops records, unless only spans are requeste
 test('copies the records of a cluster, including those of traces without spans', async () => {
   const source = await TestNode.start();
   onTestFinished(() => source.stop());
-  await sendSpans(source.url, [{ trace: 'whole', id: 's', startNs: toNs(Date.now()) }]);
+  await sendSpans(source.url, [{ trace: 'whole', id: 's', startNs: toNs(Date.now()), endNs: 0n }]);
   const records = ['whole', 'whole', 'whole', 'crashed'].map((trace) => ({ trace, span: 's', eventName: 'tick' }));
   for (let attempt = 0; attempt < 2; attempt += 1) await sendLogs(source.url, records);
   expect(await runImport('--from', source.url, '--last', '1h')).toMatchObject({
