@@ -41,6 +41,8 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
     listenHost: host,
     environment: {
       QUORATE_RETENTION_BYTES: '1GB',
+      // A variable would override the choice in a configuration file.
+      ...(!process.env['QUORATE_CONFIG'] && { QUORATE_LOGS: 'all' }),
       ...readSharedSettings(),
       ...(mode !== null && { QUORATE_MODE: mode }),
     },

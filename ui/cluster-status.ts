@@ -41,6 +41,7 @@ export interface ClusterMember {
     readonly level: 'ample' | 'low' | 'reserve';
   } | null;
   readonly syncP50Ms: number | null;
+  readonly droppedLogRecords?: number | null;
   readonly acks: AckStats | null;
 }
 

@@ -10,7 +10,7 @@ import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeline.ts';
 import { badRequest } from '../common/errors.ts';
 import type { ClientLimits } from '../common/limits.ts';
-import type { LogPolicy } from '../common/log-policy.ts';
+import { droppedRecordsHeader, type LogPolicy } from '../common/log-policy.ts';
 import { type TranslatedLogs, locateLogs } from '../otlp/logs/translate-logs.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
@@ -67,8 +67,11 @@ export class LogSender {
     if (omittedCount === 0 && (router === null || walked.spanCount === 0))
       return sender.sendLogs(defaultDestination, logs, client);
 
+    let unreportedCount = unselected.tracedCount;
     const sendPart = async (part: Uint8Array, destination: Destination): Promise<Acknowledgement> => {
-      const acknowledgement = await sender.sendLogs(destination, part, client);
+      const accessHeaders = { ...client.accessHeaders, [droppedRecordsHeader]: String(unreportedCount) };
+      unreportedCount = 0;
+      const acknowledgement = await sender.sendLogs(destination, part, { ...client, accessHeaders });
       // Record positions in the node's message refer to this part, not to the client's export, so remove them.
       return { ...acknowledgement, message: acknowledgement.message.replaceAll(/\blog record \d+/g, 'a log record') };
     };

@@ -82,6 +82,8 @@ const noPolicyFlags: PolicyFlags = { policy: emptyPolicy, confirmations: [] };
 export class RaftNode {
   readonly context: NodeContext;
   readonly ackLatency: AckLatencyTracker;
+  /** The log records that the `--logs` policy has dropped since startup. */
+  droppedLogRecords = 0;
   readonly #options: RaftNodeOptions;
   readonly #starter: LogGroupStarter;
   #stopped = false;
@@ -379,6 +381,7 @@ export class RaftNode {
       totalBytes: Math.min(totalBytes, Number.MAX_SAFE_INTEGER),
       leadsSinceMs: this.group?.history.leaderSinceMs ?? null,
       acks: this.ackLatency.recent,
+      droppedLogRecords: Math.min(this.droppedLogRecords, Number.MAX_SAFE_INTEGER),
       write: this.group?.replica.writeSampler.last ?? null,
     };
   }

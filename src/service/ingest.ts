@@ -61,12 +61,16 @@ export interface IngestOptions {
   readonly createUnavailableError: () => QuorateError;
   /** Called with the latency of every stored export. */
   readonly onAcknowledged: (elapsedMs: number) => void;
+  /** Called with the number of records in an acknowledged export that only the log policy kept from being stored. */
+  readonly onRecordsDropped?: (count: number) => void;
 }
 
 /** Where an export comes from. */
 export interface ExportSource {
   /** Absent if the export came directly from the client. */
   readonly origin?: ExportOrigin;
+  /** The number of log records that a gateway's policy dropped from the export. */
+  readonly droppedRecords?: number;
   /** Absent for the default tenant on a server without tenants. */
   readonly tenant?: string | undefined;
   /** The name to record for the client. Absent if it is not authenticated. */
@@ -204,10 +208,9 @@ export class IngestBatcher {
         'unavailable',
         `log records require format level ${minFormatLevelForLogRecords}, but the cluster is at level ${getFormatLevel()}: retry after all nodes have been upgraded`,
       );
-    return {
-      ...(await this.#store(translated, source, knownDeletionIndex, hasRepeatNumbers)),
-      unselected: translated.unselected,
-    };
+    const result = await this.#store(translated, source, knownDeletionIndex, hasRepeatNumbers);
+    this.#options.onRecordsDropped?.(translated.unselected.tracedCount + (source.droppedRecords ?? 0));
+    return { ...result, unselected: translated.unselected };
   }
 
   async #store(

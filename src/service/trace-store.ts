@@ -157,6 +157,7 @@ export class TraceStore {
       confirmLocalAck: () => node.group?.localWrites.confirmAck() ?? 'unknown',
       createUnavailableError: () => this.unconfirmedWriteError,
       onAcknowledged: node.ackLatency.add,
+      onRecordsDropped: (count) => (node.droppedLogRecords += count),
     });
     this.writeLogs =
       logs === 'off' ? null : async (request, source) => this.#requireIngest().writeLogs(request, logs, source);

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
+import { sendLogs } from '../support/json-logs.ts';
 
 const root = join(import.meta.dirname, '../..');
 const readme = readFileSync(join(root, 'README.md'), 'utf8');
@@ -58,6 +59,7 @@ it('the quick start stores a trace that another node returns, before and after a
   await start();
   const response = await runShell(extractCommand('now=$(date', '\n\nbin/quorate trace get', base));
   expect(JSON.parse(response)).toEqual({});
+  expect(await sendLogs(`http://127.0.0.1:${base + 1}`, [{ trace: 'a', body: 'an ordinary log line' }])).toEqual({});
 
   const lookupCommand = extractCommand('bin/quorate trace get', 'bin/quorate cluster status', base);
   const tree = await runShell(lookupCommand);

@@ -18,6 +18,7 @@ import {
   getImpairedVoters,
   excludeRemovedMembers,
 } from '../../ui/views/cluster/cluster-summary.ts';
+import { describeDroppedRecords } from '../../src/common/log-policy.ts';
 
 const threeVoters = [['n1', 'n2', 'n3']];
 const fiveVoters = [['n1', 'n2', 'n3', 'n4', 'n5']];
@@ -301,4 +302,11 @@ test('warns about an election only if it does not finish', () => {
   expect(getClusterNotes(createStatus({ ...waiting, stalledMs: 4_000 }))).toEqual([
     'No leader: start the missing nodes.',
   ]);
+});
+
+test('the note on dropped log records sums the members that report a count', () => {
+  expect(describeDroppedRecords([{ droppedLogRecords: 0 }, {}])).toBeNull();
+  expect(
+    describeDroppedRecords([{ droppedLogRecords: 2 }, { droppedLogRecords: null }, { droppedLogRecords: 3 }]),
+  ).toMatch(/5 log records.*--logs all/);
 });

@@ -7,6 +7,7 @@ import { gzip } from 'node:zlib';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
+import { droppedRecordsHeader } from '../../common/log-policy.ts';
 import type { Signal } from '../../otlp/constants.ts';
 import { getContentType, encodeExportResponse, type OtlpEncoding, encodeRpcStatus } from '../../otlp/responses.ts';
 import { recordDiscardedBytes } from '../../platform/real/heap-growth.ts';
@@ -146,7 +147,9 @@ async function ingestExport(
       body,
       client: getClientInfo(request),
       principal:
-        request.headers[gatewayHeader] === undefined ? principal : { ...principal, origin: getExportOrigin(request) },
+        request.headers[gatewayHeader] === undefined
+          ? principal
+          : { ...principal, origin: getExportOrigin(request), droppedRecords: parseDroppedRecords(request) },
     });
     metrics.countExport('http', encoding, acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial');
     const headers: Record<string, string | number> = { 'quorate-mode': acknowledgement.mode };
@@ -162,6 +165,9 @@ async function ingestExport(
     return buildErrorResponse(error, request.headers, options);
   }
 }
+
+const parseDroppedRecords = ({ headers }: IncomingMessage): number =>
+  Number(/^\d{1,8}$/.exec(String(headers[droppedRecordsHeader]))?.[0] ?? 0);
 
 const getExportOrigin = ({ headers }: IncomingMessage): ExportOrigin => ({
   isFromGateway: true,

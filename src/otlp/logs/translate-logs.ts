@@ -6,7 +6,7 @@
  */
 import type { LogPolicy } from '../../common/log-policy.ts';
 import { KiB, nsPerMs } from '../../common/units.ts';
-import { spanIdBytes } from '../constants.ts';
+import { spanIdBytes, traceIdBytes } from '../constants.ts';
 import { recordLimitMessages, type SpanLimits, type SpanRejectionReason } from '../span-limits.ts';
 import * as spanTags from '../span-tags.ts';
 import { type DeletedTraces, type WalkedExport, walkExport } from '../walk.ts';
@@ -42,7 +42,12 @@ export interface TranslatedLogs {
   readonly request: Uint8Array;
   readonly walked: WalkedExport;
   /** The records that the policy does not select. They are in neither `request` nor `walked.rejected`. */
-  readonly unselected: { readonly count: number; readonly firstMessage: string | null };
+  readonly unselected: {
+    readonly count: number;
+    /** How many of them have a trace ID, and would therefore be selected by the policy `all`. */
+    readonly tracedCount: number;
+    readonly firstMessage: string | null;
+  };
 }
 
 /** Yields periodically. Throws WireError if the request is malformed. */
@@ -86,7 +91,7 @@ class LogTranslator {
   };
   /** The index in `sources` of each valid record. */
   readonly acceptedIndexes: number[] = [];
-  readonly #unselected: { count: number; firstMessage: string | null } = { count: 0, firstMessage: null };
+  readonly #unselected = { count: 0, tracedCount: 0, firstMessage: null as string | null };
   readonly #rejections = new Map<ReadLimit, { count: number; readonly firstPosition: number }>();
   readonly #source: Buffer;
   readonly #reader: WireReader;
@@ -176,6 +181,8 @@ class LogTranslator {
     const reason = this.#explainUnselected();
     if (reason !== null) {
       this.#unselected.count += 1;
+      if (this.#fields.traceId.length === traceIdBytes && !this.#fields.traceId.isUnset)
+        this.#unselected.tracedCount += 1;
       this.#unselected.firstMessage ??= `log record ${position} ${reason}`;
       return;
     }

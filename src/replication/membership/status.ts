@@ -55,6 +55,8 @@ export interface MemberStatus {
   readonly disk: Pick<SpaceStatus, 'freeBytes' | 'totalBytes' | 'level'> | null;
   /** The median latency of the member's synced log writes, or null if there were none recently. */
   readonly syncP50Ms: number | null;
+  /** The records with a trace ID that the `--logs` policy has dropped since the member started. */
+  readonly droppedLogRecords: number | null;
   /** The member's recent acknowledgements, or null if there were none. */
   readonly acks: AckSummary | null;
 }
@@ -142,6 +144,7 @@ export function buildMemberStatuses(inputs: MemberStatusInputs): MemberStatus[] 
       modeEpoch: report?.modeEpoch ?? null,
       askedMode: peer?.hello.mode ?? null,
       uncopied: report?.uncopied ?? null,
+      droppedLogRecords: stats?.droppedLogRecords ?? null,
       firstIndex: stats?.first ?? null,
       lastIndex: stats?.last ?? null,
       behind,

@@ -196,6 +196,8 @@ const nodeStats = shape({
   leadsSinceMs: nullable(wholeNumber),
   /** A histogram of the acknowledgement latencies of the last `overMs`. See src/replication/membership/ack-times.ts. */
   acks: shape({ overMs: wholeNumber, counts: list(wholeNumber, maxAckBuckets) }),
+  /** Null from an older node. */
+  droppedLogRecords: withDefault(nullable(wholeNumber), null),
   /** On the leader, how long a sampled write took to be committed, and to become durable on each node. */
   write: nullable(
     shape({ index: logIndex, committedMicros: wholeNumber, onDiskMicros: dictionary(nodeId, wholeNumber) }),

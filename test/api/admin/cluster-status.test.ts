@@ -1,9 +1,12 @@
 /** The cluster status and history that a node reports for monitoring. See docs/http.md. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { TestNode } from '../test-node.ts';
+import { runCli } from '../../cli/run-quorate.ts';
+import { TestGateway } from '../../gateway/test-gateway.ts';
+import { sendLogs } from '../../support/json-logs.ts';
 
 let node: TestNode;
 beforeAll(async () => (node = await TestNode.start()));
@@ -38,4 +41,17 @@ test('an export appears in the acknowledgment statistics, the timing of the last
   expect(spans?.reduce((sum, count) => sum + count, 0)).toBe(3);
   expect(leaders).toMatchObject([{ leader: 'n1', before: null, gapMs: null }]);
   expect(changes).toEqual([]);
+});
+
+test('reports the log records that --logs all would have kept, whether a node or a gateway dropped them', async () => {
+  const gateway = await TestGateway.start({ members: [node.url], logs: 'events' });
+  onTestFinished(() => gateway.stop());
+  const records = [
+    { trace: 'a', span: 's', body: 'ordinary' },
+    { trace: 'a', eventName: 'spanless' },
+    { body: 'untraced' },
+  ];
+  for (const { url } of [node, gateway]) await sendLogs(url, records);
+  expect(await get('/api/v1/cluster')).toMatchObject({ members: [{ droppedLogRecords: 4 }] });
+  expect((await runCli(['cluster', 'status', '--url', node.url])).stdout).toMatch(/dropped 4 log records.*--logs all/);
 });

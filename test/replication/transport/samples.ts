@@ -354,6 +354,7 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
         last: index,
         freeBytes: anyNumber,
         totalBytes: anyNumber,
+        droppedLogRecords: fc.option(anyNumber),
         leadsSinceMs: fc.option(anyNumber),
         acks: fc.record({ overMs: anyNumber, counts: fc.array(anyNumber, { maxLength: 64 }) }),
         write: fc.option(

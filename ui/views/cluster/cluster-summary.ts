@@ -1,4 +1,5 @@
 /** The headline of the cluster view, and the status text of each member. */
+import { describeDroppedRecords } from '../../../src/common/log-policy.ts';
 import type { ClusterInfo, ClusterMember } from '../../cluster-status.ts';
 import { capitalize, formatBytes, pluralize } from '../../format.ts';
 import { formatMs } from './cluster-history.ts';
@@ -133,6 +134,7 @@ const electionGraceMs = 3_000;
 export function getClusterNotes(cluster: ClusterInfo): string[] {
   const { voterSets, ready, leader, stalledMs, applicants, clockAlarm, members } = cluster;
   const { waiting: notReadyReason, unsettled: undrainedMembers } = cluster;
+  const droppedRecords = describeDroppedRecords(members);
   // Most elections finish before a note could be read.
   const isBriefElection = leader === null && (stalledMs ?? 0) < electionGraceMs;
   return [
@@ -154,6 +156,7 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
           ? `${id} is low on disk space, and rejects exports.`
           : `${id} is out of disk space, and stores no new spans.`,
       ),
+    ...(droppedRecords === null ? [] : [droppedRecords]),
     ...(clockAlarm === null ? [] : [clockAlarm]),
     ...(cluster.policy?.conflicts ?? []).map(({ message }) => `${message}.`),
     ...(ready || notReadyReason === null || isBriefElection ? [] : [`${capitalize(notReadyReason)}.`]),

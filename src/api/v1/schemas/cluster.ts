@@ -59,6 +59,10 @@ export const member = schemaFor<Cluster['status']['members'][number]>()(
     behindMs: [number.nullable(), 'How long ago it had every committed entry, by its own report, in milliseconds.'],
     disk: [object(diskSpace).nullable(), 'Its disk space.'],
     syncP50Ms: [number.nullable(), 'The median duration of its recent synced log writes, in milliseconds.'],
+    droppedLogRecords: [
+      integer.nullable(),
+      'The number of log records with a trace ID that `--logs events` has dropped since it started, including those that gateways reported to it. `--logs all` keeps such records.',
+    ],
     acks: [acknowledgments.nullable(), 'The exports that it acknowledged recently.'],
   }),
 );

@@ -19,6 +19,7 @@ import { formatPacking } from './packing-status.ts';
 import { formatUnreplicated } from './unreplicated.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
 import { formatConfirmation } from '../../../common/safety-policy.ts';
+import { describeDroppedRecords } from '../../../common/log-policy.ts';
 
 const columnLegend = `Columns:
   APPLIED   last log entry visible to queries on the node
@@ -175,7 +176,9 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const archive = mergeArchiveStatus(status, [...reports.values()]);
   const archiveSection =
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
-  const details = `${unreplicated}${formatVersions(status.members)}${renderPolicy(status)}${retention}${archiveSection}${transferSection}${joinRequestLines.join('')}`;
+  const droppedRecords = describeDroppedRecords(status.members);
+  const droppedSection = droppedRecords === null ? '' : `\n\n${droppedRecords}`;
+  const details = `${unreplicated}${droppedSection}${formatVersions(status.members)}${renderPolicy(status)}${retention}${archiveSection}${transferSection}${joinRequestLines.join('')}`;
   return `${headline}, ${reportedBy}${jointSuffix}\n\n${table}\n\n${health}${packingSection}${details}`;
 }
 

@@ -11,7 +11,7 @@ export const devCommand: CommandModule = {
       .options(toYargsOptions(devSettings))
       .example('$0 dev --sample', 'Start with sample traces')
       .epilogue(
-        'The nodes keep at most 1 GB of spans. Set other node options through the environment, for example QUORATE_RETENTION=7d.',
+        'The nodes keep at most 1 GB of spans, and store every log record that has a trace ID. Set other node options through the environment, for example QUORATE_RETENTION=7d.',
       ),
   handler: async (argv) => {
     rejectExtraArguments('dev', argv);
