@@ -17,7 +17,7 @@ import type { SimRandom } from './platform/random.ts';
 import type { SimNode } from './sim-node.ts';
 import { assertInvariant } from './invariant-checker.ts';
 
-/** Returns the format levels that nodes support after any upgrade. Level 10 adds only the transfer of packs. */
+/** Returns the format levels that nodes support after any upgrade. The transfer of packs begins at level 10. */
 export const getNewFormats = (hasPackTransfer: boolean): FormatRange =>
   hasPackTransfer ? supportedFormatLevels : { ...supportedFormatLevels, newest: minFormatLevelForPackTransfer - 1 };
 

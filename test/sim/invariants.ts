@@ -147,6 +147,11 @@ export const invariants = {
   Y4: "A deletion applies to one tenant. Another tenant's trace with the same ID stays readable, and its new spans are accepted.",
   Y5: 'Once a node reports that it has purged a deletion, no pack in its segment cache has a span of the deleted traces.',
 
+  // Safety policy
+  P1: 'A committed policy weakens a setting only if that version of the setting was confirmed, and keeps the history of all earlier policies.',
+  P2: 'A node knows the newest policy up to its applied index, even after restarts, trims and snapshots.',
+  P3: 'In CP mode, a node that starts with flags that weaken the committed policy proposes no block.',
+
   // Liveness
   L1: 'When the faults end for a majority, its nodes become ready and converge, accept writes, and serve every read within a bounded time, regardless of the other nodes. When the faults end for all nodes, all nodes do so.',
   L2: 'A running node responds to a write, a read or a leadership transfer request within its deadline, regardless of other faults.',

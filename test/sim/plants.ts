@@ -1299,4 +1299,14 @@ export const plantedBugs: readonly PlantedBug[] = [
     caughtBy: ['V2'],
     needs: ['archive', 'tenants'],
   },
+  {
+    id: 'policy-unconfirmed',
+    name: 'the leader records a weaker policy on which all voters agree, without a confirmation',
+    from: 'rule K1',
+    file: 'src/replication/policy/policy-plan.ts',
+    find: 'weakened.has(setting) || ',
+    replace: '',
+    caughtBy: ['P1'],
+    needs: ['pack-transfer', 'policy'],
+  },
 ];

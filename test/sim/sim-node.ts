@@ -19,6 +19,7 @@ import { SimExecutor } from './platform/executor.ts';
 import { SimProcess } from './platform/process.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
+import type { SimPolicy } from './sim-policy.ts';
 
 export interface SimNodeOptions {
   readonly id: NodeId;
@@ -36,6 +37,7 @@ export interface SimNodeOptions {
   readonly logger?: Logger;
   /** Creates the archive options for one boot, or returns null if there is no archive. */
   readonly archive?: ((process: SimProcess, random: SimRandom) => ArchiveOptions | null) | undefined;
+  readonly policy?: SimPolicy | null;
   readonly observer: NodeObserver;
 }
 
@@ -214,6 +216,7 @@ export class SimNode {
       archive: archiveOptions,
       mode,
       formats: this.formats,
+      ...this.#options.policy?.createOptions(this.id, bootRandom.fork('policy')),
       limits: { ...limits, lookupBlocksMax },
       consumers: [
         createTestConsumer((entry) => {

@@ -45,6 +45,7 @@ import {
 import { TcpLinks } from './tcp-links.ts';
 import { Violation, createViolation, InvariantChecker } from './invariant-checker.ts';
 import { SimWorkload } from './workload.ts';
+import { SimPolicy } from './sim-policy.ts';
 
 export interface SimulationOptions {
   readonly seed: number;
@@ -109,6 +110,7 @@ export const coverageMarks = [
   'format upgrade',
   'local acknowledgment',
   'mode switch',
+  'confirmed policy change',
   'read in AP mode',
   'search',
   'paged search',
@@ -196,6 +198,8 @@ const recordsShare = 0.5;
 const tenantsShare = 0.5;
 /** Fraction of seeds in which the nodes run a binary that transfers packs. */
 const packTransferShare = 0.8;
+/** Fraction of seeds in which the nodes have safety settings, and lose one of them at times. */
+const policyShare = 0.3;
 /** Allows for a partial pack to become due, for a blocked entry to be retried, and for the scrub. */
 const packingTimeoutMs = 2 * maxPackAfterMs + scrubTimeoutMs;
 const formatUpgradeTimeoutMs = 10_000;
@@ -213,6 +217,7 @@ class Simulation {
   readonly #newFormats: FormatRange;
   readonly #hasRecords: boolean;
   readonly #archive: SimArchive;
+  readonly #policy: SimPolicy | null;
   readonly #countedSpans = new CountedSpans();
   readonly #scheduler = new SimScheduler();
   readonly #journal: Journal;
@@ -269,6 +274,9 @@ class Simulation {
     const modeRandom = this.#random.fork('mode');
     const changesMode = options.modes === true || (!this.#isUpgrading && modeRandom.chance(modesShare));
     this.#initialMode = changesMode ? modeRandom.pick(modes) : 'cp';
+    const policyRandom = this.#random.fork('policy');
+    this.#policy =
+      (options.features?.policy ?? policyRandom.chance(policyShare)) ? new SimPolicy(policyRandom, nowMs) : null;
     for (const id of ids) this.#nodes.push(this.#createNode(id, members.includes(id) ? members : [], links));
     this.#newFormats = getNewFormats(
       options.features?.['pack-transfer'] ?? this.#random.fork('transfer').chance(packTransferShare),
@@ -303,6 +311,7 @@ class Simulation {
         this.#countedSpans.onCommitted(entry);
         this.#workload.changes.onCommitted(entry);
         this.#archive.onCommitted(entry);
+        this.#policy?.onCommitted(entry);
         this.#purgeChecker.onCommitted(entry);
         if (this.#purgeChecker.containsDeletedTraces(entry)) this.#nemesis.onDeletedTracesCommitted();
       },
@@ -417,11 +426,13 @@ class Simulation {
       mode: this.#initialMode,
       archive: (process, random) => this.#archive.createOptions(process, random),
       logger: this.#createLogger(id),
+      policy: this.#policy,
       observer: {
         needsSendTimes: this.#options.keepEvents === true,
         onSend: (from, _to, message) =>
           this.#captureViolation(() => {
             this.#checker.onMessageSent(from, message);
+            if (message.kind === 'forward' && this.#apChecker === null) this.#policy?.onForwarded(id);
             this.#purgeChecker.onMessageSent(from, message, this.#getNode(id).boot?.segments);
           }),
         onDeliver: (from, to, message, sentMs) => {
@@ -493,11 +504,13 @@ class Simulation {
       this.#workload.start();
       if (this.#isUpgrading) await this.#upgrade();
       this.#nemesis.start();
+      if (this.#policy !== null) this.#policy.hasFaults = true;
       if (this.#apChecker !== null) this.#nemesis.startModeFaults();
       if (this.#workload.deletions.isEnabled) this.#nemesis.startDeletionFaults(this.#workload.deletions);
       if (this.#hasPacks) this.#nemesis.startPackFaults(this.#workload.deletions);
       await this.#advance(this.#options.faultMs ?? defaultFaultMs);
       this.#workload.stop();
+      if (this.#policy !== null) this.#policy.hasFaults = false;
       const { healthyNodes, isWholeCluster } = this.#nemesis.healMajority();
       const names = healthyNodes.map(({ id }) => id).join(' ');
       await this.#converge(
@@ -574,6 +587,7 @@ class Simulation {
       ['replacement', this.#configurations.sawReplacement],
       ['local acknowledgment', (this.#apChecker?.ackedSpanCount ?? 0) > 0],
       ['mode switch', this.#nemesis.counts.has('mode switch')],
+      ['confirmed policy change', this.#policy?.wasWeakened === true],
       ['read in AP mode', this.#workload.counts.staleReads > 0],
       ['search', this.#workload.searches.counts.searches > 0],
       ['paged search', this.#workload.searches.counts.pagedSearches > 0],
@@ -871,6 +885,7 @@ class Simulation {
     if (this.#atlas.retiredIncarnations.has(incarnation))
       throw createViolation(`W3: ${id} lost its hard state, but rejoined as ${id}#${incarnation}`);
     this.#checker.checkStatus(id, boot.name, status, boot.process);
+    if (boot.store !== null) this.#policy?.checkNode(boot.store);
     const mode = boot.store?.cluster.mode;
     if (mode !== undefined) this.#apChecker?.checkReportedEpoch(id, mode.epoch);
     // In AP mode, a node is ready without a leader.
