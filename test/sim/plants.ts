@@ -758,9 +758,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'in AP mode, spans are acknowledged without being written to the local log',
     from: 'rule H1',
     file: 'src/service/trace-store.ts',
-    find: 'return group.localWrites.canAckLocally ? group.localWrites.write(payload) :',
-    replace:
-      "return group.localWrites.canAckLocally ? (void group.replica.propose(id, payload), Promise.resolve('alone')) :",
+    find: 'group.localWrites.canAckLocally ? group.localWrites.write(payload) :',
+    replace: "group.localWrites.canAckLocally ? (void group.replica.propose(id, payload), Promise.resolve('alone')) :",
     caughtBy: ['N2'],
     modes: true,
   },
