@@ -10,6 +10,11 @@ import type { SpanFields } from './span-fields.ts';
 import { growColumn } from './span-table.ts';
 import type { Scope } from './walk.ts';
 
+interface InternedResource {
+  readonly bytes: Uint8Array;
+  readonly scopes: Map<string, number>;
+}
+
 /** Spans are copied into shared arenas of up to this size. */
 const maxArenaBytes = 64 * KiB;
 
@@ -42,7 +47,9 @@ export class SpanCollection {
    * Keyed by the bytes of a resource. Each value holds a copy of those bytes, and a map from the bytes of each scope to
    * its index.
    */
-  readonly #resources = new Map<string, { readonly bytes: Uint8Array; readonly scopes: Map<string, number> }>();
+  readonly #resources = new Map<string, InternedResource>();
+  /** A large resource can have thousands of scopes. */
+  readonly #resourcesByInput = new WeakMap<Uint8Array, InternedResource>();
   /** The slice that currently receives copies. */
   #arena = Buffer.alloc(0);
   #arenaUsedBytes = 0;
@@ -90,13 +97,8 @@ export class SpanCollection {
   #internScope(scope: Scope): number {
     let index = this.#scopeIndexes.get(scope);
     if (index !== undefined) return index;
-    const resourceKey = decodeLatin1(scope.resourceBytes);
     const scopeKey = decodeLatin1(scope.scopeBytes);
-    let resource = this.#resources.get(resourceKey);
-    if (resource === undefined) {
-      resource = { bytes: this.#copy(scope.resourceBytes), scopes: new Map() };
-      this.#resources.set(resourceKey, resource);
-    }
+    const resource = this.#internResource(scope.resourceBytes);
     index = resource.scopes.get(scopeKey);
     if (index === undefined) {
       index = this.scopes.push({ resourceBytes: resource.bytes, scopeBytes: this.#copy(scope.scopeBytes) }) - 1;
@@ -104,6 +106,16 @@ export class SpanCollection {
     }
     this.#scopeIndexes.set(scope, index);
     return index;
+  }
+
+  #internResource(bytes: Uint8Array): InternedResource {
+    let resource = this.#resourcesByInput.get(bytes);
+    if (resource !== undefined) return resource;
+    const key = decodeLatin1(bytes);
+    resource = this.#resources.get(key);
+    if (resource === undefined) this.#resources.set(key, (resource = { bytes: this.#copy(bytes), scopes: new Map() }));
+    this.#resourcesByInput.set(bytes, resource);
+    return resource;
   }
 
   #copy(bytes: Uint8Array): Uint8Array {

@@ -19,6 +19,7 @@ export const statusTag = 0x7a;
 
 // Span.Event
 export const eventTimeTag = 0x09;
+export const eventNameTag = 0x12;
 
 // Status, and `attributes` of Span.Event, Span.Link, Resource and InstrumentationScope
 export const statusCodeTag = 0x18;

@@ -10,7 +10,7 @@
  */
 import { createBugError } from '../common/errors.ts';
 import { KiB } from '../common/units.ts';
-import { sha256 } from '../platform/digest.ts';
+import { sha256, Sha256Prefix } from '../platform/digest.ts';
 import { sortAttributes } from './attribute-order.ts';
 import { traceIdBytes } from './constants.ts';
 import { decodeLatin1 } from './encoded-fields.ts';
@@ -85,7 +85,32 @@ export function computeSpanIdentity(scope: Scope, span: Uint8Array): Uint8Array 
   const lengths = Buffer.alloc(8);
   lengths.writeUInt32LE(resourceBytes.length, 0);
   lengths.writeUInt32LE(scopeBytes.length, 4);
-  return sha256(Buffer.concat([lengths, resourceBytes, scopeBytes, span]));
+  if (resourceBytes.length + scopeBytes.length < minCachedPrefixBytes)
+    return sha256(Buffer.concat([lengths, resourceBytes, scopeBytes, span]));
+  const prefix = memoize(scopePrefixes, scope, () => {
+    const prefixes = memoize(resourcePrefixes, scope.resourceBytes, () => new Map<number, Sha256Prefix>());
+    const hashResource = (): Sha256Prefix => new Sha256Prefix().extend(lengths).extend(resourceBytes);
+    return memoize(prefixes, scopeBytes.length, hashResource).extend(scopeBytes);
+  });
+  return prefix.finish(span);
+}
+
+// Thousands of spans or log records can share a key and a large resource, which must not be processed for each.
+const minCachedPrefixBytes = 4 * KiB;
+const scopePrefixes = new WeakMap<Scope, Sha256Prefix>();
+/** By resource, and then by the length of the scope. */
+const resourcePrefixes = new WeakMap<Uint8Array, Map<number, Sha256Prefix>>();
+const sortedResources = new WeakMap<Uint8Array, Uint8Array>();
+const sortedScopes = new WeakMap<Scope, Scope>();
+
+function memoize<Key, Value>(
+  cache: { get(key: Key): Value | undefined; set(key: Key, value: Value): unknown },
+  key: Key,
+  create: () => Value,
+): Value {
+  let value = cache.get(key);
+  if (value === undefined) cache.set(key, (value = create()));
+  return value;
 }
 
 /** Spans sorted, merged or written between yields, which takes about 0.3 ms. */
@@ -153,7 +178,6 @@ function compareKeys({ timeHigh, timeLow, idHigh, idLow }: SpanCollection, a: nu
 /** Removes duplicate spans. Only spans that share a start time and ID are hashed, which is rare. */
 function* deduplicate(collection: SpanCollection, sortedRows: Rows): Generator<void, Rows, void> {
   const uniqueRows = new Uint32Array(sortedRows.length);
-  const sortedScopes = new Map<number, Scope>();
   let count = 0;
   for (let start = 0; start < sortedRows.length;) {
     const firstRow = sortedRows[start] as number;
@@ -163,9 +187,7 @@ function* deduplicate(collection: SpanCollection, sortedRows: Rows): Generator<v
       if (end % spansPerYield === 0) yield;
     }
     const distinctRows =
-      end === start + 1
-        ? [firstRow]
-        : yield* deduplicateByHash(collection, sortedRows.subarray(start, end), sortedScopes);
+      end === start + 1 ? [firstRow] : yield* deduplicateByHash(collection, sortedRows.subarray(start, end));
     for (const row of distinctRows) {
       uniqueRows[count] = row;
       count += 1;
@@ -180,11 +202,7 @@ function* deduplicate(collection: SpanCollection, sortedRows: Rows): Generator<v
  * Given rows with the same start time and ID, returns one row per identity, ordered by identity. Yields after each
  * hash, because a trace can consist of one span that was sent 100,000 times.
  */
-function* deduplicateByHash(
-  collection: SpanCollection,
-  rows: Rows,
-  sortedScopes: Map<number, Scope>,
-): Generator<void, number[], void> {
+function* deduplicateByHash(collection: SpanCollection, rows: Rows): Generator<void, number[], void> {
   const hashes: Uint8Array[] = [];
   for (const row of rows) {
     hashes.push(computeSpanIdentity(collection.getScope(row), collection.getSpanBytes(row)));
@@ -203,26 +221,20 @@ function* deduplicateByHash(
       distinctRows.push(rows[position] as number);
     if (index % spansPerYield === 0) yield;
   }
-  return distinctRows.length === 1
-    ? distinctRows
-    : yield* deduplicateIgnoringAttributeOrder(collection, distinctRows, sortedScopes);
+  return distinctRows.length === 1 ? distinctRows : yield* deduplicateIgnoringAttributeOrder(collection, distinctRows);
 }
 
 /**
  * Removes rows that differ from another row only in attribute order. The row whose bytes sort first is kept, so that
- * the spans of one export stay together. `sortedScopes` caches the canonical form of each scope, which many spans may
- * share.
+ * the spans of one export stay together.
  */
 function* deduplicateIgnoringAttributeOrder(
   collection: SpanCollection,
   rows: readonly number[],
-  sortedScopes: Map<number, Scope>,
 ): Generator<void, number[], void> {
   const rowsByIdentity = new Map<string, number>();
   for (const row of rows) {
-    const scopeIndex = collection.scope[row] as number;
-    const scope = sortedScopes.get(scopeIndex) ?? sortScopeAttributes(collection.getScope(row));
-    sortedScopes.set(scopeIndex, scope);
+    const scope = sortScopeAttributes(collection.getScope(row));
     const identity = decodeLatin1(computeSpanIdentity(scope, sortAttributes(spanSchema, collection.getSpanBytes(row))));
     const existingRow = rowsByIdentity.get(identity);
     if (existingRow === undefined || compareBytes(collection, row, existingRow) < 0) rowsByIdentity.set(identity, row);
@@ -232,11 +244,14 @@ function* deduplicateIgnoringAttributeOrder(
   return rows.filter((row) => retainedRows.has(row));
 }
 
-export function sortScopeAttributes({ resourceBytes, scopeBytes }: Scope): Scope {
-  return {
-    resourceBytes: sortAttributes(resourceSpans, withoutWriter(resourceBytes)),
+export function sortScopeAttributes(scope: Scope): Scope {
+  const { resourceBytes, scopeBytes } = scope;
+  return memoize(sortedScopes, scope, () => ({
+    resourceBytes: memoize(sortedResources, resourceBytes, () =>
+      sortAttributes(resourceSpans, withoutWriter(resourceBytes)),
+    ),
     scopeBytes: sortAttributes(scopeSpans, scopeBytes),
-  };
+  }));
 }
 
 /** Orders two copies of a span by `writerRule`. Under `first-name`, a copy without a writer comes last. */

@@ -1,5 +1,5 @@
 /** Checksums and hashes. These are pure functions, so production and the simulator share them. */
-import { createHash, createHmac, hash } from 'node:crypto';
+import { createHash, createHmac, type Hash, hash } from 'node:crypto';
 import { crc32 as zlibCrc32 } from 'node:zlib';
 
 /** CRC-32 (IEEE) of `bytes`, continued from `seed`. */
@@ -13,6 +13,23 @@ export const digestSizeBytes = 16;
 /** The first 128 bits of SHA-256. */
 export function sha256(bytes: Uint8Array): Uint8Array {
   return hash('sha256', bytes, 'buffer').subarray(0, digestSizeBytes);
+}
+
+/** The state of `sha256` after a prefix, which many inputs can continue from. */
+export class Sha256Prefix {
+  readonly #state: Hash;
+
+  constructor(state = createHash('sha256')) {
+    this.#state = state;
+  }
+
+  extend(bytes: Uint8Array): Sha256Prefix {
+    return new Sha256Prefix(this.#state.copy().update(bytes));
+  }
+
+  finish(suffix: Uint8Array): Uint8Array {
+    return this.#state.copy().update(suffix).digest().subarray(0, digestSizeBytes);
+  }
 }
 
 /** `sha256` in hex. For short inputs it is much faster than formatting the bytes, because it allocates no buffer. */

@@ -79,7 +79,7 @@ export type TraceFinder = (spans: SpanCondition, time: TimeRangeNs) => AsyncGene
 
 /**
  * Like `TraceFinder`, for traces with a log record that meets `records`. The times are those of the records. `spans` is
- * the condition from which `records` was derived.
+ * the condition from which `records` was derived. A finder may add earlier records that arrived after `time.fromNs`.
  */
 export type RecordFinder = (records: SpanCondition, time: TimeRangeNs, spans: SpanCondition) => ReturnType<TraceFinder>;
 
@@ -156,6 +156,8 @@ export interface ViewDuplicates {
 export interface ScanWindow extends ViewWindow {
   /** An upper bound on the start times of the window's spans within the requested range. */
   readonly boundNs: bigint;
+  /** The timestamp of the window's last entry. */
+  readonly timeMs: number;
   /** Whether the summary may still contain names from deleted traces. */
   hasDeletedSpans(): Promise<boolean>;
   /** Like the summary, these rollups may include deleted traces. */
@@ -270,6 +272,7 @@ class PruningWindow implements ScanWindow {
   readonly segments: SegmentCache;
   readonly reroutedSpans: readonly ReroutedSpans[];
   readonly boundNs: bigint;
+  readonly timeMs: number;
   readonly #pinnedLog: PinnedLog;
   readonly #window: SearchableWindow;
   readonly #limiter: Limiter;
@@ -285,6 +288,7 @@ class PruningWindow implements ScanWindow {
     this.segments = log.segments;
     this.reroutedSpans = window.reroutedSpans;
     this.boundNs = boundNs;
+    this.timeMs = window.stats.timeMs;
     this.#pinnedLog = log;
     this.#window = window;
     this.#limiter = limiter;

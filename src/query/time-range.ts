@@ -65,10 +65,10 @@ export function withLookback({ fromNs, toNs }: TimeRangeNs): TimeRangeNs {
 export const clampProgress = (searchedToNs: bigint | null, { fromNs }: TimeRangeNs): bigint | null =>
   searchedToNs !== null && searchedToNs < fromNs ? fromNs : searchedToNs;
 
-/** A log record is assumed to be at most this much older than the start of its span (rule S6 in docs/protocol.md). */
+/** A log record is assumed to be dated, or else to arrive, at most this long before its span starts (rule S6 in docs/protocol.md). */
 export const recordSkewNs = 60_000n * nsPerMs;
 
-/** Returns the time range of the log records whose spans can start in the given range. It has no upper bound. */
+/** Returns the times or arrival times of the log records whose spans can start in the given range. It has no upper bound. */
 export const toRecordTimeRange = ({ fromNs }: TimeRangeNs): TimeRangeNs => ({
   fromNs: fromNs > recordSkewNs ? fromNs - recordSkewNs : 0n,
   toNs: allTime.toNs,

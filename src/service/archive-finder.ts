@@ -60,7 +60,7 @@ async function* findCandidates(
   timeRange: TimeRangeNs,
 ): AsyncGenerator<TraceIdPage, void, void> {
   const { files, kind = 'spans', tenants, reader, skipped, signal, initialLimit } = context;
-  const ranges = splitTimeRanges(selectFiles(files, kind), timeRange);
+  const ranges = splitTimeRanges(files, kind, timeRange);
   const buildSql = kind === 'records' ? buildRecordSql : buildSpanSql;
   // Report only the upper bound at first. The log may have newer traces, so no file is read until the search reaches
   // that bound.
@@ -108,10 +108,14 @@ function selectBatch(ranges: readonly FileTimeRange[], startIndex: number): read
 
 /**
  * Splits each file into its typical range and two outlier ranges, clipped to the given time range. Returns the latest
- * first.
+ * first. Log records that arrived after the start of the range are included however early they are dated (rule S6).
  */
-function splitTimeRanges(files: readonly ArchivedFile[], { fromNs, toNs }: TimeRangeNs): readonly FileTimeRange[] {
-  const ranges = files.flatMap((file): FileTimeRange[] => {
+function splitTimeRanges(
+  files: readonly ArchivedFile[],
+  kind: FileContentKind,
+  { fromNs, toNs }: TimeRangeNs,
+): readonly FileTimeRange[] {
+  const ranges = selectFiles(files, kind).flatMap((file): FileTimeRange[] => {
     const [earliestNs, latestNs] = [BigInt(file.earliestNanos), BigInt(file.latestNanos)];
     const typicalFromNs = BigInt(Math.max(0, file.firstMs - maxLatenessMs)) * nsPerMs;
     const typicalToNs = BigInt(file.lastMs + maxClockSkewMs) * nsPerMs;
@@ -122,8 +126,10 @@ function splitTimeRanges(files: readonly ArchivedFile[], { fromNs, toNs }: TimeR
       { file, fromNs: earliestNs, toNs: typicalFromNs - 1n, bytes: outlierBytes },
     ];
   });
+  const getFromNs = ({ lastMs }: ArchivedFile): bigint =>
+    kind === 'records' && BigInt(lastMs) * nsPerMs >= fromNs ? 0n : fromNs;
   return ranges
-    .map((range) => ({ ...range, fromNs: maxNs(range.fromNs, fromNs), toNs: minNs(range.toNs, toNs) }))
+    .map((range) => ({ ...range, fromNs: maxNs(range.fromNs, getFromNs(range.file)), toNs: minNs(range.toNs, toNs) }))
     .filter((range) => range.fromNs <= range.toNs)
     .toSorted((a, b) => (a.toNs > b.toNs ? -1 : a.toNs < b.toNs ? 1 : 0));
 }
@@ -137,8 +143,8 @@ export function estimateArchiveScan(
   timeRange: TimeRangeNs,
 ): Pick<ArchiveScanEstimate, 'files' | 'bytes'> {
   const ranges = [
-    ...splitTimeRanges(selectFiles(files, 'spans'), timeRange),
-    ...splitTimeRanges(selectFiles(files, 'records'), toRecordTimeRange(timeRange)),
+    ...splitTimeRanges(files, 'spans', timeRange),
+    ...splitTimeRanges(files, 'records', toRecordTimeRange(timeRange)),
   ];
   const relevantFiles = new Set(ranges.map(({ file }) => file));
   return { files: relevantFiles.size, bytes: [...relevantFiles].reduce((sum, { bytes }) => sum + bytes, 0) };

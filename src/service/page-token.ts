@@ -21,14 +21,21 @@ export interface SearchContinuation {
 }
 
 const tokenVersion = 1;
+/** Added to `scanToNs` for `looksUpRecords`. An earlier release then scans the whole range, which is slow but correct. */
+const lookupFlag = 1n << 65n;
 const noLocalBlocksSuffix = '0';
 /** Excludes `last:`, because the token holds the resolved time range. */
 const hashQuery = (query: Query): number => crc32(Buffer.from(formatQuery({ ...query, lastMs: null })));
 
 export function encodePageToken(query: Query, { snapshot, time, position }: SearchContinuation): string {
   const { lastIndex, localEnds } = snapshot;
-  const { rankNs, traceId, scanToNs, operandIndexes } = position;
-  const positionFields = [rankNs, traceId, scanToNs, operandIndexes.join('.')];
+  const { rankNs, traceId, scanToNs, operandIndexes, looksUpRecords } = position;
+  const positionFields = [
+    rankNs,
+    traceId,
+    looksUpRecords === true ? scanToNs + lookupFlag : scanToNs,
+    operandIndexes.join('.'),
+  ];
   const fields = [tokenVersion, hashQuery(query), lastIndex, time.fromNs, time.toNs, ...positionFields];
   const token = Buffer.from(fields.join(' ')).toString('base64url');
   if (localEnds === null) return token;
@@ -68,7 +75,13 @@ export function decodePageToken({ query, after }: { query: Query; after: string 
   return {
     snapshot: { lastIndex: asIndex(Number(lastIndex)), localEnds: decodeLocalEnds(after) },
     time: { fromNs: BigInt(fromNs), toNs: BigInt(toNs) },
-    position: { rankNs: BigInt(rankNs), traceId, scanToNs: BigInt(scanToNs), operandIndexes },
+    position: {
+      rankNs: BigInt(rankNs),
+      traceId,
+      scanToNs: BigInt(scanToNs) % lookupFlag,
+      operandIndexes,
+      ...(BigInt(scanToNs) >= lookupFlag && { looksUpRecords: true }),
+    },
   };
 }
 

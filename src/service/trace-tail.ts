@@ -6,6 +6,7 @@ import { limits } from '../common/limits.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import { isRecordScope } from '../otlp/logs/stored-record.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../query/filter/span-matcher.ts';
+import { toStoredRecordCondition } from '../query/filter/stored-record-condition.ts';
 import { TraceMatcher, type TraceSummary } from '../query/filter/trace-matcher.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../query/language/query-rewrites.ts';
 import { everySpan, type Query } from '../query/language/query.ts';
@@ -57,7 +58,7 @@ export class TraceTail {
       hasOnlySpanConditions(traces) ? getPrimarySpanCondition(traces) : everySpan,
     );
     const recordCondition = toRecordCondition(traces);
-    this.#recordMatcher = recordCondition && compileSpanCondition(recordCondition);
+    this.#recordMatcher = recordCondition && compileSpanCondition(toStoredRecordCondition(recordCondition));
     this.#traceMatcher = new TraceMatcher(ensureRanked(traces), allTime);
   }
 

@@ -2,6 +2,7 @@
 import { formatAttributeValue } from '../format-value.ts';
 import type { DecodedEvent, DecodedSpan } from '../read-trace.ts';
 import { describeException } from '../span-outcome.ts';
+import { recordWriterKey } from './record-event.ts';
 import { isPlaceholder } from './record-joiner.ts';
 import { bodyKey, severityKey } from './stored-record.ts';
 
@@ -14,17 +15,22 @@ export interface RecordDescription {
   readonly text: string;
 }
 
-/** Returns the events that have a body or a severity, and all events of a placeholder, which has no other content. */
+/** Returns the events that have a body, a severity or their own writer, and all events of a placeholder, which has no other content. */
 export const listRecordEvents = (span: Pick<DecodedSpan, 'attributes' | 'events'>): readonly DecodedEvent[] =>
   isPlaceholder(span)
     ? span.events
-    : span.events.filter(({ attributes }) => attributes.some(([key]) => key === bodyKey || key === severityKey));
+    : span.events.filter(({ attributes }) =>
+        attributes.some(([key]) => key === bodyKey || key === severityKey || key === recordWriterKey),
+      );
 
 export function describeRecord(event: DecodedEvent): RecordDescription {
   const [severity, body] = [readRecordField(event, severityKey), readRecordField(event, bodyKey)];
   const exception = describeException(event, [body]);
+  const writer = event.attributes.findLast(([key]) => key === recordWriterKey)?.[1];
+  // The writer comes first, so that a long name cannot push it off the line.
+  const prefix = typeof writer === 'string' ? `[${writer === '' ? 'no writer' : `writer ${writer}`}] ` : '';
   return {
-    title: `${severity} ${event.name}`.trim(),
+    title: prefix + `${severity} ${event.name}`.trim(),
     text: body === '' || exception === '' ? body + exception : `${body} (${exception})`,
   };
 }

@@ -2,95 +2,142 @@
  * Joins stored log records (stored-record.ts) to their spans, as span events. Protobuf merges concatenated messages, so
  * a joined span is the stored span followed by one `events` field per record.
  *
- * The result depends only on the set of records, not on their order or on duplicates. The web UI shares this file, so
- * it must not use Node.js APIs, and its top-level calls are marked as pure so that bundles can omit them.
+ * The result depends only on the set of records, not on their order or on duplicates, and its size is proportional to
+ * that of the input. The web UI shares this file, so it must not use Node.js APIs, and its top-level calls are marked
+ * as pure so that bundles can omit them.
  */
-import { type EncodedField, readFields } from '../encoded-fields.ts';
-import { readTenantBytes, withoutWriter } from '../provenance.ts';
+import { type EncodedField, findFieldValue, readFields } from '../encoded-fields.ts';
+import { readTenant, readWriter } from '../provenance.ts';
 import type { DecodedSpan } from '../read-trace.ts';
 import * as spanTags from '../span-tags.ts';
 import type { Scope } from '../walk.ts';
-import { concatBytes, encodeBytesField } from '../wire.ts';
+import { concatBytes, WireReader } from '../wire.ts';
+import {
+  addSeverityNames,
+  encodeEventAttribute,
+  encodeTaggedBytes,
+  readEventAttributes,
+  recordWriterKey,
+} from './record-event.ts';
+import { compareByteArrays, compareOrigins, type RecordOrigin, RecordOrigins } from './record-origins.ts';
+import { mergeRepeatedExceptions } from './repeated-exceptions.ts';
 import { encodeScopedSpans, type ScopedSpans, splitByScope } from './scoped-spans.ts';
-import { isRecordScope, mayHaveRecords, missingSpanId, withoutRecordMarker } from './stored-record.ts';
+import {
+  isRecordScope,
+  mayHaveRecords,
+  missingSpanId,
+  storedRecordTags,
+  withoutRecordMarker,
+} from './stored-record.ts';
 
 /** The boolean attribute that marks a span that stands in for a missing one. */
 export const placeholderKey = 'quorate.placeholder';
+/** The boolean attribute of a placeholder none of whose records has the W3C `sampled` flag. */
+export const unsampledKey = 'quorate.unsampled';
 
 export const isPlaceholder = ({ attributes }: Pick<DecodedSpan, 'attributes'>): boolean =>
   attributes.some(([key, value]) => key === placeholderKey && value === true);
 
-interface StoredEvent {
+export const isUnsampled = ({ attributes }: Pick<DecodedSpan, 'attributes'>): boolean =>
+  attributes.some(([key, value]) => key === unsampledKey && value === true);
+
+export interface JoinedSpan {
   readonly scope: Scope;
-  /** Little-endian, as encoded. */
-  readonly time: Uint8Array;
+  readonly span: Uint8Array;
+  /** Ordered by time. The span's own fields end where the first record starts. */
+  readonly records: readonly JoinedRecord[];
+}
+
+export interface JoinedRecord {
+  readonly origin: RecordOrigin;
+  readonly timeNs: bigint;
+  /** The bounds of the record's `events` field in the joined span. */
+  readonly start: number;
+  readonly end: number;
+}
+
+interface StoredRecord {
+  readonly origin: RecordOrigin;
+  readonly bytes: Uint8Array;
   readonly timeNs: bigint;
   readonly observedNs: bigint;
-  /** A Span.Event message, which has no time if the record had none. */
-  readonly bytes: Uint8Array;
+  /** The offset of the start time field. */
+  readonly timeOffset: number;
 }
 
 interface SpanRecords {
-  readonly traceId: Uint8Array;
-  readonly spanId: Uint8Array;
-  /** Keyed by the bytes that identify a record, so that a retried export adds nothing (docs/protocol.md, rule C4). */
-  readonly events: Map<string, StoredEvent>;
+  records: StoredRecord[];
+  isSorted: boolean;
   hasSpan: boolean;
 }
 
-interface Placeholder {
-  readonly scope: Scope;
-  readonly span: Uint8Array;
-}
+/** The memory for one record, in addition to its bytes. */
+const recordOverheadBytes = 400;
+const timeFieldBytes = 9;
+const sampledFlag = 1;
+/** How much larger than its records the output of a join may grow because spans share an ID. */
+const maxRepeatedBytes = 32 * 1024 * 1024;
 
 const noBytes = /* @__PURE__ */ new Uint8Array(0);
 const encodeText = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** A single-byte encoding maps different bytes to different strings. */
 const keyDecoder = /* @__PURE__ */ new TextDecoder('latin1');
-const toKey = (...parts: readonly Uint8Array[]): string => parts.map((part) => keyDecoder.decode(part)).join('');
+/** The key includes the tenant, so that no tenant can add events to another's span. */
+const toSpanKey = (traceId: Uint8Array, spanId: Uint8Array, tenant: string): string =>
+  keyDecoder.decode(traceId) + keyDecoder.decode(spanId) + tenant;
 
-const findValue = (fields: readonly EncodedField[], tag: number): Uint8Array =>
-  fields.findLast((field) => field.tag === tag)?.value ?? noBytes;
-const encodeField = (tag: number, value: Uint8Array): Uint8Array => encodeBytesField(tag >>> 3, value);
-const encodeTime = (tag: number, time: Uint8Array): Uint8Array => concatBytes([Uint8Array.of(tag), time]);
+const findValue = (fields: readonly EncodedField[], tag: number): Uint8Array => findFieldValue(fields, tag) ?? noBytes;
+const findIds = (fields: readonly EncodedField[]): [traceId: Uint8Array, spanId: Uint8Array] => [
+  findValue(fields, spanTags.traceIdTag),
+  findValue(fields, spanTags.spanIdTag),
+];
+const encodeTime = (tag: number, { bytes, timeOffset }: StoredRecord): Uint8Array =>
+  concatBytes([Uint8Array.of(tag), bytes.subarray(timeOffset + 1, timeOffset + timeFieldBytes)]);
 const decodeTime = (time: Uint8Array): bigint =>
   time.length === 0 ? 0n : new DataView(time.buffer, time.byteOffset, time.length).getBigUint64(0, true);
 
 export class RecordJoiner {
-  /** The total size of the distinct records. */
-  bytes = 0;
-  /** Keyed by trace ID, span ID and tenant, so that no tenant can add events to another's span. */
   readonly #recordsBySpan = new Map<string, SpanRecords>();
-  readonly #mergesExceptions: boolean;
+  readonly #origins = new RecordOrigins();
+  readonly #isForDisplay: boolean;
+  #recordBytes = 0;
+  #repeatedBytes = 0;
 
   /**
    * With `mergesExceptions`, a record that repeats an exception event of its span adds only the attributes that the
    * event lacks. That suits display, but not matching, which must see every value.
    */
   constructor({ mergesExceptions }: { readonly mergesExceptions: boolean }) {
-    this.#mergesExceptions = mergesExceptions;
+    this.#isForDisplay = mergesExceptions;
   }
 
   get isEmpty(): boolean {
     return this.#recordsBySpan.size === 0;
   }
 
-  /** `record` is retained, and must not change. */
+  /** An estimate of the memory that the joiner retains. */
+  get bytes(): number {
+    return this.#recordBytes + this.#origins.bytes;
+  }
+
+  /** `scope` and `record` are retained, and must not change. */
   add(scope: Scope, record: Uint8Array): void {
-    const fields = readFields(record);
-    const [traceId, spanId] = [findValue(fields, spanTags.traceIdTag), findValue(fields, spanTags.spanIdTag)];
-    const key = toKey(traceId, spanId, readTenantBytes(scope));
-    const records: SpanRecords = this.#recordsBySpan.get(key) ?? { traceId, spanId, events: new Map(), hasSpan: false };
-    this.#recordsBySpan.set(key, records);
-    const [time, bytes] = [findValue(fields, spanTags.startTimeTag), findValue(fields, spanTags.eventsTag)];
-    const [timeNs, observedNs] = [decodeTime(time), decodeTime(findValue(fields, spanTags.endTimeTag))];
-    // The start time is left out, because it may be the time of receipt, which differs between retries.
-    const identityFields = fields.filter(({ tag }) => tag !== spanTags.startTimeTag).map(({ value }) => value);
-    const identity = toKey(...identityFields, scope.scopeBytes, withoutWriter(scope.resourceBytes));
-    const existing = records.events.get(identity);
-    if (existing === undefined) this.bytes += record.length;
-    if (existing === undefined || timeNs < existing.timeNs)
-      records.events.set(identity, { scope, time, timeNs, observedNs, bytes });
+    const [origin, fields] = [this.#origins.intern(scope), readFields(record)];
+    const stored: StoredRecord = {
+      origin,
+      bytes: record,
+      timeNs: decodeTime(findValue(fields, spanTags.startTimeTag)),
+      observedNs: decodeTime(findValue(fields, spanTags.endTimeTag)),
+      timeOffset: fields.find(({ tag }) => tag === spanTags.startTimeTag)?.fieldOffset ?? record.length,
+    };
+    const key = toSpanKey(...findIds(fields), origin.tenant);
+    const entry = this.#recordsBySpan.get(key);
+    if (entry === undefined) this.#recordsBySpan.set(key, { records: [stored], isSorted: true, hasSpan: false });
+    else {
+      entry.records.push(stored);
+      entry.isSorted = false;
+    }
+    this.#recordBytes += record.length + recordOverheadBytes;
   }
 
   /** Adds the records of a TracesData message, and ignores its spans. Yields after each record. */
@@ -103,15 +150,58 @@ export class RecordJoiner {
       }
   }
 
-  /** Returns the span followed by the events of its records, or null if it has no records. */
-  join(scope: Scope, span: Uint8Array, traceId: Uint8Array, spanId: Uint8Array): Uint8Array | null {
-    const records = this.#recordsBySpan.get(toKey(traceId, spanId, readTenantBytes(scope)));
-    if (records === undefined) return null;
-    records.hasSpan = true;
-    const events = sortEvents(records).map(encodeEvent);
-    return this.#mergesExceptions
-      ? appendMergingExceptions(span, events)
-      : concatBytes([span, ...events.map((event) => encodeField(spanTags.eventsTag, event))]);
+  /**
+   * Returns the span followed by the events of its records, or null if it has no records. Spans that share an ID each
+   * get its records, up to `maxRepeatedBytes`. Beyond that, only the first does, and the others have no `records`.
+   */
+  join(scope: Scope, span: Uint8Array, traceId: Uint8Array, spanId: Uint8Array): JoinedSpan | null {
+    const entry = this.#recordsBySpan.get(toSpanKey(traceId, spanId, readTenant(scope)));
+    if (entry === undefined) return null;
+    if (entry.hasSpan && this.#repeatedBytes > this.#recordBytes + maxRepeatedBytes)
+      return { scope, span, records: [] };
+    const joined = this.#append(scope, span, sortRecords(entry));
+    if (entry.hasSpan)
+      this.#repeatedBytes += joined.span.length - span.length + entry.records.length * recordOverheadBytes;
+    entry.hasSpan = true;
+    return joined;
+  }
+
+  #append(scope: Scope, storedSpan: Uint8Array, records: readonly StoredRecord[]): JoinedSpan {
+    const writer = readWriter(scope);
+    const events = records.map((record) => this.#encodeEvent(record, writer));
+    // Merging would credit the span's writer with the attributes of another.
+    const { span, absorbed } = this.#isForDisplay
+      ? mergeRepeatedExceptions(
+          storedSpan,
+          events.map((event, position) => (records[position]?.origin.writer === writer ? event : null)),
+        )
+      : { span: storedSpan, absorbed: null };
+    const [chunks, joinedRecords] = [[span], [] as JoinedRecord[]];
+    let start = span.length;
+    for (const [position, { origin, timeNs }] of records.entries()) {
+      if (absorbed?.has(position) === true) continue;
+      const field = encodeTaggedBytes(spanTags.eventsTag, events[position] as Uint8Array);
+      chunks.push(field);
+      joinedRecords.push({ origin, timeNs, start, end: start + field.length });
+      start += field.length;
+    }
+    return { scope, span: concatBytes(chunks), records: joinedRecords };
+  }
+
+  #encodeEvent(record: StoredRecord, spanWriter: string | null): Uint8Array {
+    const fields = readFields(record.bytes);
+    const [stored, severity] = [findValue(fields, spanTags.eventsTag), findFieldValue(fields, spanTags.kindTag)];
+    const event = addSeverityNames(
+      stored[0] === spanTags.eventTimeTag ? stored : concatBytes([encodeTime(spanTags.eventTimeTag, record), stored]),
+      severity === undefined ? 0 : new WireReader(severity).readUint32(),
+      this.#isForDisplay ? 'display' : 'matching',
+    );
+    const { writer } = record.origin;
+    // The last occurrence of a key wins, so a record cannot name another writer.
+    const namesWriter =
+      this.#isForDisplay &&
+      (writer !== spanWriter || (writer !== null && readEventAttributes(stored).has(recordWriterKey)));
+    return namesWriter ? concatBytes([event, encodeEventAttribute(recordWriterKey, writer ?? '')]) : event;
   }
 
   /**
@@ -125,15 +215,19 @@ export class RecordJoiner {
       if (isRecordScope(scope)) continue;
       const joinedSpans: Uint8Array[] = [];
       for (const span of spans) {
-        const fields = readFields(span);
-        const [traceId, spanId] = [findValue(fields, spanTags.traceIdTag), findValue(fields, spanTags.spanIdTag)];
-        joinedSpans.push(this.join(scope, span, traceId, spanId) ?? span);
+        joinedSpans.push(this.join(scope, span, ...findIds(readFields(span)))?.span ?? span);
         yield;
       }
       groups.push({ scope, spans: joinedSpans });
     }
-    for (const { scope, span } of isLast ? this.createPlaceholders() : [])
-      groups.push({ scope: withoutRecordMarker(scope), spans: [span] });
+    const placeholdersByScope = new Map<Scope, Uint8Array[]>();
+    for (const { scope, span } of isLast ? this.createPlaceholders() : []) {
+      const spans = placeholdersByScope.get(scope) ?? [];
+      placeholdersByScope.set(scope, spans);
+      spans.push(span);
+      yield;
+    }
+    for (const [scope, spans] of placeholdersByScope) groups.push({ scope: withoutRecordMarker(scope), spans });
     return yield* encodeScopedSpans(groups);
   }
 
@@ -142,46 +236,49 @@ export class RecordJoiner {
    * process crashed. The span covers the times of its records, and has the scope of the first record, including
    * `recordScopeMarker`. Records without a span ID get one span per resource.
    */
-  *createPlaceholders(): Generator<Placeholder, void, void> {
+  *createPlaceholders(): Generator<JoinedSpan, void, void> {
     for (const key of [...this.#recordsBySpan.keys()].toSorted()) {
-      const records = this.#recordsBySpan.get(key) as SpanRecords;
-      if (records.hasSpan) continue;
-      const { traceId, spanId } = records;
-      const events = sortEvents(records);
-      if (toKey(spanId) !== toKey(missingSpanId)) {
-        yield createPlaceholder(traceId, spanId, 'missing span', events);
+      const entry = this.#recordsBySpan.get(key) as SpanRecords;
+      if (entry.hasSpan) continue;
+      const records = sortRecords(entry);
+      const [traceId, spanId] = findIds(readFields((records[0] as StoredRecord).bytes));
+      if (compareByteArrays(spanId, missingSpanId) !== 0) {
+        yield this.#createPlaceholder(traceId, spanId, 'missing span', records);
         continue;
       }
-      const eventsByResource = Map.groupBy(events, ({ scope }) => toKey(scope.resourceBytes));
-      for (const [index, resourceEvents] of [...eventsByResource.values()].entries()) {
+      const recordsByResource = Map.groupBy(records, ({ origin }) => origin.scope.resourceBytes);
+      for (const [index, resourceRecords] of [...recordsByResource.values()].entries()) {
         // Clients identify spans by ID, so the IDs count down from `missingSpanId`.
         const uniqueId = missingSpanId.slice();
         new DataView(uniqueId.buffer).setUint32(4, 0xff_ff_ff_ff - index);
-        yield createPlaceholder(traceId, uniqueId, 'log records without a span', resourceEvents);
+        yield this.#createPlaceholder(traceId, uniqueId, 'log records without a span', resourceRecords);
       }
     }
   }
+
+  /** `records` must be sorted and not empty. */
+  #createPlaceholder(
+    traceId: Uint8Array,
+    spanId: Uint8Array,
+    name: string,
+    records: readonly StoredRecord[],
+  ): JoinedSpan {
+    const [first, last] = [records[0], records.at(-1)] as [StoredRecord, StoredRecord];
+    const span = concatBytes([
+      encodeTaggedBytes(spanTags.traceIdTag, traceId),
+      encodeTaggedBytes(spanTags.spanIdTag, spanId),
+      encodeTaggedBytes(spanTags.nameTag, encodeText(name)),
+      encodeTime(spanTags.startTimeTag, first),
+      encodeTime(spanTags.endTimeTag, last),
+      encodeTaggedBytes(spanTags.attributesTag, placeholderKeyValue),
+      records.some(isSampled) ? noBytes : encodeTaggedBytes(spanTags.attributesTag, unsampledKeyValue),
+    ]);
+    return this.#append(first.origin.scope, span, records);
+  }
 }
 
-/** `events` must be sorted and not empty. */
-function createPlaceholder(
-  traceId: Uint8Array,
-  spanId: Uint8Array,
-  name: string,
-  events: readonly StoredEvent[],
-): Placeholder {
-  const [first, last] = [events[0], events.at(-1)] as [StoredEvent, StoredEvent];
-  const span = concatBytes([
-    encodeField(spanTags.traceIdTag, traceId),
-    encodeField(spanTags.spanIdTag, spanId),
-    encodeField(spanTags.nameTag, encodeText(name)),
-    encodeTime(spanTags.startTimeTag, first.time),
-    encodeTime(spanTags.endTimeTag, last.time),
-    encodeField(spanTags.attributesTag, placeholderKeyValue),
-    ...events.map((event) => encodeField(spanTags.eventsTag, encodeEvent(event))),
-  ]);
-  return { scope: first.scope, span };
-}
+const isSampled = ({ bytes }: StoredRecord): boolean =>
+  ((findValue(readFields(bytes), storedRecordTags.flags)[0] ?? 0) & sampledFlag) !== 0;
 
 /** Joins all pages of a lookup that includes stored records. Pages without any are returned unchanged. */
 export function* joinRecords(pages: readonly Uint8Array[]): Generator<void, Uint8Array[], void> {
@@ -198,61 +295,29 @@ export function* joinRecords(pages: readonly Uint8Array[]): Generator<void, Uint
  * the viewer for saved traces, which has a size budget, needs no encoder.
  */
 export const placeholderKeyValue: Uint8Array = /* @__PURE__ */ encodeText(`\x0a\x13${placeholderKey}\x12\x02\x10\x01`);
+const unsampledKeyValue = /* @__PURE__ */ encodeText(`\x0a\x11${unsampledKey}\x12\x02\x10\x01`);
+
+/** Returns 0 for a retry (rule C4 in docs/protocol.md). The start time is skipped: it may be the time of receipt. */
+function compareIdentities(a: StoredRecord, b: StoredRecord): number {
+  const length = Math.min(a.bytes.length, b.bytes.length);
+  for (let offset = 0; offset < length; offset += offset === a.timeOffset ? timeFieldBytes : 1)
+    if (a.bytes[offset] !== b.bytes[offset]) return (a.bytes[offset] as number) - (b.bytes[offset] as number);
+  return a.bytes.length - b.bytes.length || compareOrigins(a.origin, b.origin);
+}
+
+const compareTimes = (a: StoredRecord, b: StoredRecord): number =>
+  Number(a.timeNs - b.timeNs || a.observedNs - b.observedNs);
 
 /**
- * Orders by time. Records with the same time keep the order in which they were observed, because some instrumentations
- * give all messages of a prompt the same time.
+ * Removes retries, and orders by time. Records with the same time keep the order in which they were observed, because
+ * some instrumentations give all messages of a prompt the same time.
  */
-const sortEvents = ({ events }: SpanRecords): StoredEvent[] =>
-  [...events]
-    .toSorted(
-      ([keyA, a], [keyB, b]) => Number(a.timeNs - b.timeNs || a.observedNs - b.observedNs) || (keyA < keyB ? -1 : 1),
-    )
-    .map(([, event]) => event);
-
-const encodeEvent = ({ time, bytes }: StoredEvent): Uint8Array =>
-  bytes[0] === spanTags.eventTimeTag ? bytes : concatBytes([encodeTime(spanTags.eventTimeTag, time), bytes]);
-
-/** Returns the attributes of an event by key, as encoded KeyValue messages. */
-function readEventAttributes(event: Uint8Array): Map<string, Uint8Array> {
-  const attributes = readFields(event).filter(({ tag }) => tag === spanTags.eventAttributesTag);
-  return new Map(attributes.map(({ value }) => [toKey(findValue(readFields(value), spanTags.keyTag)), value]));
-}
-
-/** Returns a key made of the exception's type and message, or null if the attributes describe no exception. */
-function identifyException(attributes: ReadonlyMap<string, Uint8Array>): string | null {
-  const parts = ['exception.type', 'exception.message'].map((key) =>
-    toKey(findValue(readFields(attributes.get(key) ?? noBytes), spanTags.valueTag)),
-  );
-  return parts.every((part) => part === '') ? null : JSON.stringify(parts);
-}
-
-/** Each of the span's own exception events absorbs at most one record, so an exception that recurs is not hidden. */
-function appendMergingExceptions(span: Uint8Array, events: readonly Uint8Array[]): Uint8Array {
-  const ownEvents = new Map<string, Uint8Array[]>();
-  for (const { tag, value } of readFields(span)) {
-    const identity = tag === spanTags.eventsTag ? identifyException(readEventAttributes(value)) : null;
-    if (identity !== null) ownEvents.set(identity, [...(ownEvents.get(identity) ?? []), value]);
-  }
-  const replacements: { readonly ownEvent: Uint8Array; readonly merged: Uint8Array }[] = [];
-  const appendedFields: Uint8Array[] = [];
-  for (const event of events) {
-    const attributes = ownEvents.size === 0 ? new Map<string, Uint8Array>() : readEventAttributes(event);
-    const ownEvent = ownEvents.get(identifyException(attributes) ?? '')?.shift();
-    if (ownEvent === undefined) appendedFields.push(encodeField(spanTags.eventsTag, event));
-    else {
-      for (const key of readEventAttributes(ownEvent).keys()) attributes.delete(key);
-      const addedFields = [...attributes.values()].map((value) => encodeField(spanTags.eventAttributesTag, value));
-      replacements.push({ ownEvent, merged: concatBytes([ownEvent, ...addedFields]) });
-    }
-  }
-  const chunks: Uint8Array[] = [];
-  let copiedBytes = 0;
-  for (const { tag, value, fieldOffset } of replacements.length === 0 ? [] : readFields(span)) {
-    const replacement = replacements.find(({ ownEvent }) => ownEvent.byteOffset === value.byteOffset);
-    if (tag !== spanTags.eventsTag || replacement === undefined) continue;
-    chunks.push(span.subarray(copiedBytes, fieldOffset), encodeField(tag, replacement.merged));
-    copiedBytes = value.byteOffset + value.length - span.byteOffset;
-  }
-  return concatBytes([...chunks, span.subarray(copiedBytes), ...appendedFields]);
+function sortRecords(entry: SpanRecords): readonly StoredRecord[] {
+  if (!entry.isSorted)
+    entry.records = entry.records
+      .toSorted((a, b) => compareIdentities(a, b) || compareTimes(a, b))
+      .filter((record, index, all) => index === 0 || compareIdentities(all[index - 1] as StoredRecord, record) !== 0)
+      .toSorted(compareTimes);
+  entry.isSorted = true;
+  return entry.records;
 }

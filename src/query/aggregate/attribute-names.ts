@@ -10,6 +10,7 @@ import { toDataView } from '../../store/record.ts';
 import { decodeUtf8Range, decodeUtf8 } from '../filter/string-predicates.ts';
 import type { ReadView, RollupWindow } from '../read-view.ts';
 import { computeCompleteFromMs } from '../scan/rollups.ts';
+import { sampleRecordAttributes } from '../scan/record-sample.ts';
 import type { BlockSpans } from '../scan/sample.ts';
 import { createAttributeNameReader, sampleSpansForListing, visitListedWindows } from '../scan/summaries.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
@@ -40,11 +41,12 @@ class AttributeNameCollector {
   *addSummary(
     { names, blocks, isComplete }: Pick<WindowSummary, 'names' | 'blocks' | 'isComplete'>,
     time: TimeRangeNs,
+    contents: 'spans' | 'records' = 'spans',
   ): Generator<void, void, void> {
     const flagsByNameId = new Map<number, number>();
     for (const block of blocks) {
       yield;
-      if (getStartUpperBound(block, time) === null) continue;
+      if (getStartUpperBound(block, time, contents) === null) continue;
       for (const [index, nameId] of block.names.entries())
         flagsByNameId.set(nameId, (flagsByNameId.get(nameId) ?? 0) | (block.nameFlags[index] as number));
       if (isComplete && block.hasMoreNames) this.hasMore = true;
@@ -78,11 +80,15 @@ export async function listAttributeNames(
 ): Promise<AttributeNameList> {
   const collector = new AttributeNameCollector();
   const readAttributeNames = service === null ? createAttributeNameReader(view) : null;
+  // The index has the attributes of log records, but not the names that a join derives from them.
+  const hasMoreRecords = await sampleRecordAttributes(view, { time, service }, (bytes, attributes) =>
+    collectNames(bytes, attributes, collector),
+  );
   if (readAttributeNames === null) {
     const sample = await sampleSpansForListing(view, { time, service }, (spans) =>
       visitAttributes(spans, (bytes, attributes) => collectNames(bytes, attributes, collector)),
     );
-    return { attributes: collector.attributes, sample, ...toMoreFlag(collector.hasMore) };
+    return { attributes: collector.attributes, sample, ...toMoreFlag(collector.hasMore || hasMoreRecords) };
   }
   const incompleteWindows: RollupWindow[] = [];
   const skippedWindows = await visitListedWindows(view, time, async (window) => {
@@ -91,6 +97,12 @@ export async function listAttributeNames(
     if (!summary.isComplete) incompleteWindows.push(window);
     await view.executor.run(collector.addSummary(summary, time));
   });
+  for (const window of hasMoreRecords ? view.windows(time, 'records') : []) {
+    const isSkipped = view.clock.monotonicMs() >= view.deadlineMs || (await window.hasDeletedSpans());
+    const summary = isSkipped ? null : await readAttributeNames(window);
+    collector.hasMore ||= isSkipped;
+    if (summary !== null) await view.executor.run(collector.addSummary(summary, time, 'records'));
+  }
   return {
     attributes: collector.attributes,
     summarisedFrom: computeCompleteFromMs([...incompleteWindows, ...skippedWindows]),

@@ -1,11 +1,14 @@
 /** Lists the values of an attribute, for autocompletion. The counts cover a sample if there are many spans. */
 import { limits } from '../../common/limits.ts';
+import { eventNameKey } from '../../otlp/constants.ts';
 import { type AttributeRanges, getResourceAttributes, getScopeAttributes } from '../../otlp/span-fields.ts';
 import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { sumCounts } from '../counts.ts';
 import { hasBytesAt } from '../filter/string-predicates.ts';
 import { everySpan } from '../language/query.ts';
+import { hasAttribute } from '../language/record-condition.ts';
+import { getJoinedRecords } from '../joined-records.ts';
 import type { ReadView } from '../read-view.ts';
 import { groupBlocks } from '../scan/candidate-blocks.ts';
 import { listInSpreadOrder, minSampledBlocks } from '../scan/sample.ts';
@@ -22,6 +25,7 @@ import {
   type SpanSummary,
 } from './aggregator.ts';
 import { formatCanonicalValue } from './attribute-names.ts';
+import { createGroupValueReader, type GroupValueReader } from './group-values.ts';
 import { compareStrings, mergeByKey, mergeMoreFlags, mergeSamples, toMoreFlag, type SampleCoverage } from './merge.ts';
 
 /** Longer values are useless for autocompletion. */
@@ -81,17 +85,20 @@ export async function listAttributeValues(
 ): Promise<AttributeValueList> {
   const { clock } = view;
   const { key, service } = request;
-  const blocks = await findListingBlocks(view, { time, service, key });
   const aggregator = attributeValueAggregation.create(request);
+  const visibility = view.visibility.narrow(service === null ? null : [service]);
+  const scan = new AggregateScan(
+    { ...view, visibility, deadlineMs: Math.min(view.deadlineMs, clock.monotonicMs() + limits.sampleMs) },
+    { condition: everySpan, visitedRecords: hasAttribute(key), grid: toSingleStepGrid(time), deadlineMs: Infinity },
+    aggregator,
+  );
+  const hasRecords = await scan.spanScan.findJoinedBlocks();
+  // Summaries do not have the names of events.
+  const blocks = await findListingBlocks(view, { time, service, hasRecords, ...(key !== eventNameKey && { key }) });
   const windows = [...new Set(blocks.map((block) => block.window))];
   // Waiting for duplicate marks must not use up the time of the scan.
   await Promise.all(windows.map((window) => window.readDuplicates()));
   const startMs = clock.monotonicMs();
-  const scan = new AggregateScan(
-    { ...view, visibility: view.visibility.narrow(service === null ? null : [service]) },
-    { condition: everySpan, contents: 'spans', grid: toSingleStepGrid(time), deadlineMs: startMs + limits.sampleMs },
-    aggregator,
-  );
   for (const window of windows) await scan.duplicates.load(window);
   const groups = listInSpreadOrder(groupBlocks(blocks, 'sample'));
   const isQuick = scan.estimateCost(groups) <= limits.countedBytesMax;
@@ -100,9 +107,10 @@ export async function listAttributeValues(
   const scannedCount = await scan.scanGroups(
     groups,
     (groupCount) =>
-      (!isQuick || aggregator.isFull) &&
-      clock.monotonicMs() >= startMs + limits.sampleWorkMs &&
-      countBlocks(groupCount) >= minSampledBlocks,
+      clock.monotonicMs() >= startMs + limits.sampleMs ||
+      ((!isQuick || aggregator.isFull) &&
+        clock.monotonicMs() >= startMs + limits.sampleWorkMs &&
+        countBlocks(groupCount) >= minSampledBlocks),
   );
   return { ...aggregator.result(), sample: { blocks: countBlocks(scannedCount), of: blocks.length } };
 }
@@ -126,10 +134,13 @@ class AttributeValueAggregator implements Aggregator<TopValues, ValueGroup> {
   readonly #key: Uint8Array;
   readonly #counts = new Map<string, { count: number; firstMs: number; lastMs: number }>();
   readonly #valuesByScope = new WeakMap<BlockScope, FoundValues>();
+  /** Also reads the names of events, and the entries in the bodies of log records. */
+  readonly #derivedValues: GroupValueReader;
   #hasUnlistedValues = false;
 
   constructor(request: AttributeValueRequest) {
     this.projection = { attributeKeys: [request.key] };
+    this.#derivedValues = createGroupValueReader({ attribute: request.key });
     this.#request = request;
     this.#key = Buffer.from(request.key);
   }
@@ -144,6 +155,9 @@ class AttributeValueAggregator implements Aggregator<TopValues, ValueGroup> {
     const inherited = this.#getScopeValues(spans.scope);
     const found = { values: [...inherited.values], hasUnlistedValues: inherited.hasUnlistedValues };
     this.#collectValues(spans.bytes, spans.fields.attributes, found);
+    if (this.#request.key === eventNameKey || getJoinedRecords(spans.bytes) !== undefined)
+      for (const value of this.#derivedValues.read(spans.scope, spans.bytes, spans.fields) ?? [])
+        found.values.push(value);
     const { hasUnlistedValues } = found;
     const values = [...new Set(found.values)].filter((value) => value.startsWith(this.#request.prefix));
     if (values.length === 0 && !hasUnlistedValues) return null;

@@ -1,5 +1,6 @@
 /** Reads the values of a group-by key from spans and from rollup labels. */
 import { addressKeys } from '../../otlp/address-keys.ts';
+import { toRecordSpelling } from '../../otlp/logs/repeated-exceptions.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import {
   getResourceAttributes,
@@ -19,6 +20,7 @@ import { spanKinds, statuses } from '../language/keywords.ts';
 import { replacementCharacter } from '../filter/summary-predicates.ts';
 import { decodeServiceName, decodeSpanName, decodeUtf8, decodeUtf8Range } from '../filter/string-predicates.ts';
 import { joinInt64 } from '../filter/value-predicates.ts';
+import { getJoinedRecords } from '../joined-records.ts';
 
 /**
  * The distinct values that a span has for the key. Empty if none of them can form a group, and null if the span lacks
@@ -102,12 +104,14 @@ function createFieldReader(field: GroupField): GroupValueReader {
 
 class AttributeValueReader implements GroupValueReader {
   readonly projection: SpanProjection;
+  readonly #key: string;
   readonly #collectedValues = new Set<string>();
   readonly #collectingMatcher: AttributeMatcher;
   readonly #existenceMatcher: AttributeMatcher;
   readonly #valuesByScope = new WeakMap<BlockScope, SpanGroupValues>();
 
   constructor(key: string) {
+    this.#key = key;
     this.projection = { attributeKeys: [key] };
     const collect = (text: string): boolean => {
       if (text.length <= maxGroupValueCharacters && !text.includes(replacementCharacter))
@@ -125,14 +129,23 @@ class AttributeValueReader implements GroupValueReader {
     this.#existenceMatcher = new AttributeMatcher(key, null);
   }
 
-  read(scope: BlockScope, bytes: Buffer, { attributes }: SpanFields): SpanGroupValues {
+  read(scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanGroupValues {
     let scopeValues = this.#valuesByScope.get(scope);
     if (scopeValues === undefined) this.#valuesByScope.set(scope, (scopeValues = this.#readScope(scope)));
     this.#collectedValues.clear();
-    this.#collectingMatcher.matches(bytes, attributes);
+    this.#collectingMatcher.matchesSpan(bytes, fields);
+    if (this.#collectedValues.size > 1 && getJoinedRecords(bytes) !== undefined) this.#removeRecordSpellings();
     const spanValues = [...this.#collectedValues];
     if (spanValues.length > 0) return scopeValues === null ? spanValues : [...new Set([...spanValues, ...scopeValues])];
-    return scopeValues ?? (this.#existenceMatcher.matches(bytes, attributes) ? noValues : null);
+    return scopeValues ?? (this.#existenceMatcher.matchesSpan(bytes, fields) ? noValues : null);
+  }
+
+  /** Keeps an exception that a log record repeats in other words from forming a second group. */
+  #removeRecordSpellings(): void {
+    for (const value of this.#collectedValues) {
+      const spelling = toRecordSpelling(this.#key, value);
+      if (spelling !== value) this.#collectedValues.delete(spelling);
+    }
   }
 
   #readScope({ resourceBytes, scopeBytes }: BlockScope): SpanGroupValues {

@@ -8,6 +8,7 @@ import type { SeriesLabels } from '../../store/blocks/series-labels.ts';
 import { formatSpanQuery } from '../language/format-query.ts';
 import { type SpanCondition, matchName, matchAttribute } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
+import { sampleRecordAttributes } from '../scan/record-sample.ts';
 import type { BlockSpans, Sample } from '../scan/sample.ts';
 import { readLabels, sampleSpansForListing, visitListedWindows } from '../scan/summaries.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -53,10 +54,15 @@ export async function suggestConditions(
   const sample = collector.canSearchValues
     ? await sampleSpansForListing(view, { time, service: null }, (spans) => collector.addValues(spans))
     : null;
+  const hasMoreRecords =
+    collector.canSearchValues &&
+    (await sampleRecordAttributes(view, { time, service: null }, (bytes, attributes) =>
+      collector.addAttributes(bytes, attributes),
+    ));
   return {
     conditions: collector.getTopSuggestions(limit),
     ...(sample && { sample }),
-    ...toMoreFlag(skippedWindows.length > 0 || collector.hasMore(limit)),
+    ...toMoreFlag(skippedWindows.length > 0 || hasMoreRecords || collector.hasMore(limit)),
   };
 }
 
@@ -101,10 +107,10 @@ class SuggestionCollector {
 
   /** Adds matching attribute values. */
   addValues(spans: BlockSpans): Generator<void, void, void> {
-    return visitAttributes(spans, (bytes, attributes) => this.#addAttributes(bytes, attributes));
+    return visitAttributes(spans, (bytes, attributes) => this.addAttributes(bytes, attributes));
   }
 
-  #addAttributes(bytes: Uint8Array, { length, start, end }: AttributeRanges): void {
+  addAttributes(bytes: Uint8Array, { length, start, end }: AttributeRanges): void {
     for (let index = 0; index < length; index += 1) {
       const [attributeStart, attributeEnd] = [start[index] as number, end[index] as number];
       const type = getCanonicalType(bytes, attributeStart, attributeEnd);

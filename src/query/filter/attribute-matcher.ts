@@ -2,9 +2,14 @@
  * Matches an attribute directly in the protobuf bytes of a message. Nearly all attributes have a different key, so the
  * hot loop skips them without decoding.
  */
-import type { AttributeRanges } from '../../otlp/span-fields.ts';
+import { eventNameKey } from '../../otlp/constants.ts';
+import { readFieldValues } from '../../otlp/encoded-fields.ts';
+import { findEncodedBodyEntries } from '../../otlp/logs/body-entries.ts';
+import { bodyKey } from '../../otlp/logs/stored-record.ts';
+import { type AttributeRanges, eventNameTag, eventsTag, type SpanFields } from '../../otlp/span-fields.ts';
 import { iterateNestedMessages } from '../../otlp/read-object.ts';
 import { makeTag, WireReader, wireTypes } from '../../otlp/wire.ts';
+import { getJoinedRecords } from '../joined-records.ts';
 import type { ValueTest } from '../language/query.ts';
 import { hasBytesAt } from './string-predicates.ts';
 import { compileValueTest, type ValuePredicate } from './value-predicates.ts';
@@ -19,22 +24,58 @@ const arrayValueTag = makeTag(5, wireTypes.bytes);
 const kvlistValueTag = makeTag(6, wireTypes.bytes);
 const bytesValueTag = makeTag(7, wireTypes.bytes);
 const elementTag = makeTag(1, wireTypes.bytes);
+const bodyKeyBytes = Buffer.from(bodyKey);
 
 export class AttributeMatcher {
   /** Null matches any key. */
   readonly #key: Uint8Array | null;
   /** Null tests only that the attribute exists. */
   readonly #predicate: ValuePredicate | null;
+  readonly #readsEventNames: boolean;
+  /** The offset of the first joined record in `#spanBytes`, or -1. Cached, because most buffers hold many spans. */
+  #recordsOffset = -1;
+  #spanBytes: Uint8Array | null = null;
   #reader = new WireReader(new Uint8Array(0));
 
   constructor(key: string | null, predicate: ValuePredicate | null) {
     this.#key = key === null ? null : Buffer.from(key);
     this.#predicate = predicate;
+    this.#readsEventNames = key === eventNameKey;
   }
 
   /** Throws a PatternError if the test has an invalid or oversized pattern. */
   static compile(key: string | null, test: ValueTest): AttributeMatcher {
     return new AttributeMatcher(key, test.kind === 'exists' ? null : compileValueTest(test));
+  }
+
+  /** Like `matches`, but also tests the names of events, and the entries in the bodies of joined log records. */
+  matchesSpan(bytes: Uint8Array, fields: SpanFields): boolean {
+    if (this.matches(bytes, fields.attributes)) return true;
+    if (this.#readsEventNames && this.#matchesEventName(bytes.subarray(fields.start, fields.end))) return true;
+    if (bytes !== this.#spanBytes) {
+      this.#spanBytes = bytes;
+      this.#recordsOffset = this.#key === null ? -1 : (getJoinedRecords(bytes)?.[0]?.start ?? -1);
+    }
+    return this.#recordsOffset >= 0 && this.matchesBodyEntry(bytes, fields.attributes, this.#recordsOffset);
+  }
+
+  #matchesEventName(span: Uint8Array): boolean {
+    return readFieldValues(span, eventsTag).some((event) =>
+      readFieldValues(event, eventNameTag).some(
+        (name) => name.length > 0 && (this.#predicate?.string(name, 0, name.length) ?? true),
+      ),
+    );
+  }
+
+  /** Whether the key names a matching entry in one of the bodies from `fromOffset` on. */
+  matchesBodyEntry(bytes: Uint8Array, { length, start, end }: AttributeRanges, fromOffset = 0): boolean {
+    for (let index = 0; index < length; index += 1) {
+      const [offset, attributeEnd] = [start[index] as number, end[index] as number];
+      if (offset < fromOffset || !hasKey(this.#positionReader(bytes, offset, attributeEnd), bodyKeyBytes)) continue;
+      for (const entry of findEncodedBodyEntries(bytes.subarray(offset, attributeEnd), this.#key))
+        if (this.#predicate === null || matchesEntry(new WireReader(entry), this.#predicate)) return true;
+    }
+    return false;
   }
 
   /** Whether any of the attributes matches. */

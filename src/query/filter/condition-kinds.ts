@@ -4,6 +4,7 @@
  * boolean operators.
  */
 import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
+import { eventNameKey } from '../../otlp/constants.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { containsMessageText } from '../../otlp/agents/message-search.ts';
 import { decodeResourceAndScope, decodeSpanMessage } from '../../otlp/read-trace.ts';
@@ -29,6 +30,7 @@ import {
   compileAnyAttributeTest,
   compileAttributeTest,
   compileLabelTest,
+  compileMapEntryTest,
   compileNameTest,
   maybe,
   no,
@@ -241,15 +243,27 @@ export const conditionKinds: {
     projection: null,
     cost: 0,
   }),
-  attribute: ({ key, test }) => ({
+  attribute: ({ key, test, entry }) => ({
     format: () => formatAttributeTest(key, '=', test),
-    compileForSummary: (shards) =>
-      key === null ? compileAnyAttributeTest(test, shards) : compileAttributeTest(key, test, shards),
+    compileForSummary: (shards) => {
+      if (key === null) return compileAnyAttributeTest(test, shards);
+      // Summaries do not have the names of events.
+      if (key === eventNameKey) return toSummaryPredicate(() => maybe);
+      return entry === undefined ? compileAttributeTest(key, test, shards) : compileMapEntryTest(key);
+    },
     compileForSpan: () => {
-      const predicate = AttributeMatcher.compile(key, test);
+      const predicate = AttributeMatcher.compile(entry ?? key, test);
+      const requiredSubstring = findRequiredSubstring(test);
+      if (entry !== undefined) {
+        const entryPredicate: ResidualPredicate = {
+          requiredSubstring: requiredSubstring ?? keepIfSelective(Buffer.from(entry.slice(entry.lastIndexOf('.') + 1))),
+          matches: (bytes, { attributes }) => predicate.matchesBodyEntry(bytes, attributes),
+        };
+        return () => entryPredicate;
+      }
       const residualPredicate: ResidualPredicate = {
-        requiredSubstring: findRequiredSubstring(test),
-        matches: (bytes, { attributes }) => predicate.matches(bytes, attributes),
+        requiredSubstring,
+        matches: (bytes, fields) => predicate.matchesSpan(bytes, fields),
       };
       return ({ resourceBytes, resource, scopeBytes, scope }) =>
         predicate.matches(resourceBytes, resource) || predicate.matches(scopeBytes, scope) || residualPredicate;

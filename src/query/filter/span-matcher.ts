@@ -12,8 +12,10 @@ import {
   type ScopeFields,
   type ResidualPredicate,
 } from './condition-kinds.ts';
-import { listConjuncts, type SpanCondition } from '../language/query.ts';
-import { toRecordCondition } from '../language/record-condition.ts';
+import { compileJoinedMatcher, dependsOnRecordOrigins } from './joined-matcher.ts';
+import { getJoinedRecords } from '../joined-records.ts';
+import { type LeafCondition, listConjuncts, type SpanCondition } from '../language/query.ts';
+import { toContributionCondition } from '../language/record-condition.ts';
 
 export interface SpanMatcher {
   /**
@@ -24,13 +26,14 @@ export interface SpanMatcher {
   /**
    * Specializes the condition for the spans of one resource and scope. A scope of log records holds records, or
    * placeholders for their missing spans (see `RecordJoiner`). A search finds these only through the content of a
-   * record, so they match only if that content contributes to the match.
+   * record, so they match only if that content contributes to the match, or by trace ID.
    */
   forScope(scope: BlockScope): ScopeMatcher;
 }
 
 export interface ScopeMatcher extends ResidualPredicate {
-  /** With `none`, no span of the scope matches, so the caller can skip them. With `all`, every span matches. */
+  /** With `none`, no span of the scope matches, so the caller can skip them. With `all`, every span matches.
+   * This covers stored spans only: call `matches` for a joined span. */
   readonly verdict: 'none' | 'all' | 'some';
 }
 
@@ -53,23 +56,43 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
   // would cost more than testing the spans.
   const scopeTable = new ScopeTable();
   const matchers: ScopeMatcher[] = [];
-  let recordPredicate: ReturnType<ScopePredicate> | undefined;
-  const compileForRecords = (scope: ScopeFields): ReturnType<ScopePredicate> => {
-    const predicate = (recordPredicate ??= compileRecordPredicate(condition));
-    return combinePredicates([() => predicate, compiled], false)(scope);
+  const needsOrigins = dependsOnRecordOrigins(condition);
+  let contributionTest: ScopePredicate | undefined;
+  let matchesJoined: ReturnType<typeof compileJoinedMatcher> | undefined;
+  const createMatcher = (scope: BlockScope): ScopeMatcher => {
+    const contributes =
+      !isRecordScope(scope) ||
+      (contributionTest ??= compileScopePredicate(toContributionCondition(condition)))(decodeProvenance(scope));
+    const matcher = toScopeMatcher(combinePredicates([() => contributes, compiled], false)(decodeScope(scope)));
+    if (!needsOrigins) return matcher;
+    const contribution = toScopeMatcher(contributes);
+    return {
+      ...matcher,
+      matches(bytes, fields) {
+        const records = getJoinedRecords(bytes);
+        if (records === undefined) return matcher.matches(bytes, fields);
+        matchesJoined ??= compileJoinedMatcher(condition, compileCachedLeaf);
+        return matchesJoined({ scope, bytes, fields, records }, contribution.matches(bytes, fields));
+      },
+    };
   };
+  // Thousands of consecutive scopes can share one large resource, which must be hashed and copied only once.
+  let resource: { readonly stored: Uint8Array; readonly bytes: Uint8Array; copy?: Uint8Array } | undefined;
   return {
     requiredSubstring: findRequiredSubstring(condition),
     forScope(storedScope) {
       for (const { tenants } of tenantSets) if (!tenants.has(readTenant(storedScope))) return noMatch;
-      const scope = needsProvenance
-        ? storedScope
-        : { resourceBytes: withoutProvenance(storedScope.resourceBytes), scopeBytes: storedScope.scopeBytes };
+      const { resourceBytes: stored, scopeBytes } = storedScope;
+      if (resource?.stored !== stored)
+        resource = { stored, bytes: needsProvenance ? stored : withoutProvenance(stored) };
+      const scope = { resourceBytes: resource.copy ?? resource.bytes, scopeBytes };
       const cached = matchers[scopeTable.find(scope)];
       if (cached !== undefined) return cached;
-      const matcher = toScopeMatcher((isRecordScope(scope) ? compileForRecords : compiled)(decodeScope(scope)));
-      if (matchers.length < maxCachedScopes) matchers[scopeTable.add(copyScope(scope))] = matcher;
-      return matcher;
+      if (matchers.length >= maxCachedScopes) return createMatcher(scope);
+      // Copy the bytes, so that the cache does not retain the whole block.
+      resource.copy ??= Buffer.from(resource.bytes);
+      const id = scopeTable.add({ resourceBytes: resource.copy, scopeBytes: Buffer.from(scopeBytes) });
+      return (matchers[id] = createMatcher(scopeTable.scopes[id] as BlockScope));
     },
   };
 }
@@ -80,19 +103,20 @@ function mayReadProvenance(condition: SpanCondition): boolean {
   return ['tenant', 'tenant-set', 'writer', 'predicate'].includes(condition.kind);
 }
 
-/** Tests a log record without its resource and scope, which the record's span does not inherit. */
-function compileRecordPredicate(condition: SpanCondition): ReturnType<ScopePredicate> {
-  const recordCondition = toRecordCondition(condition, { ignoresScope: true });
-  const noBytes = new Uint8Array(0);
-  return (
-    recordCondition !== null &&
-    compileScopePredicate(recordCondition)(decodeScope({ resourceBytes: noBytes, scopeBytes: noBytes }))
-  );
-}
+/** Keeps only the provenance of a log record, whose span inherits neither its resource nor its scope. */
+const decodeProvenance = ({ resourceBytes }: BlockScope): ScopeFields =>
+  decodeScope({
+    resourceBytes: resourceBytes.subarray(0, resourceBytes.length - withoutProvenance(resourceBytes).length),
+    scopeBytes: new Uint8Array(0),
+  });
 
-/** Copies the bytes, so that the cache does not retain the whole block. */
-function copyScope({ resourceBytes, scopeBytes }: BlockScope): BlockScope {
-  return { resourceBytes: Buffer.from(resourceBytes), scopeBytes: Buffer.from(scopeBytes) };
+function compileCachedLeaf(leaf: LeafCondition): (scope: BlockScope) => ReturnType<ScopePredicate> {
+  const [predicate, results] = [compileScopePredicate(leaf), new WeakMap<BlockScope, ReturnType<ScopePredicate>>()];
+  return (scope) => {
+    let result = results.get(scope);
+    if (result === undefined) results.set(scope, (result = predicate(decodeScope(scope))));
+    return result;
+  };
 }
 
 function toScopeMatcher(result: boolean | ResidualPredicate): ScopeMatcher {

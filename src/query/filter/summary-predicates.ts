@@ -104,6 +104,14 @@ export function compileAttributeTest(key: string, test: ValueTest, shards: Set<n
   };
 }
 
+/** Summaries describe neither the keys nor the values in a map, so only blocks without such a map are ruled out. */
+export function compileMapEntryTest(key: string): SummaryPredicate {
+  return (names) => {
+    const nameId = names.indexOf(key);
+    return ({ block }) => (((getNameFlags(block, nameId) ?? allTypesMask) & valueTypes.other) === 0 ? no : maybe);
+  };
+}
+
 /**
  * Compiles a test of a label that is derived from the attributes `keys`. `getLabel` returns the label, or null if it is
  * unknown, in which case the attributes are used for pruning.

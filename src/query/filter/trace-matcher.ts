@@ -4,8 +4,10 @@ import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { TraceCondition } from '../language/query.ts';
+import { toRecordCondition } from '../language/record-condition.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import { assertRecordsJoined, getJoinedRecords } from '../joined-records.ts';
+import { recordSkewNs, type TimeRangeNs } from '../time-range.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from './span-matcher.ts';
 import { decodeSpanName, decodeServiceName } from './string-predicates.ts';
 import { applyComparison } from './value-predicates.ts';
@@ -73,6 +75,7 @@ const unrankedNs = 1n << 64n;
 export class TraceMatcher {
   readonly #condition: TraceCondition;
   readonly #time: TimeRangeNs;
+  readonly #dependsOnRecords: boolean;
   readonly #fields = new SpanFields();
   readonly #leaves = new Map<TraceCondition, Leaf>();
   readonly #scopes = new WeakMap<BlockScope, CachedScope>();
@@ -88,6 +91,7 @@ export class TraceMatcher {
   constructor(condition: TraceCondition, time: TimeRangeNs) {
     this.#condition = condition;
     this.#time = time;
+    this.#dependsOnRecords = toRecordCondition(condition, { includesNegated: true }) !== null;
     this.#addLeaves(condition);
   }
 
@@ -123,6 +127,7 @@ export class TraceMatcher {
     this.reset();
     const fields = this.#fields;
     for (const [index, { scope, bytes, start, end }] of spans.entries()) {
+      if (this.#dependsOnRecords) assertRecordsJoined(bytes);
       fields.read(bytes, start, end);
       this.add(scope, bytes, fields);
       if (index % spansPerYield === 0) yield;
@@ -141,7 +146,9 @@ export class TraceMatcher {
       const matcher = matchers[index] as ScopeMatcher;
       index += 1;
       if ((leaf.isTimeBounded && !isInTimeRange) || (leaf.newestNs !== null && leaf.newestNs >= startNs)) continue;
-      if (matcher.matches(bytes, fields)) leaf.newestNs = startNs;
+      if (!matcher.matches(bytes, fields)) continue;
+      const rankNs = computeSpanRank(matcher, bytes, startNs);
+      if (leaf.newestNs === null || rankNs > leaf.newestNs) leaf.newestNs = rankNs;
     }
   }
 
@@ -241,6 +248,18 @@ export class TraceMatcher {
       services: services.toSorted((a, b) => (a.startNs < b.startNs ? -1 : a.startNs > b.startNs ? 1 : 0)),
     };
   }
+}
+
+/**
+ * A search may reach a span only at the time of one of its log records. If the span matches because of its records, its
+ * rank must therefore not exceed the bound that the earliest one implies, or a later page would skip it.
+ */
+function computeSpanRank(matcher: ScopeMatcher, bytes: Uint8Array, startNs: bigint): bigint {
+  const earliest = getJoinedRecords(bytes)?.[0];
+  if (earliest === undefined || earliest.timeNs + recordSkewNs >= startNs) return startNs;
+  const [storedSpan, fields] = [bytes.subarray(0, earliest.start), new SpanFields()];
+  fields.read(storedSpan, 0, storedSpan.length);
+  return matcher.matches(storedSpan, fields) ? startNs : earliest.timeNs + recordSkewNs;
 }
 
 /**

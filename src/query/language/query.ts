@@ -108,6 +108,7 @@ export type LeafCondition =
       readonly text: string;
       /** If present, restricts the search to the GenAI messages of this speaker, or of all speakers if null. */
       readonly speaker?: Speaker | null;
+      readonly includesRecordScopes?: true;
     }
   /** The span has no parent. */
   | { readonly kind: 'root' }
@@ -115,9 +116,17 @@ export type LeafCondition =
   | { readonly kind: 'duration'; readonly operator: ComparisonOperator; readonly ns: bigint }
   /**
    * Tests an attribute of the span, its events, links, scope or resource. One matching occurrence is enough. A null
-   * `key` selects any attribute.
+   * `key` selects any attribute. A key also selects entries of a log record's body, and `event.name` the names of events.
    */
-  | { readonly kind: 'attribute'; readonly key: string | null; readonly test: ValueTest };
+  | {
+      readonly kind: 'attribute';
+      readonly key: string | null;
+      readonly test: ValueTest;
+      /** Restricts the test to the map entries with this name. Only `toStoredRecordCondition` sets it. */
+      readonly entry?: string;
+      /** Also tests the resources and scopes of the span's log records. See `includePlaceholderSpans`. */
+      readonly includesRecordScopes?: true;
+    };
 
 /** `fields` must already have been read from the span in `bytes`. */
 export type SpanPredicate = (scope: BlockScope, bytes: Uint8Array, fields: SpanFields) => boolean;

@@ -1,8 +1,8 @@
 /**
  * Derives the condition that selects the log records on which a span condition depends. A record becomes an event of
- * its span, so it can only make a test of attributes or text true, never false (rule S6 in docs/protocol.md).
+ * its span, so it can only make a test of attributes, text or the writer true, never false (rule S6 in docs/protocol.md).
  */
-import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
+import { placeholderKey, unsampledKey } from '../../otlp/logs/record-joiner.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
 import { splitByTraceIds } from './trace-id-conditions.ts';
 
@@ -10,6 +10,14 @@ import { splitByTraceIds } from './trace-id-conditions.ts';
 export const everyRecord: SpanCondition = { kind: 'predicate', operands: everySpan, passes: () => true };
 
 export const hasAttribute = (key: string): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } });
+
+/** Whether the condition tests an attribute that only placeholders have. */
+export const isPlaceholderTest = (condition: SpanCondition): boolean =>
+  condition.kind === 'attribute' && (condition.key === placeholderKey || condition.key === unsampledKey);
+
+/** Whether this node of a condition can hold because of the resource or scope of a joined record. */
+export const readsRecordScope = (condition: SpanCondition): boolean =>
+  'includesRecordScopes' in condition || 'includesPlaceholders' in condition;
 
 /**
  * Returns a condition that selects the log records that can make a span match `condition`, or null if none can. False
@@ -24,8 +32,12 @@ export function toRecordCondition(
   const listTests = (operand: SpanCondition | TraceCondition, isNegated: boolean): SpanCondition[] => {
     switch (operand.kind) {
       case 'and':
-      case 'or':
-        return operand.operands.flatMap((nested) => listTests(nested, isNegated));
+      case 'or': {
+        const tests = operand.operands.flatMap((nested) => listTests(nested, isNegated));
+        // A test for placeholders selects every record, so a conjunction relies on its other tests if it has any.
+        const isNarrowed = operand.kind === 'and' && !isNegated && operand.operands.some(isRequiredContentTest);
+        return isNarrowed ? tests.filter((test) => !isPlaceholderTest(test)) : tests;
+      }
       case 'not':
         return listTests(operand.operands, !isNegated);
       case 'some':
@@ -34,16 +46,20 @@ export function toRecordCondition(
       case 'predicate':
         if (operand.includesPlaceholders === true) {
           if (ignoresScope) return [everyRecord];
-          const { operands } = operand;
-          return [{ ...operand, operands: withoutPlaceholderTest(operands) }, ...listTests(operands, isNegated)];
+          const operands = withoutPlaceholderTest(operand.operands);
+          return [{ ...operand, operands }, ...listTests(operands, isNegated)];
         }
         if (operand === everyRecord) return [everyRecord];
         return operand.records === undefined ? [] : listTests(operand.records, false);
       case 'attribute':
-        return isNegated && !includesNegated ? [] : [operand];
-      case 'text':
+        return isNegated && (!includesNegated || isPlaceholderTest(operand)) ? [] : [operand];
+      case 'writer':
+        return isNegated ? [] : [operand];
+      case 'text': {
         // Drop the `speaker` filter: who sent a GenAI message can depend on the span, and the record is tested alone.
-        return isNegated && !includesNegated ? [] : [{ kind: 'text', text: operand.text }];
+        const { speaker: _, ...test } = operand;
+        return isNegated && !includesNegated ? [] : [test];
+      }
       default:
         return [];
     }
@@ -53,10 +69,35 @@ export function toRecordCondition(
   return tests.length > 1 ? { kind: 'or', operands: tests } : (tests[0] ?? null);
 }
 
+/** Whether a placeholder can meet the condition only through a test that `toRecordCondition` lists. */
+function isRequiredContentTest(condition: SpanCondition | TraceCondition): boolean {
+  if (condition.kind === 'or') return condition.operands.every(isRequiredContentTest);
+  if (condition.kind === 'attribute') return !isPlaceholderTest(condition);
+  return condition.kind === 'text' || condition.kind === 'writer';
+}
+
+/**
+ * Returns what a record or placeholder must meet in addition to `condition`, when it is tested without its resource
+ * attributes and scope: its content must contribute to the match, unless its trace is selected by ID.
+ */
+export function toContributionCondition(condition: SpanCondition): SpanCondition {
+  const listIdTests = (operand: SpanCondition): readonly SpanCondition[] => {
+    if (operand.kind === 'or') return operand.operands.flatMap(listIdTests);
+    if (operand.kind !== 'and') return operand.kind === 'trace-id' ? [operand] : [];
+    const undecidable = operand.operands.filter((nested) => !isDecidableForPlaceholders(nested));
+    return undecidable.length > 1
+      ? []
+      : (undecidable.length === 1 ? undecidable : operand.operands).flatMap(listIdTests);
+  };
+  const records = toRecordCondition(condition, { ignoresScope: true });
+  return { kind: 'or', operands: [...(records === null ? [] : [records]), ...listIdTests(condition)] };
+}
+
 /** Only a placeholder has the attribute that identifies it, so its records must not be tested for that attribute. */
 function withoutPlaceholderTest(condition: SpanCondition): SpanCondition {
-  if (condition.kind === 'and') return { ...condition, operands: condition.operands.map(withoutPlaceholderTest) };
-  return condition.kind === 'attribute' && condition.key === placeholderKey ? everySpan : condition;
+  if (condition.kind === 'and' || condition.kind === 'or')
+    return { ...condition, operands: condition.operands.map(withoutPlaceholderTest) };
+  return isPlaceholderTest(condition) ? everySpan : condition;
 }
 
 /**
@@ -78,14 +119,24 @@ export function withoutRecordTests(condition: SpanCondition, isNegated = false):
 }
 
 /**
- * Extends `condition` so that the placeholder for a missing span can also match on the trace ID, resource or scope of
- * its records. Deletion uses this; in a search, a placeholder matches only on the content of its records. The result
- * for real spans is unchanged.
+ * Extends `condition` so that a span, or the placeholder for a missing one, can also match on the resource or scope of
+ * its records. Deletion uses this, because it must cover every stored field. A search tests only their content.
  */
 export function includePlaceholderSpans(condition: TraceCondition): TraceCondition {
   if (condition.kind === 'and' || condition.kind === 'or')
     return { ...condition, operands: condition.operands.map(includePlaceholderSpans) };
-  return condition.kind === 'some' ? { ...condition, spans: extendToPlaceholders(condition.spans) } : condition;
+  if (!('spans' in condition)) return condition;
+  const spans = extendToRecordScopes(condition.spans);
+  return { ...condition, spans: condition.kind === 'some' ? extendToPlaceholders(spans) : spans };
+}
+
+function extendToRecordScopes(condition: SpanCondition): SpanCondition {
+  if (condition.kind === 'and' || condition.kind === 'or')
+    return { ...condition, operands: condition.operands.map(extendToRecordScopes) };
+  if (condition.kind === 'not') return { ...condition, operands: extendToRecordScopes(condition.operands) };
+  return condition.kind === 'attribute' || condition.kind === 'text'
+    ? { ...condition, includesRecordScopes: true }
+    : condition;
 }
 
 function extendToPlaceholders(condition: SpanCondition): SpanCondition {

@@ -11,10 +11,12 @@ import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { isDecidedByColumns } from '../filter/segment-selector.ts';
 import { maybe } from '../filter/slot-verdicts.ts';
 import { compileSpanCondition, noMatch, type SpanMatcher } from '../filter/span-matcher.ts';
+import { toStoredRecordCondition } from '../filter/stored-record-condition.ts';
+import { assertRecordsJoined } from '../joined-records.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { toRecordCondition, withoutRecordTests } from '../language/record-condition.ts';
 import type { ReadView, ScanWindow, ViewWindow } from '../read-view.ts';
-import { type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
+import { allTime, type TimeRangeNs } from '../time-range.ts';
 import { AssemblyScan } from './assembly-scan.ts';
 import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
 import { type OpenBlockCache, openEntryBlock } from './block-cache.ts';
@@ -28,6 +30,7 @@ import {
 } from './candidate-blocks.ts';
 import { DuplicateFilter } from './duplicate-filter.ts';
 import { loadRecordOverlay, type RecordOverlay } from './record-overlay.ts';
+import { listRecordWindows } from './record-windows.ts';
 import { listSelectedBlocks, SegmentScan, type Selection, type SelectionVisitor } from './segment-scan.ts';
 import type { SpanVisitor } from './span-slice.ts';
 import { joinSpan } from './trace-spans.ts';
@@ -81,13 +84,14 @@ export class SpanScan {
   /** Throws a PatternError if the condition has an invalid or oversized pattern. */
   constructor(
     view: ReadView,
-    condition: SpanCondition,
+    requestedCondition: SpanCondition,
     time: TimeRangeNs,
     options: SpanScanOptions = {},
-    duplicates = options.isDistinct === true ? new DuplicateFilter(condition) : null,
+    duplicates = options.isDistinct === true ? new DuplicateFilter(requestedCondition) : null,
   ) {
     const { contents = 'joined', visitedRecords, blockCache = null } = options;
     const scannedContents = contents === 'records' ? 'records' : 'spans';
+    const condition = contents === 'records' ? toStoredRecordCondition(requestedCondition) : requestedCondition;
     const { allowsScope } = view.visibility.select(scannedContents);
     const matcher = compileSpanCondition(condition);
     const visibleMatcher: SpanMatcher = {
@@ -106,18 +110,23 @@ export class SpanScan {
     const operands = visitedRecords === undefined ? [condition] : [condition, visitedRecords];
     const recordCondition =
       contents === 'joined' ? toRecordCondition({ kind: 'or', operands }, { includesNegated: true }) : null;
-    if (recordCondition === null || view.windows(toRecordTimeRange(time), 'records').length === 0) return;
+    if (recordCondition === null || listRecordWindows(view, time).length === 0) return;
     let joinedScan: Promise<JoinedScan | null> | null = null;
     this.#getJoinedScan = () => (joinedScan ??= this.#loadJoinedScan(condition, recordCondition));
   }
 
   async #loadJoinedScan(condition: SpanCondition, recordCondition: SpanCondition): Promise<JoinedScan | null> {
-    const [view, recordTime] = [this.#view, toRecordTimeRange(this.#time)];
-    const recordScan = new SpanScan(view, recordCondition, recordTime, { contents: 'records' });
-    const overlay = await loadRecordOverlay(view, recordScan, { condition: recordCondition, time: recordTime });
+    const view = this.#view;
+    const recordScan = new SpanScan(view, recordCondition, allTime, { contents: 'records' });
+    const overlay = await loadRecordOverlay(view, recordScan, { condition: recordCondition, spanTime: this.#time });
     if (overlay === null) return null;
     const scan = new SpanScan(view, withoutRecordTests(condition), this.#time, { contents: 'spans' }, this.duplicates);
     return { ...overlay, scan, matcher: compileSpanCondition(condition) };
+  }
+
+  /** Resolves with a test for the blocks whose spans may have relevant log records, or with null if none has. */
+  async findJoinedBlocks(): Promise<RecordOverlay['affects'] | null> {
+    return (await this.#getJoinedScan?.())?.affects ?? null;
   }
 
   /** Returns the blocks of a window that the index cannot rule out. */
@@ -164,14 +173,20 @@ export class SpanScan {
       yield* this.#visitStored(group, sink, selectsCopies);
       return;
     }
+    const visitAffected = (addSpan: SpanVisitor): WaitingJob<void> =>
+      joined.scan.visitGroup(group.filter(joined.affects), { addSpan, readSelection: null }, selectsCopies);
+    const joiner = yield* joined.getJoiner(visitAffected);
     const joinedFields = new SpanFields();
     const addSpan: SpanVisitor = (scope, storedBytes, storedFields) => {
-      const span = joinSpan(joined.joiner, scope, storedBytes, storedFields);
-      if (span !== null) joinedFields.read(span.bytes, span.start, span.end);
+      const span = joinSpan(joiner, scope, storedBytes, storedFields);
+      if (span !== null) {
+        assertRecordsJoined(span.bytes);
+        joinedFields.read(span.bytes, span.start, span.end);
+      }
       const [bytes, fields] = span === null ? [storedBytes, storedFields] : [span.bytes, joinedFields];
       if (joined.matcher.forScope(scope).matches(bytes, fields)) sink.addSpan(scope, bytes, fields);
     };
-    yield* joined.scan.visitGroup(group.filter(joined.affects), { addSpan, readSelection: null }, selectsCopies);
+    yield* visitAffected(addSpan);
     const unaffectedBlocks = group.filter((block) => !joined.affects(block));
     yield* this.#visitStored(unaffectedBlocks, sink, selectsCopies);
   }

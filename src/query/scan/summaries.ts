@@ -38,6 +38,8 @@ export interface ListingFilter {
   readonly service: string | null;
   /** Only blocks that may have this attribute are needed. */
   readonly key?: string;
+  /** Selects further blocks, whose spans may get that attribute from log records. */
+  readonly hasRecords?: ((block: Pick<CandidateBlock, 'window' | 'index'>) => boolean) | null;
 }
 
 /** Samples the spans that pass the filter, as `sampleBlocks` does. */
@@ -56,7 +58,7 @@ export async function sampleSpansForListing(
  */
 export async function findListingBlocks(
   view: ReadView,
-  { time, service, key }: ListingFilter,
+  { time, service, key, hasRecords }: ListingFilter,
 ): Promise<CandidateBlock[]> {
   const { isRestricted } = view.visibility;
   const visibility = view.visibility.narrow(service === null ? null : [service]);
@@ -78,7 +80,10 @@ export async function findListingBlocks(
         index >= window.first &&
         index <= window.last &&
         boundNs !== null &&
-        (nameId === null || block.hasMoreNames || block.names.includes(nameId)) &&
+        (nameId === null ||
+          block.hasMoreNames ||
+          block.names.includes(nameId) ||
+          hasRecords?.({ window, index }) === true) &&
         block.series.some((series) => isSeriesSelected[series] === true);
       if (isCandidate) candidates.push({ window, index, boundNs, frameMask: allFrames });
       yield;

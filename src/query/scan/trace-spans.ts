@@ -4,7 +4,7 @@
  * `isRecordScope` identifies it.
  */
 import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
-import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
+import { type JoinedSpan, RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanCollection } from '../../otlp/span-collection.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
@@ -12,6 +12,7 @@ import { collectSpans, groupByScope } from '../../otlp/trace-merge.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
 import { getUint32 } from '../../store/record.ts';
+import { registerJoinedSpan } from '../joined-records.ts';
 import type { BlockAddress, ReadView } from '../read-view.ts';
 import type { Visibility } from '../visibility.ts';
 import { type StoredSpan, visitTraceSpans } from './block-spans.ts';
@@ -142,8 +143,8 @@ function* joinSlices(spans: SpanSlice[], records: readonly SpanSlice[]): Generat
     joinedSpans.push(joinSpan(joiner, span.scope, span.bytes, fields) ?? span);
     if (joinedSpans.length % spansPerYield === 0) yield;
   }
-  for (const { scope, span } of joiner.createPlaceholders()) {
-    joinedSpans.push(toSlice(scope, span));
+  for (const placeholder of joiner.createPlaceholders()) {
+    joinedSpans.push(toSlice(placeholder));
     yield;
   }
   return joinedSpans;
@@ -158,14 +159,14 @@ export function joinSpan(joiner: RecordJoiner, scope: BlockScope, bytes: Buffer,
     bytes.subarray(traceIdOffset, traceIdOffset + traceIdBytes),
     bytes.subarray(spanIdOffset, spanIdOffset + spanIdBytes),
   );
-  return joinedSpan && toSlice(scope, joinedSpan);
+  return joinedSpan && toSlice(joinedSpan);
 }
 
-const toSlice = (scope: BlockScope, { buffer, byteOffset, length }: Uint8Array): SpanSlice => ({
-  scope,
-  bytes: Buffer.from(buffer, byteOffset, length),
+const toSlice = (joined: JoinedSpan): SpanSlice => ({
+  scope: joined.scope,
+  bytes: registerJoinedSpan(joined),
   start: 0,
-  end: length,
+  end: joined.span.length,
 });
 
 function* deduplicate(collection: SpanCollection): Generator<void, SpanSlice[], void> {

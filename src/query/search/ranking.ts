@@ -1,7 +1,8 @@
 /**
  * Ranks the results of a search. The rank of a trace is a time in ns, and higher ranks come first:
  *
- * - `some`: the latest start time among the spans that meet the condition.
+ * - `some`: the latest start time among the spans that meet the condition. A span that matches only with its log
+ *   records ranks at most `recordSkewNs` above the earliest of them.
  * - `and`: the lowest rank of its operands. `or`: the highest rank among the operands that hold.
  * - `none` and `duration` have no rank of their own. If nothing else has one, the newest span of the trace is used.
  *

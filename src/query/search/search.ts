@@ -10,36 +10,36 @@
  *
  * Blocks are scanned for the driving predicate, a span condition that every matching trace meets (see ranking.ts). If
  * it tests attributes or text, a span can also meet it through a log record. The search then scans the records as well,
- * and the time of a record bounds the start of its span (rule S6).
+ * and the time of a record bounds the rank of its span (rule S6). That rank can precede the time range.
  *
  * A gateway has no logs. Its queue holds searches in other clusters in place of windows and blocks.
  */
 import type { Gap } from '../../common/gaps.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { runWaitingJob, type WaitingJob } from '../../platform/waiting-job.ts';
-import { compilePruner } from '../filter/pruning.ts';
 import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
-import { toRecordCondition } from '../language/record-condition.ts';
+import { everyRecord, toRecordCondition, withoutRecordTests } from '../language/record-condition.ts';
 import type { TraceIdPage, ReadView, RecordFinder, ScanWindow } from '../read-view.ts';
 import { BestFirstQueue, type BoundedItem } from '../scan/best-first-queue.ts';
 import { type CandidateBlock, findHighestBound, groupBlocks } from '../scan/candidate-blocks.ts';
 import { OpenBlockCache } from '../scan/block-cache.ts';
+import { listRecordWindows } from '../scan/record-windows.ts';
 import { SpanScan } from '../scan/span-scan.ts';
 import { readTraceSpans } from '../scan/trace-spans.ts';
 import type { SpanSlice, SpanVisitor } from '../scan/span-slice.ts';
-import { recordSkewNs, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
-import { findCheapestPredicate, restoreDrivingPredicate, type DrivingPredicate, ensureRanked } from './ranking.ts';
+import { clampProgress, recordSkewNs, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
+import { restoreDrivingPredicate, ensureRanked } from './ranking.ts';
+import { planSearch, type SearchPlan } from './search-plan.ts';
 
 /** The cursor at the end of a page, which is encoded in the page token. */
-export interface SearchPosition {
+export interface SearchPosition extends SearchPlan {
   /** Earlier pages contain all results up to and including this rank and trace ID. */
   readonly rankNs: bigint;
   readonly traceId: string;
   /** No remaining result has a span that meets the driving predicate and starts after this time. */
   readonly scanToNs: bigint;
-  readonly operandIndexes: DrivingPredicate['operandIndexes'];
 }
 
 export interface SearchRequest {
@@ -50,6 +50,8 @@ export interface SearchRequest {
    * `time`.
    */
   readonly scanTime?: TimeRangeNs;
+  /** Searches that differ only in `scanTime` must share a plan. */
+  readonly plan?: SearchPlan;
   /** Maximum number of results on the page. */
   readonly limit: number;
   /** The end of the previous page, or null for the first page. */
@@ -139,8 +141,6 @@ const readConcurrency = 4;
 const groupsPerStep = 8;
 /** The number of traces that are fetched from other clusters concurrently. */
 const remoteConcurrency = 16;
-/** The number of windows that are used to estimate the cost of a driving predicate. */
-const costSampleWindowCount = 2;
 
 /** A search result. */
 export interface RankedSummary extends TraceSummary {
@@ -156,11 +156,8 @@ export type SearchResults = AsyncGenerator<RankedSummary, SearchEnd, void>;
 /** Rejects with a `CorruptionError`, or with the error of a failed read. */
 export async function* search(request: SearchRequest, options: SearchOptions): SearchResults {
   const condition = options.visibility.restrictTraces(ensureRanked(request.traces));
-  const drivingPredicate =
-    request.after === null
-      ? await chooseDrivingPredicate(condition, request.time, options)
-      : restoreDrivingPredicate(condition, request.after.operandIndexes);
-  return yield* new SearchRun(condition, drivingPredicate, request, options).run();
+  const plan = request.after ?? request.plan ?? (await planSearch(request.traces, request.time, options));
+  return yield* new SearchRun(condition, plan, request, options).run();
 }
 
 /** Runs a search to the end of its page, and resolves with the generator's return value. */
@@ -175,47 +172,10 @@ export async function drainSearch<Result, End>(
   }
 }
 
-/** Chooses the operand with the fewest candidate blocks in the newest windows. */
-async function chooseDrivingPredicate(
-  condition: TraceCondition,
-  time: TimeRangeNs,
-  { windows, executor }: ReadView,
-): Promise<DrivingPredicate> {
-  const costs = new Map<SpanCondition, number>();
-  const defaultPredicate = findCheapestPredicate(condition, (spans) => {
-    costs.set(spans, 0);
-    return 0;
-  });
-  if (defaultPredicate.operandIndexes.length === 0) return defaultPredicate;
-  const summaries = await Promise.all(
-    windows(time)
-      .slice(-costSampleWindowCount)
-      .map((window) => window.summary()),
-  );
-  for (const spans of costs.keys()) {
-    const pruner = compilePruner(spans);
-    let blockCount = 0;
-    for (const summary of summaries)
-      if (summary !== null) blockCount += (await executor.run(pruner.findCandidates(summary, null))).length;
-    if (splitByTraceIds(spans).residual === null) blockCount = -1;
-    // Break ties in favor of attributes, which are usually more selective than conditions such as `root`.
-    costs.set(spans, requiresAttribute(spans) ? blockCount : blockCount + 0.5);
-  }
-  return findCheapestPredicate(condition, (spans) => costs.get(spans) ?? 0);
-}
-
-/** Whether a span can meet the condition only through an attribute test. */
-function requiresAttribute(condition: SpanCondition): boolean {
-  if (condition.kind === 'and') return condition.operands.some(requiresAttribute);
-  if (condition.kind === 'or') return condition.operands.every(requiresAttribute);
-  if (condition.kind === 'predicate') return requiresAttribute(condition.operands);
-  return condition.kind === 'attribute';
-}
-
 class SearchRun {
   readonly #options: SearchOptions;
   readonly #request: SearchRequest;
-  readonly #drivingPredicate: DrivingPredicate;
+  readonly #plan: SearchPlan;
   /** The range that is scanned for the driving predicate. */
   readonly #scanTime: TimeRangeNs;
   readonly #traceMatcher: TraceMatcher;
@@ -225,16 +185,12 @@ class SearchRun {
   readonly #highestBoundByTrace = new Map<string, bigint>();
   readonly #evaluatedTraceIds = new Set<string>();
 
-  constructor(
-    condition: TraceCondition,
-    drivingPredicate: DrivingPredicate,
-    request: SearchRequest,
-    options: SearchOptions,
-  ) {
+  constructor(condition: TraceCondition, plan: SearchPlan, request: SearchRequest, options: SearchOptions) {
     const { time, scanTime = time, after } = request;
     this.#options = options;
     this.#request = request;
-    this.#drivingPredicate = drivingPredicate;
+    this.#plan = plan;
+    const drivingPredicate = restoreDrivingPredicate(condition, plan.operandIndexes);
     this.#scanTime =
       after === null || after.scanToNs > scanTime.toNs ? scanTime : { ...scanTime, toNs: after.scanToNs };
     const { ids, residual } =
@@ -245,7 +201,15 @@ class SearchRun {
     this.#blockCache = new OpenBlockCache(options.codec);
     for (const id of ids) this.#addTrace(Buffer.from(id, 'hex').toString('latin1'), this.#scanTime.toNs);
     if (residual === null) return;
-    this.#addScan(residual, this.#scanTime, 'spans');
+    const hasSpansLeft = this.#scanTime.fromNs <= this.#scanTime.toNs;
+    if (plan.looksUpRecords === true) {
+      if (!hasSpansLeft) return;
+      this.#addScan(withoutRecordTests(residual), this.#scanTime, 'spans');
+      // A placeholder starts at its first record, which need not be one that matches.
+      this.#addScan(options.visibility.restrictSpans(everyRecord), this.#scanTime, 'records', residual);
+      return;
+    }
+    if (hasSpansLeft) this.#addScan(residual, this.#scanTime, 'spans');
     const recordCondition = toRecordCondition(residual);
     if (recordCondition === null) return;
     // A record can lie outside the search's time range although its span does not. Extend the scan only at an end that
@@ -261,12 +225,15 @@ class SearchRun {
   /** Queues the windows and remote searches of a scan. `spans` is the span condition that the scan serves. */
   #addScan(condition: SpanCondition, time: TimeRangeNs, contents: 'spans' | 'records', spans = condition): void {
     const { remote } = this.#options;
-    const windows = this.#options.windows(time, contents);
+    const spanTime = this.#request.time;
+    const localTime = time.fromNs < spanTime.fromNs && contents === 'records' ? { ...time, fromNs: 0n } : time;
+    const windows =
+      contents === 'spans' ? this.#options.windows(time) : listRecordWindows(this.#options, spanTime, localTime);
     const finders: readonly RecordFinder[] = (contents === 'spans' ? remote?.finders : remote?.recordFinders) ?? [];
     if (windows.length === 0 && finders.length === 0) return;
     const { toNs } = this.#scanTime;
     const scan: Scan = {
-      spanScan: new SpanScan(this.#options, condition, time, { contents, blockCache: this.#blockCache }),
+      spanScan: new SpanScan(this.#options, condition, localTime, { contents, blockCache: this.#blockCache }),
       toBoundNs: (timeNs) =>
         contents === 'spans' ? timeNs : timeNs + recordSkewNs < toNs ? timeNs + recordSkewNs : toNs,
     };
@@ -319,11 +286,16 @@ class SearchRun {
           queue.pop();
           resultCount += 1;
           lastPosition = { rankNs, traceId: summary.traceId, scanToNs: 0n, operandIndexes: [] };
-          if (!this.#options.isDeleted(summary.traceId)) yield { ...summary, rankNs };
+          if (!this.#options.isDeleted(summary.traceId)) yield { ...summary, rankNs: this.#clamp(rankNs) };
         }
       }
     }
     return { next: null, searchedToNs: null, isTruncated: false };
+  }
+
+  /** Returns the time to report for a rank. */
+  #clamp(rankNs: bigint): bigint {
+    return clampProgress(rankNs, this.#request.time) as bigint;
   }
 
   get #traceConcurrency(): number {
@@ -351,12 +323,12 @@ class SearchRun {
     for (const item of this.#queue.items)
       if (item.kind === 'result' && item.newestMatchNs > scanToNs) scanToNs = item.newestMatchNs;
     const next = {
+      ...this.#plan,
       rankNs: endsAtLastResult ? lastPosition.rankNs : boundNs,
       traceId: endsAtLastResult ? lastPosition.traceId : '',
       scanToNs,
-      operandIndexes: this.#drivingPredicate.operandIndexes,
     };
-    return { next, searchedToNs: boundNs };
+    return { next, searchedToNs: this.#clamp(boundNs) };
   }
 
   /** Pops up to `count` consecutive items of the given kind. */
@@ -447,7 +419,10 @@ class SearchRun {
       const boundNs = matcher.rank;
       if (boundNs === null || !this.#isAfterCursor(boundNs, traceId.toString('hex'))) continue;
       const summary = matcher.summarize(traceId.toString('hex'));
-      if ((yield* this.#options.visit?.(summary.traceId, spans, boundNs, this.#request.time) ?? []) === false) continue;
+      if (
+        (yield* this.#options.visit?.(summary.traceId, spans, this.#clamp(boundNs), this.#request.time) ?? []) === false
+      )
+        continue;
       const tieBreaker = `${kindOrder.result}${summary.traceId}`;
       this.#queue.push({ kind: 'result', tieBreaker, boundNs, summary, newestMatchNs });
     }

@@ -6,6 +6,7 @@ import { computeBitReversedOrder } from '../scan/sample.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { search, type SearchOptions, type SearchPosition } from './search.ts';
+import { planSearch } from './search-plan.ts';
 
 export interface TraceSample {
   /** The number of traces in the sample. */
@@ -44,6 +45,7 @@ export async function sampleTraces(
     seenTraceIds.add(traceId);
     return visit(spans, traceId);
   };
+  const plan = await planSearch(traces, time, options);
   const slices = splitTimeRange(time, options);
   const tracesPerRound = options.remote === undefined ? batchSize : remoteBatchSize;
   const pendingSlices: { readonly scanTime: TimeRangeNs; readonly after: SearchPosition | null }[] =
@@ -56,7 +58,7 @@ export async function sampleTraces(
     const limit = Math.min(tracesPerRound, Math.ceil((maxTraces - seenTraceIds.size) / (pendingSlices.length + 1)));
     if (limit <= 0 || options.clock.monotonicMs() >= options.deadlineMs)
       return { traces: seenTraceIds.size, isComplete: false };
-    const results = search({ traces, time, limit, ...slice }, { ...options, visit: visitOnce });
+    const results = search({ traces, time, limit, plan, ...slice }, { ...options, visit: visitOnce });
     let step = await results.next();
     while (step.done !== true) step = await results.next();
     const { next } = step.value;

@@ -19,6 +19,7 @@ import { KiB, MiB } from '../../common/units.ts';
 import { createBugError } from '../../common/errors.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { sumCounts } from '../counts.ts';
+import { assertRecordsJoined } from '../joined-records.ts';
 import { compilePattern } from '../language/pattern.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
 import { toRecordCondition } from '../language/record-condition.ts';
@@ -260,6 +261,7 @@ function* replaceTallies(
     const spans = yield* spanReaders[position] as Generator<void, SpanSlice[], void>;
     tallies.reset(row);
     for (const [index, { scope, bytes, start, end }] of spans.entries()) {
+      assertRecordsJoined(bytes);
       fields.read(bytes, start, end);
       tallies.add(row, scope, bytes, fields);
       if (index % spansPerYield === 0) yield;

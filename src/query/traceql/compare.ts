@@ -20,7 +20,8 @@ import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import { joinSpan } from '../scan/trace-spans.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
-import { intersectTimeRanges, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
+import { listRecordWindows } from '../scan/record-windows.ts';
+import { intersectTimeRanges, type TimeRangeNs } from '../time-range.ts';
 import { compileExpressionPredicate, toElements, toTraceqlValue, evaluateExpression } from './evaluate.ts';
 import { estimateScanBytes, getGridTimeRange } from './metrics.ts';
 import { compileStages, type TypedAttribute } from './pipeline.ts';
@@ -104,8 +105,7 @@ async function countSpans(
   }
   const spans = [...samples.keys()];
   const joiner = new RecordJoiner({ mergesExceptions: false });
-  if (options.windows(toRecordTimeRange(time), 'records').length > 0 && !(await loadRecords(spans, joiner, options)))
-    isSample = true;
+  if (listRecordWindows(options, time).length > 0 && !(await loadRecords(spans, joiner, options))) isSample = true;
   await options.executor.run(
     visitEachSpan(spans, (scope, bytes, fields, span) => {
       const { side, weight } = samples.get(span) as { readonly side: Side; readonly weight: number };

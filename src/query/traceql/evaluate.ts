@@ -18,6 +18,8 @@ import {
   type TraceqlValue,
 } from './ast.ts';
 import { matchesAnchoredPattern } from './anchored-pattern.ts';
+import { findDecodedBodyEntries } from '../../otlp/logs/body-entries.ts';
+import { bodyKey, severityKey } from '../../otlp/logs/stored-record.ts';
 
 export interface EvalContext {
   readonly span: DecodedSpan;
@@ -118,10 +120,10 @@ export function evaluateExpression(expression: Expression, context: EvalContext)
         evaluateExpression(expression.left, context) === true || evaluateExpression(expression.right, context) === true
       );
     case 'match':
-      return testValue(expression, evaluateExpression(expression.operand, context));
+      return testValue(expression, evaluateOperand(expression.operand, context));
     case 'compare': {
-      const left = toElements(evaluateExpression(expression.left, context));
-      const right = toElements(evaluateExpression(expression.right, context));
+      const left = toElements(evaluateOperand(expression.left, context));
+      const right = toElements(evaluateOperand(expression.right, context));
       const holds = (operator: CompareOperator): boolean =>
         left.some((a) => right.some((b) => compareScalars(a, operator, b)));
       return holds(expression.operator) && (expression.operator !== '!=' || !holds('='));
@@ -132,6 +134,22 @@ export function evaluateExpression(expression: Expression, context: EvalContext)
       return isScalar(left) && isScalar(right) ? applyArithmetic(left, expression.operator, right) : undefined;
     }
   }
+}
+
+/** A test holds for an event attribute as it would for an array of all its values. */
+function evaluateOperand(operand: Expression, context: EvalContext): TraceqlValue {
+  if (operand.kind !== 'attribute' || operand.level !== 'event' || context.event === null)
+    return evaluateExpression(operand, context);
+  const values = listEventValues(context.event, operand.name).map(toTraceqlValue);
+  return values.length > 1 ? values.flatMap(toElements) : values[0];
+}
+
+/** A log record can have several values for a name: body entries, and names of its severity. The last is the main one. */
+function listEventValues({ attributes }: DecodedEvent, name: string): AttributeValue[] {
+  const values = attributes.filter(([key]) => key === name).map(([, value]) => value);
+  const body = findAttributeValue(attributes, bodyKey);
+  const entries = typeof body === 'object' ? findDecodedBodyEntries(body, name) : [];
+  return [...entries, ...(name === severityKey ? values : values.slice(-1))];
 }
 
 /** `event.x = nil` requires an event that lacks `x`, so it is false for a span without events. Likewise for links. */
@@ -180,7 +198,7 @@ function lookUpAttribute(
     case 'instrumentation':
       return findAttributeValue(span.scope.attributes, name);
     case 'event':
-      return event === null ? undefined : findAttributeValue(event.attributes, name);
+      return event === null ? undefined : listEventValues(event, name).at(-1);
     case 'link':
       return link === null ? undefined : findAttributeValue(link.attributes, name);
     default:

@@ -1,11 +1,14 @@
 /** Lists attribute names by level, for autocompletion. */
 import { nsPerMs } from '../../common/units.ts';
 import type { Attributes, DecodedSpan } from '../../otlp/read-trace.ts';
+import { eventNameKey } from '../../otlp/constants.ts';
+import { readStringAttribute } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { decodeSpanName } from '../filter/string-predicates.ts';
+import { decodeSpanName, decodeUtf8 } from '../filter/string-predicates.ts';
 import { everySpan, type SpanCondition } from '../language/query.ts';
-import { hasAttribute } from '../language/record-condition.ts';
+import { everyRecord, hasAttribute } from '../language/record-condition.ts';
 import type { ReadView } from '../read-view.ts';
+import { sampleRecordAttributes } from '../scan/record-sample.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import { createAttributeNameReader } from '../scan/summaries.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -50,7 +53,7 @@ export async function listTagNames(
     let spanCount = 0;
     let isSample = false;
     const { searchedToNs } = await scanSpans(
-      { condition: spanCondition, time: range },
+      { condition: spanCondition, time: range, visitedRecords: condition === null ? undefined : everyRecord },
       view,
       (scope, bytes, fields) => {
         let countsInScope = countsByScope.get(scope);
@@ -76,6 +79,18 @@ export async function listTagNames(
   }
   const range = extendToWindows(time, view);
   const isComplete = await scanNames(everySpan, range, maxInitialBatches, () => false);
+  const hasMoreRecords = await sampleRecordAttributes(
+    view,
+    { time, service: null },
+    (bytes, { length, start, end }) => {
+      for (let index = 0; index < length; index += 1) {
+        const name = decodeUtf8(readStringAttribute(bytes, start[index] as number, end[index] as number).key);
+        // TraceQL has the intrinsic `event:name` instead.
+        if (name !== eventNameKey) names.get('event')?.add(name);
+      }
+    },
+  );
+  if (hasMoreRecords) onPartial('sample');
   const readNames = createAttributeNameReader(view);
   if (readNames === null) {
     if (!isComplete) onPartial('sample');

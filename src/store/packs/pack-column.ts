@@ -5,6 +5,7 @@
 import {
   attributesTag,
   eventAttributesTag,
+  eventNameTag,
   eventsTag,
   keyTag,
   linksTag,
@@ -35,6 +36,7 @@ import {
   valueFirstLayout,
 } from './pack-constants.ts';
 import type { PackStreams } from './pack-format.ts';
+import { eventNameKey } from '../../otlp/constants.ts';
 
 /** A column's size or start offset, in bytes, in each of the four streams that hold column data. */
 interface StreamParts {
@@ -212,11 +214,14 @@ export class PackColumn {
   }
 }
 
-/** Whether a column can hold attributes with this key, or with any key if it is null. */
+const eventNameKeyBytes = Buffer.from(eventNameKey);
+
+/** Whether a column can hold attributes with this key, or with any key if it is null. Event names count as `event.name`. */
 export function mayHoldAttribute(column: PackColumn, key: Uint8Array | null): boolean {
   const { level, tag } = column;
   if (column.key !== null)
     return key === null || (key.length === column.key.length && Buffer.compare(key, column.key) === 0);
+  if (level === eventLevel && tag === eventNameTag) return key !== null && eventNameKeyBytes.equals(key);
   return level === spanLevel
     ? tag === attributesTag || tag === linksTag
     : level === eventLevel && tag === eventAttributesTag;

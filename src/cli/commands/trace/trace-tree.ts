@@ -11,7 +11,7 @@ import { defaultTenant } from '../../../common/tenants.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { statusCode } from '../../../otlp/constants.ts';
 import { describeRecord, listRecordEvents } from '../../../otlp/logs/describe-records.ts';
-import { isPlaceholder } from '../../../otlp/logs/record-joiner.ts';
+import { isPlaceholder, isUnsampled } from '../../../otlp/logs/record-joiner.ts';
 import type { RecordedProvenance } from '../../../otlp/provenance.ts';
 import { type Attributes, type DecodedSpan, iterateSpans } from '../../../otlp/read-trace.ts';
 import { isExceptionEvent } from '../../../otlp/span-outcome.ts';
@@ -55,6 +55,7 @@ function toTreeSpan(span: DecodedSpan) {
     events: events.length,
     links: links.length,
     isPlaceholder: isPlaceholder(span),
+    isUnsampled: isUnsampled(span),
     recordLines: formatLogRecords(span),
   };
 }
@@ -152,6 +153,7 @@ export function renderTrace(trace: Uint8Array, { width: terminalWidth, color }: 
     ...(errorCount === 0 ? [] : [pluralize(errorCount, 'error')]),
     formatDuration(endNs - startNs),
     `from ${formatZonedTime(Number(startNs / nsPerMs))}`,
+    ...(treeSpans.every((span) => span.isUnsampled) ? ['not sampled'] : []),
   ];
   return [`${colorize('bold', 'trace')} ${firstSpan.traceId}`, summary.join(', '), ...legend, '', ...lines].join('\n');
 }

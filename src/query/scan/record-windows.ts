@@ -1,0 +1,89 @@
+/**
+ * Scans for the log records of the spans in a time range (rule S6 in docs/protocol.md). A record can be dated outside
+ * the range of its span, so the cost of this scan is unrelated to the range. It therefore has a budget, beyond which
+ * the caller starts from the spans instead, and finds their records through the trace index.
+ */
+import { MiB, nsPerMs } from '../../common/units.ts';
+import { sumCounts } from '../counts.ts';
+import { compilePruner } from '../filter/pruning.ts';
+import { everySpan } from '../language/query.ts';
+import type { ReadView, ScanWindow, ViewWindow } from '../read-view.ts';
+import { allTime, getStartUpperBound, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
+import { type CandidateBlock, estimateBlockBytes, findCandidateBlocks, groupBlocks } from './candidate-blocks.ts';
+import type { SpanVisitor } from './span-slice.ts';
+
+/** A `SpanScan` of stored records. */
+export interface RecordScan {
+  readonly findCandidates: (window: ViewWindow) => Promise<CandidateBlock[]>;
+  readonly visit: (blocks: readonly CandidateBlock[], visitRecord: SpanVisitor) => Promise<void>;
+}
+
+/**
+ * Returns the windows with records that are dated within `recordTime`, and whose spans can start in `spanTime`. A record
+ * that is dated before its span is found because it cannot have arrived much earlier than the span started.
+ */
+export function listRecordWindows(view: ReadView, spanTime: TimeRangeNs, recordTime = allTime): ScanWindow[] {
+  const { fromNs } = toRecordTimeRange(spanTime);
+  const fromMs = Number(fromNs / nsPerMs);
+  return view
+    .windows(recordTime, 'records')
+    .filter(
+      ({ times, timeMs }) =>
+        Math.max(timeMs, (times.records?.max ?? 0) + 2) >= fromMs || getStartUpperBound(times, spanTime) !== null,
+    );
+}
+
+/** With more windows than this, the partly covered ones at the ends of a range hardly affect its size. */
+const maxMeasuredWindows = 4;
+/** How many times more bytes of records can be scanned than bytes of spans can be looked up. */
+const scanSpeedup = 32;
+const minScannedBytes = 4 * MiB;
+
+/** Estimates the stored size of the spans in a time range. */
+async function estimateSpanBytes(view: ReadView, time: TimeRangeNs): Promise<number> {
+  const windows = view.windows(time);
+  if (windows.length > maxMeasuredWindows) return sumCounts(windows.map(({ bytes }) => bytes));
+  const pruner = compilePruner(everySpan);
+  const blocks = await Promise.all(windows.map((window) => findCandidateBlocks(window, pruner, time, view.executor)));
+  return sumCounts(blocks.flat().map(estimateBlockBytes));
+}
+
+export interface RecordScanPlan {
+  readonly spanTime: TimeRangeNs;
+  /** Each scan with the range of record times that it covers. */
+  readonly scans: readonly { readonly scan: RecordScan; readonly time: TimeRangeNs }[];
+  /** Returns the number of records outside `spanTime` that cost as much as looking up this many bytes of spans. */
+  readonly getMaxOutliers: (spanBytes: number) => number;
+  readonly visitRecord?: SpanVisitor;
+  readonly shouldStop?: () => boolean;
+}
+
+/** Resolves with false if it gave up, because looking up the spans is cheaper or because of `shouldStop`. */
+export async function scanRecordsWithinBudget(view: ReadView, plan: RecordScanPlan): Promise<boolean> {
+  const { spanTime, scans, getMaxOutliers, visitRecord, shouldStop } = plan;
+  const { fromNs } = toRecordTimeRange(spanTime);
+  const outliers = { count: 0, bytes: 0 };
+  let spanBytes: number | null = null;
+  const isOverBudget = (): boolean =>
+    outliers.count > getMaxOutliers(spanBytes ?? 0) ||
+    outliers.bytes > minScannedBytes + scanSpeedup * (spanBytes ?? 0) ||
+    shouldStop?.() === true;
+  const visit: SpanVisitor = (scope, bytes, fields) => {
+    const { startNs } = fields;
+    if (startNs < fromNs || startNs > spanTime.toNs) outliers.count += 1;
+    if (!isOverBudget()) visitRecord?.(scope, bytes, fields);
+  };
+  for (const { scan, time } of scans)
+    for (const window of listRecordWindows(view, spanTime, time)) {
+      spanBytes ??= await estimateSpanBytes(view, spanTime);
+      const isOutside = getStartUpperBound(window.times, spanTime, 'records') === null;
+      // Reading the summary of a window also takes time.
+      if (isOutside) outliers.bytes += window.bytes / scanSpeedup;
+      for (const blocks of groupBlocks(await scan.findCandidates(window), 'read')) {
+        if (isOutside) outliers.bytes += sumCounts(blocks.map(estimateBlockBytes));
+        if (!isOverBudget()) await scan.visit(blocks, visit);
+      }
+      if (isOverBudget()) return false;
+    }
+  return true;
+}
