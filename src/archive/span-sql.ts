@@ -7,7 +7,9 @@
  * false positives). Negation swaps the two.
  */
 import { nsPerUs } from '../common/units.ts';
+import { eventNameKey } from '../otlp/constants.ts';
 import { bodyKey, severityKey } from '../otlp/logs/stored-record.ts';
+import { toStoredRecordCondition } from '../query/filter/stored-record-condition.ts';
 import type { LeafCondition, SpanCondition, StringTest, ValueTest } from '../query/language/query.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import {
@@ -38,9 +40,9 @@ const createUpperBound = (may: string): SqlBounds => ({ may, must: 'false' });
 export const buildSpanSql = (condition: SpanCondition, time: TimeRangeNs): string =>
   sqlAnd([...buildTimeSql(time), computeBounds(condition, computeSpanBounds).may]);
 
-/** Like `buildSpanSql`, for a file of log records. The condition applies to the stored form of a record. */
+/** Like `buildSpanSql`, for a file of log records. The condition comes from `toRecordCondition`. */
 export const buildRecordSql = (condition: SpanCondition, time: TimeRangeNs): string =>
-  sqlAnd([...buildTimeSql(time), computeBounds(condition, computeRecordBounds).may]);
+  sqlAnd([...buildTimeSql(time), computeBounds(toStoredRecordCondition(condition), computeRecordBounds).may]);
 
 /** Restricts a predicate to the rows of these tenants. Null selects all tenants. */
 export function restrictSqlToTenants(sql: string, tenants: ReadonlySet<string> | null): string {
@@ -102,8 +104,12 @@ function computeRecordBounds(condition: LeafCondition): SqlBounds {
     case 'tenant-set':
     case 'writer':
       return computeSpanBounds(condition);
-    case 'attribute':
-      return createUpperBound(buildRecordAttributeSql(condition.key, condition.test));
+    case 'span-kind':
+      return createUpperBound(`(SeverityNumber = ${condition.value})`);
+    case 'attribute': {
+      const { key, entry, test } = condition;
+      return createUpperBound(entry === undefined ? buildRecordAttributeSql(key, test) : buildBodyEntrySql(entry, test));
+    }
     default:
       return trivialBounds;
   }
@@ -190,6 +196,20 @@ const buildResourceSql = (key: string | null, test: ValueTest | StringTest): str
     sqlOr([buildScalarSql(test), buildNestedSql(test, 'ResourcePart')]),
   );
 
+/** The key of an entry ends with the last part of each of its names. */
+const buildBodyEntrySql = (name: string, test: ValueTest): string =>
+  buildMapEntrySql(null, "[{'value': Body}]", sqlAnd([
+    buildNestedSql(test, 'Exact'),
+    buildNestedSql({ kind: 'equals', text: name.slice(name.lastIndexOf('.') + 1) }, 'Exact'),
+  ]));
+
+/** `entriesSql` lists the names of events, each as the field `value`. */
+const buildEventNameSql = (key: string | null, test: ValueTest | StringTest, entriesSql: string): string =>
+  key === eventNameKey ? buildMapEntrySql(null, entriesSql, buildScalarSql(test)) : 'false';
+
+/** A record without an event name is shown under one of two default names. */
+const recordNamesSql = "[{'value': one} FOR one IN CASE WHEN EventName = '' THEN ['exception', 'log'] ELSE [EventName] END]";
+
 /** Matches the body or severity text of a log record, or an attribute of the record, its resource or its scope. */
 function buildRecordAttributeSql(key: string | null, test: ValueTest | StringTest): string {
   if (!canFilterByAttribute(key, test)) return 'true';
@@ -199,6 +219,7 @@ function buildRecordAttributeSql(key: string | null, test: ValueTest | StringTes
   const valueSql = sqlOr([buildScalarSql(test), buildNestedSql(test, 'Exact')]);
   return sqlOr([
     buildResourceSql(key, test),
+    buildEventNameSql(key, test, recordNamesSql),
     ...['map_entries(LogAttributes)', ...fieldEntries].map((entries) => buildMapEntrySql(key, entries, valueSql)),
     buildScopeSql(key, test),
   ]);
@@ -231,6 +252,7 @@ function buildAttributeSql(key: string | null, test: ValueTest | StringTest): st
     ]),
     sqlAnd([buildHasKeySql('ResourceAttributes'), buildResourceSql(key, test)]),
     buildEventOrLinkSql('Events'),
+    buildEventNameSql(key, test, "[{'value': one.Name} FOR one IN Events]"),
     buildEventOrLinkSql('Links'),
     buildScopeSql(key, test),
   ]);

@@ -81,18 +81,22 @@ export function* collectSpans(
  * three are unambiguous. The tenant is part of the identity, but the writer is not.
  */
 export function computeSpanIdentity(scope: Scope, span: Uint8Array): Uint8Array {
-  const [resourceBytes, { scopeBytes }] = [withoutWriter(scope.resourceBytes), scope];
-  const lengths = Buffer.alloc(8);
-  lengths.writeUInt32LE(resourceBytes.length, 0);
-  lengths.writeUInt32LE(scopeBytes.length, 4);
+  const { resourceBytes, scopeBytes } = scope;
   if (resourceBytes.length + scopeBytes.length < minCachedPrefixBytes)
-    return sha256(Buffer.concat([lengths, resourceBytes, scopeBytes, span]));
+    return sha256(Buffer.concat([...listIdentityPrefix(scope), scopeBytes, span]));
   const prefix = memoize(scopePrefixes, scope, () => {
-    const prefixes = memoize(resourcePrefixes, scope.resourceBytes, () => new Map<number, Sha256Prefix>());
-    const hashResource = (): Sha256Prefix => new Sha256Prefix().extend(lengths).extend(resourceBytes);
+    const prefixes = memoize(resourcePrefixes, resourceBytes, () => new Map<number, Sha256Prefix>());
+    const hashResource = (): Sha256Prefix => new Sha256Prefix().extend(Buffer.concat(listIdentityPrefix(scope)));
     return memoize(prefixes, scopeBytes.length, hashResource).extend(scopeBytes);
   });
   return prefix.finish(span);
+}
+
+function listIdentityPrefix(scope: Scope): [lengths: Uint8Array, resource: Uint8Array] {
+  const [lengths, resourceBytes] = [Buffer.alloc(8), withoutWriter(scope.resourceBytes)];
+  lengths.writeUInt32LE(resourceBytes.length, 0);
+  lengths.writeUInt32LE(scope.scopeBytes.length, 4);
+  return [lengths, resourceBytes];
 }
 
 // Thousands of spans or log records can share a key and a large resource, which must not be processed for each.

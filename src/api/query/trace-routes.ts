@@ -100,8 +100,8 @@ export async function traceRoutes(
       throw new QuorateError(
         'not-found',
         consistency === 'linearizable'
-          ? `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted; a trace that has only log records is at /api/v1/traces/${traceId}/logs`
-          : `trace ${traceId} not found on this node: check the ID or try another node; the trace may also have expired, or have only log records (see /api/v1/traces/${traceId}/logs)`,
+          ? `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted; a trace that has only log records is at /api/v1/traces/TRACE_ID/logs`
+          : `trace ${traceId} not found on this node: check the ID or try another node; the trace may also have expired, or have only log records (see /api/v1/traces/TRACE_ID/logs)`,
       );
     const body = isJson ? await json.encode(trace, { includesProvenance: true }) : trace;
     void reply.type(isJson ? 'application/json' : protobufContentType);

@@ -1,5 +1,6 @@
 /** Builds the Parquet columns that are specific to log records, for one batch of rows. */
 import { readFields } from '../../../otlp/encoded-fields.ts';
+import { maxSeverityNumber } from '../../../otlp/logs/record-event.ts';
 import { bodyKey, missingSpanId, severityKey, storedRecordTags } from '../../../otlp/logs/stored-record.ts';
 import { kindTag } from '../../../otlp/span-tags.ts';
 import { WireReader } from '../../../otlp/wire.ts';
@@ -9,8 +10,6 @@ import { ArrowStringColumn, AttributeColumn } from './string-column.ts';
 
 const missingSpanIdHex = Buffer.from(Buffer.from(missingSpanId).toString('hex'));
 const [bodyKeyBytes, severityKeyBytes] = [Buffer.from(bodyKey), Buffer.from(severityKey)];
-/** The highest severity that OTLP defines. */
-const maxSeverityNumber = 24;
 
 export class RecordColumns {
   /** Empty for a record without a span ID. */
