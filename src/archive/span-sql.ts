@@ -108,7 +108,9 @@ function computeRecordBounds(condition: LeafCondition): SqlBounds {
       return createUpperBound(`(SeverityNumber = ${condition.value})`);
     case 'attribute': {
       const { key, entry, test } = condition;
-      return createUpperBound(entry === undefined ? buildRecordAttributeSql(key, test) : buildBodyEntrySql(entry, test));
+      return createUpperBound(
+        entry === undefined ? buildRecordAttributeSql(key, test) : buildBodyEntrySql(entry, test),
+      );
     }
     default:
       return trivialBounds;
@@ -198,17 +200,22 @@ const buildResourceSql = (key: string | null, test: ValueTest | StringTest): str
 
 /** The key of an entry ends with the last part of each of its names. */
 const buildBodyEntrySql = (name: string, test: ValueTest): string =>
-  buildMapEntrySql(null, "[{'value': Body}]", sqlAnd([
-    buildNestedSql(test, 'Exact'),
-    buildNestedSql({ kind: 'equals', text: name.slice(name.lastIndexOf('.') + 1) }, 'Exact'),
-  ]));
+  buildMapEntrySql(
+    null,
+    "[{'value': Body}]",
+    sqlAnd([
+      buildNestedSql(test, 'Exact'),
+      buildNestedSql({ kind: 'equals', text: name.slice(name.lastIndexOf('.') + 1) }, 'Exact'),
+    ]),
+  );
 
 /** `entriesSql` lists the names of events, each as the field `value`. */
 const buildEventNameSql = (key: string | null, test: ValueTest | StringTest, entriesSql: string): string =>
   key === eventNameKey ? buildMapEntrySql(null, entriesSql, buildScalarSql(test)) : 'false';
 
 /** A record without an event name is shown under one of two default names. */
-const recordNamesSql = "[{'value': one} FOR one IN CASE WHEN EventName = '' THEN ['exception', 'log'] ELSE [EventName] END]";
+const recordNamesSql =
+  "[{'value': one} FOR one IN CASE WHEN EventName = '' THEN ['exception', 'log'] ELSE [EventName] END]";
 
 /** Matches the body or severity text of a log record, or an attribute of the record, its resource or its scope. */
 function buildRecordAttributeSql(key: string | null, test: ValueTest | StringTest): string {

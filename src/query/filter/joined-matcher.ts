@@ -19,10 +19,8 @@ interface JoinedInput {
   readonly records: readonly JoinedRecord[];
 }
 
-/** What one sender contributed to a joined span. */
+/** What one writer contributed to a joined span. */
 interface Contribution {
-  /** Supplies the service and version. */
-  readonly scope: BlockScope;
   readonly writerScope: BlockScope;
   readonly includesSpan: boolean;
   readonly records: readonly JoinedRecord[];
@@ -58,11 +56,11 @@ export function compileJoinedMatcher(
     const { scope } = span;
     const spanWriter = readWriter(scope);
     const recordsByWriter = Map.groupBy(span.records, ({ origin }) => (testsWriter ? origin.writer : spanWriter));
-    const own = { scope, writerScope: scope, includesSpan: true, records: recordsByWriter.get(spanWriter) ?? [] };
+    const own = { writerScope: scope, includesSpan: true, records: recordsByWriter.get(spanWriter) ?? [] };
     if (canSpanMatch && matches(span, own)) return true;
     recordsByWriter.delete(spanWriter);
     return recordsByWriter.values().some((records) => {
-      const other = { scope, writerScope: (records[0] as JoinedRecord).origin.scope, includesSpan: false, records };
+      const other = { writerScope: (records[0] as JoinedRecord).origin.scope, includesSpan: false, records };
       return contributes(span, other) && matches(span, other);
     });
   };
@@ -83,15 +81,7 @@ function compileTest(condition: SpanCondition, isNegated: boolean, compileLeaf: 
     }
     case 'predicate': {
       const test = compileTest(condition.operands, isNegated, compileLeaf);
-      // Whatever would select the records under a placeholder also selects them under their span.
-      const matchesRecordsAlone: ContributionTest = (span, contribution) =>
-        condition.includesPlaceholders === true &&
-        Map.groupBy(contribution.records, ({ origin }) => origin.scope)
-          .entries()
-          .some(([scope, records]) => test(span, { scope, writerScope: scope, includesSpan: false, records }));
-      return (span, contribution) =>
-        (test(span, contribution) || matchesRecordsAlone(span, contribution)) &&
-        condition.passes(span.scope, span.bytes, span.fields);
+      return (span, contribution) => test(span, contribution) && condition.passes(span.scope, span.bytes, span.fields);
     }
     default:
       return compileLeafTest(condition, isNegated, compileLeaf(condition));
@@ -106,16 +96,14 @@ function compileLeafTest(leaf: LeafCondition, isNegated: boolean, bind: ReturnTy
   if (leaf.kind === 'writer') return (_, { writerScope }) => bind(writerScope) === true;
   const readsScopes = readsRecordScope(leaf);
   if (isPlaceholderTest(leaf) || !(readsScopes || leaf.kind === 'attribute' || leaf.kind === 'text'))
-    return ({ bytes, fields }, { scope }) => matches(scope, bytes, fields);
+    return ({ scope, bytes, fields }) => matches(scope, bytes, fields);
   const hasMatchingScope = (records: readonly JoinedRecord[]): boolean =>
     readsScopes && records.some(({ origin }) => bind(origin.scope) === true);
-  // A span can have as many contributions as records, so the result for the whole span is computed once.
-  let last: { readonly span: JoinedInput; readonly isMatch: boolean } | null = null;
   const partFields = new SpanFields();
   return (span, { includesSpan, records }) => {
     const { scope, bytes, fields } = span;
-    if (last?.span !== span) last = { span, isMatch: matches(scope, bytes, fields) || hasMatchingScope(span.records) };
-    if (!last.isMatch || isNegated || (includesSpan && records.length === span.records.length)) return last.isMatch;
+    if (isNegated || (includesSpan && records.length === span.records.length))
+      return matches(scope, bytes, fields) || hasMatchingScope(span.records);
     const matchesPart = (partScope: BlockScope, start: number, end: number): boolean => {
       partFields.read(bytes, start, end);
       return matches(partScope, bytes, partFields);

@@ -15,9 +15,8 @@ export const hasAttribute = (key: string): SpanCondition => ({ kind: 'attribute'
 export const isPlaceholderTest = (condition: SpanCondition): boolean =>
   condition.kind === 'attribute' && (condition.key === placeholderKey || condition.key === unsampledKey);
 
-/** Whether this node of a condition can hold because of the resource or scope of a joined record. */
-export const readsRecordScope = (condition: SpanCondition): boolean =>
-  'includesRecordScopes' in condition || 'includesPlaceholders' in condition;
+/** Whether a leaf can hold because of the resource or scope of a joined record. */
+export const readsRecordScope = (condition: SpanCondition): boolean => 'includesRecordScopes' in condition;
 
 /**
  * Returns a condition that selects the log records that can make a span match `condition`, or null if none can. False
@@ -120,7 +119,8 @@ export function withoutRecordTests(condition: SpanCondition, isNegated = false):
 
 /**
  * Extends `condition` so that a span, or the placeholder for a missing one, can also match on the resource or scope of
- * its records. Deletion uses this, because it must cover every stored field. A search tests only their content.
+ * its records. Deletion uses this, because it must cover every stored field. A search tests only their content. A stored
+ * span keeps its own service and version.
  */
 export function includePlaceholderSpans(condition: TraceCondition): TraceCondition {
   if (condition.kind === 'and' || condition.kind === 'or')

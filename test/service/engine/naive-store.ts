@@ -20,6 +20,12 @@ export interface StoredSpan {
 /** A span whose events include its log records. */
 export interface JoinedSpan extends StoredSpan {
   readonly withoutRecords: NaiveSpan;
+  readonly records: readonly NaiveRecord[];
+}
+
+interface NaiveRecord {
+  readonly event: NaiveEvent;
+  readonly writer: string;
 }
 
 type NaiveEvent = NonNullable<NaiveSpan['events']>[number];
@@ -33,7 +39,7 @@ export class NaiveStore {
   /** Keyed by tenant and content, so a copy adds nothing. */
   readonly #spans = new Map<string, StoredSpan>();
   /** Keyed by tenant, trace ID and span ID, and then by content. */
-  readonly #records = new Map<string, Map<string, NaiveEvent>>();
+  readonly #records = new Map<string, Map<string, NaiveRecord>>();
   readonly #deletedTraces = new Set<string>();
 
   /** Includes the deleted spans. */
@@ -49,9 +55,12 @@ export class NaiveStore {
     stored.writers.add(writer);
   }
 
-  addRecord({ span: { traceId, spanId }, tenant }: StoredSpan, event: NaiveEvent): void {
+  addRecord({ span: { traceId, spanId }, tenant }: StoredSpan, record: NaiveRecord): void {
     const key = [tenant, traceId, spanId].join();
-    this.#records.set(key, (this.#records.get(key) ?? new Map<string, NaiveEvent>()).set(JSON.stringify(event), event));
+    this.#records.set(
+      key,
+      (this.#records.get(key) ?? new Map<string, NaiveRecord>()).set(JSON.stringify(record), record),
+    );
   }
 
   deleteTrace(traceId: string, tenant: string): void {
@@ -63,9 +72,10 @@ export class NaiveStore {
       .filter(({ span, tenant }) => tenants.has(tenant) && !this.#deletedTraces.has([tenant, span.traceId].join()))
       .filter(({ span }) => services?.has(getSpanService(span)) ?? true)
       .map(({ span, tenant, writers }) => {
-        const records = this.#records.get([tenant, span.traceId, span.spanId].join())?.values() ?? [];
+        const records = [...(this.#records.get([tenant, span.traceId, span.spanId].join())?.values() ?? [])];
         return {
-          span: { ...span, events: [...(span.events ?? []), ...records] },
+          span: { ...span, events: [...(span.events ?? []), ...records.map(({ event }) => event)] },
+          records,
           withoutRecords: span,
           tenant,
           writers,
@@ -74,21 +84,49 @@ export class NaiveStore {
   }
 }
 
-/** A span that several clients sent matches if any of its copies does. */
-export const matchesStoredSpan = (stored: StoredSpan, condition: SpanCondition): boolean =>
-  [...stored.writers].some((writer) => matchesCopy(stored, writer, condition));
+/** A span that several clients sent matches if any of its copies does. A test of the writer splits it by writer. */
+export function matchesStoredSpan(stored: JoinedSpan, condition: SpanCondition): boolean {
+  const { span, withoutRecords, records, writers } = stored;
+  if (!JSON.stringify(condition, ['kind', 'operands']).includes('"writer"'))
+    return matchesPart(stored, { writer: '', content: span }, condition);
+  return [...writers].some((spanWriter) =>
+    [...new Set([spanWriter, ...records.map(({ writer }) => writer)])].some((writer) => {
+      const { traceId, spanId } = span;
+      const base: NaiveSpan = writer === spanWriter ? withoutRecords : { traceId, spanId, resource: {}, scope: {} };
+      const events = records.filter((record) => record.writer === writer).map(({ event }) => event);
+      const part = { writer, content: { ...base, events: [...(base.events ?? []), ...events] } };
+      const matches = (operand: SpanCondition): boolean => matchesPart(stored, part, operand);
+      return matches(condition) && (writer === spanWriter || listContentTests(condition).some(matches));
+    }),
+  );
+}
 
-/** Adds the kinds of conditions that the reference search lacks. */
-function matchesCopy(stored: StoredSpan, writer: string, condition: SpanCondition): boolean {
-  const { span, tenant } = stored;
-  const matches = (operand: SpanCondition): boolean => matchesCopy(stored, writer, operand);
+function listContentTests(condition: SpanCondition, isNegated = false): SpanCondition[] {
+  if (condition.kind === 'and' || condition.kind === 'or')
+    return condition.operands.flatMap((operand) => listContentTests(operand, isNegated));
+  if (condition.kind === 'not') return listContentTests(condition.operands, !isNegated);
+  return !isNegated && ['attribute', 'text', 'writer'].includes(condition.kind) ? [condition] : [];
+}
+
+/** Adds the kinds of conditions that the reference search lacks. `part` is what one writer sent. */
+function matchesPart(
+  stored: StoredSpan,
+  part: { readonly writer: string; readonly content: NaiveSpan },
+  condition: SpanCondition,
+  isNegated = false,
+): boolean {
+  const [{ span, tenant }, { writer, content }] = [stored, part];
+  const matches = (operand: SpanCondition): boolean => matchesPart(stored, part, operand, isNegated);
   switch (condition.kind) {
     case 'and':
       return condition.operands.every(matches);
     case 'or':
       return condition.operands.some(matches);
     case 'not':
-      return !matches(condition.operands);
+      return !matchesPart(stored, part, condition.operands, !isNegated);
+    case 'attribute':
+    case 'text':
+      return matchesSpanCondition(isNegated ? span : content, condition);
     case 'predicate':
       return matches(condition.operands) && hasEvenKind(span);
     case 'tenant-set':
@@ -105,7 +143,7 @@ function matchesCopy(stored: StoredSpan, writer: string, condition: SpanConditio
 
 /** Evaluates each span condition here, and passes its outcome to the reference search as an attribute. */
 export function searchStoredSpans(
-  spans: readonly StoredSpan[],
+  spans: readonly JoinedSpan[],
   query: TraceCondition,
   time: TimeRangeNs,
 ): NaiveResult[] {

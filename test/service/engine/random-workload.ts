@@ -190,10 +190,12 @@ export class RandomWorkload {
       const stored = random.pick(candidates);
       const { traceId, spanId, resource } = stored.span;
       const event = { name: 'db.exception', attributes: this.#createAttributes(2) };
-      this.oracle.addRecord(stored, event);
+      this.oracle.addRecord(stored, { event, writer });
       // A record can be slightly older than its span, or arrive much later.
       const timeUnixNano = String(getStartNs(stored.span) + BigInt(random.pick([-30_000, 5, 20 * minuteMs])) * nsPerMs);
-      const record = { traceId, spanId, timeUnixNano, eventName: event.name, attributes: event.attributes };
+      // Equal records of two writers would be one record, whose writer depends on the order of the log.
+      const flags = writerNames.indexOf(writer);
+      const record = { traceId, spanId, timeUnixNano, flags, eventName: event.name, attributes: event.attributes };
       return { resource, scopeLogs: [{ logRecords: random.below(4) === 0 ? [record, record] : [record] }] };
     });
     return runningStore.writeLogs?.(encodeJsonExport({ resourceLogs }, 'logs'), toSource({ tenant, writer }));

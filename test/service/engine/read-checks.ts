@@ -309,9 +309,9 @@ async function checkAttributeValues(trial: Trial): Promise<void> {
     limit: random.pick([3, 100]),
   };
   const { result } = await api.statistics.listAttributeValues('stale', timeMs, request);
-  const matches = spans.filter(
-    (span) => isWithin(span, time) && (request.service === null || getSpanService(span) === request.service),
-  );
+  const matches = spans
+    .map(({ span }) => span)
+    .filter((span) => isWithin(span, time) && (request.service === null || getSpanService(span) === request.service));
   const expected = rankValues(matches, (span) => listValues(span, request.key))
     .filter(([value]) => value.startsWith(request.prefix))
     .slice(0, request.limit);
