@@ -155,6 +155,21 @@ tests:
           - labels: ALERTS{alertname="QuorateArchiveLags", alertstate="firing", severity="warning", job="quorate", instance="n1"}
             value: 1
 
+  - name: QuorateArchiveReadOnly
+    interval: 1m
+    input_series:
+      - *up
+      - *ready
+      - { series: 'quorate_archive_read_only{job="quorate", instance="n1"}', values: '1x11' }
+      - { series: 'quorate_is_leader{job="quorate", instance="n1"}', values: '1x11' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing", alertname="QuorateArchiveReadOnly"}', eval_time: 9m }
+      - expr: ALERTS{alertstate="firing", alertname="QuorateArchiveReadOnly"}
+        eval_time: 10m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateArchiveReadOnly", alertstate="firing", severity="warning", job="quorate", instance="n1"}
+            value: 1
+
   - name: QuorateArchiveFileFaulty
     interval: 1m
     input_series:
@@ -170,21 +185,6 @@ tests:
           - labels: ALERTS{alertname="QuorateArchiveFileFaulty", alertstate="firing", severity="warning", job="quorate", instance="n1"}
             value: 1
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 11m }
-
-  - name: QuorateArchiveReadOnly
-    interval: 1m
-    input_series:
-      - *up
-      - *ready
-      - { series: 'quorate_archive_read_only{job="quorate", instance="n1"}', values: '1x11' }
-      - { series: 'quorate_is_leader{job="quorate", instance="n1"}', values: '1x11' }
-    promql_expr_test:
-      - { expr: 'ALERTS{alertstate="firing", alertname="QuorateArchiveReadOnly"}', eval_time: 9m }
-      - expr: ALERTS{alertstate="firing", alertname="QuorateArchiveReadOnly"}
-        eval_time: 10m
-        exp_samples:
-          - labels: ALERTS{alertname="QuorateArchiveReadOnly", alertstate="firing", severity="warning", job="quorate", instance="n1"}
-            value: 1
 
   - name: QuorateArchiveVersionsRemain
     interval: 1m

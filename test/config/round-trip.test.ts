@@ -37,6 +37,7 @@ const candidates: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^$/, ['true', 'false']],
   [/^ID=/, ['n1=10.0.0.1:4319', 'n2=b.example:4319']],
   [/^SERVICE=/, ['payment=400d', 'cart=9d@staging', '*=30d']],
+  [/^SETTING:/, ['auth:1', 'redaction:2']],
   [/^NAME=/, ['x-team=sre', 'authorization=Basic%20YQ']],
   [/^HOST:PORT/, ['10.0.0.1:4318', '[::1]:4318']],
   [/URL|ORIGIN/, ['http://a.example', 'https://b.example:8443', 'nats://a.example', 'nats://b.example:4222']],
@@ -65,6 +66,7 @@ describe.for(settings)('--$name $setting.placeholder', ({ name, setting }) => {
   const samples = (candidates.find(([pattern]) => pattern.test(placeholder))?.[1] ?? placeholder.split('|')).filter(
     (text) => !(parse(text) instanceof InvalidValue),
   );
+  if (samples.length < 2) throw new Error(`add two valid values for --${name} ${placeholder} to the candidates`);
   const pair = fc.shuffledSubarray(samples, { minLength: 2, maxLength: 2 });
   const value = kind === 'list' ? pair.map((items) => items.join()) : fc.constantFrom(...samples);
 
