@@ -1,5 +1,6 @@
 # `make test-changed` checks an edit, `.ci/run` a change, and `make test-all` a release. `make help` lists all targets.
 # The build tools and Node.js itself come from node_modules, which npm on Node.js 20 or later can install.
+# On macOS, Node.js 24 must be on the PATH.
 SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
@@ -7,7 +8,7 @@ wasm := src/store/blocks/wasm/summarise.wasm src/store/packs/wasm/pack.wasm
 .PHONY: help dev install build dist image tools check format test test-changed test-all test-deep test-ui test-packages test-containers interop exporter-retries pictures unit sim plant-seeds model soak fuzz bench bench-size bench-scale starts profile tail failover demo docs
 
 help: ## list these targets
-	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 24
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 install: node_modules/.package-lock.json ui/dist/index.html $(wasm) ## install the dependencies, and build the web UI and the WebAssembly modules
 
@@ -17,7 +18,7 @@ node_modules/.package-lock.json: package-lock.json
 	@echo 'installing the dependencies'
 # Errors go to stderr. On stdout, npm only announces `prepare`, which does nothing under make.
 	@BUILT_BY_MAKE=yes npm ci --no-audit --no-fund --no-update-notifier --loglevel=error >/dev/null
-	@test -x node_modules/.bin/node || command -v node >/dev/null
+	@bin/pinned-node --version >/dev/null
 	@touch $@
 
 $(wasm): node_modules/.package-lock.json $(wildcard src/store/*/wasm/*.ts src/store/*/*-constants.ts) src/otlp/span-tags.ts
@@ -45,9 +46,9 @@ image: build ## build the container image `quorate`; BASE=image overrides the ba
 tools: ## install the Debian packages that the deep tests need (strace, faketime, etcd-server and others), as root or with sudo
 	@test/tooling/debian-tools
 
-# The checks run in parallel, and the output of each is grouped.
+# The checks run in parallel, and the output of each is grouped, except with the make 3.81 of macOS.
 check: install ## check types, lint, formatting, unused code and module layering
-	@$(MAKE) --silent --jobs=4 --output-sync=target check-types check-lint check-format check-unused
+	@$(MAKE) --silent --jobs=4 $(if $(filter output-sync,$(.FEATURES)),--output-sync=target) check-types check-lint check-format check-unused
 
 # `make test-changed` sets CHECKED_FILES, to lint and format only the changed files.
 check-lint check-format:

@@ -3,7 +3,8 @@
  * `deep`: the files that test/tooling/deep-files.ts selects, with all their inputs. `make test-ui` runs `browser`,
  * `make test-packages` runs `packages`, `make test-containers` runs `containers`, and `make interop` runs `interop`.
  */
-import { availableParallelism } from 'node:os';
+import { realpathSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { hangTimeoutMs } from './test/support/timeouts.ts';
@@ -31,6 +32,8 @@ const cpuRecorder = 'test/support/record-cpu-time.ts';
 // Without this, a bucket that has no credentials would query the cloud's metadata address. Workers and child processes
 // inherit it.
 process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
+// On macOS, the temporary directory is behind a symbolic link, so resolved paths would differ from the expected ones.
+process.env['TMPDIR'] = realpathSync(tmpdir());
 
 export default defineConfig({
   test: {

@@ -35,6 +35,8 @@ const levelLoaderPlugin: Plugin = {
       const { platform, arch, report } = process;
       const isMusl = platform === 'linux' && report.getReport().header.glibcVersionRuntime === undefined;
       const name = platform + '-' + arch + (isMusl ? '-musl' : '');
+      if (!${JSON.stringify(Object.keys(levelBinaries))}.includes(name))
+        throw new Error('Quorate does not support ' + name + ': use Linux with glibc on x64 or arm64');
       const binding = createRequire(import.meta.url)('./native/' + name + '.node');
       export { binding as 'module.exports' };`,
   },

@@ -9,6 +9,11 @@ if (Number(major) < 24) {
   );
   process.exit(1);
 }
+// npm already rejects Windows, with the advice in the `os` field of package.json, unless the installation is forced.
+if (process.platform === 'win32') {
+  process.stderr.write('Quorate does not run on Windows: use WSL 2 or Docker\n');
+  process.exit(1);
+}
 
 async function run(): Promise<void> {
   if (process.pid === 1) (await import('./init-signals.ts')).handleEarlySignals();

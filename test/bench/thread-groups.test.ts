@@ -18,8 +18,11 @@ test('skips comments in a perf report, merges unresolved addresses, and sorts by
   ]);
 });
 
-test('reports named thread groups with nonzero total CPU time for this process', () => {
-  const groups = readCpuUsByGroup(process.pid);
-  expect([...groups.keys()].every((name) => name.length > 0 && !name.includes('('))).toBe(true);
-  expect([...groups.values()].reduce((sum, us) => sum + us, 0)).toBeGreaterThan(0);
-});
+test.runIf(process.platform === 'linux')(
+  'reports named thread groups with nonzero total CPU time for this process',
+  () => {
+    const groups = readCpuUsByGroup(process.pid);
+    expect([...groups.keys()].every((name) => name.length > 0 && !name.includes('('))).toBe(true);
+    expect([...groups.values()].reduce((sum, us) => sum + us, 0)).toBeGreaterThan(0);
+  },
+);

@@ -15,6 +15,6 @@ test('nodes that start concurrently can create the same parent directories', asy
   rmSync(root, { recursive: true });
 });
 
-test('reports the path if the directory cannot be created', async () => {
+test.runIf(process.platform === 'linux')('reports the path if the directory cannot be created', async () => {
   await expect(openRealPlatform({ dataDir: '/proc/quorate/n1' })).rejects.toThrow('/proc/quorate/n1');
 });

@@ -59,7 +59,15 @@ test('uses the last known address during a DNS outage', async () => {
   expect(queries).toHaveLength(3);
 });
 
-test('reports the error for each address if none accepts the connection', async () => {
-  const { connect } = createNetwork(async () => ['127.0.0.2', '127.0.0.3'].map((address) => ({ address, family: 4 })));
-  expect(await connect('m2')).toMatch(/^connect ECONNREFUSED 127\.0\.0\.2:\d+, connect ECONNREFUSED 127\.0\.0\.3:\d+$/);
-});
+// Only Linux routes all of 127.0.0.0/8 to the loopback interface.
+test.runIf(process.platform === 'linux')(
+  'reports the error for each address if none accepts the connection',
+  async () => {
+    const { connect } = createNetwork(async () =>
+      ['127.0.0.2', '127.0.0.3'].map((address) => ({ address, family: 4 })),
+    );
+    expect(await connect('m2')).toMatch(
+      /^connect ECONNREFUSED 127\.0\.0\.2:\d+, connect ECONNREFUSED 127\.0\.0\.3:\d+$/,
+    );
+  },
+);

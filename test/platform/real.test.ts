@@ -179,18 +179,21 @@ describe('behavior outside the conformance suites', () => {
     await store.close();
   });
 
-  it('listens on all interfaces, even if the port is taken at another address', async () => {
-    // The port must be free at every address, which listening on port 0 at one address would not guarantee.
-    const port = await allocatePort();
-    const other = createServer().listen(port, '127.0.0.53');
-    await once(other, 'listening');
-    const network = new RealPipeNetwork({ getLocalAddresses: () => ['127.0.0.1'] });
-    const listener = await network.listen({ host: allInterfaces, port }, (pipe) => pipe.close());
-    (await network.connect({ host: '127.0.0.1', port }, { timeoutMs: hangTimeoutMs })).close();
-    await expect(network.listen({ host: allInterfaces, port }, () => undefined)).rejects.toThrow('EADDRINUSE');
-    await listener.close();
-    other.close();
-  });
+  it.runIf(process.platform === 'linux')(
+    'listens on all interfaces, even if the port is taken at another address',
+    async () => {
+      // The port must be free at every address, which listening on port 0 at one address would not guarantee.
+      const port = await allocatePort();
+      const other = createServer().listen(port, '127.0.0.53');
+      await once(other, 'listening');
+      const network = new RealPipeNetwork({ getLocalAddresses: () => ['127.0.0.1'] });
+      const listener = await network.listen({ host: allInterfaces, port }, (pipe) => pipe.close());
+      (await network.connect({ host: '127.0.0.1', port }, { timeoutMs: hangTimeoutMs })).close();
+      await expect(network.listen({ host: allInterfaces, port }, () => undefined)).rejects.toThrow('EADDRINUSE');
+      await listener.close();
+      other.close();
+    },
+  );
 
   it('a pipe closes when the peer ends it, even if its send queue cannot drain', async () => {
     const sockets: Socket[] = [];

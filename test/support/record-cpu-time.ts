@@ -13,8 +13,10 @@ function readCpuTicks(): number {
   return fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0);
 }
 
-const startTicks = readCpuTicks();
-// oxlint-disable-next-line no-empty-pattern -- vitest requires the first parameter to be a pattern
-afterAll(({}, file) => {
-  file.meta.cpuSeconds = (readCpuTicks() - startTicks) / 100;
-});
+if (process.platform === 'linux') {
+  const startTicks = readCpuTicks();
+  // oxlint-disable-next-line no-empty-pattern -- vitest requires the first parameter to be a pattern
+  afterAll(({}, file) => {
+    file.meta.cpuSeconds = (readCpuTicks() - startTicks) / 100;
+  });
+}

@@ -9,6 +9,14 @@ import { withDiskErrors } from './system-error.ts';
 
 const chunkBytes = MiB;
 
+export async function readFileSystemSpace(path: string): Promise<Pick<DiskUsage, 'freeBytes' | 'totalBytes'>> {
+  const { bavail, blocks, bsize, frsize } = await statfs(path);
+  // Blocks are counted in `frsize`, which early versions of Node.js 24 lack. `bsize` is the preferred I/O size, which is
+  // 256 times larger on the bind mounts of Docker Desktop.
+  const blockBytes = frsize || bsize;
+  return { freeBytes: bavail * blockBytes, totalBytes: blocks * blockBytes };
+}
+
 export class RealDiskSpace implements DiskSpace {
   readonly #dataDir: string;
   readonly #ballastPath: string;
@@ -20,9 +28,9 @@ export class RealDiskSpace implements DiskSpace {
 
   getUsage(): Promise<DiskUsage> {
     return withDiskErrors(this.#dataDir, async () => {
-      const { bavail, blocks, bsize } = await statfs(this.#dataDir);
+      const space = await readFileSystemSpace(this.#dataDir);
       const ballast = await stat(this.#ballastPath).catch(() => null);
-      return { freeBytes: bavail * bsize, totalBytes: blocks * bsize, ballastBytes: ballast?.size ?? 0 };
+      return { ...space, ballastBytes: ballast?.size ?? 0 };
     });
   }
 

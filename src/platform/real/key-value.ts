@@ -2,12 +2,13 @@
  * Implements `KeyValueStore` on LevelDB with raw keys and values. LevelDB neither syncs by default nor verifies what it
  * reads, so callers must do both.
  */
-import { readdir, readFile, stat, statfs } from 'node:fs/promises';
+import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { KiB, MiB } from '../../common/units.ts';
 import { DeferredWriteError, DiskError } from '../disk-error.ts';
 import type { BatchOptions, KeyValueStore, KeyValueOperation, KeyValueRange } from '../key-value.ts';
+import { readFileSystemSpace } from './disk-space.ts';
 import { recordDiskRead, recordDiskWrite } from './heap-growth.ts';
 import { truncateInfoLog } from './leveldb-info-log.ts';
 import { LevelScheduler } from './leveldb-scheduler.ts';
@@ -214,8 +215,8 @@ async function hasSpaceToReopen(path: string, batches: readonly KeyValueOperatio
   try {
     for (const file of await readdir(path))
       if (/^MANIFEST-|\.log$/.test(file)) bytes += (await stat(join(path, file))).size;
-    const { bavail, bsize } = await statfs(path);
-    return bavail * bsize >= 2 * bytes + 4 * MiB;
+    const { freeBytes } = await readFileSystemSpace(path);
+    return freeBytes >= 2 * bytes + 4 * MiB;
   } catch {
     return false;
   }

@@ -96,6 +96,21 @@ describe('listening', () => {
     expect(await listReachable()).toEqual([]);
   });
 
+  test.each([null, 'EAFNOSUPPORT'])('on :: binds each IP family separately (IPv6 error: %s)', async (code) => {
+    using listen = vi.spyOn(Server.prototype, 'listen').mockImplementation(function (this: Server) {
+      queueMicrotask(() =>
+        this.emit(code === null ? 'listening' : 'error', Object.assign(new Error('failed'), { code })),
+      );
+      return this;
+    });
+    using _ = vi.spyOn(Server.prototype, 'address').mockReturnValue({ address: '', family: '', port: 4318 });
+    const options = { clock: realClock, maxPerSource: 9, maxTotal: 9, metrics: new ServerMetrics() };
+    const bind = vi.fn<() => Promise<void>>();
+    await limitConnections(createServer(), { ...options, protocol: 'http' }).listen({ host: '::', port: 0 }, bind);
+    expect(bind.mock.calls).toEqual([[{ host: '0.0.0.0', port: 0 }]]);
+    expect(listen.mock.calls).toEqual([[{ host: '::', port: 4318, ipv6Only: true }]]);
+  });
+
   test('survives a failed accept on the main listener and on an additional one', async () => {
     const server = createServer();
     const connections = limitConnections(server, {

@@ -1,5 +1,6 @@
 /** Tests that a killed archive process leaves no spans in the node's data directory. */
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { createArchiveOptions, createArchiveReader } from '../../../src/archive/process/archive-processes.ts';
@@ -13,8 +14,11 @@ const missingFile = { name: 'keep=always/date=2026-12-17/687f40c2-000000000004-0
 
 /** Returns the ID of the child of this process that has `argument` on its command line. */
 function findChildPid(argument: string): number {
-  const children = readFileSync(`/proc/${process.pid}/task/${process.pid}/children`, 'utf8').trim().split(' ');
-  const child = children.find((pid) => readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').includes(argument));
+  const [child] =
+    execFileSync('ps', ['-A', '-ww', '-o', 'pid=', '-o', 'ppid=', '-o', 'args='], { encoding: 'utf8' })
+      .split('\n')
+      .map((line) => line.trim().split(/\s+/))
+      .find(([, parent, ...args]) => Number(parent) === process.pid && args.includes(argument)) ?? [];
   if (child === undefined) throw new Error(`no child process has the argument ${argument}`);
   return Number(child);
 }

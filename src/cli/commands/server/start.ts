@@ -43,6 +43,12 @@ export const startCommand: CommandModule = {
     const { createLogger } = await import('../../log.ts');
     const log = createLogger({ id: config.id, level: config.logLevel });
     for (const warning of warnings) log.warn(warning);
+    // On macOS, neither LevelDB's fsync nor O_DSYNC flushes the drive's cache.
+    if (process.platform !== 'linux')
+      log.warn(
+        { platform: process.platform },
+        'this platform is untested and for evaluation only: a power failure can lose acknowledged spans',
+      );
     process.on('uncaughtException', (error) => {
       log.fatal(error, 'node stopped to protect its data after an internal error: restart it and report this bug');
       process.exit(1);
