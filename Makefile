@@ -102,7 +102,7 @@ test-containers: install ## test the container image with a partition, a memory 
 	@test/tooling/with-docker $(run-tests) containers
 
 interop: install ## test against real clients and servers, such as Jaeger, Zipkin, Kubernetes and the OpenTelemetry SDKs; requires Go, Maven, Python, Cargo and micromamba, and skips a test whose peer cannot be installed; ONLY=part of a path
-	@test/tooling/debian-tools chromium
+	@test/tooling/debian-tools interop
 	@$(run-tests) interop $(call flag,ONLY,--only)
 
 exporter-retries: install ## report how many spans each OpenTelemetry exporter loses during overload, a restart and an outage

@@ -11,7 +11,6 @@ import { manifestDirectory, parseManifests, kustomizeAllComponents } from '../cl
 import type { Manifest } from '../cluster/manifest-schema.ts';
 import { derivePod, type StatefulSet } from '../cluster/pod.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { install } from './install.ts';
 import { installKubernetes, startKubernetes } from './kubernetes-api.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-chart-'));
@@ -221,11 +220,6 @@ test.for([
   { scenario: 'all pods become Pending', pods: 5, up: '1x9 stale', ready: '1x9 stale', alerts: ['QuorateDown'] },
   { scenario: 'no pod is ready', pods: 5, up: '1x90', ready: '0x90', alerts: ['QuorateDown', 'QuorateNodeNotReady'] },
 ])('raises $alerts if $scenario, regardless of other releases', async ({ pods, up, ready, alerts }, { skip }) => {
-  const script = 'micromamba create --yes --prefix "$PWD" --override-channels --channel conda-forge prometheus';
-  const promtool = join(
-    await install({ name: 'prometheus', command: 'sh', args: ['-c', script] }, skip),
-    'bin/promtool',
-  );
   const text = renderChart(
     join(await installKubernetes(skip), 'helm'),
     'quorate',
@@ -249,6 +243,8 @@ test.for([
   };
   writeFileSync(join(directory, 'rules.yaml'), JSON.stringify(rule.spec));
   writeFileSync(join(directory, 'test.yaml'), JSON.stringify({ rule_files: ['rules.yaml'], tests: [ruleTest] }));
-  const { status, stderr } = spawnSync(promtool, ['test', 'rules', join(directory, 'test.yaml')], { encoding: 'utf8' });
+  const { status, stderr } = spawnSync('promtool', ['test', 'rules', join(directory, 'test.yaml')], {
+    encoding: 'utf8',
+  });
   expect(status, stderr).toBe(0);
 });
