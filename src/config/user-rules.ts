@@ -25,7 +25,7 @@ type StringSetParser = (value: unknown, path: string) => ReadonlySet<string>;
 const maxRules = 5 * maxTenants;
 
 /** Throws ConfigError. */
-export function parseUserRules(value: unknown, warn: WarnAtPath): readonly UserRule[] {
+export function parseUserRules(value: unknown, warn: WarnAtPath = () => undefined): readonly UserRule[] {
   const entries = expectList(value, 'people');
   if (entries.length > maxRules) throw new ConfigError(`too many entries in "people": the limit is ${maxRules}`);
   return entries.map((item, index) => {
