@@ -32,7 +32,7 @@ export type TraceContents = 'spans' | 'records' | 'both';
 /**
  * - A set: the tenants that a request has selected.
  * - `unconfigured`: the default tenant, on a node without tenants. Spans of other tenants are hidden if there are any,
- *   but reads assume that there are none, and may return the attribute names and progress of all spans.
+ *   but reads assume that there are none, and may return the progress of all spans.
  * - `all`: every tenant, for the node's own work and for spans that a node has already filtered.
  */
 type TenantScope = ReadonlySet<string> | 'unconfigured' | 'all';

@@ -160,6 +160,31 @@ test('publishing and ingestion resume after a recovery, without duplicate events
   expect(consumers).toHaveLength(1);
 });
 
+test('a message stays in the stream while the flags of the node weaken the safety policy', async () => {
+  const { config, connection, manager } = await startFixture();
+  await manager.streams.add({ name: 'SPANS', subjects: ['otel.spans'], retention: RetentionPolicy.Workqueue });
+  const nats = { ...config, ingest: 'otel.spans' };
+  const redaction = { remove: ['password'], hash: [], hashKey: new Uint8Array(0), cards: false, prompts: false };
+  let node = await TestNode.start({ redaction });
+  onTestFinished(() => node.stop());
+  await eventually('a recorded policy', async () =>
+    (await (await fetch(`${node.url}/api/v1/cluster`)).text()).includes('"redaction"'),
+  );
+  await node.stopAndKeepData();
+  node = await TestNode.start({ nats }, node.dataDir);
+  const { body, traceId } = createSmallExport(random, { spans: 1 });
+  const isStored = async (): Promise<boolean> => (await fetch(`${node.url}/api/v1/traces/${traceId}`)).ok;
+  await jetstream(connection).publish('otel.spans', body);
+  await eventually('a redelivery', async () =>
+    (await manager.consumers.list('SPANS').next()).some(({ num_redelivered: count }) => count > 0),
+  );
+  expect(await isStored()).toBe(false);
+
+  await node.stopAndKeepData();
+  node = await TestNode.start({ nats, redaction }, node.dataDir);
+  await eventually('the stored span', isStored);
+});
+
 test('a message cannot choose its tenant or writer', async () => {
   const { config, connection, manager } = await startFixture();
   await manager.streams.add({ name: 'SPANS', subjects: ['otel.spans'], retention: RetentionPolicy.Workqueue });

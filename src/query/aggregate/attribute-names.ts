@@ -84,24 +84,29 @@ export async function listAttributeNames(
   const hasMoreRecords = await sampleRecordAttributes(view, { time, service }, (bytes, attributes) =>
     collectNames(bytes, attributes, collector),
   );
-  if (readAttributeNames === null) {
+  const sampleNames = async (): Promise<AttributeNameList> => {
     const sample = await sampleSpansForListing(view, { time, service }, (spans) =>
       visitAttributes(spans, (bytes, attributes) => collectNames(bytes, attributes, collector)),
     );
     return { attributes: collector.attributes, sample, ...toMoreFlag(collector.hasMore || hasMoreRecords) };
-  }
+  };
+  if (readAttributeNames === null) return sampleNames();
+  let hasHiddenNames = false;
   const incompleteWindows: RollupWindow[] = [];
   const skippedWindows = await visitListedWindows(view, time, async (window) => {
     const summary = await readAttributeNames(window);
-    if (summary === null) return;
+    hasHiddenNames ||= summary === 'hidden';
+    if (summary === null || summary === 'hidden') return;
     if (!summary.isComplete) incompleteWindows.push(window);
     await view.executor.run(collector.addSummary(summary, time));
   });
+  if (hasHiddenNames) return sampleNames();
   for (const window of hasMoreRecords ? view.windows(time, 'records') : []) {
     const isSkipped = view.clock.monotonicMs() >= view.deadlineMs || (await window.hasDeletedSpans());
     const summary = isSkipped ? null : await readAttributeNames(window);
-    collector.hasMore ||= isSkipped;
-    if (summary !== null) await view.executor.run(collector.addSummary(summary, time, 'records'));
+    collector.hasMore ||= isSkipped || summary === 'hidden';
+    if (summary !== null && summary !== 'hidden')
+      await view.executor.run(collector.addSummary(summary, time, 'records'));
   }
   return {
     attributes: collector.attributes,

@@ -25,11 +25,21 @@ export async function readLabels(
 /**
  * Returns a function that reads the attribute names of a window. A summary does not record which service has an
  * attribute, so this returns null for a restricted view, whose names must come from a sample of its spans.
+ * Likewise, the function returns `hidden` for a window that has other tenants' spans, although this node has no tenants.
  */
 export function createAttributeNameReader({
   visibility,
-}: ReadView): ((window: ViewWindow) => Promise<Pick<WindowSummary, 'names' | 'blocks' | 'isComplete'> | null>) | null {
-  return visibility.isRestricted ? null : (window) => window.summary();
+}: ReadView):
+  | ((window: ViewWindow) => Promise<Pick<WindowSummary, 'names' | 'blocks' | 'isComplete'> | 'hidden' | null>)
+  | null {
+  if (visibility.isRestricted) return null;
+  return async (window) => {
+    const summary = await window.summary();
+    const hasHiddenTenant = summary?.labels.some(
+      (labels) => labels !== null && !visibility.allowsTenant(labels.tenant),
+    );
+    return hasHiddenTenant === true ? 'hidden' : summary;
+  };
 }
 
 export interface ListingFilter {

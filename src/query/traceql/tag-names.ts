@@ -134,8 +134,9 @@ async function listIndexedNames(
       onPartial?.('time');
       return [...names];
     }
-    if (await window.hasDeletedSpans()) onPartial?.('sample');
-    else for (const name of (await readNames(window))?.names ?? []) names.add(name);
+    const summary = (await window.hasDeletedSpans()) ? 'hidden' : await readNames(window);
+    if (summary === 'hidden') onPartial?.('sample');
+    else for (const name of summary?.names ?? []) names.add(name);
   }
   return [...names];
 }

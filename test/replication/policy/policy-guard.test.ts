@@ -7,6 +7,9 @@ import type { PolicyOptions } from '../../../src/service/policy-flags.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../../service/store-cluster.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
+import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts';
+import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
+import { bootPlatform, startSingleNode } from '../../cli/offline/simulated-recovery.ts';
 
 const withKey = (key: string, ...policyConfirmations: string[]): PolicyOptions => ({
   redactor: new Redactor({ remove: [], hash: ['user.id'], hashKey: Buffer.from(key), cards: false, prompts: false }),
@@ -162,4 +165,19 @@ test('the end of the older spans is recorded only after all local logs have repl
   const applied = nodes[0].runningStore.cluster.replicaStatus?.applied ?? Infinity;
   await cluster.runFor(60_000);
   expect(getRecord(nodes[0])?.preUpgradeIndex).toBeGreaterThanOrEqual(applied);
+});
+
+test('a recovered cluster records its policy afresh, and keeps the history', async () => {
+  const { cluster, nodes, write, restart } = await setUp({ policy: { hasAuth: true, ...withKey('lost') } });
+  const [{ id, disk }] = nodes;
+  const oldPolicy = getRecord(nodes[0])?.policy;
+  for (const node of nodes) node.crash();
+  const machine = bootPlatform(cluster, disk);
+  await cluster.scheduler.complete(readRecoverySource(machine, id).then((source) => recoverDirectory(machine, source)));
+  const node = await startSingleNode(cluster, id, disk);
+  await write(node);
+  await restart(node, withKey('new'));
+  expect(getRecord(node)?.history).toMatchObject([oldPolicy, { auth: false }]);
+  await restart(node, withKey('lost'));
+  await expect(write(node)).rejects.toMatchObject(rejection('redaction:2'));
 });
