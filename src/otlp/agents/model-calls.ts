@@ -9,19 +9,9 @@
  * - A log record reports a call that also has a span (recorded-calls.ts).
  */
 import type { BilledTokens, CallMetadata, TokenCounts } from './call.ts';
-import { addRecordedCalls, type RecordedUsage } from './recorded-calls.ts';
+import { addRecordedCalls, type ReportingSpan } from './recorded-calls.ts';
 
-export interface ReportingSpan extends Partial<RecordedUsage> {
-  readonly name: string;
-  readonly startNs: bigint;
-  readonly endNs: bigint;
-  /** The depth of the span in the trace tree. */
-  readonly depth: number;
-  /** Null if this is not a GenAI span. */
-  readonly metadata: CallMetadata | null;
-  /** Set on a copy of a span that stands for one of its log records. */
-  readonly isRecord?: boolean;
-}
+export type { ReportingSpan };
 
 /** The fields that determine the price of a call. */
 export interface BilledCall extends Pick<CallMetadata, 'model' | 'provider' | 'serviceTier' | 'tokens' | 'cost'> {

@@ -9,7 +9,6 @@ import { type CallMetadata, type GenAiSpan, readCallMetadata } from './call.ts';
 import { genAiKeys } from './genai-keys.ts';
 import { scalarToString } from './json-value.ts';
 import type { GenAiEvent } from './message-events.ts';
-import type { ReportingSpan } from './model-calls.ts';
 
 interface RecordedCall {
   readonly metadata: CallMetadata;
@@ -18,10 +17,22 @@ interface RecordedCall {
   readonly durationNs: bigint;
 }
 
-export interface RecordedUsage {
+interface RecordedUsage {
   /** Claude Code's ID of the model call that the span itself describes. */
   readonly requestId: string | null;
   readonly recordedCalls: readonly RecordedCall[];
+}
+
+export interface ReportingSpan extends Partial<RecordedUsage> {
+  readonly name: string;
+  readonly startNs: bigint;
+  readonly endNs: bigint;
+  /** The depth of the span in the trace tree. */
+  readonly depth: number;
+  /** Null if this is not a GenAI span. */
+  readonly metadata: CallMetadata | null;
+  /** Set on a copy of a span that stands for one of its log records. */
+  readonly isRecord?: boolean;
 }
 
 export const recordedModelKey = 'model';
