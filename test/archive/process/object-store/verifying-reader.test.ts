@@ -156,7 +156,9 @@ describe.each(corruptions)('a filter that $name', ({ problem, apply }) => {
     );
     expect(groups).toEqual([[0], [0], []]);
     expect(listReportedFaults()).toMatchObject([{ name: toFilterKey(file.name), problem }]);
-    expect(await copyHeld(open())).toMatchObject([{ spans: 2 }]);
+    // The copy needs its Merkle path, so it waits for leaves that may become readable again.
+    const isTemporary = problem === 'cold' || problem === 'unreadable';
+    expect(await copyHeld(open()).catch(listSkippedFiles)).toMatchObject([isTemporary ? { problem } : { spans: 2 }]);
   });
 
   test('never supplies unverified Merkle leaves to a proof or a deletion', async () => {
