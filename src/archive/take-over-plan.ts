@@ -11,7 +11,7 @@ import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
 import { getAppliedArchiveState } from './archive-state.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
 import { divergedMessage } from './divergence-guard.ts';
-import { hasRange, parseFileRange, parseHeldTrace, parseRevision, toStem } from './file-name.ts';
+import { parseHeldTrace, parseRevision, toStem } from './file-name.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { LocationSurvey } from './location-control.ts';
 import { isBehindArchive } from './ownership.ts';
@@ -103,13 +103,11 @@ function findHoldConflict(
   if (corruptList !== undefined)
     return `the list of legal holds in ${corruptList.name} is corrupt, so held traces could expire: restore the object, or place the holds again and use --accept-loss`;
   const holds = [...ownHolds, ...plan.addedHolds].filter((hold) => !plan.endedHolds.includes(hold));
-  // A skipped revision still has the traces. Without published state, held copies are the only sign of an expiry.
+  // A skipped revision still has the traces.
   const skippedStems = new Set(plan.skippedFiles.map(({ name }) => toStem(name)));
-  const heldCopies = survey.hasState ? [] : survey.names.filter((name) => parseHeldTrace(name) !== null);
-  const expiredRanges = heldCopies.flatMap((name) => parseFileRange(name) ?? []);
   const missingFile = [...plan.missingFiles, ...plan.missingNewFiles].find(({ name }) => {
     const trace = parseHeldTrace(name);
-    if (skippedStems.has(toStem(name)) || (trace === null && hasRange(name, expiredRanges))) return false;
+    if (skippedStems.has(toStem(name))) return false;
     return (trace === null ? holds : selectTraceHolds(holds, trace)).length > 0;
   });
   return missingFile === undefined

@@ -346,6 +346,8 @@ describe('the previous cluster held a trace after the backup, and its file expir
     await cluster.advanceDays(3, cluster.first);
     expect(cluster.filterArchived([1, 3, 10, 11])).toEqual([1, 10]);
     const node = await cluster.restore(saved);
+    // With a clock that is days behind, the expired files would count as missing.
+    node.skew.offsetMs = cluster.first.skew.offsetMs;
     if (!hasState) cluster.location.state.clear();
     await cluster.takeOver(node);
     await cluster.runFor(5_000);
