@@ -66,6 +66,6 @@ test('a restored cluster takes over, reads, deletes and verifies the records in 
   await client.fetch(`${bucket}/${file}`, { method: 'PUT', body: 'damaged' });
   expect(await runCli(['verify', '--url', url])).toMatchObject({
     code: 1,
-    stdout: expect.stringContaining('corrupt'),
+    stdout: expect.stringContaining('truncated'),
   });
 });

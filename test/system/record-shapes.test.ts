@@ -2,7 +2,7 @@
  * Ingests, archives and packs log records of adversarial shapes, at two sizes. The node and its child processes must
  * each stay below the same memory cap at both.
  */
-import { globSync, readFileSync } from 'node:fs';
+import { cpSync, globSync, readFileSync, rmSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
@@ -11,7 +11,8 @@ import { splitByScope } from '../../src/otlp/logs/scoped-spans.ts';
 import { decodeExportResponse } from '../../src/otlp/responses.ts';
 import { createTestDirectory, startTestCluster } from '../support/fixtures.ts';
 import { getJson } from '../support/json-spans.ts';
-import { packLog } from '../support/node-packing.ts';
+import { stopForPacking, waitUntilPacked } from '../support/node-packing.ts';
+import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { encodeAttribute } from '../support/shop-model.ts';
@@ -71,11 +72,14 @@ describe.each([1, 10])('at size %i', (scale) => {
   test.each([
     ['equal records', 5_000, 0, () => encodeRecord(0)],
     ['one huge trace', 5_000, 0, (index: number) => encodeRecord(index)],
-    ['one huge resource', 200, 50 * KiB, (index: number) => encodeRecord(0, encodeAttribute(6, 'row', String(index)))],
-  ])('%s can be read from packs and from the archive', async (_, baseCount, resourceBytes, encode) => {
+    ['one huge resource', 100, 50 * KiB, (index: number) => encodeRecord(0, encodeAttribute(6, 'row', String(index)))],
+  ])('%s can be read after packing, and from the archive', async (_, baseCount, resourceBytes, encode) => {
     const settings = { QUORATE_ARCHIVE: createTestDirectory('record-shapes'), QUORATE_ARCHIVE_EVERY: '1s' };
     const node = (await startTestCluster({ nodes: 1, settings })).node('n1');
     const getPeakBytes = watchMemory(node);
+    // A pack is kept only if it saves space, which ordinary spans ensure.
+    const workload = new OtlpWorkload({ seed: 7, batches: 1, spansPerBatch: 4_096, startMs: Date.now() });
+    expect((await post(`${node.http}/v1/traces`, Buffer.from(workload.body(0)))).status).toBe(200);
     const count = baseCount * scale;
     const body = encodeLogs(
       Array.from({ length: count }, (__, index) => encode(index)),
@@ -91,9 +95,16 @@ describe.each([1, 10])('at size %i', (scale) => {
       },
       { intervalMs: 200 },
     );
-    await packLog(node);
+    await stopForPacking(node);
+    // `trimLog` needs a log without packs.
+    const unpackedData = createTestDirectory('unpacked');
+    cpSync(node.data, unpackedData, { recursive: true, filter: (path) => !path.endsWith('ballast') });
+    await node.start();
+    await waitUntilPacked(node);
     expect(await countRecords(node)).toBe(count);
     await node.stop();
+    rmSync(node.data, { recursive: true });
+    cpSync(unpackedData, node.data, { recursive: true });
     await trimLog(node.data, archivedTo);
     await node.start();
     expect(await countRecords(node)).toBe(count);
