@@ -238,18 +238,15 @@ test.for(['memory', 'persistent'])(
     for (let batch = 0; batch < 16; batch++) await send(50);
 
     const node = await startNodeBehind(proxyPort);
-    const listStored = async (): Promise<string[]> => {
-      const page = (await (await fetch(`${node.url}/api/v1/traces?limit=1000`)).json()) as {
-        traces?: { traceId: string }[];
-      };
-      return (page.traces ?? []).map(({ traceId }) => traceId).toSorted();
-    };
-    const hasDropped = (): boolean => collector.getLog().includes('dropped_items');
-    await eventually('the backlog', async () => hasDropped() || (await listStored()).length === traces.length, {
-      timeoutMs: 180_000,
-      intervalMs: 500,
-    });
-    expect(hasDropped()).toBe(false);
-    expect(await listStored()).toEqual(traces.map((trace) => deriveTraceId(trace)).toSorted());
+    for (const trace of traces)
+      await eventually(
+        trace,
+        async () => {
+          expect(collector.getLog()).not.toContain('dropped_items');
+          const response = await fetch(`${node.url}/api/v1/traces/${deriveTraceId(trace)}`);
+          return (await response.text()).includes(values.prompt);
+        },
+        { timeoutMs: 120_000, intervalMs: 500 },
+      );
   },
 );
