@@ -20,6 +20,8 @@ const overview = `The native HTTP API of Quorate. Every node and gateway serves 
 
 Later releases may add fields to responses, so clients must ignore fields that they do not know. Nanosecond times are decimal strings. Read routes ignore unknown query parameters and list them in the \`Quorate-Ignored-Parameters\` header, but reject a parameter that is clearly a misspelling.
 
+Instead of a token, a client can present a TLS certificate, if the server is configured to ask for one.
+
 Spans are sent with OTLP to \`/v1/traces\`, which this document does not cover.`;
 
 const errorDescriptions: Readonly<Record<number, string>> = {
@@ -60,6 +62,7 @@ const tags = [
   { name: 'Statistics', paths: /./, description: 'Aggregations and listings.' },
 ];
 
+/** Client certificates appear only in the overview, because OpenAPI Generator rejects the scheme `mutualTLS`. */
 const securitySchemes = {
   bearer: {
     type: 'http',
@@ -67,10 +70,6 @@ const securitySchemes = {
     description: 'A token from the `--auth` file, or one that the OpenID Connect provider issued.',
   },
   basic: { type: 'http', scheme: 'basic', description: 'A token as the password.' },
-  clientCertificate: {
-    type: 'mutualTLS',
-    description: 'A TLS client certificate, if the server is configured to ask for one.',
-  },
 };
 
 const clusterScopeNote = ' It covers all tenants, so clients that are restricted to specific tenants are rejected.';
@@ -121,7 +120,7 @@ function buildOperation(operationId: string, route: Route): object {
     summary,
     description: `With \`--auth\`, this requires the role \`${role}\`${servicesNote}.${getTenantScope(route) === 'cluster' ? clusterScopeNote : ''}`,
     tags: [tags.find(({ paths }) => paths.test(path))?.name],
-    // The empty requirement stands for a server without `--auth`, or one that grants the role to anonymous clients.
+    // The empty requirement stands for a server without `--auth`, an anonymous client, or a client certificate.
     security: [...Object.keys(securitySchemes).map((scheme) => ({ [scheme]: [role] })), {}],
     parameters: [
       ...buildParameters(params, 'path'),
@@ -197,8 +196,15 @@ function buildErrorResponse(status: number): object {
   };
 }
 
-/** Without a format, generated clients use 32 bits, which cannot hold a log index or a time in milliseconds. */
-function setNumberFormat(schema: JsonSchema): void {
+/** Rewrites the schema of a number or a boolean in a form that client generators handle correctly. */
+function adaptScalar(schema: JsonSchema): void {
+  // Java clients do not compile with a boolean constant, or with an enum of doubles.
+  if (schema.type === 'boolean') delete schema.const;
+  if (schema.type === 'number' && schema.enum?.every(Number.isInteger) === true) {
+    schema.type = 'integer';
+    return;
+  }
+  // Without a format, clients use 32 bits, which cannot hold a log index or a time in milliseconds.
   const types = [schema.type].flat();
   if (types.includes('number')) schema.format = 'double';
   if (types.includes('integer') && (schema.maximum ?? Infinity) >= 2 ** 31) schema.format = 'int64';
@@ -207,7 +213,7 @@ function setNumberFormat(schema: JsonSchema): void {
 function convertRequestSchema(schema: z.ZodType): JsonSchema {
   const jsonSchema = z.toJSONSchema(schema, {
     io: 'input',
-    override: ({ jsonSchema: nested }) => setNumberFormat(nested),
+    override: ({ jsonSchema: nested }) => adaptScalar(nested),
   });
   delete jsonSchema.$schema;
   return jsonSchema;
@@ -222,9 +228,14 @@ function buildResponseSchemas(): Record<string, JsonSchema> {
       // The schemas are strict so that tests reject undeclared fields, but a generated client must accept fields that
       // later releases add.
       if (jsonSchema.additionalProperties === false) delete jsonSchema.additionalProperties;
-      // `maxItems` already bounds a tuple, and some client generators reject `items: false`.
-      if (jsonSchema.items === false) delete jsonSchema.items;
-      setNumberFormat(jsonSchema);
+      // Client generators ignore `prefixItems`, and some reject `items: false`. `maxItems` already bounds a tuple, and
+      // the first element of each has the most general type.
+      const [firstItem] = jsonSchema.prefixItems ?? [];
+      if (firstItem !== undefined) jsonSchema.items = firstItem;
+      // No schema for "a number or a string" suits all generators, so leave the type open.
+      if (['number', 'string'].every((name) => jsonSchema.anyOf?.some(({ type }) => type === name)))
+        delete jsonSchema.anyOf;
+      adaptScalar(jsonSchema);
       // Zod bounds every integer by the safe range, which only adds noise.
       if (jsonSchema.minimum === Number.MIN_SAFE_INTEGER) delete jsonSchema.minimum;
       if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) delete jsonSchema.maximum;

@@ -63,3 +63,19 @@ test.each(Object.entries<Route>(routes))('%s parses the documented defaults, cho
     }
   }
 });
+
+test('every number that can exceed 32 bits has a 64-bit format', () => {
+  const formats = new Set<string>();
+  JSON.parse(json, (_, schema: { type?: unknown; format?: string; maximum?: number } | null) => {
+    const types = [schema?.type].flat();
+    if (types.includes('number') || (types.includes('integer') && (schema?.maximum ?? 0) >= 2 ** 31))
+      formats.add(schema?.format ?? 'none');
+    return schema;
+  });
+  expect(formats).toEqual(new Set(['double', 'int64']));
+});
+
+test('all trace routes have the tag Traces, which names their class in a generated client', () => {
+  for (const [path, methods] of Object.entries(document.paths))
+    if (path.startsWith('/api/v1/traces')) expect(methods, path).toMatchObject({ get: { tags: ['Traces'] } });
+});

@@ -14,7 +14,9 @@ const scalars: Readonly<Record<ScalarType, z.ZodType>> = {
   enum: integer,
   int64: string.describe('A 64-bit integer in decimal digits.'),
   fixed64: string.describe('A 64-bit integer in decimal digits.'),
-  double: z.union([number, z.enum(['NaN', 'Infinity', '-Infinity'])]),
+  double: z
+    .union([number, z.enum(['NaN', 'Infinity', '-Infinity'])])
+    .describe('A number, or one of the strings `NaN`, `Infinity` and `-Infinity`.'),
 };
 
 /** Every field is optional, because protobuf omits default values. */

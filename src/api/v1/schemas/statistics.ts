@@ -23,9 +23,12 @@ export const durationDistribution = schemaFor<DurationHistogram>()(
   }),
 );
 
+export const exactAccuracy = z.enum(['all']).describe('The counts are exact.');
+
+/** `xor` yields `oneOf`. Generated TypeScript clients would merge an `anyOf` into one object, and lose the string. */
 export const accuracy = schemaFor<CountAccuracy>()(
-  z.union([
-    z.literal('all').describe('The counts are exact.'),
+  z.xor([
+    exactAccuracy,
     object({
       atLeast: [number, 'A lower bound on the total.'],
       atMost: [number, 'An upper bound on the total.'],
