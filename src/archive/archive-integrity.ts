@@ -3,7 +3,7 @@
  *
  * A fault is tracked from the moment any operation encounters it until the file passes verification or leaves the
  * archive. Faulty files are rechecked with backoff, so the alert clears without a restart once a file has been
- * restored.
+ * restored. The faults survive a restart (known-faults.ts).
  */
 import { QuorateError } from '../common/errors.ts';
 import { hourMs } from '../common/units.ts';
@@ -51,7 +51,6 @@ export interface FileInspection {
 }
 
 interface TrackedFault {
-  readonly file: ArchivedFile;
   readonly fault: FileFault;
   readonly backoff: Backoff;
   recheckAtMs: number;
@@ -88,11 +87,11 @@ export class ArchiveIntegrity {
     this.fileAcceptor = new FileAcceptor(node);
     options.reader?.watch((event) => this.#handleEvent(event));
     options.worker?.watch?.((event) => this.#handleEvent(event));
+    if (options.reader !== null) for (const fault of node.context.knownFaults.archiveFaults) this.#track(fault);
   }
 
   get faults(): readonly FileFault[] {
-    for (const key of this.#faults.keys()) if (!this.#filesByKey.has(key)) this.#faults.delete(key);
-    return Array.from(this.#faults.values(), ({ fault }) => fault);
+    return Array.from(this.#faults.values(), ({ fault }) => fault).filter(({ name }) => this.#filesByKey.has(name));
   }
 
   get status(): IntegrityStatus {
@@ -129,12 +128,18 @@ export class ArchiveIntegrity {
     return page;
   }
 
-  /** Verifies the affected files now, ignoring their backoff. Resolves when that is done, or after a few seconds. */
+  /**
+   * Verifies the affected files now, ignoring their backoff, and those that only other nodes have found to be faulty.
+   * Resolves when that is done, or after a few seconds.
+   */
   async recheckNow(faults: readonly FileFault[]): Promise<void> {
-    if (faults.length === 0) return;
+    const { peers } = this.#node.context;
+    const reportedKeys = peers.connected.flatMap(({ node }) => peers.get(node)?.report?.faultyFiles ?? []);
+    const keys = [...faults.map(({ name }) => name), ...reportedKeys.filter((key) => !this.#faults.has(key))];
+    if (keys.length === 0) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     const cancelTimer = this.#node.context.platform.clock.after(pageTimeBudgetMs, resolve);
-    await Promise.race([this.#verifyAll(faults.flatMap(({ name }) => this.#faults.get(name) ?? [])), promise]);
+    await Promise.race([this.#verifyAll(keys), promise]);
     cancelTimer();
   }
 
@@ -175,7 +180,7 @@ export class ArchiveIntegrity {
   }
 
   #handleEvent(event: ArchiveEvent): void {
-    const { logger, platform } = this.#node.context;
+    const { logger } = this.#node.context;
     if (event.kind === 'removed') {
       if (event.warning !== null && event.warning !== this.#versionsWarning)
         logger.warn({ error: event.warning }, 'old versions of deleted archive files may remain in the bucket');
@@ -184,16 +189,42 @@ export class ArchiveIntegrity {
     }
     const { name, fault } = event;
     if (fault === null) {
-      if (this.#faults.delete(name)) logger.info({ file: name }, 'archive file is intact again');
-      return;
+      if (!this.#faults.delete(name)) return;
+      logger.info({ file: name }, 'archive file is intact again');
+    } else {
+      if (!this.#filesByKey.has(name) || this.#faults.get(name)?.fault.problem === fault.problem) return;
+      this.#track(fault);
+      void this.#logFault(name, fault);
     }
-    const file = this.#filesByKey.get(name);
-    if (file === undefined || this.#faults.get(name)?.fault.problem === fault.problem) return;
+    this.#saveFaults();
+  }
+
+  #track(fault: FileFault): void {
     const backoff = new Backoff(minRecheckDelayMs, maxRecheckDelayMs);
-    const recheckAtMs = platform.clock.monotonicMs() + backoff.nextDelayMs();
-    this.#faults.set(name, { file, fault, backoff, recheckAtMs });
-    void this.#logFault(name, fault);
+    const recheckAtMs = this.#node.context.platform.clock.monotonicMs() + backoff.nextDelayMs();
+    this.#faults.set(fault.name, { fault, backoff, recheckAtMs });
     if (this.#cancelRecheck === null) this.#scheduleRecheck();
+  }
+
+  /** The newest files come first. While the log still has their spans, no search would find their faults again. */
+  #saveFaults(): void {
+    const filesByKey = this.#filesByKey;
+    const faults = Array.from(this.#faults.values(), ({ fault }) => ({
+      fault,
+      last: filesByKey.get(fault.name)?.last ?? 0,
+    }));
+    this.#node.context.knownFaults.setArchiveFaults(
+      faults.toSorted((a, b) => b.last - a.last).map(({ fault }) => fault),
+    );
+  }
+
+  /** Rejects without a leader, because the file list of a node that has just restarted can lack live files. */
+  async #dropRemovedFiles(): Promise<void> {
+    if (this.faults.length === this.#faults.size) return;
+    await this.#node.requireGroup().replica.linearize();
+    await this.#options.archive.loadFiles();
+    for (const key of this.#faults.keys()) if (!this.#filesByKey.has(key)) this.#faults.delete(key);
+    this.#saveFaults();
   }
 
   async #logFault(name: string, { problem, reason }: FileFault): Promise<void> {
@@ -215,7 +246,7 @@ export class ArchiveIntegrity {
 
   #scheduleRecheck(): void {
     this.#cancelRecheck =
-      this.#isClosed || this.faults.length === 0
+      this.#isClosed || this.#faults.size === 0
         ? null
         : this.#node.context.platform.clock.after(minRecheckDelayMs, () => void this.#recheck());
   }
@@ -224,14 +255,15 @@ export class ArchiveIntegrity {
     const nowMs = this.#node.context.platform.clock.monotonicMs();
     const dueFaults = [...this.#faults.values()].filter(({ recheckAtMs }) => recheckAtMs <= nowMs);
     for (const trackedFault of dueFaults) trackedFault.recheckAtMs = nowMs + trackedFault.backoff.nextDelayMs();
-    await this.#verifyAll(dueFaults);
+    await this.#verifyAll(dueFaults.map(({ fault }) => fault.name));
+    await this.#dropRemovedFiles().catch(() => undefined);
     this.#scheduleRecheck();
   }
 
-  async #verifyAll(faults: readonly TrackedFault[]): Promise<void> {
+  async #verifyAll(keys: readonly string[]): Promise<void> {
     try {
       // The reader reports each outcome to `#handleEvent`.
-      for (const file of new Set(faults.map((trackedFault) => trackedFault.file)))
+      for (const file of new Set(keys.flatMap((key) => this.#filesByKey.get(key) ?? [])))
         await this.#options.reader?.verify(file);
     } catch {
       // During an outage, the tracked faults remain unchanged.

@@ -13,6 +13,7 @@
 import { toError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import { Backoff } from '../platform/backoff.ts';
+import { minFormatLevelForFaultRecords } from '../raft/format-level.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
@@ -143,7 +144,19 @@ export class ArchivePurger {
       const files = await worker.purge({ file, deletedTraces, cleanTo: purgedThrough, accepted });
       this.#retryAtMs = 0;
       const atMs = node.context.platform.clock.nowMs();
-      return { what: 'clean', to: archive.to, names: [file.name], files, cleanTo: emptyLog.index, atMs };
+      const isLoss =
+        sha256 !== file.sha256 &&
+        (files[0]?.spans ?? 0) < file.spans &&
+        group.replica.status.formatLevel >= minFormatLevelForFaultRecords;
+      return {
+        what: 'clean',
+        to: archive.to,
+        names: [file.name],
+        files,
+        cleanTo: emptyLog.index,
+        atMs,
+        ...(isLoss && { isLoss }),
+      };
     } catch (error) {
       pendingRequest.fail(toError(error));
       return null;

@@ -5,6 +5,7 @@
 import { QuorateError } from '../common/errors.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
+import type { RemovedFile } from './coverage.ts';
 import { toParquetKey } from './file-name.ts';
 
 /** A file that may contain spans of a trace, and the candidate row groups within it. */
@@ -73,11 +74,13 @@ export interface ArchiveReader {
    * causes no remote request. Rejects with `UnindexedFilesError` if some files are missing from the index.
    *
    * If `files` is only a part of the archive, pass all of it as `liveFiles`: the index may discard any other file.
+   * `onOtherFile` receives the names of other indexed files with the trace, including recently removed ones.
    */
   locateTrace(
     traceId: Uint8Array,
     files: readonly ArchivedFile[],
     liveFiles?: readonly ArchivedFile[],
+    onOtherFile?: (name: string) => void,
   ): Promise<readonly TraceLocation[]>;
   /** Returns the trace's spans in these locations, as TracesData messages. */
   readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]>;
@@ -100,6 +103,9 @@ export interface ReadableArchive {
   readonly files: () => Promise<readonly ArchivedFile[]>;
   /** Returns the time since which every span is in the archive or the log, or 0 if all are. Call `files` first. */
   readonly getCompleteFromMs: () => number;
+  /** Returns the files that have expired or were lost, by name. Call `files` first. */
+  readonly getRemovedFiles: () => ReadonlyMap<string, RemovedFile>;
+  readonly getLostFiles: () => readonly ArchivedFile[];
   readonly reader: ArchiveReader;
 }
 
@@ -108,7 +114,7 @@ export interface ReadableArchive {
  * That file is not faulty, and the read must restart with the current files.
  */
 export async function requireStillArchived(
-  archive: ReadableArchive,
+  archive: Pick<ReadableArchive, 'files'>,
   filesAtStart: readonly ArchivedFile[],
   skippedFiles: readonly FileFault[],
 ): Promise<void> {

@@ -1,25 +1,56 @@
-/** Finds the time since which every span is either in the archive or in the log. */
+/** Derives from the archive journal which spans are in neither the archive nor the log. */
 import type { LogBase } from '../raft/types.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
+import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { memoizeByJournal } from './journal-memo.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
+
+/** A file that has left the archive, and whose spans were neither deleted nor all moved to another file. */
+export interface RemovedFile {
+  readonly file: ArchivedFile;
+  readonly reason: 'expired' | 'lost';
+}
+
+/** Returns the removed files by name. */
+export const mapRemovedFiles = memoizeByJournal((entries): ReadonlyMap<string, RemovedFile> => {
+  const filesByName = new Map<string, ArchivedFile>();
+  const removedFiles = new Map<string, RemovedFile>();
+  for (const entry of entries) {
+    const reason = getRemovalReason(entry);
+    if (reason !== null && 'names' in entry)
+      for (const file of entry.names.flatMap((name) => filesByName.get(name) ?? []))
+        removedFiles.set(file.name, { file, reason });
+    for (const file of getAddedFiles(entry)) {
+      filesByName.set(file.name, file);
+      removedFiles.delete(file.name);
+    }
+  }
+  return removedFiles;
+});
+
+export const listLostFiles = memoizeByJournal((entries): readonly ArchivedFile[] =>
+  [...mapRemovedFiles(entries).values()].flatMap(({ file, reason }) => (reason === 'lost' ? [file] : [])),
+);
+
+function getRemovalReason(entry: JournalEntry): RemovedFile['reason'] | null {
+  if (entry.what === 'clean') return entry.isLoss === true ? 'lost' : null;
+  // A take-over drops absent files with an `adopt` entry that adds none.
+  return entry.what === 'expire' || (entry.what === 'adopt' && entry.files.length === 0) ? 'expired' : null;
+}
 
 /**
  * Returns the time at which the newest gap in the archive (expired or unarchived entries) ends: 0 if there is none, and
  * Infinity if no file follows it yet.
  */
 const findGapEndMs = memoizeByJournal((entries): number => {
-  const lastMsByName = new Map<string, number>();
-  let expiredThroughMs = 0;
+  const expiredThroughMs = mapRemovedFiles(entries)
+    .values()
+    .reduce((latestMs, { file, reason }) => (reason === 'expired' ? Math.max(latestMs, file.lastMs) : latestMs), 0);
   let skippedThrough = 0;
   for (const [position, entry] of entries.entries()) {
-    // A take-over drops absent files with an `adopt` entry that adds none.
-    if (entry.what === 'expire' || (entry.what === 'adopt' && entry.files.length === 0))
-      for (const name of entry.names) expiredThroughMs = Math.max(expiredThroughMs, lastMsByName.get(name) ?? 0);
     // A `begin` beyond the previous `to` means that entries expired while archiving was stopped.
     const resumesAfterGap = entry.what === 'begin' && entry.to > (entries[position - 1]?.to ?? Infinity);
     if (entry.what === 'skip' || resumesAfterGap) skippedThrough = entry.to;
-    for (const { name, lastMs } of getAddedFiles(entry)) lastMsByName.set(name, lastMs);
   }
   if (skippedThrough === 0) return expiredThroughMs;
   const nextFile = listLiveFiles(entries).find(({ first }) => first > skippedThrough);

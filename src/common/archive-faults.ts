@@ -4,7 +4,7 @@
  */
 import { QuorateError } from './errors.ts';
 
-const fileProblems = ['corrupt', 'truncated', 'missing', 'cold', 'unreadable'] as const;
+export const fileProblems = ['corrupt', 'truncated', 'missing', 'cold', 'unreadable'] as const;
 export type FileProblem = (typeof fileProblems)[number];
 
 export interface FileFault {

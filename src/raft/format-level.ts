@@ -74,6 +74,9 @@ export const minFormatLevelForTraceRetention = 11;
 /** The lowest level that a node must support to receive whole packs from the leader. */
 export const minFormatLevelForPackTransfer = 10;
 
+/** The lowest level at which nodes store the faults that they find, and the log records lost archive files. */
+export const minFormatLevelForFaultRecords = 11;
+
 /** The lowest level at which equal log records have repeat numbers. An older binary merges them in some responses. */
 export const minFormatLevelForRepeatNumbers = 11;
 

@@ -1,20 +1,11 @@
 /** The cluster's administrative interface. Operators can use it through any node. */
-import { QuorateError } from '../common/errors.ts';
-import { limits } from '../common/limits.ts';
+import { DigestService, type StoreDigest } from './maintenance/digest-service.ts';
 import type { LeaderInfo } from './membership/leadership.ts';
 import type { HistorySnapshot } from './membership/cluster-history.ts';
 import { summarizeClusterAcks, buildMemberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
 import type { StopDecision } from './membership/stop-permits.ts';
 import type { LatencyHistogram } from '../platform/latency-histogram.ts';
-import { withTimeout } from '../platform/timers.ts';
-import {
-  asIndex,
-  type IndexedConfiguration,
-  emptyLog,
-  type EntryHash,
-  type LogIndex,
-  type NodeId,
-} from '../raft/types.ts';
+import { asIndex, type IndexedConfiguration, type LogIndex, type NodeId } from '../raft/types.ts';
 import type { ReplicaStatus } from './replica/replica.ts';
 import type { WriteSummary } from './replica/write-times.ts';
 import { isApMode } from '../store/log/log-metadata.ts';
@@ -51,44 +42,15 @@ export interface HealthStatus {
   };
 }
 
-/** A digest of a node's data, which lets operators compare replicas without copying them (`quorate verify --url`). */
-export interface StoreDigest {
-  /** The log index of the last entry that the digest covers. */
-  readonly index: LogIndex;
-  /** The log index of the base, after which the log starts. */
-  readonly begins: LogIndex;
-  readonly logHash: EntryHash;
-  /** A digest of the trace index. */
-  readonly indexDigest: string;
-  /**
-   * A digest of the per-minute rollups. Digests with different numeric prefixes were computed differently and cannot be
-   * compared. Null while some spans have not been rolled up.
-   */
-  readonly rowsDigest: string | null;
-  /** The number of (trace, block) pairs in the trace index. */
-  readonly references: number;
-}
-
-/** A digest that is being computed. Its result is never kept, because a later request must detect newer damage. */
-interface DigestScan {
-  readonly index: LogIndex;
-  /** The monotonic time after which the scan is reported as hung. */
-  readonly deadlineMs: number;
-  readonly result: Promise<StoreDigest>;
-}
-
-/** The timeout only detects a hung scan, as on a failing disk. A healthy one takes a few ms per index window. */
-const minDigestTimeoutMs = 300_000;
-const digestTimeoutPerWindowMs = 1_000;
-
 export class ClusterAdmin {
   readonly #node: RaftNode;
   readonly #exportQueue: { readonly queueLength: number };
-  #digestScan: DigestScan | null = null;
+  readonly #digests: DigestService;
 
   constructor(node: RaftNode, exportQueue: { readonly queueLength: number }) {
     this.#node = node;
     this.#exportQueue = exportQueue;
+    this.#digests = new DigestService(node);
   }
 
   /** Null until the cluster is bootstrapped. */
@@ -236,62 +198,9 @@ export class ClusterAdmin {
     return this.#node.requireGroup().leadership.transfer(target);
   }
 
-  /**
-   * Computes a digest of this node's data up to entry `index`. It consists of that entry's hash, which covers the
-   * headers of all earlier entries, and a digest of the trace index. Both are equal on all healthy replicas whose logs
-   * have the same base. Rejects with `not-ready` if this node has not applied the entry yet.
-   *
-   * Only one digest is computed at a time, and calls for the same entry share it. A call that has waited for
-   * `digestWaitMs` rejects with `not-ready` and the detail `isComputing`, or with `unavailable` if the scan has hung.
-   */
-  async computeDigest(index: LogIndex): Promise<StoreDigest> {
-    const { replica, index: indexer, unpurgedBlocks } = this.#node.requireGroup();
-    const { applied } = replica.status;
-    if ((await unpurgedBlocks.listBlocks()).length > 0)
-      throw new QuorateError('not-ready', 'this node is purging deleted traces: retry later');
-    if (index > applied)
-      throw new QuorateError(
-        'not-ready',
-        `this node has not applied entry ${index} yet (applied index is ${applied}): retry later`,
-      );
-    const { clock } = this.#node.context.platform;
-    const timeoutMs = minDigestTimeoutMs + digestTimeoutPerWindowMs * indexer.windows.length;
-    const scan = (this.#digestScan ??= {
-      index,
-      deadlineMs: clock.monotonicMs() + timeoutMs,
-      result: this.#scanDigest(index).finally(() => (this.#digestScan = null)),
-    });
-    const createErrorIfHung = (): QuorateError | null =>
-      clock.monotonicMs() < scan.deadlineMs
-        ? null
-        : new QuorateError('unavailable', "timed out while computing the index digest: check this node's disk");
-    if (scan.index !== index)
-      throw (
-        createErrorIfHung() ?? new QuorateError('overloaded', 'this node is already computing a digest: retry later')
-      );
-    return withTimeout(clock, scan.result, {
-      timeoutMs: limits.digestWaitMs,
-      createError: () =>
-        createErrorIfHung() ??
-        new QuorateError('not-ready', 'this node is still computing the digest', { details: { isComputing: true } }),
-    });
-  }
-
-  async #scanDigest(index: LogIndex): Promise<StoreDigest> {
-    const { index: indexer, tombstones } = this.#node.requireGroup();
-    const { platform, log, logReader } = this.#node.context;
-    const base = log.base?.position ?? emptyLog;
-    const deletionIndex = tombstones.newestIndex;
-    const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-    const logHash = index <= base.index ? base.hash : (await logReader.read(index, deadlineMs)).hash;
-    const digest = await indexer.digest(base.index, index);
-    const { pairCount: references, rollupDigest: rowsDigest } = digest;
-    // Each node purges at its own pace, so healthy nodes could have scanned different versions of a window.
-    if (tombstones.newestIndex !== deletionIndex)
-      throw new QuorateError('not-ready', 'traces were deleted while the digest was being computed: retry');
-    if (rowsDigest === null && (log.base?.position ?? emptyLog).index !== base.index)
-      throw new QuorateError('not-ready', 'log entries expired while the digest was being computed: retry');
-    return { index, begins: base.index, logHash, indexDigest: digest.toString(), rowsDigest, references };
+  /** See `DigestService.compute`. */
+  computeDigest(index: LogIndex, deletedThrough: LogIndex | null = null): Promise<StoreDigest> {
+    return this.#digests.compute(index, deletedThrough);
   }
 
   /** Resolves once this node has applied every entry that was committed before the call. Rejects without a quorum. */

@@ -6,6 +6,7 @@ import { LocalWriteService } from './ap/local-writes.ts';
 import { toError } from '../common/errors.ts';
 import type { Limits, RetentionLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
+import type { KnownFaults } from './maintenance/known-faults.ts';
 import { adoptLeaderFormatLevel, raiseFormatLevel } from './membership/format-upgrade.ts';
 import { ClusterHistory, type Observation } from './membership/cluster-history.ts';
 import { LeaderHealthMonitor } from './membership/leader-health.ts';
@@ -91,6 +92,7 @@ export interface NodeContext {
   readonly hardState: HardStateFile;
   /** The log as stored, which may contain deleted traces. Code that serves clients must read `filteredLog` instead. */
   readonly logReader: LogReader;
+  readonly knownFaults: KnownFaults;
   readonly filteredLog: FilteredLog;
   readonly archiveJournal: ArchiveJournal;
   readonly tombstoneJournal: TombstoneJournal;

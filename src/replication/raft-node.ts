@@ -11,6 +11,7 @@ import {
   type Tuning,
 } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
+import { KnownFaults } from './maintenance/known-faults.ts';
 import { AckLatencyTracker } from './membership/ack-times.ts';
 import { AddressBook } from './membership/member-addresses.ts';
 import { PeerRegistry, type PeerReport } from './membership/peers.ts';
@@ -77,6 +78,7 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
 
 /** The interval between reports to peers, which is short enough to keep status pages current. */
 const reportIntervalMs = 250;
+const maxReportedFaults = 4;
 const noPolicyFlags: PolicyFlags = { policy: emptyPolicy, confirmations: [] };
 
 export class RaftNode {
@@ -143,6 +145,7 @@ export class RaftNode {
       segments: options.segments ?? new SegmentCache(options.columnCacheBytes ?? limits.columnCacheBytesMin),
       hardState,
       logReader,
+      knownFaults: new KnownFaults({ disk: platform.disk, hardState, logReader, logger }),
       filteredLog: new FilteredLog({ platform, logReader, packs, getTombstones: () => this.#tombstones }),
       archiveJournal,
       tombstoneJournal,
@@ -166,7 +169,9 @@ export class RaftNode {
     try {
       const { logVerifyBytes } = { ...limits, ...tuning };
       const directory = await openDataDirectory({ ...options, logVerifyBytes, newestFormat: formats.newest });
-      return new RaftNode(options, diskMonitor, directory);
+      const node = new RaftNode(options, diskMonitor, directory);
+      await node.context.knownFaults.load();
+      return node;
     } catch (error) {
       diskMonitor.stop();
       throw error;
@@ -323,6 +328,7 @@ export class RaftNode {
   #poll(): void {
     this.#broadcastReport();
     this.group?.poll();
+    if (this.group !== null) this.context.knownFaults.poll(this.group.replica.status.commit);
     this.#cancelPoll = this.#options.platform.clock.after(reportIntervalMs, () => this.#poll());
   }
 
@@ -348,6 +354,7 @@ export class RaftNode {
   #buildReport(): PeerReport {
     const { platform } = this.#options;
     const { hardState, diskMonitor, bootId } = this.context;
+    const faultyFiles = this.context.knownFaults.archiveFaults.slice(0, maxReportedFaults).map(({ name }) => name);
     const replicaStatus = this.group?.replica.status;
     return {
       kind: 'report',
@@ -366,6 +373,7 @@ export class RaftNode {
       vitals: this.#stats,
       committed: hardState.state?.commit ?? asIndex(0),
       timestamp: { boot: bootId, monotonicMs: Math.floor(platform.clock.monotonicMs()) },
+      ...(faultyFiles.length > 0 && { faultyFiles }),
       clean: this.group?.purger.state ?? unknownPurgeStatus,
     };
   }
@@ -423,6 +431,7 @@ export class RaftNode {
     await this.#options.transport.close();
     await this.#starter.close();
     await logReader.waitUntilIdle();
+    await this.context.knownFaults.close();
     await diskMonitor.idle();
     await log.close();
     await hardState.close();

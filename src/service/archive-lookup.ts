@@ -15,6 +15,7 @@ import {
   type TraceLocation,
   UnindexedFilesError,
 } from '../archive/archive-reader.ts';
+import type { RemovedFile } from '../archive/coverage.ts';
 import {
   getContentKind,
   isHeldByOtherTenant,
@@ -25,7 +26,7 @@ import {
 } from '../archive/file-name.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
-import { type Gap, toFaultGaps } from '../common/gaps.ts';
+import { type Gap, toFaultGaps, isPermanentGap, mergeGaps } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
 import { encodeScopedSpans, splitByScope } from '../otlp/logs/scoped-spans.ts';
 import { isRecordScope } from '../otlp/logs/stored-record.ts';
@@ -92,8 +93,19 @@ export interface ArchiveLookupRequest {
   readonly requiresAllFiles?: boolean;
 }
 
+type TraceReader = Pick<ReadableArchive['reader'], 'locateTrace' | 'readTrace'>;
+
+/** The reader of a node that runs without `--archive` in a cluster that has one. */
+export const missingArchiveReader: TraceReader = {
+  locateTrace: async (_traceId, files) => {
+    if (files.length === 0) return [];
+    throw new Error('this node runs without --archive; add the flag, or run `quorate archive stop`');
+  },
+  readTrace: () => Promise.reject(createArchiveUnreadableError()),
+};
+
 export interface ArchiveLookupDeps {
-  readonly archive: ReadableArchive;
+  readonly archive: Pick<ReadableArchive, 'files' | 'getRemovedFiles'> & { readonly reader: TraceReader };
   readonly clock: Clock;
   readonly executor: Executor;
   readonly largeLookupSemaphore: Semaphore;
@@ -128,9 +140,19 @@ class SnapshotExpiredError extends QuorateError {
   }
 }
 
+function mayHaveLaterSpans(
+  file: ArchivedFile,
+  { laterBlocks = [] }: TraceLookupPage,
+  { maxIndex = null, firstIndexedEntry }: ArchiveLookupRequest,
+): boolean {
+  // `laterBlocks` is complete only for the entries that the trace index still covers.
+  const lastUnindexedEntry = Math.min(file.last, firstIndexedEntry - 1);
+  return coversAny(file, laterBlocks) || (maxIndex !== null && maxIndex < lastUnindexedEntry);
+}
+
 /**
  * Adds the archived spans that precede `page`, a page from the log for which `needsArchiveLookup` holds. Rejects
- * with `conflict` if the result would include one of the page's `laterBlocks`.
+ * with `conflict` if the result could include spans that arrived after `maxIndex`.
  */
 export async function addArchivedSpans<Page extends TraceLookupPage>(
   page: Page,
@@ -147,17 +169,18 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
   try {
     const liveFiles = await archive.files();
     const files = liveFiles.filter(({ first }) => first <= page.base);
-    if (files.length === 0) return page;
-    // A block that has expired from the log counts as expired only if no file has it.
-    const hasExpiredSpans = (page.expiredBlocks ?? []).some((block) => !files.some((file) => coversAny(file, [block])));
-    const gaps = page.gaps.filter(({ kind }) => kind !== 'expired' || hasExpiredSpans);
+    const removedFiles = archive.getRemovedFiles();
+    if (files.length === 0 && removedFiles.size === 0) return page;
     const candidateFiles = selectCandidateFiles(files, page, lookup);
     // Skip other tenants' copies of traces under a hold: a fault in one would reveal that they hold this trace ID.
     const isSelected = ({ name }: ArchivedFile): boolean =>
       [getContentKind(name), 'both'].includes(visibility.contents) && !isHeldByOtherTenant(name, visibility.tenants);
     uncheckedFiles = candidateFiles.filter(isSelected);
+    const otherNames: string[] = [];
     const allLocations = await withArchiveTimeout(
-      catchUnindexedFiles(archive.reader.locateTrace(traceId, candidateFiles, liveFiles)),
+      catchUnindexedFiles(
+        archive.reader.locateTrace(traceId, candidateFiles, liveFiles, (name) => otherNames.push(name)),
+      ),
       clock,
     );
     const traceLocations: TraceLocations = {
@@ -166,6 +189,16 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       error: allLocations.error,
     };
     const { locations } = traceLocations;
+    const formerFiles = otherNames
+      .flatMap((name) => removedFiles.get(name) ?? [])
+      .filter(
+        ({ file }) =>
+          after === null && isSelected(file) && file.first <= Math.min(page.base, lookup.maxIndex ?? Infinity),
+      );
+    const gaps = mergeGaps(
+      page.gaps.filter((gap) => !isPermanentGap(gap)),
+      findPermanentGaps(page.expiredBlocks ?? [], allLocations, { files, removedFiles, formerFiles }),
+    );
     if (locations.length === 0 && after === null)
       return {
         ...page,
@@ -181,7 +214,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       clock,
     );
     await requireStillArchived(archive, files, archivePage.skipped);
-    if (archivePage.slices.length > 0 && locations.some(({ file }) => coversAny(file, page.laterBlocks ?? [])))
+    if (archivePage.slices.length > 0 && locations.some(({ file }) => mayHaveLaterSpans(file, page, lookup)))
       throw new SnapshotExpiredError();
     const slices = [...archivePage.slices, ...(archivePage.next === null ? [page.trace ?? []].flat() : [])];
     const bytes = slices.reduce((sum, { length }) => sum + length, 0);
@@ -240,6 +273,37 @@ async function catchUnindexedFiles(promise: Promise<readonly TraceLocation[]>): 
     if (!(error instanceof UnindexedFilesError)) throw error;
     return { locations: error.locations, uncheckedFiles: error.unindexedFiles, error };
   }
+}
+
+interface FileHistory {
+  readonly files: readonly ArchivedFile[];
+  readonly removedFiles: ReadonlyMap<string, RemovedFile>;
+  /** The removed files that contained the trace, according to the node's index of archived traces. */
+  readonly formerFiles: readonly RemovedFile[];
+}
+
+/** Reports the parts of a trace that are in neither the log nor the archive. */
+function findPermanentGaps(
+  expiredBlocks: readonly LogIndex[],
+  { locations, uncheckedFiles }: TraceLocations,
+  { files, removedFiles, formerFiles }: FileHistory,
+): Gap[] {
+  const traceFiles = [...locations.map(({ file }) => file), ...uncheckedFiles];
+  const selectUncovered = (blocks: readonly LogIndex[], coveringFiles: readonly ArchivedFile[]): LogIndex[] =>
+    blocks.filter((block) => !coveringFiles.some((file) => coversAny(file, [block])));
+  // A range has one file per retention period, so a live file can cover a block without having this trace's part of it.
+  const absentBlocks = selectUncovered(expiredBlocks, traceFiles);
+  const blockFiles =
+    absentBlocks.length === 0 ? [] : [...removedFiles.values()].filter(({ file }) => coversAny(file, absentBlocks));
+  // A held trace is copied out of a file before it expires.
+  const wasCopied = ({ file, reason }: RemovedFile): boolean =>
+    reason === 'expired' &&
+    traceFiles.some(
+      ({ name, firstMs }) => firstMs === file.firstMs && getContentKind(name) === getContentKind(file.name),
+    );
+  const removals = [...blockFiles, ...formerFiles.filter((removal) => !wasCopied(removal))];
+  if (removals.some(({ reason }) => reason === 'lost')) return [{ kind: 'lost' }];
+  return removals.length > 0 || selectUncovered(absentBlocks, files).length > 0 ? [{ kind: 'expired' }] : [];
 }
 
 interface MissingSpanInputs {
@@ -342,7 +406,7 @@ async function readPage(
 
 /** Reads the locations in readable files, and appends newly failed files to `skippedFiles`. */
 async function readSkippingFailedFiles(
-  reader: ReadableArchive['reader'],
+  reader: TraceReader,
   traceId: Uint8Array,
   locations: readonly TraceLocation[],
   skippedFiles: FileFault[],

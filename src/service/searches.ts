@@ -259,12 +259,14 @@ export class SearchService {
   }
 
   /**
-   * Reports whether `time` starts before the data in `files` and in the log. Uses the current base, because a search
-   * can miss entries that expire while it runs.
+   * Reports whether `time` starts before the data in `files` and in the log, or overlaps a lost file. Uses the current
+   * base, because a search can miss entries that expire while it runs.
    */
   #findRangeGaps(files: readonly ArchivedFile[], time: TimeRangeNs): readonly Gap[] {
     const hasExpired =
       this.#baseIndex > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
+    const lostFiles = (this.#archiveDeps.archive?.getLostFiles() ?? []).filter(({ first }) => first <= this.#baseIndex);
+    if (estimateArchiveScan(lostFiles, time).files > 0) return [{ kind: 'lost' }];
     return hasExpired ? [{ kind: 'expired' }] : [];
   }
 

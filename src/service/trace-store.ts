@@ -6,6 +6,7 @@ import type { ArchiveReader, ReadableArchive } from '../archive/archive-reader.t
 import { getAppliedArchiveState } from '../archive/archive-state.ts';
 import { Archive } from '../archive/archive.ts';
 import type { ArchiveOptions } from '../archive/archiver.ts';
+import { listLostFiles, mapRemovedFiles } from '../archive/coverage.ts';
 import { listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import { type Gap, mergeGaps, paginate, requireReachableArchive, toFaultGaps } from '../common/gaps.ts';
@@ -25,6 +26,8 @@ import {
   isArchiveCursor,
   needsArchiveLookup,
   addArchivedSpans,
+  type ArchiveLookupDeps,
+  missingArchiveReader,
 } from './archive-lookup.ts';
 import { ChangeService } from './changes/change-service.ts';
 import { ChangePublisher } from './changes/change-publisher.ts';
@@ -122,6 +125,8 @@ export class TraceStore {
   readonly writeLogs: ((request: Uint8Array, source?: ExportSource) => Promise<LogsWriteResult>) | null;
   /** Null if this node has no archive. */
   readonly #readableArchive: ReadableArchive | null;
+  /** Lets lookups report the files that this node cannot read. Null if it runs with `--archive`. */
+  readonly #unconfiguredArchive: ArchiveLookupDeps['archive'] | null;
   readonly #node: RaftNode;
   readonly #ingest: IngestBatcher;
   readonly #largeLookupSemaphore: Semaphore;
@@ -163,11 +168,15 @@ export class TraceStore {
       logs === 'off' ? null : async (request, source) => this.#requireIngest().writeLogs(request, logs, source);
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
     this.deletions = new DeletionService(node);
-    this.#readableArchive = archiveReader && {
+    const { archiveJournal } = node.context;
+    const catalog = {
       files: () => this.archive.loadFiles(),
       getCompleteFromMs: () => this.archive.completeFromMs,
-      reader: archiveReader,
+      getRemovedFiles: () => mapRemovedFiles(archiveJournal.entries),
+      getLostFiles: () => listLostFiles(archiveJournal.entries),
     };
+    this.#readableArchive = archiveReader && { ...catalog, reader: archiveReader };
+    this.#unconfiguredArchive = archive === null ? { ...catalog, reader: missingArchiveReader } : null;
     this.#resources = new ReadResources(node);
     this.#largeLookupSemaphore = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
     const { throttle } = this.#resources;
@@ -338,7 +347,7 @@ export class TraceStore {
               ...platform,
               log: { read: (block) => traceLog.read(block, deadlineMs, limiter), pin: () => log.pin() },
               openPack,
-              index: { lookup: (fingerprint) => group.index.lookup(fingerprint, limiter) },
+              index: { lookup: (fingerprint) => group.index.lookupWithDropped(fingerprint, limiter) },
               getLocalSource: () => (consistency === 'linearizable' ? null : getLocalSource(group, limiter)),
               largeLookupSemaphore: this.#largeLookupSemaphore,
               budget: { maxBlocks: limits.lookupBlocksMax, maxBytes: limits.lookupBytesMax },
@@ -347,7 +356,7 @@ export class TraceStore {
       );
     };
     const page = await readWithConsistency(this.#node, requestedConsistency, lookUp, ({ release }) => release());
-    const archive = this.#readableArchive;
+    const archive = this.#readableArchive ?? (this.#isArchiving ? this.#unconfiguredArchive : null);
     if (archive === null || skipsArchive || !needsArchiveLookup(page, after)) return page;
     const visibility = getVisibility();
     if (visibility === null) return page;
@@ -367,8 +376,12 @@ export class TraceStore {
     if (this.#readableArchive !== null) return;
     // A node that is catching up may not have applied the entry that began archiving.
     await readWithConsistency(this.#node, consistency, async () => ({}));
+    if (this.#isArchiving) throw createArchiveUnreadableError();
+  }
+
+  get #isArchiving(): boolean {
     // `holdsBack` is set while archiving is on, and so limits trimming.
-    if (getAppliedArchiveState(this.#node)?.holdsBack === true) throw createArchiveUnreadableError();
+    return getAppliedArchiveState(this.#node)?.holdsBack === true;
   }
 
   /** Marks the node as not ready and transfers leadership, but keeps serving requests. Never rejects. */

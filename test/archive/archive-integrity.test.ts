@@ -18,7 +18,12 @@ function setUp(names: readonly string[], verify: (file: ArchivedFile) => readonl
   const log = (fields: object): void => void logged.push(fields);
   const replica = { linearize: async (): Promise<void> => undefined };
   const node = {
-    context: { platform: { clock }, logger: { ...silentLogger, warn: log, error: log } },
+    context: {
+      knownFaults: { archiveFaults: [], setArchiveFaults: () => undefined },
+      peers: { connected: [] },
+      platform: { clock },
+      logger: { ...silentLogger, warn: log, error: log },
+    },
     requireGroup: () => ({ replica }),
   };
   const archive = { files: names.map(createFile), loadFiles: async () => archive.files };

@@ -9,6 +9,7 @@ import type {
   ReadableArchive,
   TraceLocation,
 } from '../../src/archive/archive-reader.ts';
+import type { RemovedFile } from '../../src/archive/coverage.ts';
 import { ArchiveFileError, type FileFault } from '../../src/common/archive-faults.ts';
 import { toParquetKey } from '../../src/archive/file-name.ts';
 import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
@@ -60,6 +61,9 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
   readonly files = async (): Promise<readonly ArchivedFile[]> => this.archivedFiles;
 
   readonly getCompleteFromMs = (): number => 0;
+  readonly removedFiles = new Map<string, RemovedFile>();
+  readonly getRemovedFiles = (): ReadonlyMap<string, RemovedFile> => this.removedFiles;
+  readonly getLostFiles = (): readonly ArchivedFile[] => [];
 
   readonly readLeaves = async (): Promise<null> => null;
 

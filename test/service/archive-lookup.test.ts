@@ -375,3 +375,19 @@ test('passes all live files to the trace index, including those that the log sti
   await lookUp({ trace: null, base: 9 });
   expect(locateTrace.mock.calls).toEqual([[traceIdA, archive.archivedFiles.slice(0, 1), archive.archivedFiles]]);
 });
+
+test.each([
+  ['has expired', 'expired', -1, [{ kind: 'expired' }]],
+  ['was lost', 'lost', -1, [{ kind: 'lost' }]],
+  ['has expired after the trace was copied out of it', 'expired', 0, []],
+] as const)('reports the gaps of an archived trace with spans in a file that %s', async (_, reason, firstMs, gaps) => {
+  const [liveFile = expect.fail('no file')] = archive.archivedFiles;
+  archive.removedFiles.set('removed', { file: { ...liveFile, name: 'removed', firstMs }, reason });
+  expect((await lookUp({ trace: null })).gaps).toEqual([]);
+  const locateTrace = archive.locateTrace.bind(archive);
+  archive.locateTrace = (traceId, files, _liveFiles?: unknown, onOtherFile?: (name: string) => void) => {
+    onOtherFile?.('removed');
+    return locateTrace(traceId, files);
+  };
+  expect((await lookUp({ trace: null })).gaps).toEqual(gaps);
+});

@@ -92,14 +92,18 @@ async function startCluster(tuning: Partial<Limits> = {}) {
   return { cluster, store, writeSpan, expireThrough, dropWindowOf, readAsOf };
 }
 
-test('a lookup ignores the archive files that follow its snapshot', async () => {
-  const { cluster, writeSpan, dropWindowOf, readAsOf } = await startCluster();
+test('a lookup ignores the archive files that follow its snapshot, and fails if an unindexed one spans it', async () => {
+  const { cluster, store, writeSpan, dropWindowOf, readAsOf } = await startCluster();
   const snapshot = await writeSpan(1, 'early');
   await cluster.runFor(2 * archiveEveryMs);
   const lateIndex = await writeSpan(1, 'late');
-  await dropWindowOf(lateIndex);
-  expect(await readAsOf(1, snapshot)).toEqual(['early']);
-  expect(await readAsOf(1, lateIndex)).toEqual(['early', 'late']);
+  const latestIndex = await writeSpan(1, 'latest');
+  await dropWindowOf(latestIndex);
+  const findFileEnd = (index: LogIndex): LogIndex =>
+    store.archive.files.find(({ last }) => last >= index)?.last ?? index;
+  expect(await readAsOf(1, findFileEnd(snapshot))).toEqual(['early']);
+  expect(await readAsOf(1, findFileEnd(latestIndex))).toEqual(['early', 'late', 'latest']);
+  await expect(readAsOf(1, lateIndex)).rejects.toMatchObject({ code: 'conflict' });
 });
 
 test('a lookup fails if one archive file has spans of the trace from before and after its snapshot', async () => {

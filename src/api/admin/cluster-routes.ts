@@ -98,7 +98,7 @@ export async function clusterRoutes(
     return { mode, modeEpoch: epoch, unsettled };
   });
 
-  serve(routes.getDigest, async ({ query }) => cluster.computeDigest(query.index));
+  serve(routes.getDigest, async ({ query }) => cluster.computeDigest(query.index, query.deletedThrough));
 }
 
 function formatMembership({ index, configuration }: IndexedConfiguration): ResponseBody<typeof routes.addMember> {

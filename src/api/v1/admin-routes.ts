@@ -92,6 +92,12 @@ export const adminRoutes = {
       index: field(logIndexSchema, 'The last log entry that the checksums cover.', (value) =>
         parseLogIndex(value, 'index must be a log index, such as ?index=42'),
       ),
+      deletedThrough: field(
+        logIndexSchema.optional(),
+        'Computes the checksums as if exactly the deletions up to this log entry were purged. The node pauses its purge meanwhile. Without this parameter, the request fails during a purge.',
+        (value) =>
+          value === undefined ? null : parseLogIndex(value, 'deletedThrough must be a log index, such as 42'),
+      ),
       consistency: ignoredField,
       cell,
     },

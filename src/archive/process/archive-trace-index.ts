@@ -91,6 +91,7 @@ export class ArchiveTraceIndex {
     traceId: Uint8Array,
     files: readonly ArchivedFile[],
     liveFiles = files,
+    onOtherFile?: (name: string) => void,
   ): Promise<readonly TraceLocation[]> {
     for (let isRetry = false; ; isRetry = true) {
       const { names, fileNumbers, runs, faulty, failure } = await this.#ensureIndexed(files, liveFiles).then(
@@ -102,6 +103,7 @@ export class ArchiveTraceIndex {
         const groupsByFile = await findRowGroups(runs, computeFingerprint(traceId));
         const locations = [...groupsByFile].flatMap(([fileNumber, groups]) => {
           const file = files.find(({ name }) => name === names[fileNumber]);
+          if (file === undefined) onOtherFile?.(names[fileNumber] ?? '');
           return file === undefined ? [] : [{ file, groups }];
         });
         if (failure === null && faulty.size === 0) return locations;
@@ -249,7 +251,9 @@ export class ArchiveTraceIndex {
     }
     if (runs.length - firstMergedRun < 2 && !needsCompaction) return;
     const liveNames = new Set(liveFiles.map(({ name }) => name));
-    const remainingNames = needsCompaction ? names.filter((name) => liveNames.has(name)) : names;
+    // The files of the previous retention period show which traces in the live files are partly expired.
+    const discardedNames = new Set(names.filter((name) => !liveNames.has(name)).slice(0, -liveFiles.length));
+    const remainingNames = needsCompaction ? names.filter((name) => !discardedNames.has(name)) : names;
     const renumbering = needsCompaction
       ? new Map(remainingNames.map((name, fileNumber) => [this.#state.fileNumbers.get(name) ?? 0, fileNumber]))
       : null;

@@ -40,6 +40,8 @@ interface ErrorBody {
   readonly skippedFiles?: unknown;
   /** True if the node is still computing the requested digest. */
   readonly isComputing?: unknown;
+  /** The earliest deletion as of which the node can compute a digest. */
+  readonly deletedThrough?: unknown;
 }
 
 export interface FetchOptions {

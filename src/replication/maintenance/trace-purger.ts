@@ -18,6 +18,7 @@ import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { SpaceLevel } from '../../platform/disk-space.ts';
+import { createMutex } from '../../platform/semaphore.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
@@ -97,6 +98,9 @@ export class TracePurger {
   #activeRun: Promise<void> | null = null;
   #polledAtMs = -Infinity;
   #isStopped = false;
+  /** Held during a batch or a pause. It is fair, so consecutive pauses cannot starve the purge. */
+  readonly #withBatchLock = createMutex();
+  #endPause: () => void = () => undefined;
   /** The last error that was logged. */
   #lastLoggedError: string | null = null;
   readonly #backoff = new Backoff(limits.purgePollMs, limits.summaryRetryMs);
@@ -138,6 +142,18 @@ export class TracePurger {
       .finally(() => (this.#activeRun = null));
   }
 
+  /** Waits for the current batch, and then changes no block or index window until the returned function is called. */
+  pause(): Promise<() => void> {
+    const started = Promise.withResolvers<() => void>();
+    void this.#withBatchLock(async () => {
+      const ended = Promise.withResolvers<void>();
+      this.#endPause = ended.resolve;
+      started.resolve(ended.resolve);
+      if (!this.#isStopped) await ended.promise;
+    });
+    return started.promise;
+  }
+
   async #run(): Promise<void> {
     const { tombstones, index, log, localLog, unpurgedBlocks, platform, packs, packer } = this.#options;
     let record = (this.#purgeRecord ??= (await log.compactor.readPurgeRecord()) ?? emptyPurgeRecord);
@@ -168,7 +184,7 @@ export class TracePurger {
       pendingRemoval.baseIndex = null;
       record = await this.#saveRecord({ ...record, blocks: [...failedBlocks.keys(), ...blocks, ...deferred] });
       const hasPackedBlock = blocks.some((block) => packs.catalog.find(block) !== null);
-      await this.#purge(blocks, failedBlocks);
+      await this.#withBatchLock(() => this.#purge(blocks, failedBlocks));
       if (this.#isStopped) return;
       // Reset `cleanTo`, because previously purged traces may have reappeared.
       record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failedBlocks.keys(), ...deferred] });
@@ -266,6 +282,7 @@ export class TracePurger {
 
   stop(): void {
     this.#isStopped = true;
+    this.#endPause();
     this.#sleeper.wake();
   }
 

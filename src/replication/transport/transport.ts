@@ -34,6 +34,7 @@ import {
   variants,
   wholeNumber,
   boolean,
+  string,
 } from '../../store/shape.ts';
 import { safetyPolicy } from '../../store/log/policy-record.ts';
 
@@ -371,6 +372,8 @@ export const peerMessage = variants('kind', {
     clean: withDefault(purgeStatus, unknownPurgeStatus),
     /** The commit index in the node's hard state, which survives a restart. */
     committed: withDefault(logIndex, emptyLog.index),
+    /** The object keys of the newest archive files that the node has found to be faulty. Older nodes ignore them. */
+    faultyFiles: optional(list(string)),
     /** When the report was created. */
     timestamp: optional(timestamp),
     /**

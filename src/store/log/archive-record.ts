@@ -188,7 +188,14 @@ const archiveRecord = variants(
      * far is now purged of the deletions through the log index `cleanTo`, including files that contained none of the
      * traces.
      */
-    clean: { names: list(string), files: list(archivedFile), cleanTo: logIndex, atMs: wholeNumber },
+    clean: {
+      names: list(string),
+      files: list(archivedFile),
+      cleanTo: logIndex,
+      atMs: wholeNumber,
+      /** Present if an operator accepted that spans of `names` are gone (format level 11). */
+      isLoss: optional(boolean),
+    },
     /**
      * The files in `names` have reached the end of their retention. They are no longer read, and the leader deletes
      * them. Their held traces are preserved in `held`, one trace per file. It also lists the revisions that

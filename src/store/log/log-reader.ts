@@ -105,6 +105,9 @@ export class LogReader {
   get corruptCount(): number {
     return this.#repairs.size;
   }
+  get corruptIndexes(): Iterable<LogIndex> {
+    return this.#repairs.keys();
+  }
   /** The number of entries repaired since startup. */
   get repairedCount(): number {
     return this.#repairedCount;

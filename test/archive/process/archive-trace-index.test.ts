@@ -116,6 +116,12 @@ test('does not return expired files, and eventually removes them from the index'
   await fixture.index.close();
   const reopened = open('expires');
   await expectAllFound(reopened, extended);
+  // The files that expired last still show which traces are partly expired.
+  const otherNames: string[] = [];
+  await reopened.index.locateTrace(toTraceId(listRowGroups(1_075)[0]?.[0] ?? 0), extended, extended, (name) =>
+    otherNames.push(name),
+  );
+  expect(otherNames).toContain('file-1075');
   expect([fixture.fetched.length, reopened.fetched]).toEqual([1_101, []]);
 });
 

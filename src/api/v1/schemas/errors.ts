@@ -20,6 +20,7 @@ const error = object({
   skippedFiles: [z.array(fileFault).optional(), 'The archive files that could not be read.'],
   isStored: [boolean.optional(), 'For a rejected hold, false if no span of the trace is stored.'],
   isPlaced: [boolean.optional(), 'For a hold, true if it was placed but may not protect every span.'],
+  deletedThrough: [integer.optional(), 'For a digest, the lowest `deletedThrough` that the node can serve.'],
   isComputing: [
     boolean.optional(),
     'For a digest, true if the node is still computing it. Repeat the request immediately.',

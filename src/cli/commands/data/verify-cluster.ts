@@ -25,6 +25,10 @@ interface NodeComparison {
   /** Why this node differs or could not be compared, or null if it matches the others. */
   readonly fault: string | null;
 }
+interface DigestResponse extends NodeComparison {
+  /** Present if the node may have purged later deletions than the requested one. */
+  readonly minDeletedThrough?: number;
+}
 export interface ClusterVerdict {
   /** The log index at which the nodes were compared. */
   readonly index: number;
@@ -38,6 +42,9 @@ export interface ClusterVerdict {
  */
 const defaultTimeoutMs = 20_000;
 const retryDelayMs = 500;
+const maxAgreementAttempts = 5;
+/** The prefix of `fault` if a node reports corruption itself. */
+const corruptionPrefix = 'corrupt';
 /** The prefix of `fault` if the digests differ for a reason that does not indicate damage. */
 const inconclusivePrefix = 'could not be compared';
 
@@ -47,13 +54,24 @@ export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs):
   const { appliedIndex: logIndex, clusterId } = status;
   // A node that is listed in `--cluster` but is not a member has no data.
   const members = status.members.filter(({ voter, learner }) => voter || learner);
-  const fetchAllDigests = (): Promise<NodeComparison[]> =>
-    Promise.all(
-      members.map(async (member) => ({
-        id: member.id,
-        ...(await fetchDigest(member, logIndex, clusterId, timeoutMs)),
-      })),
-    ).then(dropIncomparableRollups);
+  /** Nodes that have used up their retries. Waiting for them again would outlast the pauses of the others. */
+  const failures = new Map<string, DigestResponse>();
+  const fetchAllDigests = async (): Promise<NodeComparison[]> => {
+    // The first request pauses the purge on each node, and reveals the earliest deletion that all of them can serve.
+    for (let [deletedThrough, attempt] = [0, 1]; ; attempt += 1) {
+      const path = `/api/v1/cluster/digest?index=${logIndex}&deletedThrough=${deletedThrough}`;
+      const digests = await Promise.all(
+        members.map(
+          async (member) =>
+            failures.get(member.id) ?? { id: member.id, ...(await fetchDigest(member, path, clusterId, timeoutMs)) },
+        ),
+      );
+      for (const response of digests)
+        if (response.digest === null && response.minDeletedThrough === undefined) failures.set(response.id, response);
+      deletedThrough = Math.max(0, ...digests.map(({ minDeletedThrough = 0 }) => minDeletedThrough));
+      if (deletedThrough === 0 || attempt === maxAgreementAttempts) return dropIncomparableRollups(digests);
+    }
+  };
   let responses = await fetchAllDigests();
   let nodes = compareResponses(responses, false);
   const deadlineMs = performance.now() + timeoutMs;
@@ -102,10 +120,10 @@ function dropIncomparableRollups(responses: readonly NodeComparison[]): NodeComp
 
 async function fetchDigest(
   { id, http }: MemberStatus,
-  logIndex: number,
+  path: string,
   clusterId: string | null,
   timeoutMs: number,
-): Promise<{ digest: NodeDigest | null; fault: string | null }> {
+): Promise<Omit<DigestResponse, 'id'>> {
   if (http === null)
     return {
       digest: null,
@@ -116,14 +134,18 @@ async function fetchDigest(
   for (;;) {
     try {
       await fetchMemberStatus({ id, http }, clusterId);
-      return { digest: await waitForDigest(http, logIndex), fault: null };
+      return { digest: await waitForDigest(http, path), fault: null };
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       if (error instanceof WrongNodeError) return { digest: null, fault: error.message };
+      // Corruption is retried too, because a repair from another node takes only moments.
+      const fault = `${hasErrorCode(error, 'damaged') ? corruptionPrefix : `${id} could not be compared`}: ${error.message}`;
+      const minDeletedThrough = error instanceof ApiRequestError ? error.details.deletedThrough : undefined;
+      if (typeof minDeletedThrough === 'number') return { digest: null, fault, minDeletedThrough };
       const isForbidden = hasErrorCode(error, 'forbidden');
       deadlineMs ??= performance.now() + timeoutMs;
       if (isForbidden || performance.now() >= deadlineMs || error.message.startsWith('failed to connect'))
-        return { digest: null, fault: `${id} could not be compared: ${error.message}` };
+        return { digest: null, fault };
     }
     await delay(retryDelayMs);
   }
@@ -133,11 +155,11 @@ async function fetchDigest(
  * Repeats the request for as long as the node reports that it is still scanning its trace index. Older nodes never
  * report this, so their scan must finish within one request. Throws CommandError.
  */
-async function waitForDigest(url: string, logIndex: number): Promise<NodeDigest> {
+async function waitForDigest(url: string, path: string): Promise<NodeDigest> {
   const idleTimeoutMs = limits.digestWaitMs + 2 * limits.readDeadlineMs;
   for (;;) {
     try {
-      return (await fetchJson(url, `/api/v1/cluster/digest?index=${logIndex}`, { idleTimeoutMs })) as NodeDigest;
+      return (await fetchJson(url, path, { idleTimeoutMs })) as NodeDigest;
     } catch (error) {
       // Retry without a delay, because the node discards a result for which no request is waiting.
       if (!(error instanceof ApiRequestError && error.details.isComputing === true)) throw error;
@@ -170,7 +192,11 @@ export function renderClusterVerdict({ index: logIndex, nodes, sound }: ClusterV
   ]);
   const uncomparedIds = nodes.filter((node) => node.digest === null || isInconclusive(node)).map(({ id }) => id);
   const isDifferent = nodes.some(({ id, fault }) => fault !== null && !uncomparedIds.includes(id));
-  const problemSummary = isDifferent ? 'they differ' : `${uncomparedIds.join(' and ')} could not be compared`;
+  const corruptIds = nodes
+    .filter(({ fault }) => fault?.startsWith(`${corruptionPrefix}:`) === true)
+    .map(({ id }) => id);
+  const comparisonSummary = isDifferent ? 'they differ' : `${uncomparedIds.join(' and ')} could not be compared`;
+  const problemSummary = corruptIds.length > 0 ? `corrupt data on ${corruptIds.join(' and ')}` : comparisonSummary;
   const headline = `Checked ${pluralize(nodes.length, 'node')} at entry ${logIndex}: ${sound ? 'no differences' : problemSummary}.`;
   return `${headline}\n\n${formatTable(['ID', 'LOG', 'INDEX', 'REFERENCES', 'RESULT'], rows)}`;
 }

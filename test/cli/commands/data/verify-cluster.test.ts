@@ -5,6 +5,7 @@ import { compareCluster, renderClusterVerdict } from '../../../../src/cli/comman
 import { limits } from '../../../../src/common/limits.ts';
 
 const servers: Server[] = [];
+const requestedPaths: string[] = [];
 afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
@@ -26,6 +27,8 @@ const digest = { index: 9, begins: 0, logHash: 'aa', indexDigest: 'bb', referenc
 const forbidden = { error: { code: 'forbidden', message: 'team is restricted to specific tenants' } };
 const computing = { error: { code: 'not-ready', message: 'still computing', isComputing: true } };
 const hungScan = { error: { code: 'unavailable', message: 'timed out scanning the index' } };
+const damaged = { error: { code: 'damaged', message: 'entry 4 is corrupt' } };
+const purged = { error: { code: 'conflict', message: 'later deletions were purged', deletedThrough: 7 } };
 type DigestResponse =
   | (typeof digest & { readonly rowsDigest?: string | null })
   | { readonly status: number }
@@ -51,6 +54,7 @@ async function startMockCluster(
     const queue = Array.isArray(script) ? [...script] : [script];
     let remainingRejections = rejections;
     const server = createServer((request, response) => {
+      requestedPaths.push(request.url ?? '');
       const isStatus = request.url === '/api/v1/cluster';
       const isRejected = !isStatus && remainingRejections > 0;
       if (!isStatus) remainingRejections -= 1;
@@ -61,7 +65,7 @@ async function startMockCluster(
           ? { error: { code: 'not-ready', message: 'not yet' } }
           : scripted;
       if (body === 'no response') return;
-      const isUnavailable = isRejected || body === computing || body === hungScan;
+      const isUnavailable = isRejected || [computing, hungScan, damaged, purged].some((error) => error === body);
       response.writeHead(isUnavailable ? 503 : body === forbidden ? 403 : 200, { 'content-type': 'application/json' });
       response.end(JSON.stringify(body));
     });
@@ -192,4 +196,24 @@ it('reports a node that never responds to the request for its digest', async () 
   expect(await compareDigests(['no response'], 0, 0)).toEqual([
     expect.stringMatching(/^n1 could not be compared: .*timed out after 0\.1s/),
   ]);
+});
+
+it('names a node with known corruption, even if it is the only one', async () => {
+  const verdict = await compareCluster(await startMockCluster([damaged]), 0);
+  expect(verdict.sound).toBe(false);
+  expect(renderClusterVerdict(verdict)).toContain('corrupt data on n1');
+});
+
+it('compares all nodes as of the latest deletion that any of them may have purged', async () => {
+  expect(
+    await compareDigests(
+      [
+        [{ ...digest, references: 6 }, digest],
+        [purged, digest],
+      ],
+      0,
+      0,
+    ),
+  ).toEqual([null, null]);
+  expect(requestedPaths.filter((path) => path.endsWith('deletedThrough=7'))).toHaveLength(2);
 });
