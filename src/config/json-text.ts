@@ -22,7 +22,27 @@ export interface JsonDocument {
 /** Throws SyntaxError with a message such as `line 2: put the value in double quotes`. */
 export function readJson(source: string): JsonDocument {
   const text = source.replace(/^\uFEFF/, '');
-  return new LenientJsonParser(text).parseDocument();
+  let document: JsonDocument | undefined;
+  const parseLeniently = (): JsonDocument => (document ??= new LenientJsonParser(text).parseDocument());
+  const value = tryParseStrict(text);
+  if (value === undefined) return parseLeniently();
+  return { value, shadowedMembers: [], findLine: (path) => parseLeniently().findLine(path) };
+}
+
+const countKeys = (json: string): number => json.match(/"\s*:/g)?.length ?? 0;
+
+/**
+ * A fast path for large generated files, such as a price list, which are reloaded on the main thread. Returns undefined
+ * unless `text` is a JSON object without repeated keys.
+ */
+function tryParseStrict(text: string): unknown {
+  if (!text.startsWith('{')) return undefined;
+  try {
+    const value: unknown = JSON.parse(text);
+    return countKeys(JSON.stringify(value)) === countKeys(text) ? value : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 const countLineBreaks = (text: string): number => text.match(/\r\n|\r|\n/g)?.length ?? 0;

@@ -25,10 +25,15 @@ const plausibleForms: readonly (readonly [RegExp, string])[] = [
   [/^(?:true|false|yes|no|on|off|none|null|all|[01])$/i, 'is not a keyword'],
 ];
 
+const findEncodingProblem = (name: string): NameProblem | null =>
+  name === name.normalize('NFKC') ? null : { reason: 'has full-width or decomposed characters', isPlausible: true };
+
 /** Returns null for an ordinary attribute key or service name. */
 export function findNameProblem(name: string): NameProblem | null {
   const form = [...implausibleForms, ...plausibleForms].find(([pattern]) => pattern.test(name));
-  return form === undefined ? null : { reason: form[1], isPlausible: plausibleForms.includes(form) };
+  return form === undefined
+    ? findEncodingProblem(name)
+    : { reason: form[1], isPlausible: plausibleForms.includes(form) };
 }
 
 /**
@@ -39,5 +44,5 @@ export function findIdentityProblem(name: string): NameProblem | null {
   if (/@.*[\s|].*@/.test(name)) return { reason: 'looks like a list', isPlausible: false };
   if (/^@[\w-]+\./.test(name)) return { reason: 'looks like a pattern', isPlausible: true };
   const problem = findNameProblem(name.replaceAll(/\||\\,|,(?=\s*\w+=)|\$$/g, '_'));
-  return problem?.isPlausible === false ? problem : null;
+  return problem?.isPlausible === false ? problem : findEncodingProblem(name);
 }

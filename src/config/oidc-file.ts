@@ -66,7 +66,10 @@ function decodeOidcFile(value: unknown, warn: WarnAtPath): OidcFile {
   for (const [index, { issuer, audience, nameClaim, groupsClaim }] of issuers.entries())
     for (const [key, names] of Object.entries({ issuer, audience, nameClaim, groupsClaim }))
       if ([names].flat().some((name) => findIdentityProblem(name) !== null || /[\s|]/.test(name)))
-        warn(`issuers[${index}].${key}`, 'looks like a list or a pattern, but is matched literally');
+        warn(
+          `issuers[${index}].${key}`,
+          'has separators, wildcards or unusual characters, which are matched literally',
+        );
   if (/[,;]/.test(signIn?.scopes ?? '')) warn('scopes', 'must be separated by spaces, as in "openid profile email"');
   return { issuers, signIn };
 }

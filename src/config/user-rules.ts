@@ -33,8 +33,10 @@ export function parseUserRules(value: unknown, warn: WarnAtPath = () => undefine
     const entry = expectObject(item, path, ['person', 'group', 'claims', 'issuer', ...permissionKeys]);
     // A revocation that matches nobody leaves access open. A user whom a grant misses gets an error at sign-in.
     const isRevocation = Array.isArray(entry['roles']) && entry['roles'].length === 0;
+    // Revocations match regardless of Unicode form and surrounding whitespace.
+    const findProblem = (name: string) => findIdentityProblem(isRevocation ? name.normalize('NFKC').trim() : name);
     const parseStringSet: StringSetParser = (list, listPath) => {
-      const values = parseNames(list, listPath, { findProblem: findIdentityProblem, isStrict: isRevocation, warn });
+      const values = parseNames(list, listPath, { findProblem, isStrict: isRevocation, warn });
       if (values === null || values.includes(''))
         throw new ConfigError(`${listPath} must be a string or a list of strings`);
       return new Set(values);

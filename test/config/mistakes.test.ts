@@ -50,6 +50,7 @@ describe('flags and variables', () => {
   test.each([
     ['redact', 'password user.email'],
     ['redact', 'true'],
+    ['redact', 'pre\u0301nom'],
     ['redact', 'user.'],
     ['redact-key-file', '/key'],
     ['archive-keep', 'pay*=400d'],

@@ -9,12 +9,13 @@ const sources = ['flag', 'variable', 'file'] as const;
 type Source = (typeof sources)[number];
 
 /** Reads the occurrences of one setting. `reports` holds the warnings, and the error if there is one. */
-function read(name: string, { requires: _, ...setting }: Setting<unknown>, source: Source, inputs: readonly unknown[]) {
+function read(name: string, setting: Setting<unknown>, source: Source, inputs: readonly unknown[]) {
   const reports: string[] = [];
   let value: unknown;
   try {
     value = readSettings(
-      { [name]: setting },
+      // The setting is read alone, so it must not require another one.
+      { [name]: { ...setting, requires: name } },
       {
         flags: { flag: { [name]: inputs }, variable: {}, file: { config: '/q.json' } }[source],
         environment: source === 'variable' ? { [toVariableName(name)]: String(inputs[0]) } : {},

@@ -44,7 +44,8 @@ export function diagnoseRates(model: string, entry: unknown, warn: WarnAtPath): 
   for (const [name, rate] of [...flattenTieredPricing(entry['tiered_pricing']), ...Object.entries(entry)]) {
     const path = `${model}.${name}`;
     if (fieldPattern.test(name)) {
-      if (rate !== null && !isRate(rate)) warn(path, 'is ignored: use a non-negative number without quotes');
+      if ((rate !== null || isHandwritten) && !isRate(rate))
+        warn(path, 'is ignored: use a non-negative number without quotes');
     } else if (isHandwritten && /cost|price|per.?token/i.test(name))
       warn(path, `is ignored: the supported rates are ${Object.values(rateFields).join(', ')}`);
   }
