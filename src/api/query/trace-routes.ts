@@ -7,7 +7,6 @@
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
-import { isPermanentGap } from '../../common/gaps.ts';
 import { streamLogsJson } from '../../otlp/json/json-encode.ts';
 import { restoreLogs } from '../../otlp/logs/restore-logs.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
@@ -22,7 +21,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
-import { setReadHeaders } from './freshness.ts';
+import { setReadHeaders, setLookupHeaders } from './freshness.ts';
 import { markGaps } from './gap-responses.ts';
 
 const protobufContentType = 'application/x-protobuf';
@@ -68,16 +67,11 @@ export async function traceRoutes(
       requiresAllFiles,
     });
     lookupDurations.add(clock.monotonicMs() - startMs);
-    const { trace, next: nextCursor, gaps, release } = result;
+    const { next: nextCursor, release } = result;
     // A large lookup holds its permit until the response has been sent.
     onDisconnect(reply, release);
-    // A fully expired trace is indistinguishable from one that never existed.
-    const isNotFound = trace === null && contents !== 'records';
-    setReadHeaders(
-      reply,
-      store.id,
-      isNotFound ? { ...result, gaps: gaps.filter((gap) => !isPermanentGap(gap)) } : result,
-    );
+    if (contents === 'records') setReadHeaders(reply, store.id, result);
+    else setLookupHeaders(reply, store.id, result);
     if (nextCursor !== null) {
       const carriedParameters = `${consistency === null ? '' : `&consistency=${consistency}`}${maxIndex === null ? '' : `&asOf=${maxIndex}`}`;
       void reply.header(
