@@ -1,7 +1,7 @@
 /**
  * Simulated clients that delete traces, resend them, and check that they stay hidden (invariant Y1 in invariants.ts).
  * They delete only traces of their own. The traces of all other clients must therefore only grow, even if a deleted
- * trace in another tenant has the same ID (invariant Y4).
+ * trace in another tenant has the same ID (invariant Y4). Some deletions select their traces by a query (invariant Y6).
  */
 import { toError, QuorateError } from '../../src/common/errors.ts';
 import { traceIdBytes } from '../../src/otlp/constants.ts';
@@ -9,7 +9,7 @@ import type { LogIndex } from '../../src/raft/types.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { parseTraceKey } from '../support/trace-keys.ts';
+import { parseTraceKey, toTraceKey } from '../support/trace-keys.ts';
 import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
 import { sendExport } from './export-request.ts';
 import { scanTraceKeys } from './deleted-traces.ts';
@@ -17,6 +17,8 @@ import type { RecordGenerator } from './log-records.ts';
 import type { SimRandom } from './platform/random.ts';
 import { groupBySpanId } from './span-id-groups.ts';
 import type { SimTenants } from './tenants.ts';
+import { matchAttribute } from '../../src/query/language/query.ts';
+import { createNodeDeletionBackend } from '../../src/service/deletion/node-deletion-backend.ts';
 
 /** A node's durable identity and commit index. */
 export interface DurableNodeState {
@@ -46,6 +48,10 @@ interface TrackedTrace {
    * Exempt from random deletion, so that it ages into old blocks and the archive. Faults delete it through `deleteNow`.
    */
   readonly isLongLived: boolean;
+  /** Whether a span or log record of the trace has been committed. */
+  isCommitted: boolean;
+  /** Whether a deletion of the trace has been proposed, whatever its outcome. */
+  mayBeDeleted: boolean;
   /** The entry that deleted the trace, or null until a deletion has been acknowledged. */
   deletedBy: LogIndex | null;
   /**
@@ -149,6 +155,8 @@ export class DeletionClients {
       key,
       attributes: [],
       isLongLived: random.chance(longLivedShare),
+      isCommitted: false,
+      mayBeDeleted: false,
       deletedBy: null,
       hiddenOn: new Set(),
     };
@@ -158,6 +166,7 @@ export class DeletionClients {
     const isDeleted = trace.deletedBy !== null;
     const startMs = scheduler.nowMs;
     const result = await awaitResponse(target, sendExport(target.store, logs ?? request, tenants.getWriter(client)));
+    if (result?.mode === 'cp' && result.accepted > 0) trace.isCommitted = true;
     if (logs !== null && isDeleted && result?.mode === 'cp' && result.accepted > 0)
       reportViolation(
         `Y1: ${target.id} accepted log records of trace ${trace.key}, which entry ${trace.deletedBy} deleted`,
@@ -173,7 +182,44 @@ export class DeletionClients {
 
   #deleteRandomTraces(target: ClientTarget): void {
     const candidates = this.#traces.filter(({ deletedBy, isLongLived }) => deletedBy === null && !isLongLived);
-    this.#delete(target, this.#options.random.shuffle(candidates).slice(0, 3));
+    const { random, reportViolation } = this.#options;
+    const traces = random.shuffle(candidates).slice(0, 3);
+    if (random.below(2) === 0) return this.#delete(target, traces);
+    for (const [tenant, group] of Map.groupBy(traces, ({ key }) => parseTraceKey(key).tenant))
+      this.#deleteByQuery(target, tenant, group).catch((error: unknown) => {
+        if (!target.process.alive) return;
+        // Simulated nodes cannot search an archive, for example.
+        if (error instanceof QuorateError) this.#deleteInTenant(target, tenant, group);
+        else reportViolation(`L6: a deletion by query on ${target.id} failed with ${toError(error).stack}`);
+      });
+  }
+
+  /** Selects `traces` by the attributes of their spans and log records. The query also matches in other tenants. */
+  async #deleteByQuery(target: ClientTarget, tenant: string, traces: readonly TrackedTrace[]): Promise<void> {
+    const { tenants, reportViolation } = this.#options;
+    const { store, process, id } = target;
+    const decoys = this.#traces.filter(({ key }) => parseTraceKey(key).tenant !== tenant).slice(-3);
+    const operands = [...traces, ...decoys].flatMap(({ attributes }) =>
+      attributes.map(({ key, id: text }) => matchAttribute(key, { kind: 'equals', text, isString: true })),
+    );
+    const query = { traces: { kind: 'some', spans: { kind: 'or', operands } }, lastMs: null } as const;
+    const committed = traces.filter(({ isCommitted }) => isCommitted);
+    const { archive, cluster, deletions } = store;
+    const backend = createNodeDeletionBackend({ store, archive, cluster, deletions, redaction: null });
+    const client = { services: null, ...(tenants.isEnabled && { tenants: new Set([tenant]) }) };
+    const batches = await Array.fromAsync(backend.find({ query, time: allTime }, client, new AbortController().signal));
+    if (!process.alive) return;
+    const keys = batches.flatMap(({ traceIds }) => traceIds.map((traceId) => toTraceKey({ tenant, traceId })));
+    const wrongKey = keys.find((key) => !traces.some((trace) => trace.key === key));
+    if (wrongKey !== undefined)
+      return reportViolation(`Y6: a deletion on ${id} selected trace ${wrongKey}, which does not match`);
+    const missed = committed.find(({ key, mayBeDeleted }) => !mayBeDeleted && !keys.includes(key));
+    const hasGap = batches
+      .at(-1)
+      ?.gaps?.some(({ reason, mayRemainReadable }) => mayRemainReadable || reason === 'expired');
+    if (missed !== undefined && hasGap !== true)
+      return reportViolation(`Y6: a deletion on ${id} missed trace ${missed.key} without reporting a gap`);
+    if (keys.length > 0) this.#deleteInTenant(target, tenant, this.#findTraces(keys));
   }
 
   /** A deletion applies to one tenant. */
@@ -185,6 +231,7 @@ export class DeletionClients {
   #deleteInTenant({ store, process, id }: ClientTarget, tenant: string, traces: readonly TrackedTrace[]): void {
     const { reportViolation } = this.#options;
     const traceIds = Buffer.from(traces.map(({ key }) => parseTraceKey(key).traceId).join(''), 'hex');
+    for (const trace of traces) trace.mayBeDeleted = true;
     store.deletions.deleteTraces({ tenant, traceIds, spans: traces.length, ticket: null, by: id }).then(
       (deletion) => {
         const index = store.deletions.completedDeletions.find((record) => record.deletion === deletion)?.index;

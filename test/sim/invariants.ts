@@ -146,6 +146,7 @@ export const invariants = {
   Y3: 'A trim references the latest `erase` entry that it removes, or a later one, so a node that starts from the base finds all deletions.',
   Y4: "A deletion applies to one tenant. Another tenant's trace with the same ID stays readable, and its new spans are accepted.",
   Y5: 'Once a node reports that it has purged a deletion, no pack in its segment cache has a span of the deleted traces.',
+  Y6: 'A deletion by query selects only the matching traces of its tenant. It reports a gap if it misses a committed one.',
 
   // Safety policy
   P1: 'A committed policy weakens a setting only if that version of the setting was confirmed, and keeps the history of all earlier policies.',

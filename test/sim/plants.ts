@@ -1279,6 +1279,16 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ['tenants'],
   },
   {
+    id: 'deletion-query-ignores-tenant',
+    name: 'a deletion selects traces by the spans of other tenants',
+    from: 'invariant Y6',
+    file: 'src/service/deletion/node-deletion-backend.ts',
+    find: 'const searches = getSearches(client);',
+    replace: 'const searches = getClusterSearches();',
+    caughtBy: ['Y6'],
+    needs: ['deletions', 'tenants'],
+  },
+  {
     id: 'ingest-ignores-tenant',
     name: 'an export is checked against the deletions of other tenants',
     from: 'invariant Y4',
