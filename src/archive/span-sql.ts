@@ -18,6 +18,8 @@ import {
   canEqualNonString,
   isNumericPrefix,
 } from '../query/filter/value-predicates.ts';
+import { stampPrefix, type StampTest } from '../otlp/redaction/redaction-stamp.ts';
+import { stampTag } from '../otlp/provenance.ts';
 
 interface SqlBounds {
   readonly may: string;
@@ -103,6 +105,7 @@ function computeRecordBounds(condition: LeafCondition): SqlBounds {
     case 'tenant':
     case 'tenant-set':
     case 'writer':
+    case 'redaction':
       return computeSpanBounds(condition);
     case 'span-kind':
       return createUpperBound(`(SeverityNumber = ${condition.value})`);
@@ -127,6 +130,8 @@ function computeSpanBounds(condition: LeafCondition): SqlBounds {
       return createExactBounds(restrictSqlToTenants('true', condition.tenants));
     case 'writer':
       return computeStringBounds('Writer', condition.test);
+    case 'redaction':
+      return createUpperBound(buildStampSql(condition.stamp, condition.includesUnstamped === true));
     case 'operation':
       return computeStringBounds('SpanName', condition.test);
     case 'version':
@@ -155,6 +160,16 @@ function computeSpanBounds(condition: LeafCondition): SqlBounds {
     default:
       return trivialBounds;
   }
+}
+
+/** A resource without a stamp can imitate one in a bytes value, so this is only an upper bound. */
+function buildStampSql({ facts, unless = [] }: StampTest, includesUnstamped: boolean): string {
+  // When casting bytes to a string, DuckDB escapes non-ASCII bytes as \xFF.
+  const tagPattern = formatHex(stampTag).replaceAll(/../g, String.raw`\\x$&`);
+  const stampSql = String.raw`regexp_extract(CAST(ResourcePart AS VARCHAR), '${tagPattern}.*?${stampPrefix}(\w*\.)', 1)`;
+  const buildAnySql = (patterns: readonly string[]): string =>
+    patterns.length === 0 ? 'false' : `regexp_matches(${stampSql}, '${patterns.join('|')}')`;
+  return sqlAnd([buildAnySql(includesUnstamped ? ['^$', ...facts] : facts), sqlNot(buildAnySql(unless))]);
 }
 
 function computeEnumBounds(column: string, names: readonly string[], value: number): SqlBounds {

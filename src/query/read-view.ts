@@ -133,6 +133,8 @@ export interface ViewWindow extends LogBlockSource {
   readonly times: SpanTimes;
   readonly segments: SegmentCache;
   readonly reroutedSpans: readonly ReroutedSpans[];
+  /** If true, the names and values in the summary must not be used for pruning. */
+  readonly hasUntrustedSummary?: boolean;
   /** May wait for the window's duplicates to be marked. The rollups include duplicates. */
   readDuplicates(): Promise<ViewDuplicates>;
   summary(): Promise<WindowSummary | null>;
@@ -196,6 +198,8 @@ export interface PinnedLog {
   readonly packs?: PackSource | undefined;
   /** The node's cache. Absent if `read` omits entries, in which case the view has a cache of its own. */
   readonly segments?: SegmentCache | undefined;
+  /** The summaries of the entries through this index may have false negatives. */
+  readonly untrustedThrough?: number;
   /** If `ranges` is given, the result may lack entries outside them. */
   readonly lookup: (fingerprint: Fingerprint, ranges?: readonly EntryRange[]) => Promise<readonly LogIndex[]>;
   readonly readDuplicates: (window: SearchableWindow) => Promise<ViewDuplicates>;
@@ -292,6 +296,10 @@ class PruningWindow implements ScanWindow {
     this.#pinnedLog = log;
     this.#window = window;
     this.#limiter = limiter;
+  }
+
+  get hasUntrustedSummary(): boolean {
+    return this.first <= (this.#pinnedLog.untrustedThrough ?? 0);
   }
 
   summary(): Promise<WindowSummary | null> {

@@ -100,8 +100,11 @@ export class ReadViewFactory {
   readonly node: RaftNode;
   readonly resources: ReadResources;
   readonly visibility: Visibility;
+  readonly #untrustedThrough: number;
 
-  constructor(node: RaftNode, resources: ReadResources, visibility: Visibility) {
+  /** The views do not prune by the summaries of the Raft log's entries through `untrustedThrough`. */
+  constructor(node: RaftNode, resources: ReadResources, visibility: Visibility, untrustedThrough = 0) {
+    this.#untrustedThrough = untrustedThrough;
     this.node = node;
     this.resources = resources;
     this.visibility = visibility;
@@ -147,7 +150,8 @@ export class ReadViewFactory {
       // List the unpurged blocks before pinning. Otherwise a purge in between would make a stale index window
       // appear to be purged.
       const unpurgedBlocks = isAggregation ? await listUnpurgedBlocks(context.group) : null;
-      const logs = pinLogs(nodeContext, context, { limiter, unpurgedBlocks, releaseCallbacks, resources });
+      const pinnedLogs = pinLogs(nodeContext, context, { limiter, unpurgedBlocks, releaseCallbacks, resources });
+      const logs = { ...pinnedLogs, raftLog: { ...pinnedLogs.raftLog, untrustedThrough: this.#untrustedThrough } };
       const { localLog, raftLog } = logs;
       if (snapshot !== undefined && snapshot.lastIndex > raftLog.lastIndex) throw createNodeBehindError();
       const view = createReadView({

@@ -190,6 +190,8 @@ export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition):
       return matchesString(getSpanVersion(span), condition.test);
     case 'tenant':
       return matchesString('default', condition.test);
+    case 'redaction':
+      return condition.includesUnstamped === true;
     case 'tenant-set':
       return condition.tenants.has('default');
     case 'writer':

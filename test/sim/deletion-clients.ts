@@ -19,6 +19,7 @@ import { groupBySpanId } from './span-id-groups.ts';
 import type { SimTenants } from './tenants.ts';
 import { matchAttribute } from '../../src/query/language/query.ts';
 import { createNodeDeletionBackend } from '../../src/service/deletion/node-deletion-backend.ts';
+import type { DeletionMatches } from '../../src/service/deletion/deletion-backend.ts';
 
 /** A node's durable identity and commit index. */
 export interface DurableNodeState {
@@ -207,7 +208,9 @@ export class DeletionClients {
     const { archive, cluster, deletions } = store;
     const backend = createNodeDeletionBackend({ store, archive, cluster, deletions, redaction: null });
     const client = { services: null, ...(tenants.isEnabled && { tenants: new Set([tenant]) }) };
-    const batches = await Array.fromAsync(backend.find({ query, time: allTime }, client, new AbortController().signal));
+    const batches: DeletionMatches[] = [];
+    for await (const batch of backend.find({ query, time: allTime }, client, new AbortController().signal))
+      batches.push(batch);
     if (!process.alive) return;
     const keys = batches.flatMap(({ traceIds }) => traceIds.map((traceId) => toTraceKey({ tenant, traceId })));
     const wrongKey = keys.find((key) => !traces.some((trace) => trace.key === key));

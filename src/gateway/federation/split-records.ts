@@ -16,6 +16,7 @@ import { Visibility } from '../../query/visibility.ts';
 import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
 import { CellFanOut, type FanOutOptions } from './fan-out.ts';
 import { readAllPages } from './trace-pages.ts';
+import type { SpanSlice } from '../../query/scan/span-slice.ts';
 
 const traceConcurrency = 16;
 const spansPerYield = 32;
@@ -38,6 +39,8 @@ export interface JoinedResult {
 interface TraceSelection {
   readonly traces: TraceCondition;
   readonly time: TimeRangeNs;
+  /** Receives the joined spans of each trace that does not match. */
+  readonly visitMismatch?: (traceId: string, spans: readonly SpanSlice[]) => Iterable<void, unknown>;
 }
 
 /**
@@ -69,7 +72,7 @@ export async function evaluateJoinedTraces(
 function* tallyTrace(
   slices: readonly Uint8Array[],
   traceId: Uint8Array,
-  { traces, time }: TraceSelection,
+  { traces, time, visitMismatch }: TraceSelection,
 ): Generator<void, JoinedResult, void> {
   const [tallies, fields] = [new TraceTallies(traces, time, 1), new SpanFields()];
   const spans = yield* extractFromMessages(slices, traceId, Visibility.all);
@@ -78,5 +81,6 @@ function* tallyTrace(
     tallies.add(0, scope, bytes, fields);
     if (index % spansPerYield === 0) yield;
   }
+  if (!tallies.isMatch(0)) yield* visitMismatch?.(Buffer.from(traceId).toString('hex'), spans) ?? [];
   return { isMatch: tallies.isMatch(0), spans: tallies.countSpans(0), matching: tallies.countMatchingSpans(0) };
 }

@@ -41,7 +41,8 @@ import { compileStringTest, hasBytesAt } from './string-predicates.ts';
 import { isNumericPrefix, applyComparison, canEqualNonString } from './value-predicates.ts';
 import { FullTextMatcher } from './full-text-matcher.ts';
 import { defaultTenant } from '../../common/tenants.ts';
-import { readTenant, readWriter } from '../../otlp/provenance.ts';
+import { readTenant, readWriter, readRedactionStamp } from '../../otlp/provenance.ts';
+import { matchesStamp } from '../../otlp/redaction/redaction-stamp.ts';
 
 interface ConditionHandler {
   /** Formats the condition in query syntax. */
@@ -79,7 +80,7 @@ const noBytes = new Uint8Array(0);
 const emptyScope = decodeResourceAndScope({ resourceBytes: noBytes, scopeBytes: noBytes });
 
 export const conditionKinds: {
-  readonly [Kind in Exclude<LeafCondition['kind'], 'tenant-set'>]: (
+  readonly [Kind in Exclude<LeafCondition['kind'], 'tenant-set' | 'redaction'>]: (
     condition: LeafCondition & { readonly kind: Kind },
   ) => ConditionHandler;
 } = {
@@ -293,10 +294,26 @@ const createTenantSetHandler = (tenants: ReadonlySet<string>): ConditionHandler 
   cost: 0,
 });
 
-export const getConditionHandler = (condition: LeafCondition): ConditionHandler =>
-  condition.kind === 'tenant-set'
-    ? createTenantSetHandler(condition.tenants)
-    : (conditionKinds[condition.kind] as (leaf: LeafCondition) => ConditionHandler)(condition);
+/** The query language has no syntax for this either. Its text only identifies the query in a page token. */
+const createRedactionHandler = ({
+  stamp: test,
+  includesUnstamped = false,
+}: Extract<LeafCondition, { kind: 'redaction' }>): ConditionHandler => ({
+  format: () => `quorate.redaction:${test.facts.join('')}`,
+  compileForSummary: () => toSummaryPredicate(() => maybe),
+  compileForSpan: () => (scope) => {
+    const stamp = readRedactionStamp(scope);
+    return stamp === '' ? includesUnstamped : matchesStamp(stamp, test);
+  },
+  projection: {},
+  cost: 0,
+});
+
+export function getConditionHandler(condition: LeafCondition): ConditionHandler {
+  if (condition.kind === 'tenant-set') return createTenantSetHandler(condition.tenants);
+  if (condition.kind === 'redaction') return createRedactionHandler(condition);
+  return (conditionKinds[condition.kind] as (leaf: LeafCondition) => ConditionHandler)(condition);
+}
 
 /** Wraps a predicate that does not depend on the window. */
 const toSummaryPredicate =

@@ -100,7 +100,7 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
 function mayReadProvenance(condition: SpanCondition): boolean {
   if (condition.kind === 'not') return mayReadProvenance(condition.operands);
   if (condition.kind === 'and' || condition.kind === 'or') return condition.operands.some(mayReadProvenance);
-  return ['tenant', 'tenant-set', 'writer', 'predicate'].includes(condition.kind);
+  return ['tenant', 'tenant-set', 'writer', 'redaction', 'predicate'].includes(condition.kind);
 }
 
 /** Keeps only the provenance of a log record, whose span inherits neither its resource nor its scope. */

@@ -9,6 +9,7 @@ import type { Speaker } from '../../otlp/agents/message-search.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { SpanProjection } from '../../store/segments/class-column.ts';
+import type { StampTest } from '../../otlp/redaction/redaction-stamp.ts';
 
 export interface Query {
   readonly traces: TraceCondition;
@@ -38,8 +39,8 @@ export type SpanCondition =
       readonly kind: 'not';
       readonly operands: SpanCondition;
       /**
-       * Marks a negation that only excludes chance matches of hashes. Unlike other negations, it can be evaluated on a
-       * placeholder span.
+       * Marks a negation that a deletion adds, for example to exclude chance matches of hashes. Unlike other negations,
+       * it can be evaluated on a placeholder span, and a missing log record cannot make its result wrong.
        */
       readonly isGuard?: true;
     }
@@ -96,6 +97,15 @@ export type LeafCondition =
   | { readonly kind: 'tenant' | 'writer'; readonly test: StringTest }
   /** The span belongs to one of these tenants. Unlike an `or`, it takes constant time. Only `Visibility` creates it. */
   | { readonly kind: 'tenant-set'; readonly tenants: ReadonlySet<string> }
+  /** Tests the redaction stamp of the span's resource. Only a deletion creates it. */
+  | {
+      readonly kind: 'redaction';
+      readonly stamp: StampTest;
+      /** The result for a resource without a stamp. */
+      readonly includesUnstamped?: boolean;
+      /** Also tests the stamps of the span's log records. */
+      readonly includesRecordScopes?: true;
+    }
   /** The OTLP SpanKind: 0 unspecified, 1 internal, 2 server, 3 client, 4 producer, 5 consumer. */
   | { readonly kind: 'span-kind'; readonly value: number }
   /** The OTLP status code: 0 unset, 1 ok, 2 error. */

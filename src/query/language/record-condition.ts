@@ -38,7 +38,7 @@ export function toRecordCondition(
         return isNarrowed ? tests.filter((test) => !isPlaceholderTest(test)) : tests;
       }
       case 'not':
-        return listTests(operand.operands, !isNegated);
+        return operand.isGuard === true && isNegated ? [] : listTests(operand.operands, !isNegated);
       case 'some':
       case 'none':
         return listTests(operand.spans, isNegated !== (operand.kind === 'none'));
@@ -52,6 +52,8 @@ export function toRecordCondition(
         return operand.records === undefined ? [] : listTests(operand.records, false);
       case 'attribute':
         return isNegated && (!includesNegated || isPlaceholderTest(operand)) ? [] : [operand];
+      case 'redaction':
+        return readsRecordScope(operand) && (!isNegated || includesNegated) ? [operand] : [];
       case 'writer':
         return isNegated ? [] : [operand];
       case 'text': {
@@ -159,6 +161,6 @@ const isDecidableForPlaceholders = (condition: SpanCondition): boolean =>
   condition.kind === 'and' || condition.kind === 'or'
     ? condition.operands.every(isDecidableForPlaceholders)
     : (condition.kind === 'not' && condition.isGuard === true) ||
-      ['trace-id', 'service', 'version', 'tenant', 'tenant-set', 'writer', 'attribute', 'text'].includes(
+      ['trace-id', 'service', 'version', 'tenant', 'tenant-set', 'writer', 'redaction', 'attribute', 'text'].includes(
         condition.kind,
       );

@@ -4,9 +4,10 @@ import type { Executor } from '../../platform/executor.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { filterShardCount } from '../../store/blocks/value-filter.ts';
 import type { Segment } from '../../store/segments/segment.ts';
-import type { Pruner } from '../filter/pruning.ts';
+import { type Pruner, compilePruner } from '../filter/pruning.ts';
 import type { ViewWindow } from '../read-view.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
+import { everySpan } from '../language/query.ts';
 
 export interface CandidateBlock {
   readonly window: ViewWindow;
@@ -20,10 +21,12 @@ export interface CandidateBlock {
 /** Returns the blocks that may hold a span or log record that starts in `time` and passes the pruner. */
 export async function findCandidateBlocks(
   window: ViewWindow,
-  pruner: Pruner,
+  conditionPruner: Pruner,
   time: TimeRangeNs,
   executor: Pick<Executor, 'run'>,
 ): Promise<CandidateBlock[]> {
+  const pruner =
+    window.hasUntrustedSummary === true ? compilePruner(everySpan, conditionPruner.contents) : conditionPruner;
   const summary = await window.summary();
   if (summary === null) return [];
   // A condition that needs every filter shard, such as `*=value`, has so many false positives that it rules out hardly

@@ -14,7 +14,7 @@ import type { SearchService } from '../searches.ts';
 import type { CompletedDeletion, DeletionService, SearchBarrier } from './deletions.ts';
 import { findTracesToDelete, type DeletionCriteria } from './traces-to-delete.ts';
 import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
-import type { DeletionBackend, DeletionClient } from './deletion-backend.ts';
+import type { DeletionBackend, DeletionClient, DeletionMatches } from './deletion-backend.ts';
 import { assertGapsCannotChangeMatches, summarizeGaps } from './gaps.ts';
 import {
   backupsGap,
@@ -31,10 +31,13 @@ import type { ClusterAdmin } from '../../replication/cluster-admin.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { RedactionRules } from '../../otlp/redaction/redaction-rules.ts';
 import { createUnknownTenantGap, findOmittedTenantGaps, findStoredTenants } from './tenant-scope.ts';
+import type { StampRules } from '../../otlp/redaction/redaction-stamp.ts';
+import { describeRedaction } from '../../otlp/redaction/recorded-redaction.ts';
+import { reportUnknownTraces } from './unknown-traces.ts';
 
 interface Options {
   readonly store: Pick<TraceService, 'id' | 'getDeletionSearches'>;
-  readonly cluster: Pick<ClusterAdmin, 'status'>;
+  readonly cluster: Pick<ClusterAdmin, 'status' | 'policy'>;
   readonly archive: Pick<Archive, 'status' | 'files' | 'integrity' | 'loadFiles' | 'getPurgeProgress'>;
   readonly deletions: Pick<
     DeletionService,
@@ -80,6 +83,19 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       );
     return barrier;
   };
+  /** Returns the rules that the nodes had before they stamped spans, or null if no span from that time remains. */
+  const listPreUpgradeRules = (): readonly StampRules[] | null => {
+    const { preUpgradeIndex = null, preUpgradeRedactions = null } = cluster.policy?.record ?? {};
+    // The indexes of adopted archive files belong to another log, so any file may have such spans.
+    const hasExpired =
+      (preUpgradeIndex ?? Infinity) <= cluster.status.retention.trimmedTo && archive.files.length === 0;
+    if (preUpgradeIndex === 0 || hasExpired) return null;
+    const { keyFingerprint } = describeRedaction(redaction);
+    return (preUpgradeRedactions ?? []).map((rules) => ({
+      ...rules,
+      hashKey: redaction !== null && rules.keyFingerprint === keyFingerprint ? redaction.hashKey : null,
+    }));
+  };
   const findScopeGaps = async (
     criteria: DeletionCriteria,
     client: DeletionClient,
@@ -105,7 +121,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       const barrier = await prepareSearch();
       const barrierGaps = findBarrierGaps(barrier);
       assertGapsCannotChangeMatches(query.traces, barrierGaps);
-      const plan = new DeletionSearchPlan(query, redaction);
+      const plan = new DeletionSearchPlan(query, redaction, listPreUpgradeRules());
       const gaps = [
         ...(await probeForeignHashes(plan, time, searches)),
         ...(await findScopeGaps({ query, time }, client, signal)),
@@ -117,8 +133,8 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         searches,
         { query: { ...plan.query, traces: includePlaceholderSpans(plan.query.traces) }, time },
         signal,
-      ))
-        yield {
+      )) {
+        const createBatch = (): DeletionMatches => ({
           ...batch,
           ...scope,
           uncopied: undrainedPeers,
@@ -129,7 +145,13 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
             ...findTimeGaps(time, readGaps.some(isPermanentGap)),
             backupsGap,
           ],
-        };
+        });
+        // This runs last, so that it sees every span that the search has seen. Empty batches keep the connection alive.
+        if (batch.searchedToNs === null)
+          for await (const _ of reportUnknownTraces(searches, plan, time, signal))
+            yield { ...createBatch(), traceIds: [], spans: 0, matching: 0, searchedToNs: time.fromNs };
+        yield createBatch();
+      }
     },
     deleteTraces: async (request, client) => {
       const deletionNumber = await deletions.deleteTraces({ ...request, tenant: requireOneTenant(client) });
@@ -173,10 +195,7 @@ const maskFailure = (status: Deletion['archive'], client: DeletionClient): Delet
     ? { ...status, failure: maskLegalHoldFileNames(status.failure) }
     : status;
 
-/**
- * Searches the newest spans for foreign hashes (values that other nodes or earlier runs appear to have hashed), and
- * returns a gap if there are any. This probe is needed because their redaction flags are not recorded.
- */
+/** Searches the newest spans for hashes that no stamp records, and returns a gap if there are any. */
 async function probeForeignHashes(
   { foreignHashProbe: probe }: DeletionSearchPlan,
   time: TimeRangeNs,

@@ -114,9 +114,9 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['*=/(?i)WAS PAID/', 'order', hashed],
       ['*=/paid|refunded/', 'order', hashed],
       ['*=/(?i)32B7847/', '', hashed],
-      ['service:logs text:4712', 'record', hashed],
+      ['service:logs text:4712', 'record'],
       // The record's span is not stored, and the record matches only by its resource.
-      ['service:logs (service:logs or text:4713)', 'record', hashed],
+      ['service:logs (service:logs or text:4713)', 'record'],
       // Any hash could match this pattern, so no span that has one is selected.
       ['*=/^[0-9]{4}/', '', hashed],
       ['text:32b7847113823d3d', 'inside', hashed],
@@ -183,7 +183,8 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['note!=/[0-9]/', 'bob', masked],
       [`text:${card}`, '', masked],
       ['text:"with 4111"', '', masked],
-      [`operation:"pay ${card}"`, '', masked],
+      // No span name was masked.
+      [`operation:"pay ${card}"`, ''],
     ],
   },
   '--redact-prompts': {
@@ -217,7 +218,8 @@ const scenarios: Readonly<Record<string, Scenario>> = {
     rows: [
       ['log.body=hello', 'bob', removed],
       ['log.body=ada@example.com', '', removed],
-      ['-log.body=ada@example.com', '', removed],
+      // A negation alone never selects a record without its span.
+      ['-log.body=ada@example.com', ''],
       ['text:ada@', '', removed],
     ],
   },
@@ -229,7 +231,8 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['log.body=4711', 'ada'],
       ['log.body=hello', 'bob'],
       ['log.body=47*', '', hashed],
-      ['text:4711', 'ada', hashed],
+      ['text:4711', 'ada'],
+      ['text:471', '', hashed],
     ],
   },
   '--redact-hash log.body': {
@@ -351,7 +354,7 @@ test('values that were stored before and after a change of the hash flags are fo
 test('a deletion removes what it found, and responds with 404 only after a complete search', async () => {
   const node = await startNode({ remove: ['email'] });
   onTestFinished(async () => node.stop());
-  await storeTraces(node, { ada: { email: 'ada@example.com', plan: 'gold' } });
+  await storeTraces(node, { ada: { email: 'ada@example.com', plan: 'gold' }, bob: { email: 'bob@example.com' } });
   const deleteWhere = async (where: string): Promise<unknown[]> => {
     const response = await postJson(node, '/api/v1/deletions', { where, confirm: 1 });
     return [response.status, await response.json()];

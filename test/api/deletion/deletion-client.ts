@@ -4,7 +4,7 @@ import type { DeletionPreviewChunk, DeletionCoverage, DeletionGapReason } from '
 import type { TestNode } from '../test-node.ts';
 
 export function postJson(
-  { url }: TestNode,
+  { url }: Pick<TestNode, 'url'>,
   path: string,
   body: unknown,
   accept = 'application/json',
@@ -15,7 +15,7 @@ export function postJson(
 
 /** Returns the sorted IDs of the traces that a deletion would remove, and the coverage of the search. */
 export async function previewDeletion(
-  node: TestNode,
+  node: Pick<TestNode, 'url'>,
   body: object,
 ): Promise<DeletionCoverage & { traceIds: string[] }> {
   const response = await postJson(node, '/api/v1/deletions/found', body, 'application/x-ndjson');

@@ -67,7 +67,7 @@ test('records without a span ID belong to the service that sent them', async () 
 
 test('a preview does not count records as spans', async () => {
   const response = await postJson(node, '/api/v1/deletions/found', { where: 'user.id=ada' });
-  expect(await response.json()).toMatchObject({ traces: 2, spans: 1 });
+  expect(await response.json()).toMatchObject({ traces: 2, spans: 1, matching: 1 });
   expect((await runDelete('--where', 'service:agent')).stdout).toContain('It has only log records');
 });
 

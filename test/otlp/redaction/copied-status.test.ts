@@ -1,8 +1,14 @@
-/** A rule for a Zipkin tag also covers the status message that is copied from that tag. */
+/** A rule for a Zipkin or Jaeger tag also covers the OTLP field that the tag is copied or moved to. */
 import { expect, onTestFinished, test } from 'vitest';
 import { computeRedactionHash } from '../../../src/otlp/redaction/redaction-rules.ts';
 import { TestNode } from '../../api/test-node.ts';
 import { testHashKey } from '../../support/secrets.ts';
+import { writeObject } from '../../../src/otlp/write-object.ts';
+import { tracesData } from '../../../src/otlp/schema.ts';
+import { convertJaegerTrace } from '../../../src/cli/import/jaeger-traces.ts';
+import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
+import { runSync } from '../../../src/platform/executor.ts';
+import { walkTestExport } from '../bytes.ts';
 
 const traceId = 'ab'.repeat(16);
 const secret = 'no account for ada@lovelace.example';
@@ -36,3 +42,26 @@ test.each([
     });
   },
 );
+
+test.each(
+  [
+    description,
+    'w3c.tracestate',
+    'event',
+    ...['scope', 'library'].flatMap((name) => [`otel.${name}.name`, `otel.${name}.version`]),
+  ].flatMap((key) => [
+    { key, remove: [key], hash: [] },
+    { key, remove: [], hash: [key] },
+  ]),
+)('removing $remove and hashing $hash covers a converted Jaeger span', ({ key, ...rules }) => {
+  const tags = [
+    { key: 'error', value: true },
+    { key, value: secret },
+  ];
+  const span = { traceID: traceId, spanID: 'a', startTime: 1, tags, logs: [{ timestamp: 1, fields: tags }] };
+  const original = writeObject(tracesData, { resourceSpans: convertJaegerTrace({ spans: [span] }) });
+  const redactor = new Redactor({ ...rules, hashKey, cards: false, prompts: false });
+  const { request, walked } = runSync(redactor.redact({ request: original, walked: walkTestExport(original) }));
+  const stored = Buffer.concat([request, ...walked.scopes.map(({ scopeBytes }) => scopeBytes)]);
+  expect([stored.includes(secret), stored.includes(hashed)]).toEqual([false, rules.hash.length > 0]);
+});

@@ -19,8 +19,8 @@ import { checkHistogram, checkSearch, readChecks } from './read-checks.ts';
 const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 30 : 2));
 const seeds = Array.from({ length: seedCount }, (_, run) => 1_000 * testSeed + run);
 
-// The types make these lists fail to compile if a kind is added.
-const otherSpanKinds: Record<Exclude<SpanCondition['kind'], keyof typeof conditionKinds>, true> = {
+// The types make these lists fail to compile if a kind is added. Only deletions test redaction stamps.
+const otherSpanKinds: Record<Exclude<SpanCondition['kind'], keyof typeof conditionKinds | 'redaction'>, true> = {
   and: true,
   or: true,
   not: true,

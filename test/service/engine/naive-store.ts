@@ -129,6 +129,8 @@ function matchesPart(
       return matchesSpanCondition(isNegated ? span : content, condition);
     case 'predicate':
       return matches(condition.operands) && hasEvenKind(span);
+    case 'redaction':
+      return condition.includesUnstamped === true;
     case 'tenant-set':
       return condition.tenants.has(tenant);
     case 'tenant':
