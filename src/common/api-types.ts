@@ -125,12 +125,22 @@ export interface UsageResponse {
    * traces here. Gateways use this to avoid counting tokens twice.
    */
   readonly deferredTraces?: readonly string[];
+  /** Present with `sources=true`. Null if there are too many to list. */
+  readonly sources?: UsageSources | null;
+  /** Set by a gateway if calls of traces that are split over cells may be missing or counted twice. */
+  readonly approximate?: true;
   /** The totals across all values. */
   readonly overTime: UsageSeries;
   /** The numbers cover all calls since this time, in nanoseconds. Null if they cover the whole requested range. */
   readonly searchedTo: string | null;
   /** True if some values were omitted. */
   readonly more?: true;
+}
+
+/** The traces and model responses that a usage report depends on. */
+export interface UsageSources {
+  readonly traceIds: readonly string[];
+  readonly responses: readonly { readonly id: string; readonly spanName: string; readonly traceId: string }[];
 }
 
 /**
@@ -145,7 +155,11 @@ export interface Price {
 
 /** The response to `GET /api/v1/prices`. Models without a price are omitted. */
 export interface PricesResponse {
-  readonly prices: readonly (Price & { readonly model: string })[];
+  readonly prices: readonly (Price & {
+    readonly model: string;
+    /** With `provider`: all rates of the model, by their names in the price file. */
+    readonly rates?: Readonly<Record<string, number>>;
+  })[];
 }
 
 /** The baseline durations of one operation in `GET /api/v1/usual`. */

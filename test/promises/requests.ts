@@ -57,6 +57,7 @@ export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
   '/api/v1/services/red': ['operation', 'call', 'version'].map((by) => `${rangeParams}&service=payment&by=${by}`),
   '/api/v1/services/:service/operations': [rangeParams],
   '/api/v1/attributes': [rangeParams, `${rangeParams}&service=payment`],
+  '/api/v1/attributes/values': [`${rangeParams}&key=service.name&service=payment&prefix=&limit=9`],
   '/api/v1/attributes/:key/values': [`${rangeParams}&service=payment&prefix=&limit=9`],
   '/api/v1/conditions': [`${rangeParams}&text=pay&limit=9`],
   '/api/v1/map': [rangeParams, `${rangeParams}&at=payment&hops=2&addresses=true`],

@@ -13,11 +13,18 @@ import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import { computeCost, diagnoseRates, getStandardPrice, type ModelRates, parseRates } from './model-rates.ts';
 import { PriceIndex } from './price-lookup.ts';
 
+interface PriceOptions {
+  /** If set, the result includes all rates that apply to calls to this provider. Empty for calls that name none. */
+  readonly provider?: string | undefined;
+  /** Required on a gateway. */
+  readonly principal?: ReadAccess;
+}
+
 export interface PriceList {
   /** Returns US dollars, or null if the price is unknown. */
   readonly computeCost: (call: BilledCall) => number | null;
-  /** Returns the prices of the given models, omitting those that have none. A gateway requires `principal`. */
-  readonly getPrices: (models: readonly string[], principal?: ReadAccess | null) => Promise<PricesResponse>;
+  /** Returns the prices of the given models, omitting those that have none. */
+  readonly getPrices: (models: readonly string[], options?: PriceOptions) => Promise<PricesResponse>;
 }
 
 export const noPrices: PriceList = { computeCost: () => null, getPrices: async () => ({ prices: [] }) };
@@ -66,10 +73,12 @@ export class FilePriceList implements PriceList {
     return rates && computeCost(rates, call);
   }
 
-  async getPrices(models: readonly string[]): Promise<PricesResponse> {
+  async getPrices(models: readonly string[], { provider }: PriceOptions = {}): Promise<PricesResponse> {
     const prices = [...new Set(models)].flatMap((model) => {
-      const rates = this.#findRates(model, null);
-      return rates === null ? [] : [{ model, ...getStandardPrice(rates) }];
+      const rates = this.#findRates(model, provider || null);
+      return rates === null
+        ? []
+        : [{ model, ...getStandardPrice(rates), ...(provider !== undefined && { rates: rates.fields }) }];
     });
     return { prices };
   }

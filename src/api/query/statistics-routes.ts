@@ -73,10 +73,12 @@ export async function statisticsRoutes(
   serveStatistics(routes.listAttributes, (statistics, { query, nowMs }) =>
     statistics.listAttributeNames(query.consistency, toRangeMs(resolveRange(query, nowMs)), query.service),
   );
-  serveStatistics(routes.listAttributeValues, (statistics, { params, query, nowMs }) => {
-    const request = { key: params.key, service: query.service, prefix: query.prefix ?? '', limit: query.limit };
-    return statistics.listAttributeValues(query.consistency, toRangeMs(resolveRange(query, nowMs)), request);
-  });
+  serveStatistics(routes.listAttributeValues, (statistics, input) =>
+    readAttributeValues(statistics, input.params.key, input),
+  );
+  serveStatistics(routes.listAttributeValuesByQueryParameter, (statistics, input) =>
+    readAttributeValues(statistics, input.query.key, input),
+  );
   serveStatistics(routes.suggestConditions, (statistics, { query, nowMs }) => {
     const time = toRangeMs(resolveRange(query, nowMs));
     return statistics.suggestConditions(query.consistency, time, query.text ?? '', query.limit);
@@ -155,4 +157,13 @@ function* serializeJson(body: object, formatElement: ElementFormatter): Generato
     fields.push(`${JSON.stringify(name)}:[${elements.join(',')}]`);
   }
   return `{${fields.join(',')}}`;
+}
+
+function readAttributeValues(
+  statistics: TraceReadApi['statistics'],
+  key: string,
+  { query, nowMs }: Pick<RouteInput<typeof routes.listAttributeValues>, 'query' | 'nowMs'>,
+): Promise<AggregationResult<object>> {
+  const request = { key, service: query.service, prefix: query.prefix ?? '', limit: query.limit };
+  return statistics.listAttributeValues(query.consistency, toRangeMs(resolveRange(query, nowMs)), request);
 }

@@ -6,6 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import type { UsageResponse } from '../../common/api-types.ts';
 import { toCallSelection } from '../../query/analysis/agent-usage.ts';
+import { UsageSourceCollector } from '../../query/analysis/usage-sources.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
 import { setReadHeaders } from './freshness.ts';
@@ -28,11 +29,18 @@ export async function usageRoutes(
       );
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const { searches } = store.getScopedReadApi(principal);
-    const request = { calls, steps, by, estimateCost: prices.computeCost.bind(prices), shouldDeferTotals };
-    const { usage, overTime, searchedToNs, hasMore, deferredTraces, ...freshness } = await searches.aggregateUsage(
-      request,
-      query.consistency,
-    );
+    const excludedIds = query.excludeTraces?.split(',') ?? [];
+    const sources = query.sources || excludedIds.length > 0 ? new UsageSourceCollector(excludedIds) : null;
+    const request = {
+      calls,
+      steps,
+      by,
+      estimateCost: prices.computeCost.bind(prices),
+      shouldDeferTotals,
+      ...(sources && { sources }),
+    };
+    const { usage, overTime, searchedToNs, hasMore, deferredTraces, approximate, ...freshness } =
+      await searches.aggregateUsage(request, query.consistency);
     setReadHeaders(reply, store.id, freshness);
     const response: UsageResponse = {
       usage,
@@ -41,10 +49,14 @@ export async function usageRoutes(
       overTime,
       searchedTo: searchedToNs === null ? null : String(searchedToNs),
       ...(deferredTraces && { deferredTraces }),
+      ...(query.sources && { sources: sources?.result() ?? null }),
+      ...(approximate && { approximate }),
       ...(hasMore ? { more: true } : {}),
     };
     return response;
   });
 
-  serve(routes.getPrices, async ({ query, principal }) => prices.getPrices(query.model, principal));
+  serve(routes.getPrices, async ({ query, principal }) =>
+    prices.getPrices(query.model, { principal, provider: query.provider }),
+  );
 }

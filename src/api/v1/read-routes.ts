@@ -58,6 +58,12 @@ const eventCursor = stringField(
   'Resume after the event with this ID, or start at the oldest retained entry with `0`. By default, only new spans are reported. The `Last-Event-ID` header takes precedence.',
 );
 
+const attributeValuesQuery = {
+  service: serviceFilter,
+  prefix: stringField('Include only values that start with this string.'),
+  limit: listLimit,
+  ...timeRange,
+};
 const serviceRatesQuery = {
   by: enumField(
     ['operation', 'call', 'service', 'version'],
@@ -233,6 +239,10 @@ export const readRoutes = {
       deferTotals: booleanField(
         'Leave out the totals that agents report, and list their traces in `deferredTraces`. Gateways use it to avoid counting tokens twice.',
       ),
+      sources: booleanField(
+        'List the examined traces in `sources`. Gateways use it to find traces that are split over cells.',
+      ),
+      excludeTraces: stringField('Comma-separated IDs of traces to leave out. Gateways count these themselves.'),
       q,
       ...timeSeries,
     },
@@ -251,6 +261,11 @@ export const readRoutes = {
           throw badRequest('parameter model is required: specify one or more model names');
         },
       },
+      provider: field(
+        optionalString,
+        'Look up the models as for calls to this provider, which may be empty, and include their `rates`. Gateways use it.',
+        (value) => validate(optionalString, value, 'provider must be specified at most once'),
+      ),
       consistency: ignoredField,
     },
     response: { description: 'The prices from the `--prices` file.', json: 'priceList' },
@@ -333,11 +348,18 @@ export const readRoutes = {
     path: '/api/v1/attributes/:key/values',
     summary: 'List the values of an attribute',
     params: { key: pathSegmentField('The name of the attribute.') },
+    query: attributeValuesQuery,
+    response: { description: 'The values, most frequent first.', json: 'attributeValueList', headers: readHeaders },
+  },
+  listAttributeValuesByQueryParameter: {
+    ...readDefaults,
+    path: '/api/v1/attributes/values',
+    summary: 'List the values of an attribute whose name cannot be a path segment',
     query: {
-      service: serviceFilter,
-      prefix: stringField('Include only values that start with this string.'),
-      limit: listLimit,
-      ...timeRange,
+      key: field(z.string(), 'The name of the attribute, which may be empty.', (value) =>
+        validate(z.string(), value, 'key must be specified exactly once'),
+      ),
+      ...attributeValuesQuery,
     },
     response: { description: 'The values, most frequent first.', json: 'attributeValueList', headers: readHeaders },
   },

@@ -89,9 +89,9 @@ function createClientContext(request: FastifyRequest, reply: FastifyReply, heade
 const createFederatedPrices = ({ getClientOptions }: ClientOptionsProvider): PriceList => ({
   // Each cell computes the cost of its own calls.
   computeCost: () => null,
-  getPrices: (models, principal = null) =>
+  getPrices: (models, { principal = null, provider = null } = {}) =>
     CellFanOut.run(getClientOptions(principal), null, async (fanOut) => {
-      const responses = await fanOut.fetchJson<PricesResponse>('/api/v1/prices', { model: models });
+      const responses = await fanOut.fetchJson<PricesResponse>('/api/v1/prices', { model: models, provider });
       const byModel = new Map(responses.flatMap(({ prices }) => prices).map((price) => [price.model, price]));
       return { prices: [...byModel.values()] };
     }),

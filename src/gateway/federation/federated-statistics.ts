@@ -91,9 +91,12 @@ export function createFederatedStatistics(
     listAttributeValues: (consistency, time, request) =>
       runAggregation(consistency, async (fanOut) => {
         const { key, ...filter } = request;
-        const path = `/api/v1/attributes/${encodeURIComponent(key)}/values`;
+        // Earlier releases accept the key only in the path.
+        const [path, parameters] = canBePathParameter(key)
+          ? [`/api/v1/attributes/${encodeURIComponent(key)}/values`, filter]
+          : ['/api/v1/attributes/values', { ...filter, key }];
         return attributeValueAggregation.merge(
-          await fanOut.fetchJson<AttributeValueList>(path, { ...toRangeParameters(time), ...filter }),
+          await fanOut.fetchJson<AttributeValueList>(path, { ...toRangeParameters(time), ...parameters }),
           request,
         );
       }),

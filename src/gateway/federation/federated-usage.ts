@@ -1,25 +1,47 @@
 /**
- * AI agent usage across cells. Each cell counts its own model calls, at its own prices. An agent's span may report a
- * total that includes calls stored in another cell, so the cells leave such totals to the gateway. It reads the
- * complete trace, and counts the part of each total that no individual call accounts for. That part is not priced,
- * because the gateway has no prices.
+ * AI agent usage across cells. Only a whole trace shows which spans report the same call, and to which agent a call
+ * belongs. Each cell counts the traces that it alone stores, and the gateway joins and counts the others.
+ *
+ * If there are too many of those, or a cell runs an earlier release, each cell counts its part of every trace, and the
+ * result is marked as approximate. The gateway then counts only the totals that agents report, without pricing them.
  */
-import type { UsageResponse } from '../../common/api-types.ts';
+import { computeCost, type ModelRates, parseRates } from '../../api/prices/model-rates.ts';
+import type { PricesResponse, UsageResponse } from '../../common/api-types.ts';
+import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
+import type { BilledCall } from '../../otlp/agents/model-calls.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
-import { type AgentUsage, type UsageRequest, ModelCallCounter } from '../../query/analysis/agent-usage.ts';
+import {
+  type AgentUsage,
+  computeAgentUsage,
+  type UsageRequest,
+  ModelCallCounter,
+} from '../../query/analysis/agent-usage.ts';
+import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
 import { UsageAccumulator } from '../../query/analysis/usage-accumulator.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
-import type { ReadView } from '../../query/read-view.ts';
+import type { ReadView, TraceFinder } from '../../query/read-view.ts';
 import { OpenBlockCache } from '../../query/scan/block-cache.ts';
 import { readTraceSpans } from '../../query/scan/trace-spans.ts';
+import type { SearchOptions } from '../../query/search/search.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { CellFanOut, type FanOutOptions, formatNsParameter, formatRangeParameters } from './fan-out.ts';
+import {
+  CellFanOut,
+  type CellParameters,
+  type FanOutOptions,
+  formatNsParameter,
+  formatRangeParameters,
+  parseJsonBody,
+} from './fan-out.ts';
 
 const traceConcurrency = 16;
+/** Their IDs must fit in a URL. */
+const maxJoinedTraces = 500;
+const idsPerSearch = 150;
+const maxPricedModels = 100;
 
 export async function computeFederatedUsage(
   request: UsageRequest,
@@ -36,25 +58,133 @@ export async function computeFederatedUsage(
     step: steps.stepMs,
     stepsFrom: formatNsParameter(BigInt(steps.fromMs) * nsPerMs),
   };
-  const { responses, freshness } = await CellFanOut.run(options, consistency, async (fanOut) => {
-    // Releases before 0.7.0 reject this parameter, and count no totals.
-    const newParameters = fanOut.cellNames.length > 1 ? { deferTotals: 'true' } : {};
-    return {
-      responses: await fanOut.fetchJson<UsageResponse>('/api/v1/usage', parameters, newParameters),
-      freshness: fanOut.freshness,
-    };
-  });
-  const accumulator = new UsageAccumulator(steps.count);
-  for (const { usage, overTime, more: hasMore = false } of responses) accumulator.merge({ usage, overTime, hasMore });
-  const deferredTraceIds = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
-  if (deferredTraceIds.length > 0)
-    await searches.withSearchView(limits.searchStreamMs, consistency, (view) =>
-      countDeferredTotals(deferredTraceIds, request, accumulator, view),
+  if (request.sources !== undefined)
+    throw badRequest('sources and excludeTraces apply to one cell: send the request to a node');
+  return CellFanOut.run(options, consistency, async (fanOut) => {
+    // Releases before 0.7.0 reject unknown parameters.
+    const fetchUsage = (newParameters: CellParameters): Promise<UsageResponse[]> =>
+      fanOut.fetchJson('/api/v1/usage', parameters, newParameters);
+    const hasSeveralCells = fanOut.cellNames.length > 1;
+    let responses = await fetchUsage(hasSeveralCells ? { sources: 'true' } : {});
+    const splitIds = hasSeveralCells ? await findSplitTraces(responses, fanOut) : [];
+    const accumulator = new UsageAccumulator(steps.count);
+    let isApproximate = splitIds === null;
+    if (splitIds === null) {
+      responses = await fetchUsage({ deferTotals: 'true' });
+      const deferredIds = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
+      if (deferredIds.length > 0)
+        await searches.withSearchView(limits.searchStreamMs, consistency, (view) =>
+          countDeferredTotals(deferredIds, request, accumulator, view),
+        );
+    } else if (splitIds.length > 0) {
+      responses = await fetchUsage({ sources: 'true', excludeTraces: splitIds.join(',') });
+      const joinedUsage = await countAtCellPrices(fanOut, (estimateCost) =>
+        searches.withSearchView(limits.searchStreamMs, consistency, (view) =>
+          countTraces(splitIds, { ...request, estimateCost }, view),
+        ),
+      );
+      accumulator.merge(joinedUsage);
+      // During a rolling upgrade, the second request can reach a node that ignores both parameters.
+      isApproximate = joinedUsage.searchedToNs !== null || responses.some(({ sources }) => sources === undefined);
+    }
+    for (const { usage, overTime, more: hasMore = false } of responses) accumulator.merge({ usage, overTime, hasMore });
+    if (isApproximate) accumulator.markIncomplete();
+    const searchedToNs = mergeProgress(
+      responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
     );
-  const searchedToNs = mergeProgress(
-    responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
+    return { ...accumulator.result(), searchedToNs, ...(isApproximate && { approximate: true }), ...fanOut.freshness };
+  });
+}
+
+/** Returns the traces that no cell can count alone, or null if they are unknown or too many. */
+async function findSplitTraces(responses: readonly UsageResponse[], fanOut: CellFanOut): Promise<string[] | null> {
+  const lists = responses.flatMap(({ sources }) => sources ?? []);
+  const { cellNames } = fanOut;
+  if (lists.length < cellNames.length) return null;
+  const splitIds = new Set<string>();
+  const seenIds = new Set<string>();
+  for (const id of lists.flatMap(({ traceIds }) => traceIds)) (seenIds.has(id) ? splitIds : seenIds).add(id);
+  // Two instrumentations without a common parent span record one call in two traces, which can have different homes.
+  const calls = lists.flatMap((list, cell) => list.responses.map((response) => ({ ...response, cell })));
+  for (const group of Map.groupBy(calls, ({ id }) => id).values())
+    if (
+      group.some(({ cell }) => cell !== group[0]?.cell) &&
+      group.some(({ spanName }) => spanName !== group[0]?.spanName)
+    )
+      for (const { traceId } of group) splitIds.add(traceId);
+
+  const deadlineMs = fanOut.clock.monotonicMs() + limits.searchStreamMs;
+  const searchCell = async (cell: string, index: number): Promise<boolean> => {
+    const ids = [...seenIds.difference(new Set(lists[index]?.traceIds))];
+    for (let offset = 0; offset < ids.length; offset += idsPerSearch) {
+      if (splitIds.size > maxJoinedTraces || fanOut.clock.monotonicMs() > deadlineMs) return false;
+      const q = ids
+        .slice(offset, offset + idsPerSearch)
+        .map((id) => `trace:${id}`)
+        .join(' or ');
+      for (let after: string | null = null, isFirst = true; isFirst || after !== null; isFirst = false) {
+        const response = await fanOut.fetchFromCell(cell, '/api/v1/traces', {
+          q,
+          limit: limits.searchResultsMax,
+          after,
+        });
+        if (response === null) return false;
+        const { traces, next } = parseJsonBody(response) as SearchPage;
+        for (const { traceId } of traces) splitIds.add(traceId);
+        after = next;
+      }
+    }
+    return true;
+  };
+  const isComplete = (await Promise.all(cellNames.map(searchCell))).every(Boolean);
+  return isComplete && splitIds.size <= maxJoinedTraces ? [...splitIds] : null;
+}
+
+interface SearchPage {
+  readonly traces: readonly { readonly traceId: string }[];
+  readonly next: string | null;
+}
+
+/** Counts as a node does, in a view whose searches consider only these traces. */
+function countTraces(traceIds: readonly string[], request: UsageRequest, view: SearchOptions): Promise<AgentUsage> {
+  const { calls, by } = request;
+  const findTraces: TraceFinder = async function* (_spans, { toNs: newestNs }) {
+    yield {
+      traces: traceIds.map((id) => ({ id: Buffer.from(id, 'hex').toString('latin1'), newestNs })),
+      searchedToNs: null,
+    };
+  };
+  // Without a condition on traces, tool calls would be counted by a scan of the logs, and a gateway has none.
+  const traces = calls.traces ?? (by === 'tool' ? ({ kind: 'and', operands: [] } as const) : null);
+  return computeAgentUsage(
+    { ...request, calls: { ...calls, traces }, shouldDeferTotals: false },
+    { ...view, ...(view.remote && { remote: { read: view.remote.read, finders: [findTraces] } }) },
   );
-  return { ...accumulator.result(), searchedToNs, ...freshness };
+}
+
+/** Counts once to find the models, and again if the cells have prices for them. */
+async function countAtCellPrices(
+  fanOut: CellFanOut,
+  count: (estimateCost: CallCostEstimator) => Promise<AgentUsage>,
+): Promise<AgentUsage> {
+  const toKey = ({ provider, model }: BilledCall): string => JSON.stringify([provider, model]);
+  const models = new Map<string, CellParameters>();
+  const unpricedUsage = await count((call) => {
+    if (call.model && models.size < maxPricedModels)
+      models.set(toKey(call), { model: call.model, provider: call.provider ?? '' });
+    return null;
+  });
+  const ratesByModel = new Map<string, ModelRates>();
+  for (const [key, parameters] of models) {
+    const lists = await fanOut.fetchJson<PricesResponse>('/api/v1/prices', parameters);
+    const rates = parseRates(lists.flatMap(({ prices }) => prices)[0]?.rates);
+    if (rates !== null) ratesByModel.set(key, rates);
+  }
+  if (ratesByModel.size === 0) return unpricedUsage;
+  return count((call) => {
+    const rates = ratesByModel.get(toKey(call));
+    return rates === undefined ? null : computeCost(rates, call);
+  });
 }
 
 async function countDeferredTotals(

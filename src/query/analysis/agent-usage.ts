@@ -6,6 +6,7 @@
 import { nsPerMs } from '../../common/units.ts';
 import { overlapsInTime, type ReportingSpan } from '../../otlp/agents/model-calls.ts';
 import { isRecordScope, withoutRecordMarker } from '../../otlp/logs/stored-record.ts';
+import { traceIdBytes } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { genAiKeys } from '../../otlp/agents/genai-keys.ts';
 import { span as spanSchema } from '../../otlp/schema.ts';
@@ -27,7 +28,7 @@ import { scanSpans } from '../scan/span-scan.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import { ensureRanked } from '../search/ranking.ts';
 import { search, type SearchOptions, drainSearch } from '../search/search.ts';
-import { allTime, clampProgress, type TimeRangeNs } from '../time-range.ts';
+import { allTime, clampProgress } from '../time-range.ts';
 import { decodeShortFields } from '../traceql/span-decoder.ts';
 import {
   type CallCostEstimator,
@@ -38,6 +39,7 @@ import {
   type TraceCall,
 } from './trace-calls.ts';
 import { type AccumulatedUsage, UsageAccumulator } from './usage-accumulator.ts';
+import type { UsageSourceCollector } from './usage-sources.ts';
 
 /** The keys by which usage can be grouped. */
 export const usageKeys = ['model', 'tool', 'agent', 'user', 'conversation', 'trace'] as const;
@@ -48,6 +50,8 @@ export interface AgentUsage extends AccumulatedUsage {
   readonly searchedToNs: bigint | null;
   /** Present if `shouldDeferTotals` is set: the IDs of the traces whose agent-level totals were omitted. */
   readonly deferredTraces?: readonly string[];
+  /** Set by a gateway if calls of traces that are split over cells may be missing or counted twice. */
+  readonly approximate?: true;
 }
 
 /** Selects the calls to count. */
@@ -86,6 +90,8 @@ export interface UsageRequest {
    * calls that such a total includes, so the gateway counts the totals itself.
    */
   readonly shouldDeferTotals?: boolean;
+  /** Collects the traces that the result depends on, and excludes those that a gateway counts itself. */
+  readonly sources?: UsageSourceCollector;
 }
 
 const maxDeferredTraces = 10_000;
@@ -106,7 +112,7 @@ export async function computeAgentUsage(request: UsageRequest, options: SearchOp
     kind: 'and',
     operands: [includeRecordedModels(calls.condition), usageReportCondition],
   };
-  const searchedToNs = await visitTraces({ ...calls, condition }, steps.time, {
+  const searchedToNs = await visitTraces({ ...calls, condition }, request, {
     ...options,
     visit: (traceId, spans) => counter.add(traceId, spans),
   });
@@ -140,7 +146,7 @@ export class ModelCallCounter {
   }
 
   *add(traceId: string, spans: readonly SpanSlice[]): Generator<void, void, void> {
-    const { steps, by, estimateCost } = this.#request;
+    const { steps, by, estimateCost, sources } = this.#request;
     const callSpans = yield* readCallSpans(spans);
     const hasRecordedCalls = callSpans.some(({ recordedCalls = [] }) => recordedCalls.length > 0);
     for (const call of findTraceCalls(callSpans)) {
@@ -154,6 +160,8 @@ export class ModelCallCounter {
         this.#isDuplicate(call)
       )
         continue;
+      if (call.responseId !== null)
+        sources?.addResponse({ id: call.responseId, spanName: call.spans[0].name, traceId });
       const groupValue = by === 'trace' ? traceId : by === 'tool' ? null : call[by];
       this.#accumulator.addCall(
         toUsage(call, groupValue, estimateCost),
@@ -195,15 +203,15 @@ export class ModelCallCounter {
   }
 }
 
-async function countToolCalls(
-  { calls, steps, estimateCost }: UsageRequest,
-  options: SearchOptions,
-): Promise<AgentUsage> {
+async function countToolCalls(request: UsageRequest, options: SearchOptions): Promise<AgentUsage> {
+  const { calls, steps, estimateCost, sources } = request;
   const { time } = steps;
   const accumulator = new UsageAccumulator(steps.count);
   const addSpan: SpanVisitor = (scope, bytes, fields) => {
     const span = toCallSpan(decodeShortFields({ scope, bytes, start: fields.start, end: fields.end }), null);
     if (span.metadata?.kind !== 'tool') return;
+    const { traceIdOffset: offset } = fields;
+    if (sources?.addTrace(Buffer.from(bytes.subarray(offset, offset + traceIdBytes)).toString('hex')) === false) return;
     const usage = toUsage({ ...span.metadata, isTotal: false, spans: [span] }, span.metadata.toolName, estimateCost);
     accumulator.addCall(usage, findStepIndex(steps, Number(span.startNs / nsPerMs)));
   };
@@ -214,18 +222,18 @@ async function countToolCalls(
     return { ...accumulator.result(), searchedToNs: end.searchedToNs };
   }
   const feeder = new TraceSpanFeeder({ kind: 'some', spans: condition }, time, { addSpan });
-  const searchedToNs = await visitTraces({ ...calls, condition }, time, {
+  const searchedToNs = await visitTraces({ ...calls, condition }, request, {
     ...options,
     visit: (_, spans) => feeder.add(spans),
   });
   return { ...accumulator.result(), searchedToNs };
 }
 
-/** Whether the query is limited to one conversation, whose few traces the index finds quickly. */
-function namesConversation(query: TraceCondition): boolean {
-  if (query.kind === 'and') return query.operands.some(namesConversation);
+/** Returns the condition that limits the query to one conversation, whose few traces the index finds quickly. */
+function findConversation(query: TraceCondition): TraceCondition | null {
+  if (query.kind === 'and') return query.operands.map(findConversation).find((found) => found !== null) ?? null;
   const found = query.kind === 'some' ? findAgentKeyword(query.spans) : null;
-  return found?.keyword === 'conversation' && found.test.kind === 'equals';
+  return found?.keyword === 'conversation' && found.test.kind === 'equals' ? query : null;
 }
 
 /**
@@ -234,21 +242,26 @@ function namesConversation(query: TraceCondition): boolean {
  */
 async function visitTraces(
   { condition, traces: query }: CallSelection,
-  time: TimeRangeNs,
+  { steps: { time }, sources }: UsageRequest,
   options: SearchOptions,
 ): Promise<bigint | null> {
   // The conditions on calls are tested separately, because they may hold only for a call in a log record.
   const traces = query?.kind === 'and' ? { ...query, operands: query.operands.filter(selectsWholeTraces) } : query;
   const page = { limit: Infinity, after: null };
-  if (traces !== null && namesConversation(traces)) {
-    const { searchedToNs } = await drainSearch(search({ ...page, traces, time: allTime }, options));
-    return searchedToNs !== null && searchedToNs > time.toNs ? time.toNs : clampProgress(searchedToNs, time);
-  }
   const matcher = traces && new TraceMatcher(ensureRanked(traces), allTime);
   const visit: SearchOptions['visit'] = function* (traceId, spans, ...rest) {
+    // A trace that does not match is listed too, because another cell may have the span that selects it.
+    if (sources?.addTrace(traceId) === false) return;
     if (matcher !== null) yield* matcher.evaluate(spans);
     if (matcher?.rank !== null) yield* options.visit?.(traceId, spans, ...rest) ?? [];
   };
+  const conversation = traces && findConversation(traces);
+  if (conversation !== null) {
+    const { searchedToNs } = await drainSearch(
+      search({ ...page, traces: conversation, time: allTime }, { ...options, visit }),
+    );
+    return searchedToNs !== null && searchedToNs > time.toNs ? time.toNs : clampProgress(searchedToNs, time);
+  }
   const request = { ...page, traces: { kind: 'some', spans: condition }, time } as const;
   return clampProgress((await drainSearch(search(request, { ...options, visit }))).searchedToNs, time);
 }

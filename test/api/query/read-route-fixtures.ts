@@ -237,6 +237,7 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
     `service=shop&${timeRangeParams}`,
     `service=${hiddenService}&${timeRangeParams}`,
   ],
+  'GET /api/v1/attributes/values': ['user', 'service.name', ''].map((key) => `key=${key}&${timeRangeParams}`),
   'GET /api/v1/attributes/:key/values': ['user', `key.${leakMarker}`, 'service.name', 'db.system'].flatMap((key) => [
     `${key}?${timeRangeParams}`,
     `${key}?service=${hiddenService}&${timeRangeParams}`,

@@ -87,3 +87,18 @@ test.each(cases.filter(({ name }) => isAttributeName(name)))(
 test('rejects a request without a service, as sent by a client that normalizes /services/./red', async () => {
   expect((await fetch(`${gateway.url}/api/v1/services/./red`)).status).toBe(400);
 });
+
+test.each(cases)('every API lists the values of the attribute name $label as a node does', async ({ name }) => {
+  const key = encodeURIComponent(name);
+  for (const path of [
+    `/api/v1/attributes/values?key=${key}`,
+    `/zipkin/api/v2/autocompleteValues?key=${key}`,
+    `/tempo/api/search/tag/${key}/values`,
+    `/tempo/api/v2/search/tag/span.${key}/values`,
+  ]) {
+    const [actual, expected] = await Promise.all([gateway.url, nodes[0]?.url].map((url) => fetch(url + path)));
+    expect.soft(actual?.status, path.slice(0, 60)).toBe(expected?.status);
+  }
+  const { values } = await getJson<{ values: unknown[] }>(`${gateway.url}/api/v1/attributes/values`, { key: name });
+  expect(values).toHaveLength(isAttributeName(name) ? 2 : 0);
+});

@@ -142,6 +142,28 @@ export const usageReport = schemaFor<UsageResponse>()(
       'The totals are complete from this time on, in nanoseconds since the Unix epoch. Null if all are complete.',
     ],
     deferredTraces: [z.array(hexId).optional(), 'With `deferTotals`, the traces whose agent totals were left out.'],
+    sources: [
+      object({
+        traceIds: [z.array(hexId), 'The traces that were examined.'],
+        responses: [
+          z.array(
+            object({
+              id: [string, 'The response ID of a counted call.'],
+              spanName: [string, 'The name of its span.'],
+              traceId: [hexId, 'Its trace.'],
+            }),
+          ),
+          'The calls that have a response ID.',
+        ],
+      })
+        .nullable()
+        .optional(),
+      'With `sources`, what the report depends on. Null if there is too much to list.',
+    ],
+    approximate: [
+      marker,
+      'Present if a gateway could not join all traces that are split over cells, so calls may be missing or counted twice.',
+    ],
     more: [marker, 'Present if some groups were left out.'],
   }),
 );
@@ -155,6 +177,10 @@ export const priceList = schemaFor<PricesResponse>()(
           read: [number, 'The price of an input token, in US dollars.'],
           cached: [number, 'The price of a cached input token, in US dollars.'],
           written: [number, 'The price of an output token, in US dollars.'],
+          rates: [
+            z.record(string, number).optional(),
+            'With `provider`, all rates of the model, by their names in the price file.',
+          ],
         }),
       ),
       'The prices. Models without a price are omitted.',
