@@ -18,6 +18,7 @@ import { parseCellsFile } from './config/cells-file.ts';
 import type { GatewayConfig } from './config/gateway-flags.ts';
 import { QuorateError } from './common/errors.ts';
 import type { Cell } from './gateway/cell.ts';
+import { CellAdmission } from './gateway/cell-admission.ts';
 import { CellPool } from './gateway/cells.ts';
 import { getUpstreamCredentials, createGatewayAuthorizer } from './gateway/credentials.ts';
 import { closeUnauthorizedStreams } from './gateway/stream-authorization.ts';
@@ -33,7 +34,6 @@ import { localRoutes } from './gateway/local-routes.ts';
 import { LogSender } from './gateway/log-sender.ts';
 import { SignalProxy } from './gateway/signal-proxy.ts';
 import { isClusterRoute, proxyRoutes } from './gateway/proxy-routes.ts';
-import { ResendDetector } from './gateway/resend-detector.ts';
 import { TraceRouter } from './gateway/trace-router.ts';
 import { withWritableSpans } from './gateway/writable-spans.ts';
 import type { Logger } from './common/logger.ts';
@@ -72,21 +72,24 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     random,
     nodeCredentials,
   });
+  const admission =
+    config.cells === null
+      ? null
+      : new CellAdmission({ cells, clock, executor, logger, metrics, token: nodeCredentials.token });
   if (config.cells !== null) {
-    const loadCellsFile = (text: string, warn: Warn): void => cells.reconfigure(parseCellsFile(text, warn));
+    const loadCellsFile = (text: string, warn: Warn): void => {
+      cells.reconfigure(parseCellsFile(text, warn));
+      admission?.update();
+    };
     watchedFiles.push(
       await WatchedFile.open(config.cells, { clock, logger, metrics, flag: 'cells', load: loadCellsFile }),
     );
   }
   // Without an auth file, the nodes authenticate each client, so its requests must not carry the gateway's token.
   const token = auth.authorizer === null ? null : nodeCredentials.token;
-  const router = config.cells === null ? null : new TraceRouter({ clock, executor, metrics, limits, cells });
-  const sender = new ExportSender({
-    clock,
-    token,
-    cells,
-    ...(router === null ? {} : { resendDetector: new ResendDetector(clock), router }),
-  });
+  const router =
+    config.cells === null ? null : new TraceRouter({ clock, executor, metrics, limits, cells, policy: config.routing });
+  const sender = new ExportSender({ clock, token, cells, ...(router && { router }) });
   const signalProxy = new SignalProxy(config.signalForwarding, { storesLogs: config.logs !== 'off' });
   const logSender =
     config.logs === 'off'
@@ -110,11 +113,13 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     getLookupTargets: () => cells.all.flatMap((cell) => cell.lookupTargets),
   });
   const audit = new AuditLog({ clock, logger });
+  const afterAdmission = (write: ExportSender['write']): ExportSender['write'] =>
+    admission === null ? write : (request, client) => admission.settle().then(() => write(request, client));
   const store = {
     // The gateway never rejects exports up front, because some member may accept them.
     getAdmissionError: () => null,
-    write: withWritableSpans(sender.write.bind(sender), { executor, metrics, limits }),
-    writeLogs: logSender?.write ?? null,
+    write: withWritableSpans(afterAdmission(sender.write.bind(sender)), { executor, metrics, limits }),
+    writeLogs: logSender && afterAdmission(logSender.write),
   };
   const ingestPipeline = new IngestPipeline({ store, json, limits, metrics, tenants: auth.tenants, warnings });
   const baseOptions = createServerOptions(config, {
@@ -156,9 +161,10 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     await server.register(proxyRoutes, {
       ...options,
       token,
+      hasAuthFile: auth.authorizer !== null,
       shouldProxy: (route) => !hasCellsFile || isClusterRoute(route),
       forward: (request) => forwardToCell(cells, request),
-      ...(hasCellsFile && { overrides: createAdminOverrides(cells, token, clock) }),
+      ...(admission && { overrides: createAdminOverrides(cells, token, clock, admission) }),
       getWebSocketCell: () => cells.all[0] as Cell,
     });
     await server.register(localRoutes, { ...options, cells });
@@ -185,9 +191,11 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   });
   const closeServers = async (): Promise<void> => {
     await Promise.all([httpServer.close(), grpcServer.close()]);
+    admission?.close();
     await Promise.all([json.close(), signalProxy.close(), cells.close()]);
   };
   try {
+    await admission?.settle();
     const { http, grpc } = await bindServers({ http: httpServer, grpc: grpcServer }, config, options);
     for (const file of watchedFiles) file.startWatching();
     logger.info(
@@ -199,6 +207,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       grpc,
       reloadFiles: async () => {
         for (const file of watchedFiles) await file.reload();
+        await admission?.settle();
       },
       stop: async () => {
         for (const file of watchedFiles) file.close();

@@ -1,6 +1,7 @@
 /** Registers the route plugins of a node. The OTLP route is registered in server.ts. */
 import type { FastifyInstance } from 'fastify';
 import { archiveRoutes } from './admin/archive-routes.ts';
+import { cellRoutes } from './admin/cell-routes.ts';
 import { clusterRoutes } from './admin/cluster-routes.ts';
 import { healthRoutes } from './admin/health-routes.ts';
 import { holdRoutes } from './admin/hold-routes.ts';
@@ -58,6 +59,7 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
   await server.register(tempoRoutes, { ...options, prefix: '/tempo' });
   await server.register(tenantRoutes, options);
   await server.register(clusterRoutes, options);
+  await server.register(cellRoutes, options);
   await server.register(archiveRoutes, options);
   await server.register(holdRoutes, options);
   await server.register(proofRoutes, options);

@@ -14,6 +14,7 @@ import { clusterAdd, clusterRemove, clusterReplace } from './commands/cluster/cl
 import { CommandError, escapeArguments, printWarning } from './command.ts';
 import { clusterMode } from './commands/cluster/cluster-mode.ts';
 import { clusterOkToStop } from './commands/cluster/cluster-ok-to-stop.ts';
+import { clusterSyncCells } from './commands/cluster/cluster-sync-cells.ts';
 import { clusterTransfer } from './commands/cluster/cluster-transfer.ts';
 import { deletionsCommand } from './commands/trace/deletions.ts';
 import { devCommand } from './commands/server/dev.ts';
@@ -60,6 +61,7 @@ const clusterCommands = [
   clusterAdd,
   clusterReplace,
   clusterRemove,
+  clusterSyncCells,
 ];
 const listCommandNames = (commands: readonly CommandModule[]): string[] =>
   commands.map(({ command }) => String(command).replace(/ .*/, ''));

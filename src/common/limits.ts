@@ -473,10 +473,8 @@ export const limits = {
   searchSummaryBytesMax: 16 * MiB,
   /** Capacity of the cache of per-minute rollups. */
   rollupCacheBytesMax: 8 * MiB,
-  /** A gateway flags an export that arrives again within this time as possibly stored in two cells. */
+  /** With `--routing load`, a gateway flags all exports as possibly stored in two cells for this long after a change of cells. */
   resendWindowMs: 600_000,
-  /** Maximum number of recent exports that a gateway tracks to detect resends. */
-  recentExportsMax: 131_072,
   /** Capacity of the cache of hourly rollups, which serve statistics over long time ranges. */
   hourlyRollupCacheBytesMax: 8 * MiB,
   /** Memory for the filters that identify the index windows that may contain a trace. Filters of older windows stay on disk. */

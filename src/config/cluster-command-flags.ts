@@ -11,6 +11,9 @@ export const removeMemberSettings = defineSettings({
   ),
 });
 
+/** Settings of `quorate cluster sync-cells`. */
+export const syncCellsSettings = defineSettings({ ...connectionSettings });
+
 /** Settings of `quorate cluster transfer`. */
 export const transferSettings = defineSettings({
   to: {

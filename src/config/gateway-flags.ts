@@ -1,5 +1,5 @@
 /** The flags of `quorate gateway`. Flags that are shared with `quorate start` have the same meaning. */
-import { parseUrl, splitList, createFileSetting } from './flag-values.ts';
+import { parseUrl, splitList, createChoiceSetting, createFileSetting } from './flag-values.ts';
 import { credentialSettings, type NodeCredentials, readNodeCredentials } from './node-credentials.ts';
 import { resolveLimits } from './limit-flags.ts';
 import { rejectOidcWithoutAuth, rejectPortConflicts, type NodeConfig } from './node-config.ts';
@@ -10,6 +10,9 @@ import { resolveClientTls } from './tls-flags.ts';
 
 type Headers = Readonly<Record<string, string>>;
 
+const routingPolicies = ['trace', 'load'] as const;
+export type RoutingPolicy = (typeof routingPolicies)[number];
+
 /** The validated settings of `quorate gateway`. */
 export interface GatewayConfig extends Pick<
   NodeConfig,
@@ -19,6 +22,7 @@ export interface GatewayConfig extends Pick<
   readonly members: readonly string[] | null;
   /** Path of the file that lists several clusters, or null if `members` is set. */
   readonly cells: string | null;
+  readonly routing: RoutingPolicy;
   /** Which OTLP log records the gateway sends to the nodes. Each node then applies its own `--logs` setting. */
   readonly logs: NodeConfig['logs'];
   /** The OTLP/HTTP endpoints to which metrics and logs are forwarded. */
@@ -101,6 +105,11 @@ export const gatewaySettings = {
   cells: createFileSetting(
     'JSON file that lists several clusters (cells), each with its name, state and node URLs. Use it instead of --members. The file is reloaded when it changes. See cells.md.',
   ),
+  routing: createChoiceSetting(
+    routingPolicies,
+    'trace',
+    'How exports are distributed over --cells. `trace` sends all spans and log records of a trace to one cell. `load` sends each export whole and avoids busy cells, which takes less CPU but splits traces. Cells with per-service --archive-keep rules always use `trace`.',
+  ),
   'metrics-to': createSignalUrlSetting(
     'metrics',
     'http://prometheus:9090/api/v1/otlp',
@@ -148,7 +157,7 @@ export const gatewaySettings = {
   'spans-per-request-max': {
     ...nodeSettings['spans-per-request-max'],
     description:
-      'Maximum number of spans or log records per request when routing to cells by trace ID, or when selecting records with --logs events. Spans or records beyond this limit are rejected. Use the same value as on the nodes.',
+      'Maximum number of spans or log records per request that the gateway can route by trace ID or filter. A larger export goes to one cell, unless it must be filtered or cells have per-service --archive-keep rules, in which case the excess is rejected. Use the same value as on the nodes.',
   },
 } as const satisfies Settings;
 
@@ -170,6 +179,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
   return {
     members,
     cells,
+    routing: values.routing ?? getDefaultValue(gatewaySettings.routing),
     ...listenAddresses,
     logs: values.logs ?? (values['logs-to'] === undefined ? 'all' : 'off'),
     signalForwarding: {

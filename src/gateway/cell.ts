@@ -69,6 +69,11 @@ export function pickLessBusy<Candidate extends { readonly inFlightCount: number 
   return b.inFlightCount < a.inFlightCount ? b : a;
 }
 
+const isKnownReady = ({ hasResponded, isReady }: Member): boolean => hasResponded && isReady;
+
+/** Falls back to the URL if the gateway may not read the member's status. */
+const getMemberId = ({ status, url }: Member): string => status?.id ?? url;
+
 const collectClusterIds = (members: readonly Member[]): ReadonlySet<string> =>
   new Set(members.flatMap(({ status }) => status?.clusterId ?? []));
 
@@ -79,6 +84,8 @@ export class Cell {
   weight: number;
   /** The name of another cell that is the same cluster. While it is set, all requests are rejected. */
   duplicateCellName: string | null = null;
+  /** Set while the cell may lack deletions or legal holds (cell-admission.ts). Exports are rejected with it. */
+  admissionError: QuorateError | null = null;
   readonly #options: CellOptions;
   readonly #retryBudget = new RetryBudget();
   /** Keyed by URL. */
@@ -137,7 +144,10 @@ export class Cell {
   /** Whether the cell is writable, and some member accepts spans. */
   get canAcceptSpans(): boolean {
     return (
-      this.state === 'write' && this.duplicateCellName === null && this.members.some((member) => member.canAcceptSpans)
+      this.state === 'write' &&
+      this.admissionError === null &&
+      this.duplicateCellName === null &&
+      this.members.some((member) => member.canAcceptSpans)
     );
   }
 
@@ -153,6 +163,7 @@ export class Cell {
   async request(request: CellRequest): Promise<MemberResponse> {
     const { clock } = this.#options;
     const { kind, signal = null, shouldPreferLeader = false } = request;
+    if (kind === 'export' && this.admissionError !== null) throw this.admissionError;
     const startedMs = clock.monotonicMs();
     this.#retryBudget.recordRequest();
     const leader =
@@ -186,13 +197,27 @@ export class Cell {
     this.#requireDistinctCluster();
     // Older nodes ignore the header, so enforce it here too, as far as the last probe allows.
     if (requireArchiveHeader in request.headers && member.lacksArchive) throw createArchiveUnreadableError();
+    const assumesCp = request.kind === 'read' && !this.#isAp;
     try {
-      return await member.send(request, signal);
+      const response = await member.send(request, signal);
+      if (!assumesCp || response.headers['quorate-mode'] !== 'ap') return response;
+      // The cluster has just switched modes. Later lookups query every member, but this one has skipped the others.
+      const memberIds = member.status?.members.map(({ id }) => id) ?? this.members.map(getMemberId);
+      return withSkippedMembers(
+        response,
+        memberIds.filter((id) => id !== getMemberId(member)),
+      );
     } catch (error) {
       signal?.throwIfAborted();
       if (error instanceof QuorateError) throw error;
       return null;
     }
+  }
+
+  get #isAp(): boolean {
+    const { members } = this;
+    const readyMembers = members.filter(isKnownReady);
+    return (readyMembers.length > 0 ? readyMembers : members).some(({ mode }) => mode === 'ap');
   }
 
   /**
@@ -204,20 +229,20 @@ export class Cell {
    * `Quorate-Unsettled` instead.
    */
   get lookupTargets(): readonly Pick<Cell, 'name' | 'request'>[] {
+    if (!this.#isAp) return [this];
     const { members } = this;
-    const readyMembers = members.filter(({ hasResponded, isReady }) => hasResponded && isReady);
+    const readyMembers = members.filter(isKnownReady);
     const statuses = (readyMembers.length > 0 ? readyMembers : members).flatMap(({ status }) => status ?? []);
-    if (!statuses.some(({ mode }) => mode === 'ap')) return [this];
-    const skippedIds = [...new Set(statuses.flatMap((status) => status.members.map(({ id }) => id)))].filter(
-      (id) => !readyMembers.some(({ status }) => status?.id === id),
-    );
+    const memberIds =
+      statuses.length > 0 ? statuses.flatMap((status) => status.members.map(({ id }) => id)) : members.map(getMemberId);
+    const skippedIds = [...new Set(memberIds).difference(new Set(readyMembers.map(getMemberId)))];
     if (readyMembers.length === 1 && skippedIds.length === 0) return [this];
     if (readyMembers.length === 0)
       return [
         { name: this.name, request: async (request) => withSkippedMembers(await this.request(request), skippedIds) },
       ];
     return readyMembers.map((member) => {
-      const id = member.status?.id ?? member.url;
+      const id = getMemberId(member);
       return {
         name: `${this.name}/${id}`,
         request: async (request) => {

@@ -1,15 +1,15 @@
 /**
- * The clusters behind a gateway. With `--members` there is one, and with `--cells` there are several. Each export goes
- * in its entirety to the less busy of two random cells, and lookups query all cells (docs/cells.md). If each trace must
- * stay in one cell, trace-router.ts selects the cells instead.
+ * The clusters behind a gateway. With `--members` there is one, and with `--cells` there are several. Lookups query all
+ * cells, and trace-router.ts selects the cells for exports (docs/cells.md).
  *
- * Exports are hedged: if a cell fails, is full or is slow, the export is also sent to another cell. If both store it,
- * reads deduplicate its spans.
+ * Whole exports are hedged: if a cell fails, is full or is slow, the export is also sent to another cell. If both store
+ * it, reads deduplicate its spans.
  */
 import { busyHeader } from '../api/http/error-responses.ts';
 import { failoverHeader } from '../api/auth/authorizer.ts';
 import type { CellConfig } from '../config/cells-file.ts';
 import { limits } from '../common/limits.ts';
+import { RoutingHistory } from '../common/routing-history.ts';
 import { Sleeper } from '../platform/timers.ts';
 import { Cell, type CellOptions, type CellRequest, pickLessBusy } from './cell.ts';
 import type { MemberResponse } from './member.ts';
@@ -24,6 +24,8 @@ interface Attempt {
 }
 
 export class CellPool {
+  /** The layouts of this gateway, and those that the nodes report. */
+  readonly routingHistory = new RoutingHistory();
   readonly #options: Omit<CellOptions, keyof CellConfig>;
   #cells: readonly Cell[] = [];
   #writableCells: readonly Cell[] = [];
@@ -41,7 +43,12 @@ export class CellPool {
     this.#cells = activeConfigs.map((config) => {
       const existingCell = previousCells.find(({ name }) => name === config.name);
       if (existingCell === undefined || String(existingCell.urls) !== String(config.urls))
-        return new Cell({ ...this.#options, ...config, onClusterChange: () => this.#markDuplicates() });
+        return new Cell({
+          ...this.#options,
+          ...config,
+          routingHistory: this.routingHistory,
+          onClusterChange: () => this.#markDuplicates(),
+        });
       existingCell.state = config.state;
       existingCell.weight = config.weight ?? 1;
       return existingCell;
@@ -83,8 +90,10 @@ export class CellPool {
   }
 
   /** Sends an export. Resolves and rejects as `Cell.request` does. */
-  async request(request: CellRequest): Promise<MemberResponse> {
-    const firstCell = this.#pickCell(null);
+  async request(
+    request: CellRequest,
+    firstCell: Pick<Cell, 'request'> = this.#pickCell(null),
+  ): Promise<MemberResponse> {
     if (this.writable.length === 1) return firstCell.request(request);
     const primary = tryRequest(firstCell, request);
     const earlyResult = await Promise.race([primary, new Sleeper(this.#options.clock).sleep(limits.cellPatienceMs)]);
@@ -114,14 +123,14 @@ export class CellPool {
   }
 
   /** If no cell accepts spans, any writable cell may be picked, because it may have recovered. */
-  #pickCell(triedCell: Cell | null): Cell {
+  #pickCell(triedCell: Pick<Cell, 'request'> | null): Cell {
     const untriedCells = this.writable.filter((cell) => cell !== triedCell);
     const eligibleCells = untriedCells.filter((cell) => cell.canAcceptSpans);
     return pickLessBusy(eligibleCells.length > 0 ? eligibleCells : untriedCells, this.#options.random) as Cell;
   }
 }
 
-async function tryRequest(cell: Cell, request: CellRequest): Promise<Attempt> {
+async function tryRequest(cell: Pick<Cell, 'request'>, request: CellRequest): Promise<Attempt> {
   try {
     return { response: await cell.request(request), error: null };
   } catch (error) {

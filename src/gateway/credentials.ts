@@ -69,7 +69,10 @@ export function createGatewayAuthorizer(
   };
 }
 
-function createTenantHeaders({ tenants, isTenantOmitted }: Principal): UpstreamHeaders {
+function createTenantHeaders({
+  tenants,
+  isTenantOmitted,
+}: Pick<Principal, 'tenants' | 'isTenantOmitted'>): UpstreamHeaders {
   const names = tenants === undefined ? defaultTenant : formatTenantHeader(tenants);
   if (isTenantOmitted === true && names === defaultTenant)
     return { [tenantHeader]: names, [strictTenantsHeader]: implicitTenantValue };
@@ -78,6 +81,12 @@ function createTenantHeaders({ tenants, isTenantOmitted }: Principal): UpstreamH
   if (names.length > maxTenantHeaderBytes)
     throw badRequest('this request covers too many tenants for a gateway: select fewer in the X-Scope-OrgID header');
   return { [tenantHeader]: names, [strictTenantsHeader]: '1' };
+}
+
+/** Replaces the tenants that `credentials` select. */
+export function withTenant(credentials: UpstreamHeaders, tenant: string): UpstreamHeaders {
+  const { [strictTenantsHeader]: _strict, ...otherHeaders } = credentials;
+  return { ...otherHeaders, ...createTenantHeaders({ tenants: new Set([tenant]) }) };
 }
 
 function copyTenantHeaders(headers: IncomingHttpHeaders): UpstreamHeaders {

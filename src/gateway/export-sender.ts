@@ -7,7 +7,7 @@ import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeli
 import { failoverHeader } from '../api/auth/authorizer.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { tenantHeader } from '../common/tenants.ts';
+import { routingHeader } from '../common/routing-history.ts';
 import type { Signal } from '../otlp/constants.ts';
 import { getContentType, decodeExportResponse } from '../otlp/responses.ts';
 import type { Clock } from '../platform/clock.ts';
@@ -15,8 +15,7 @@ import type { CellPool } from './cells.ts';
 import { getUpstreamCredentials } from './credentials.ts';
 import { ExportBatcher } from './export-batcher.ts';
 import { toLogsUnsupportedError, toNodeError } from './upstream-errors.ts';
-import type { ResendDetector } from './resend-detector.ts';
-import type { TraceRouter } from './trace-router.ts';
+import type { RoutedCell, TraceRouter } from './trace-router.ts';
 
 /** A specific cell, or the set of all cells. */
 export type Destination = Pick<CellPool, 'request'>;
@@ -28,16 +27,16 @@ export interface ExportSenderOptions {
   /** The gateway's token, or null if it has none. Clients have already been authorized by the gateway. */
   readonly token: string | null;
   readonly cells: Destination;
-  /** Absent with `--members`, because a single cluster detects resent exports itself. */
-  readonly resendDetector?: ResendDetector;
   /** Absent with `--members`. */
-  readonly router?: Pick<TraceRouter, 'isRequired' | 'write'>;
+  readonly router?: Pick<TraceRouter, 'layout' | 'placeExport' | 'write'>;
 }
 
 export class ExportSender {
   readonly #options: ExportSenderOptions;
-  /** Keyed by destination, and then by the client's credentials, its tenant, and whether the export is a resend. */
+  /** Keyed by destination, and then by the client's credentials, its tenant, and the failover flag. */
   readonly #batchers = new WeakMap<Destination, Map<string, ExportBatcher>>();
+  /** For each cell, a destination that tries that cell first. */
+  readonly #hedgedDestinations = new WeakMap<RoutedCell, Destination>();
 
   constructor(options: ExportSenderOptions) {
     this.#options = options;
@@ -45,24 +44,16 @@ export class ExportSender {
 
   /** Resolves with the acknowledgement of a member. */
   async write(request: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {
-    const { cells, clock, router, resendDetector } = this.#options;
-    const trackedExport = resendDetector?.record(request, getTenantKey(client));
-    const isResend = trackedExport?.isResend === true;
-    if (router?.isRequired === true) {
-      const acknowledgement = await router.write(request, (part, cell, isFailover) =>
-        this.#getBatcher(cell, client, isResend || isFailover).write(part),
-      );
-      if (acknowledgement !== null) return acknowledgement;
-    }
-    const startedMs = clock.monotonicMs();
-    try {
-      return await this.#getBatcher(cells, client, isResend).write(request);
-    } catch (error) {
-      // The export was rejected before it could be hedged, so no cell has stored it.
-      const isOverloaded = error instanceof QuorateError && error.code === 'overloaded';
-      if (isOverloaded && clock.monotonicMs() - startedMs < limits.cellPatienceMs) trackedExport?.untrack();
-      throw error;
-    }
+    const { cells, router } = this.#options;
+    if (router === undefined) return this.#getBatcher(cells, client, false).write(request);
+    const acknowledgement = await router.write(request, (part, cell, isFailover) =>
+      this.#getBatcher(cell, client, isFailover).write(part),
+    );
+    if (acknowledgement !== null) return acknowledgement;
+    const { cell, isFailover } = router.placeExport(request);
+    const destination = this.#hedgedDestinations.get(cell) ?? { request: (batch) => cells.request(batch, cell) };
+    this.#hedgedDestinations.set(cell, destination);
+    return this.#getBatcher(destination, client, isFailover).write(request);
   }
 
   /** Sends an ExportLogsServiceRequest. Logs are not batched, because nodes usually accept only part of an export. */
@@ -73,9 +64,9 @@ export class ExportSender {
   #getBatcher(
     destination: Destination,
     { authorization, accessHeaders }: ForwardedClient,
-    isResend: boolean,
+    isFailover: boolean,
   ): ExportBatcher {
-    const key = JSON.stringify([authorization, accessHeaders, isResend]);
+    const key = JSON.stringify([authorization, accessHeaders, isFailover]);
     const batchers = this.#batchers.get(destination) ?? new Map<string, ExportBatcher>();
     let batcher = batchers.get(key);
     if (batcher === undefined) {
@@ -84,7 +75,7 @@ export class ExportSender {
       batcher = new ExportBatcher({
         clock: this.#options.clock,
         send: (batch) =>
-          this.#send(destination, { signal: 'traces', request: batch }, { authorization, accessHeaders }, isResend),
+          this.#send(destination, { signal: 'traces', request: batch }, { authorization, accessHeaders }, isFailover),
       });
       this.#batchers.set(destination, batchers.set(key, batcher));
     }
@@ -95,9 +86,9 @@ export class ExportSender {
     destination: Destination,
     { signal, request }: { readonly signal: Signal; readonly request: Uint8Array },
     { authorization, accessHeaders }: ForwardedClient,
-    isResend: boolean,
+    isFailover: boolean,
   ): Promise<Acknowledgement> {
-    const { clock, token } = this.#options;
+    const { clock, router, token } = this.#options;
     const controller = new AbortController();
     // A member responds within the write deadline. The margin allows for network delay.
     const cancelTimeout = clock.after(limits.writeDeadlineMs + limits.grpcDeadlineMarginMs, () =>
@@ -113,7 +104,8 @@ export class ExportSender {
         headers: {
           'content-type': getContentType('protobuf'),
           ...credentials,
-          ...(isResend ? { [failoverHeader]: '1' } : {}),
+          ...(router && { [routingHeader]: router.layout }),
+          ...(isFailover ? { [failoverHeader]: '1' } : {}),
         },
         body: request,
         signal: controller.signal,
@@ -139,10 +131,6 @@ export class ExportSender {
     }
   }
 }
-
-/** Identifies the client's tenant. If only the nodes resolve tenants, uses the tenant header and the token instead. */
-const getTenantKey = ({ tenant, accessHeaders, authorization }: ExportingClient): string =>
-  tenant ?? JSON.stringify([accessHeaders?.[tenantHeader], authorization]);
 
 const itemNames: Readonly<Record<Signal, string>> = { traces: 'spans', logs: 'log records' };
 

@@ -16,6 +16,7 @@ import { createServicesMismatchError, strictServicesHeader } from '../api/auth/s
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
+import { routingHeader, type RoutingHistory } from '../common/routing-history.ts';
 import { strictTenantsHeader } from '../common/tenants.ts';
 import type { Clock } from '../platform/clock.ts';
 
@@ -35,6 +36,8 @@ export interface MemberOptions {
   readonly isConfigured: boolean;
   /** Whether another member is up, and could take over the requests that are waiting for this one. */
   readonly hasHealthyPeer: (member: Member) => boolean;
+  /** Receives the layouts that the member reports. */
+  readonly routingHistory?: RoutingHistory;
   /** Called after each successful probe. */
   readonly onStatus: (member: Member) => void;
 }
@@ -94,6 +97,8 @@ export class Member {
   status: MemberStatus | null = null;
   /** Unlike `status`, this is kept if the member starts to reject the gateway's token. */
   lastClusterId: string | null = null;
+  /** The mode in the member's latest probe or response, or null if it has reported none. */
+  mode: string | null = null;
   /** Number of requests whose response has not finished. */
   inFlightCount = 0;
   readonly #options: MemberOptions;
@@ -107,7 +112,6 @@ export class Member {
   #supportsTenants = false;
   /** Whether the member supports `strictServicesHeader`, as of the last successful probe. */
   #supportsStrictServices = false;
-  /** Resolves when the latest probe has finished. */
   #lastProbe = Promise.resolve();
   readonly #probeBackoff = new Backoff(limits.memberBackoffMsMin, limits.memberBackoffMsMax);
   #lastProbeAtMs = -Infinity;
@@ -123,6 +127,11 @@ export class Member {
 
   get hasResponded(): boolean {
     return this.#hasResponded;
+  }
+
+  /** Resolves when the latest probe has finished. */
+  get lastProbe(): Promise<void> {
+    return this.#lastProbe;
   }
 
   get isDown(): boolean {
@@ -172,6 +181,7 @@ export class Member {
       // Without a handler, an error on an unread body would crash the process. A reader of the body still receives the
       // error.
       response.body.on('error', () => undefined);
+      this.mode = response.headers['quorate-mode']?.toString() ?? this.mode;
       if (response.statusCode === 503 && response.headers[busyHeader] === undefined) this.probeSoon();
       // This member is marked as down but has responded; it was picked because all members are down. Probe it now, or
       // requests would keep going to the members that are really down until its backoff ends.
@@ -293,7 +303,7 @@ export class Member {
       const { statusCode, headers, body } = await this.#pools.probes.request({
         method: 'GET',
         path: statusPath,
-        headers: { ...authorization, [gatewayHeader]: '1', [strictTenantsHeader]: '1' },
+        headers: { ...authorization, [gatewayHeader]: '1', [strictTenantsHeader]: '1', [routingHeader]: '1' },
         signal: controller.signal,
       });
       const text = await body.text();
@@ -312,6 +322,8 @@ export class Member {
       this.#probeBackoff.reset();
       this.status = isDenied ? null : (JSON.parse(text) as MemberStatus);
       if (this.status !== null) this.lastClusterId = this.status.clusterId;
+      this.mode = this.status?.mode ?? this.mode;
+      this.#options.routingHistory?.merge(String(headers[routingHeader] ?? ''));
       // A closed cell must not discover members, because nothing would close them.
       if (!this.#isClosed) onStatus(this);
       return limits.memberProbeMs;

@@ -4,6 +4,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
+import { json } from 'node:stream/consumers';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest, type RouteOptions } from 'fastify';
 import type { ServerOptions, StatusOptions } from '../api/api-options.ts';
 import { describeTenants } from '../api/auth/tenant-routes.ts';
@@ -15,10 +16,12 @@ import type { MemberResponse } from './member.ts';
 import { createDisconnectSignal } from './client-signal.ts';
 import { getUpstreamCredentials } from './credentials.ts';
 import { routes as declaredRoutes } from '../api/v1/routes.ts';
-import { isReadOnlyRequest } from '../api/auth/authorizer.ts';
+import { isReadOnlyRequest, type Principal } from '../api/auth/authorizer.ts';
 import { bindRequest, type Route } from '../api/v1/route.ts';
-import { badRequest } from '../common/errors.ts';
-import { strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
+import { type ArchiveStatus, hideOtherTenantsRules } from '../archive/archive-status.ts';
+import { badRequest, QuorateError } from '../common/errors.ts';
+import { defaultTenants, strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
+import { routingHeader } from '../common/routing-history.ts';
 
 /** Returns the response if the gateway handles the request itself, or null to proxy it. */
 export type RouteOverrides = (request: FastifyRequest, reply: FastifyReply) => Promise<object> | null;
@@ -26,6 +29,8 @@ export type RouteOverrides = (request: FastifyRequest, reply: FastifyReply) => P
 export interface ProxyOptions extends ServerOptions {
   /** The gateway's token, or null if it has none. */
   readonly token: string | null;
+  /** Whether the gateway authorizes clients itself. The nodes may then grant a request more tenants than it does. */
+  readonly hasAuthFile: boolean;
   /** Sends the request to the appropriate cell. */
   readonly forward: (request: CellRequest) => Promise<MemberResponse>;
   /** Selects the routes to proxy. Routes outside /api/v1 have no declaration. */
@@ -41,6 +46,7 @@ const strippedHeaders: ReadonlySet<string> = new Set([
   ),
   tenantHeader,
   strictTenantsHeader,
+  routingHeader,
 ]);
 
 /** Whether a route concerns a cluster's own state, such as its members or holds, rather than its spans. */
@@ -66,7 +72,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
     const { raw, method, body, url, routeOptions } = request;
     const { declaration } = routeOptions.config;
     // For a client with only a certificate, a node would list the tenants of the gateway's own token.
-    if (declaration === declaredRoutes.listTenants && request.principal.grantedTenants !== undefined)
+    if (declaration === declaredRoutes.listTenants && options.hasAuthFile)
       return reply.send(describeTenants(request.principal));
     // A stop permit applies to the node that receives the request, which may not be the one that the client will stop.
     if (
@@ -85,6 +91,8 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
       trackStream(socket);
       return proxyWebSocket(reply, socket, response.headers);
     }
+    const needsFilter = options.hasAuthFile && declaration === declaredRoutes.getClusterStatus && method === 'GET';
+    if (needsFilter) headers['accept-encoding'] = 'identity';
     const response = await forward({
       kind: isReadOnlyRequest(request) ? 'read' : 'mutation',
       method,
@@ -98,7 +106,9 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
     const { vary, ...otherHeaders } = response.headers;
     // Append, because the gateway may have set this header too.
     if (vary !== undefined) reply.raw.appendHeader('vary', vary);
-    return reply.code(response.status).headers(stripHeaders(otherHeaders)).send(response.body);
+    const content =
+      needsFilter && response.status === 200 ? await filterStatus(response.body, request.principal) : response.body;
+    return reply.code(response.status).headers(stripHeaders(otherHeaders)).send(content);
   };
   const routes = (await listNodeRoutes(options)).filter(({ config }) => options.shouldProxy(config?.declaration));
   for (const { method, url, config, exposeHeadRoute, bodyLimit } of routes)
@@ -110,6 +120,17 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
       ...(exposeHeadRoute === undefined ? {} : { exposeHeadRoute }),
       ...(bodyLimit === undefined ? {} : { bodyLimit }),
     });
+}
+
+/** Other responses cover the tenants that a request selects. The status covers all that the node grants to it. */
+async function filterStatus(body: Readable, { grantedTenants = defaultTenants }: Principal): Promise<string> {
+  const status = (await json(body).catch(() => {
+    throw new QuorateError('unavailable', 'the response from the node was truncated: retry the request');
+  })) as { readonly archive?: ArchiveStatus | null };
+  return JSON.stringify({
+    ...status,
+    archive: status.archive && hideOtherTenantsRules(status.archive, grantedTenants),
+  });
 }
 
 async function listNodeRoutes(options: ServerOptions): Promise<readonly RouteOptions[]> {

@@ -1,6 +1,7 @@
 /**
- * Routes spans and log records to cells by trace ID. A cell applies per-service --archive-keep rules only to its own
- * spans, so a trace is retained in full only if one cell has all of it.
+ * Routes spans and log records to the home cell of their trace, so that each cell can count, retain and evaluate whole
+ * traces. At most one cell stores a span without the failover flag, which gives counts true bounds (rules K1 and K2 in
+ * docs/protocol.md).
  *
  * Availability comes first: if the owner of a trace is down, full or slow, its spans fail over to the next cell in the
  * trace's rendezvous order, and a metric counts them. An export is acknowledged only after all its parts are.
@@ -14,13 +15,21 @@ import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
 import { Sleeper } from '../platform/timers.ts';
-import { computeFingerprintAt } from '../store/blocks/fingerprint.ts';
+import { computeFingerprintAt, type Fingerprint } from '../store/blocks/fingerprint.ts';
+import { toDataView } from '../store/record.ts';
+import type { RoutingPolicy } from '../config/gateway-flags.ts';
+import { crc32 } from '../platform/digest.ts';
 import type { Cell } from './cell.ts';
+import type { CellPool } from './cells.ts';
+import { formatLayout, parseLayout } from './routing-layout.ts';
 import { createCellSelector } from './rendezvous-hash.ts';
 import { createSplitLimits, extractSpans, runExportJob } from './split-export.ts';
 import { awaitAllParts, isRetryable } from './upstream-errors.ts';
 
-export type RoutedCell = Pick<Cell, 'name' | 'weight' | 'canAcceptSpans' | 'mayHaveServiceRetention' | 'request'>;
+export type RoutedCell = Pick<
+  Cell,
+  'name' | 'weight' | 'canAcceptSpans' | 'inFlightCount' | 'mayHaveServiceRetention' | 'request'
+>;
 
 /** Sends an export to one cell. `isFailover` is true if another cell may have stored these spans. */
 export type SendPart = (part: Uint8Array, cell: RoutedCell, isFailover: boolean) => Promise<Acknowledgement>;
@@ -30,7 +39,8 @@ export interface TraceRouterOptions {
   readonly executor: Pick<Executor, 'run'>;
   readonly metrics: Pick<ServerMetrics, 'registerLabeledCounter' | 'registerGauge' | 'countSpans'>;
   readonly limits: Pick<ClientLimits, 'spansPerRequestMax'>;
-  readonly cells: { readonly writable: readonly RoutedCell[] };
+  readonly policy: RoutingPolicy;
+  readonly cells: Readonly<Record<'all' | 'writable', readonly RoutedCell[]>> & Pick<CellPool, 'routingHistory'>;
 }
 
 /** One export on its way to the cells. */
@@ -40,9 +50,16 @@ interface Delivery {
   /** The cells that were writable when the export arrived. */
   readonly cells: readonly RoutedCell[];
   readonly send: SendPart;
+  /** Whether another layout may have sent one of these spans to a different cell. Absent for log records. */
+  readonly hasMoved?: (home: RoutedCell, rows: readonly number[]) => boolean;
 }
 
 const spansPerYield = 4_096;
+/** How long a layout counts as in use after its last known use. This covers the probe interval and clock skew. */
+const layoutMarginMs = 60_000;
+const msPerHighWord = 2 ** 32 / 1e6;
+/** With `--routing load`, a cell is busy if it has this many times the requests of the least busy cell, plus one. */
+const busyLoadFactor = 2;
 
 export class TraceRouter {
   readonly #options: TraceRouterOptions;
@@ -56,7 +73,7 @@ export class TraceRouter {
     this.#spanLimits = createSplitLimits(options.limits);
     metrics.registerGauge(
       'quorate_gateway_trace_routing',
-      '1 while this gateway routes spans by trace ID, because a cell has per-service --archive-keep rules or has not reported its rules yet.',
+      '1 while this gateway routes spans by trace ID, and 0 while it routes by load or has only one writable cell.',
       () => Number(this.isRequired),
     );
     metrics.registerLabeledCounter(
@@ -69,22 +86,86 @@ export class TraceRouter {
 
   /** Whether exports must be routed by trace ID. */
   get isRequired(): boolean {
+    const { cells, policy } = this.#options;
+    return cells.writable.length > 1 && (policy === 'trace' || this.#hasServiceRetention);
+  }
+
+  /** A cell applies per-service --archive-keep rules only to its own spans, so these rules require whole traces. */
+  get #hasServiceRetention(): boolean {
     const { writable } = this.#options.cells;
     return writable.length > 1 && writable.some((cell) => cell.mayHaveServiceRetention);
   }
 
+  get #routesByLoad(): boolean {
+    return this.#options.cells.writable.length > 1 && !this.isRequired;
+  }
+
+  get layout(): string {
+    return formatLayout(this.#routesByLoad ? 'load' : 'trace', this.#options.cells.writable);
+  }
+
+  /** Records a use of the current layout, and returns the other layouts with the times of their last use. */
+  #useLayout(): (readonly [layout: string, lastUsedMs: number])[] {
+    const { layout } = this;
+    const { cells, clock } = this.#options;
+    cells.routingHistory.record(layout, clock.nowMs());
+    return cells.all.length < 2
+      ? []
+      : [...cells.routingHistory.lastUsedMsByLayout].filter(([other]) => other !== layout);
+  }
+
   /**
-   * Resolves with null, without sending anything, if the export is malformed or has no valid span. The caller can then
-   * get the error from any node.
+   * Selects the cell for an export that `write` has not sent, by consistent hashing with bounded loads. A retry has the
+   * same bytes, so it reaches the same cell through any gateway, unless that cell is busy.
+   */
+  placeExport(request: Uint8Array): { readonly cell: RoutedCell; readonly isFailover: boolean } {
+    const { cells, clock } = this.#options;
+    const home = createCellSelector(cells.writable)(crc32(request) as Fingerprint);
+    const [leastBusy = home] = cells.writable
+      .filter((cell) => cell.canAcceptSpans)
+      .toSorted((a, b) => a.inFlightCount - b.inFlightCount);
+    const isBusy = home.inFlightCount > busyLoadFactor * (leastBusy.inFlightCount + 1);
+    const cell = home.canAcceptSpans && !isBusy ? home : leastBusy;
+    const hasChanged = this.#useLayout().some(([, usedMs]) => clock.nowMs() - usedMs < limits.resendWindowMs);
+    return { cell, isFailover: cell !== home || hasChanged || !this.#routesByLoad };
+  }
+
+  /**
+   * Resolves with null, without sending anything, if the export must be sent whole: when routing by load, or if it is
+   * malformed, has no valid span, or has more spans than the gateway may split.
    */
   async write(request: Uint8Array, send: SendPart): Promise<Acknowledgement | null> {
+    if (this.#routesByLoad) return null;
+    const {
+      cells: { writable: cells },
+      clock,
+    } = this.#options;
+    const otherLayouts = this.#useLayout();
+    if (cells.length === 1 && otherLayouts.length === 0) return send(request, cells[0] as RoutedCell, false);
     const walkedExport = await this.#runJob(request, walkExport(request, this.#spanLimits)).catch((error: unknown) => {
       if (error instanceof WireError) return null;
       throw error;
     });
     if (walkedExport === null || walkedExport.spanCount === 0) return null;
-    const acknowledgement = await this.route(request, walkedExport, send);
     const { count, firstMessage, countsByReason } = walkedExport.rejected;
+    // The nodes may have a higher limit than the gateway.
+    if (countsByReason.has('spans-per-request') && !this.#hasServiceRetention) return null;
+    const { startTimeHigh, traceIdOffset } = walkedExport.spans;
+    const hasMoved: Delivery['hasMoved'] = (home, rows) =>
+      otherLayouts.some(([layout, usedMs]) => {
+        const untilMs = usedMs + layoutMarginMs;
+        // A span that started after a layout was last used cannot have been sent under it.
+        const olderRows =
+          clock.nowMs() < untilMs
+            ? rows
+            : rows.filter((row) => (startTimeHigh[row] as number) * msPerHighWord < untilMs);
+        if (olderRows.length === 0) return false;
+        const [findHome, view] = [parseLayout(layout), toDataView(request)];
+        return olderRows.some(
+          (row) => findHome(computeFingerprintAt(view, traceIdOffset[row] as number)) !== home.name,
+        );
+      });
+    const acknowledgement = await this.#route({ request, walkedExport, send, cells, hasMoved });
     if (firstMessage === null) return acknowledgement;
     this.#options.metrics.countSpans(0, countsByReason);
     return { ...acknowledgement, rejectedSpans: acknowledgement.rejectedSpans + count, message: firstMessage };
@@ -92,7 +173,11 @@ export class TraceRouter {
 
   /** Sends the valid spans or stored records of an export. The result does not include `walkedExport.rejected`. */
   async route(request: Uint8Array, walkedExport: WalkedExport, send: SendPart): Promise<Acknowledgement> {
-    const delivery = { request, walkedExport, send, cells: this.#options.cells.writable };
+    return this.#route({ request, walkedExport, send, cells: this.#options.cells.writable });
+  }
+
+  async #route(delivery: Delivery): Promise<Acknowledgement> {
+    const { request, walkedExport } = delivery;
     const rows = Array.from({ length: walkedExport.spanCount }, (_, row) => row);
     const rowsByOwner = await this.#runJob(request, assignRows(delivery, rows, delivery.cells));
     return mergeAcknowledgements([...rowsByOwner].map(([owner, cellRows]) => this.#deliver(delivery, owner, cellRows)));
@@ -101,16 +186,14 @@ export class TraceRouter {
   async #deliver(delivery: Delivery, owner: RoutedCell, rows: readonly number[]): Promise<Acknowledgement> {
     const otherCells = delivery.cells.filter((cell) => cell !== owner);
     const findAvailableCells = (): readonly RoutedCell[] => otherCells.filter((cell) => cell.canAcceptSpans);
-    const failOver = async (cells: readonly RoutedCell[], isFailover: boolean): Promise<Acknowledgement> => {
+    const failOver = async (cells: readonly RoutedCell[]): Promise<Acknowledgement> => {
       this.#failoverSpanCounts.set(owner.name, (this.#failoverSpanCounts.get(owner.name) ?? 0) + rows.length);
       const parts = await this.#runJob(delivery.request, assignRows(delivery, rows, cells));
-      return mergeAcknowledgements(
-        [...parts].map(([cell, cellRows]) => this.#send(delivery, cell, cellRows, isFailover)),
-      );
+      return mergeAcknowledgements([...parts].map(([cell, cellRows]) => this.#send(delivery, cell, cellRows, true)));
     };
-    if (!owner.canAcceptSpans && findAvailableCells().length > 0) return failOver(findAvailableCells(), false);
+    if (!owner.canAcceptSpans && findAvailableCells().length > 0) return failOver(findAvailableCells());
 
-    const ownerAttempt = this.#send(delivery, owner, rows, false);
+    const ownerAttempt = this.#send(delivery, owner, rows, delivery.hasMoved?.(owner, rows) === true);
     if (otherCells.length === 0) return ownerAttempt;
     const hedgeTimer = new Sleeper(this.#options.clock);
     try {
@@ -124,7 +207,7 @@ export class TraceRouter {
     }
     // The first request is not canceled: if a slow owner stores the spans after all, the trace stays complete in that
     // cell.
-    const failoverAttempt = failOver(findAvailableCells().length > 0 ? findAvailableCells() : otherCells, true);
+    const failoverAttempt = failOver(findAvailableCells().length > 0 ? findAvailableCells() : otherCells);
     return Promise.any([ownerAttempt, failoverAttempt]).catch(() => failoverAttempt);
   }
 
@@ -161,7 +244,7 @@ function* assignRows(
   cells: readonly RoutedCell[],
 ): Generator<void, Map<RoutedCell, number[]>, void> {
   const selectCell = createCellSelector(cells);
-  const view = new DataView(request.buffer, request.byteOffset, request.byteLength);
+  const view = toDataView(request);
   const rowsByCell = new Map<RoutedCell, number[]>();
   for (const [i, row] of rows.entries()) {
     const cell = selectCell(computeFingerprintAt(view, walkedExport.spans.traceIdOffset[row] as number));

@@ -22,6 +22,8 @@ import type { SpaceStatus } from './maintenance/disk-space-monitor.ts';
 import type { RaftNode } from './raft-node.ts';
 import type { DeletionList } from '../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
+import { isEmptyRange } from '../store/blocks/block-summary.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
 import { copyLog } from './log-copy.ts';
 import type { PolicyGuard } from './policy/policy-guard.ts';
 
@@ -211,6 +213,20 @@ export class ClusterAdmin {
   /** Whether this node has applied a deletion of the tenant's trace. */
   isDeleted(traceId: Uint8Array, tenant: string): boolean {
     return this.#node.requireGroup().tombstones.has(traceId, 0, tenant);
+  }
+
+  get tombstones(): TombstoneSet {
+    return this.#node.requireGroup().tombstones;
+  }
+
+  /** Whether this node has never applied a block of spans or log records. False if that is unknown. */
+  get isEmpty(): boolean {
+    const { index } = this.#node.requireGroup();
+    const { trimmedTo } = this.status.retention;
+    if (trimmedTo > 0 || index.isRebuilding) return false;
+    return index
+      .getSearchableWindowsAfter(trimmedTo)
+      .every(({ times: { near, far, records } }) => [near, far, records ?? near].every(isEmptyRange));
   }
 
   /** Returns all deletions that this node has applied, with their traces. */

@@ -12,6 +12,8 @@ import type { TraceSet } from './blocks/trace-removal.ts';
 import { getDeletionTenant, type TenantTraceIds } from './log/tombstone-record.ts';
 import { type DeletedTraceIds, type DeletionPart, TombstoneTable } from './tombstone-table.ts';
 
+const fingerprintsPerYield = 4_096;
+
 export class TombstoneSet implements TraceSet {
   readonly #idsByTenant: ReadonlyMap<string, DeletedTraceIds>;
   readonly #defaultIds: DeletedTraceIds;
@@ -74,6 +76,20 @@ export class TombstoneSet implements TraceSet {
   /** Yields the fingerprints of the traces whose deletion took effect after `index`, once for each tenant. */
   *fingerprintsAfter(index: LogIndex): Generator<Fingerprint, void, void> {
     for (const ids of this.#idsByTenant.values()) yield* ids.fingerprintsAfter(index);
+  }
+
+  /** Returns one checksum for each tenant with deletions, which does not depend on their order. Yields periodically. */
+  *sumByTenant(): Generator<void, string[], void> {
+    const checksums: string[] = [];
+    for (const [tenant, ids] of this.#idsByTenant) {
+      let [count, sum] = [0, 0n];
+      for (const fingerprint of ids.fingerprintsAfter(emptyLog.index)) {
+        sum += BigInt(fingerprint);
+        if ((count += 1) % fingerprintsPerYield === 0) yield;
+      }
+      if (count > 0) checksums.push(`${tenant} ${count} ${sum}`);
+    }
+    return checksums;
   }
 
   /**

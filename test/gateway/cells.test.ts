@@ -1,4 +1,4 @@
-/** Tests a multi-cell gateway: export routing, lookups, and reloading the cells file. */
+/** Tests a multi-cell gateway: routing by load, lookups, and reloading the cells file. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,9 +22,9 @@ function writeCellsFile(...states: readonly CellState[]): void {
 beforeAll(async () => {
   nodes = await Promise.all([TestNode.start(), TestNode.start(), TestNode.start()]);
   writeCellsFile('write', 'write', 'read');
-  gateway = await TestGateway.start({ cells: file });
+  gateway = await TestGateway.start({ cells: file, routing: 'load' });
   await eventually(
-    'random routing',
+    'routing by load',
     async () => (await fetchMetric(gateway.url, 'quorate_gateway_trace_routing')) === 0,
   );
 });
@@ -82,25 +82,6 @@ test('reloads the cells file, and ignores an invalid one', async () => {
     'the valid file to be accepted',
     async () => (await fetchMetric(gateway.url, 'quorate_cells_file_refused')) === 0,
   );
-});
-
-test('reports bounds that contain the true count when a resent export reaches a second cell', async () => {
-  const traceId = 'c'.repeat(32);
-  const startTimeUnixNano = `${Date.now()}000000`;
-  const common = { traceId, parentSpanId: 'd'.repeat(16), kind: 3, name: 'again', startTimeUnixNano };
-  const spans = [1, 2, 3].map((id) => ({ ...common, spanId: `${id}`.repeat(16) }));
-  const body = JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans }] }] });
-  await eventually('both cells', async () => {
-    const headers = { 'content-type': 'application/json' };
-    expect((await fetch(`${gateway.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
-    return (await findNodesWithTrace(traceId)).length === 2;
-  });
-  const response = await fetch(`${gateway.url}/api/v1/traces/histogram?q=operation:again`);
-  const { counted } = (await response.json()) as {
-    readonly counted: { readonly atLeast: number; readonly atMost: number };
-  };
-  expect(counted.atLeast).toBe(spans.length);
-  expect(counted.atMost).toBeGreaterThan(spans.length);
 });
 
 test('routes cluster requests by the cell parameter, and requires it for mutations', async () => {

@@ -1,13 +1,9 @@
 /** Tests the result that a gateway returns to its client for an export. */
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
-import { busyHeader } from '../../src/api/http/error-responses.ts';
-import { failoverHeader } from '../../src/api/auth/authorizer.ts';
 import type { CellRequest } from '../../src/gateway/cell.ts';
 import { QuorateError } from '../../src/common/errors.ts';
-import type { MemberResponse } from '../../src/gateway/member.ts';
 import { ExportSender } from '../../src/gateway/export-sender.ts';
-import { ResendDetector } from '../../src/gateway/resend-detector.ts';
 import { limits } from '../../src/common/limits.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
@@ -92,46 +88,6 @@ test('batches small exports only if their clients present the same token', async
   );
 });
 
-test('marks a resent export, because another cell may already have stored it', async () => {
-  const clock = new ManualClock();
-  const resendFlags: boolean[] = [];
-  let headers: Readonly<Record<string, string>> = modeHeader;
-  const request = async (cellRequest: CellRequest): Promise<MemberResponse> => {
-    resendFlags.push(cellRequest.headers[failoverHeader] === '1');
-    return { status: headers === modeHeader ? 200 : 503, headers, body: Readable.from([]) };
-  };
-  const sender = new ExportSender({
-    clock,
-    token: null,
-    cells: { request },
-    resendDetector: new ResendDetector(clock),
-  });
-  const random = new SeededRandom(35);
-  const [first, second, rejected] = [1, 2, 3].map(() => createSmallExport(random, { spans: 1 }).body) as [
-    Buffer,
-    Buffer,
-    Buffer,
-  ];
-  const write = async (body: Buffer): Promise<boolean | undefined> => {
-    // Complete each export before sending the next.
-    const writing = sender.write(body, { quota: null }).catch(() => undefined);
-    clock.advance(limits.exportBatchDelayMsMax);
-    await writing;
-    return resendFlags.at(-1);
-  };
-  expect([await write(first), await write(second), await write(first)]).toEqual([false, false, true]);
-  // A busy node has certainly not stored the export, so its retry is not marked.
-  headers = { [busyHeader]: 'node' };
-  await write(rejected);
-  headers = modeHeader;
-  expect(await write(rejected)).toBe(false);
-  // The record of an export expires.
-  clock.advance(2 * limits.resendWindowMs + 2);
-  await write(rejected);
-  clock.advance(limits.resendWindowMs + 1);
-  expect(await write(first)).toBe(false);
-});
-
 test('batches small exports only if they are for the same tenant', () => {
   const requests: CellRequest[] = [];
   const clock = new ManualClock();
@@ -154,29 +110,4 @@ test('batches small exports only if they are for the same tenant', () => {
     expect(
       Buffer.concat(requests.flatMap(({ headers, body }) => (headers[tenantHeader] === tenant ? (body ?? []) : []))),
     ).toEqual(Buffer.concat(exports.filter((queued) => queued.tenant === tenant).map(({ body }) => body)));
-});
-
-test.each([
-  ['the gateway authorizes clients', { tenant: 'prod' }, { tenant: 'staging' }],
-  [
-    'the gateway knows only the tenant header',
-    { accessHeaders: { [tenantHeader]: 'prod' } },
-    { accessHeaders: { [tenantHeader]: 'staging' } },
-  ],
-  ['the gateway knows only the token', { authorization: 'Bearer prod' }, { authorization: 'Bearer staging' }],
-])("does not mark a copy of another tenant's export as resent if %s", async (_, first, second) => {
-  const clock = new ManualClock();
-  const resendFlags: boolean[] = [];
-  const request = async ({ headers }: CellRequest): Promise<MemberResponse> => {
-    resendFlags.push(failoverHeader in headers);
-    return { status: 200, headers: modeHeader, body: Readable.from([]) };
-  };
-  const sender = new ExportSender({
-    clock,
-    token: null,
-    cells: { request },
-    resendDetector: new ResendDetector(clock),
-  });
-  for (const client of [first, second, first]) await sender.write(new Uint8Array(1), { quota: null, ...client });
-  expect(resendFlags).toEqual([false, false, true]);
 });

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { ArchiveConfig } from '../../src/config/archive-flags.ts';
 import type { CellState } from '../../src/config/cells-file.ts';
+import type { RoutingPolicy } from '../../src/config/gateway-flags.ts';
 import type { RedactionRules } from '../../src/otlp/redaction/redaction-rules.ts';
 import { TestNode } from '../api/test-node.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -148,7 +149,7 @@ export class ProxiedCells<Name extends string> {
   }
 
   /** Starts a gateway whose cells file lists the given cells. */
-  async startGateway(states: Partial<Record<Name, CellState>>): Promise<TestGateway> {
+  async startGateway(states: Partial<Record<Name, CellState>>, routing: RoutingPolicy = 'trace'): Promise<TestGateway> {
     const file = join(this.directory, `cells-${this.#gateways.length}.json`);
     const cells = Object.entries(states).map(([name, state]) => ({
       name,
@@ -156,7 +157,7 @@ export class ProxiedCells<Name extends string> {
       urls: [this.cells[name as Name].proxyUrl],
     }));
     writeFileSync(file, JSON.stringify({ cells }));
-    const gateway = await TestGateway.start({ cells: file });
+    const gateway = await TestGateway.start({ cells: file, routing });
     this.#gateways.push(gateway);
     return gateway;
   }

@@ -27,6 +27,7 @@ export class TestGateway {
       {
         members: null,
         cells: null,
+        routing: 'trace',
         http: ephemeralAddress,
         grpc: ephemeralAddress,
         corsOrigins: [],

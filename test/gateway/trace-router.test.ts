@@ -7,6 +7,8 @@ import { QuorateError } from '../../src/common/errors.ts';
 import { createCellSelector, type WeightedCell } from '../../src/gateway/rendezvous-hash.ts';
 import { TraceRouter } from '../../src/gateway/trace-router.ts';
 import { limits } from '../../src/common/limits.ts';
+import { RoutingHistory } from '../../src/common/routing-history.ts';
+import type { RoutingPolicy } from '../../src/config/gateway-flags.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
 import { runSync } from '../../src/platform/executor.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
@@ -50,26 +52,36 @@ function listSpans(request: Uint8Array): { trace: number; bytes: string }[] {
 }
 
 /** `respond` overrides the responses of cells by name, and `down` names a cell that cannot accept spans. */
-function createRouter(respond: Readonly<Record<string, () => Promise<Acknowledgement>>> = {}, down = '') {
+function createRouter(
+  respond: Readonly<Record<string, () => Promise<Acknowledgement>>> = {},
+  down = '',
+  policy: RoutingPolicy = 'trace',
+) {
   const [clock, metrics] = [new ManualClock(), new ServerMetrics()];
   const writable = ['a', 'b', 'c'].map((name) => ({
     name,
     weight: 1,
     canAcceptSpans: name !== down,
-    mayHaveServiceRetention: true,
+    inFlightCount: 0,
+    mayHaveServiceRetention: false,
     request: () => expect.unreachable(),
   }));
+  const routingHistory = new RoutingHistory();
   const router = new TraceRouter({
     clock,
     metrics,
     limits,
-    cells: { writable },
+    policy,
+    cells: { all: writable, writable, routingHistory },
     executor: { run: async (job) => runSync(job) },
   });
   const sent: { cell: string; part: Uint8Array; isFailover: boolean }[] = [];
   return {
     clock,
     sent,
+    router,
+    routingHistory,
+    writable,
     write: (request: Uint8Array) =>
       router.write(request, async (part, { name }, isFailover) => {
         sent.push({ cell: name, part, isFailover });
@@ -146,20 +158,20 @@ test('rejections of the gateway and the cells are summed, and name positions in 
 });
 
 test.each([
-  ['is known to be down or full', () => createRouter({}, 'b'), false],
-  ['fails', () => createRouter({ b: () => Promise.reject(unavailable) }), true],
-  ['is overloaded', () => createRouter({ b: () => Promise.reject(new QuorateError('overloaded', 'busy')) }), true],
-  ['hangs', () => createRouter({ b: () => new Promise(() => undefined) }), true],
+  ['is known to be down or full', () => createRouter({}, 'b')],
+  ['fails', () => createRouter({ b: () => Promise.reject(unavailable) })],
+  ['is overloaded', () => createRouter({ b: () => Promise.reject(new QuorateError('overloaded', 'busy')) })],
+  ['hangs', () => createRouter({ b: () => new Promise(() => undefined) })],
 ])(
-  'when the owner %s, each of its traces fails over to one fixed cell and is counted',
-  async (_, create, isFailover) => {
+  'when the owner %s, each of its traces fails over to one fixed cell, and is flagged and counted',
+  async (_, create) => {
     const { write, clock, sent, locate, countFailovers } = create();
     const writing = write(createExport(traces));
     await nextTurn();
     clock.advance(limits.cellPatienceMs);
     expect(await writing).toEqual(stored);
     expect(locate(traces, 'b')).toEqual(assign({ a: 1, c: 1 }, traces));
-    expect(sent.some((attempt) => attempt.isFailover)).toBe(isFailover);
+    expect(sent.some((attempt) => attempt.isFailover)).toBe(true);
     expect(await countFailovers()).toBe(4 * owners.filter((name) => name === 'b').length);
   },
 );
@@ -177,4 +189,31 @@ test('fails an export with a retryable error if no cell stores one of its parts'
   const fail = (): Promise<never> => Promise.reject(unavailable);
   const { write } = createRouter({ b: fail, c: fail });
   await expect(write(createExport(traces))).rejects.toBe(unavailable);
+});
+
+test('after a cell is added, only the spans that moved to it and started before the change are flagged', async () => {
+  const { write, sent, clock, routingHistory } = createRouter();
+  routingHistory.record('trace:a=1,b=1', clock.nowMs());
+  clock.advance(limits.resendWindowMs);
+  await write(createExport(traces));
+  expect(sent.filter(({ isFailover }) => isFailover).map(({ cell }) => cell)).toEqual(['c']);
+  // The tag of start_time_unix_nano, and its value.
+  const startTime = Buffer.alloc(9, 0x39);
+  startTime.writeBigUInt64LE(BigInt(clock.nowMs()) * 1_000_000n, 1);
+  const span = messageField(2, [
+    bytesField(1, toTraceId(owners.indexOf('c') + 1)),
+    bytesField(2, '12345678'),
+    startTime,
+  ]);
+  await write(messageField(1, [messageField(2, [span])]));
+  expect(sent.at(-1)).toMatchObject({ cell: 'c', isFailover: false });
+});
+
+test('routing by load sends equal exports to one cell, and flags those that avoid it because it is busy', () => {
+  const { router, writable } = createRouter({}, '', 'load');
+  const request = createExport(traces);
+  const { cell: home } = router.placeExport(request);
+  expect(router.placeExport(request)).toEqual({ cell: home, isFailover: false });
+  for (const cell of writable) cell.inFlightCount = cell === home ? 10 : 1;
+  expect(router.placeExport(request)).toMatchObject({ cell: { inFlightCount: 1 }, isFailover: true });
 });

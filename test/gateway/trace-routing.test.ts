@@ -1,6 +1,6 @@
 /**
- * A gateway determines from its cells' retention rules whether to route by trace ID, and does so for every ingest
- * protocol.
+ * Even with `--routing load`, a gateway routes by trace ID if its cells' retention rules require it, and does so for
+ * every ingest protocol.
  */
 import { gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -23,7 +23,7 @@ let gateway: TestGateway;
 
 beforeAll(async () => {
   setup = await ProxiedCells.start({ a: { keep: byService }, b: { keep: uniform }, c: null });
-  gateway = await setup.startGateway({ a: 'write', b: 'write', c: 'read' });
+  gateway = await setup.startGateway({ a: 'write', b: 'write', c: 'read' }, 'load');
 });
 afterEach(() => setup.clearFaults());
 afterAll(() => setup.stop());
@@ -100,7 +100,7 @@ test('the spans of a cell that is down fail over, and the metric counts them', a
 });
 
 test('without per-service rules in a writable cell, a whole export goes to one cell', async () => {
-  const { url } = await setup.startGateway({ a: 'read', b: 'write', c: 'write' });
+  const { url } = await setup.startGateway({ a: 'read', b: 'write', c: 'write' }, 'load');
   await eventually(
     'the rules of both cells',
     async () => (await fetchMetric(url, 'quorate_gateway_trace_routing')) === 0,

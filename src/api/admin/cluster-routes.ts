@@ -6,6 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import { hideOtherTenantsRules } from '../../archive/archive-status.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { routingHeader } from '../../common/routing-history.ts';
 import { getVoterSets, isJoint } from '../../raft/configuration.ts';
 import { type IndexedConfiguration, toNodeId } from '../../raft/types.ts';
 import type { StatusOptions } from '../api-options.ts';
@@ -14,11 +15,13 @@ import { routes } from '../v1/routes.ts';
 
 export async function clusterRoutes(
   server: FastifyInstance,
-  { archive, cluster, clock, loopDelay }: StatusOptions,
+  { archive, cluster, clock, ingestPipeline, loopDelay }: StatusOptions,
 ): Promise<void> {
   const serve = createRouter(server, clock);
 
-  serve(routes.getClusterStatus, async ({ principal }) => {
+  serve(routes.getClusterStatus, async ({ principal, request }, reply) => {
+    if (request.headers[routingHeader] !== undefined)
+      void reply.header(routingHeader, ingestPipeline.routingHistory.format());
     const { status } = cluster;
     const { id, mode, clusterId, formatLevel, ready, waiting, replica, members, applicants } = status;
     const { lastHandOver: lastTransfer, retention, clockAlarm, leaderSinceMs, stalledMs, acks, lastWrite } = status;

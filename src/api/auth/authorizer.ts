@@ -50,7 +50,7 @@ export interface RequestMetadata {
 
 /** Marks a request that comes from a gateway. */
 export const gatewayHeader = 'quorate-gateway';
-/** Marks an export that a gateway has already sent to another cell, which may have stored it. */
+/** Marks an export whose spans may also be stored in another cell. */
 export const failoverHeader = 'quorate-second-try';
 
 export interface Authorizer {

@@ -29,6 +29,7 @@ import {
 import { RequestBufferPool } from './request-buffer-pool.ts';
 import type { TenantRegistry, TenantUsage } from '../auth/tenant-registry.ts';
 import { consumeFromBuckets } from '../auth/token-bucket.ts';
+import { RoutingHistory } from '../../common/routing-history.ts';
 
 export interface IngestPipelineOptions {
   /** On a gateway, `write` resolves with the acknowledgment from a node, which has already counted the spans. */
@@ -98,6 +99,8 @@ const joinMessages = (...parts: readonly (string | null)[]): string =>
   parts.filter((part) => part !== null && part !== '').join('; ');
 
 export class IngestPipeline {
+  /** The layouts under which gateways have sent spans to this node. */
+  readonly routingHistory = new RoutingHistory();
   readonly #options: IngestPipelineOptions;
   readonly #admission: AdmissionController;
   readonly #bufferPool = new RequestBufferPool();

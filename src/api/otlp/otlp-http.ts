@@ -27,6 +27,7 @@ import {
   fillBuffer,
 } from './request-body.ts';
 import { createNoSuchPathError } from '../http/wrong-endpoint.ts';
+import { routingHeader } from '../../common/routing-history.ts';
 
 const gzipAsync = promisify(gzip);
 /** Compression does not shrink smaller responses. */
@@ -140,16 +141,16 @@ async function ingestExport(
     // Authorization is almost always synchronous, so avoid the cost of an `await` for every export.
     const principal = pendingPrincipal instanceof Promise ? await pendingPrincipal : pendingPrincipal;
     const body = toIncomingBody(request, coding);
+    const origin = request.headers[gatewayHeader] === undefined ? null : getExportOrigin(request);
+    if (signal === 'traces' && origin?.isSecondTry === false)
+      ingestPipeline.routingHistory.record(request.headers[routingHeader]?.toString(), options.clock.nowMs());
     const acknowledgement = await ingestPipeline.ingest({
       signal,
       protocol: 'http',
       encoding,
       body,
       client: getClientInfo(request),
-      principal:
-        request.headers[gatewayHeader] === undefined
-          ? principal
-          : { ...principal, origin: getExportOrigin(request), droppedRecords: parseDroppedRecords(request) },
+      principal: origin === null ? principal : { ...principal, origin, droppedRecords: parseDroppedRecords(request) },
     });
     metrics.countExport('http', encoding, acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial');
     const headers: Record<string, string | number> = { 'quorate-mode': acknowledgement.mode };

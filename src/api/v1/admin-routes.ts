@@ -73,7 +73,15 @@ export const adminRoutes = {
     path: '/api/v1/cluster',
     summary: 'Get the status of the cluster',
     query: { consistency: ignoredField, cell },
-    response: { description: 'The cluster as this node sees it.', json: 'clusterStatus', headers: skippedCellsHeader },
+    response: {
+      description: 'The cluster as this node sees it.',
+      json: 'clusterStatus',
+      headers: {
+        ...skippedCellsHeader,
+        'Quorate-Routing':
+          'Only if the request has this header: the lists of cells under which gateways have sent spans to this node.',
+      },
+    },
   },
   getClusterHistory: {
     ...statusDefaults,
@@ -81,6 +89,24 @@ export const adminRoutes = {
     summary: 'Get the recent history of the cluster',
     query: { consistency: ignoredField, cell },
     response: { description: 'The last ten minutes, as this node observed them.', json: 'clusterHistory' },
+  },
+  getCellSummary: {
+    ...statusDefaults,
+    path: '/api/v1/cluster/cell-summary',
+    summary: 'Get digests of the deletions and legal holds, to compare cells',
+    query: { consistency, cell },
+    response: {
+      description: 'Digests that are equal in cells with the same deletions and holds.',
+      json: 'cellSummary',
+    },
+  },
+  syncCells: {
+    ...adminWriteDefaults,
+    path: '/api/v1/cluster/sync-cells',
+    summary: "Copy all deletions and legal holds to a gateway's cells that lack them",
+    gateway: 'fan-out',
+    requiresAllServices: allServicesReasons.deletion,
+    response: { description: 'What was copied to each cell.', json: 'cellSyncResult' },
   },
   getDigest: {
     ...statusDefaults,

@@ -4,7 +4,7 @@
  */
 import { type ErrorCode, errorCodes, toError, QuorateError } from '../../common/errors.ts';
 import type { Cell } from '../cell.ts';
-import type { UpstreamHeaders } from '../credentials.ts';
+import { type UpstreamHeaders, withTenant } from '../credentials.ts';
 import { CellClient } from './cell-client.ts';
 
 export interface CellDirectory {
@@ -28,18 +28,32 @@ export interface CellOutcomes<Value> {
   readonly failures: readonly CellFailure[];
 }
 
-/**
- * Administers the cells that existed when one client request arrived. Reloading the cells file does not affect an
- * instance.
- */
+/** Administers the cells that existed when one client request arrived. */
 export class CellAdmin {
   readonly cells: readonly CellClient[];
-  /** One failure for each cell in the state `gone`. */
-  readonly goneCellFailures: readonly CellFailure[];
+  readonly #directory: CellDirectory;
+  readonly #goneCellNames: readonly string[];
+  readonly #credentials: UpstreamHeaders;
 
-  constructor({ all, goneCellNames }: CellDirectory, credentials: UpstreamHeaders) {
-    this.cells = all.map((cell) => new CellClient(cell, credentials));
-    this.goneCellFailures = goneCellNames.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
+  constructor(directory: CellDirectory, credentials: UpstreamHeaders) {
+    this.cells = directory.all.map((cell) => new CellClient(cell, credentials));
+    this.#directory = directory;
+    this.#goneCellNames = directory.goneCellNames;
+    this.#credentials = credentials;
+  }
+
+  /** One failure for each cell that is in the state `gone`, or was added after the request arrived. */
+  get skippedCellFailures(): CellFailure[] {
+    const addedCells = this.#directory.all.filter(({ name }) => !this.cells.some((cell) => cell.name === name));
+    return [
+      ...this.#goneCellNames.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) })),
+      ...addedCells.map(({ name }) => ({ cell: name, error: new QuorateError('unavailable', addedMessage) })),
+    ];
+  }
+
+  /** Only for clients that may act on the whole cluster. The cells check their access to this tenant. */
+  selectTenant(tenant: string): CellAdmin {
+    return new CellAdmin(this.#directory, withTenant(this.#credentials, tenant));
   }
 
   /** Runs `operation` on the cells concurrently, and waits for all of them. */
@@ -72,6 +86,7 @@ export class CellAdmin {
   }
 }
 
+const addedMessage = 'it was added while this request was in progress: repeat the request';
 const goneMessage =
   'its state is "gone", so it was skipped: set it to "read", or remove it from the cells file if its disks and archive no longer exist';
 

@@ -83,6 +83,14 @@ export class OldVersionError extends QuorateError {
   }
 }
 
+/** Returns a rejection handler that replaces an `OldVersionError` with `fallback`. */
+export const ignoreOldVersion =
+  <Value>(fallback: Value) =>
+  (error: unknown): Value => {
+    if (error instanceof OldVersionError) return fallback;
+    throw error;
+  };
+
 /** Parses a cell's error response, which is JSON or, in some compatibility APIs, plain text. */
 function parseCellError(cell: string, status: number, body: string): QuorateError {
   const { code, message = body.slice(0, maxErrorLength), ...details } = parseErrorFields(body);

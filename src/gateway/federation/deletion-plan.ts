@@ -7,9 +7,12 @@ import { buffer } from 'node:stream/consumers';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { createGap } from '../../service/deletion/gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import type { DeletionPreview, DeletionGap } from '../../common/api-types.ts';
+import type { DeletionPreview, DeletionGap, DeletionResult } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { defaultTenant } from '../../common/tenants.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { Sleeper } from '../../platform/timers.ts';
+import { isPermanent } from '../upstream-errors.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { hasTrace, toTraceSet } from '../../store/tombstone-set.ts';
 import { decodeDeletions, type DeletionList } from '../../store/log/deletion-list.ts';
@@ -41,7 +44,11 @@ export class DeletionPlan {
   }
 
   /** Rejects if any cell fails, because that cell could have a hold on any trace. */
-  static async load(admin: CellAdmin, client: Principal, executor: Pick<Executor, 'run'>): Promise<DeletionPlan> {
+  static async load(
+    admin: CellAdmin,
+    client: Pick<Principal, 'tenants'>,
+    executor: Pick<Executor, 'run'>,
+  ): Promise<DeletionPlan> {
     const states = await admin.runOnAllOrThrow(
       'nothing was deleted, because not every cell could be checked for legal holds',
       async (cell) => {
@@ -129,11 +136,19 @@ export class DeletionPlan {
     return new Set(formatTraceIds(traceIds)).isSubsetOf(new Set(latestDeletion.traceIds)) ? latestDeletion : undefined;
   }
 
+  /** Returns the holds that only other cells have, except those on traces that this cell has already deleted. */
+  listMissingHolds(cell: string): FederatedHold[] {
+    const deletions = this.#unfinishedDeletions;
+    const missingIds = new Set(deletions.flatMap(({ missingByCell }) => missingByCell.get(cell) ?? []));
+    const deletedIds = new Set(deletions.flatMap(({ traceIds }) => traceIds)).difference(missingIds);
+    return this.#holds.filter(({ cells, traceId }) => !cells.includes(cell) && !deletedIds.has(traceId));
+  }
+
   /**
    * Returns the requests that bring a cell up to date with the others, excluding held traces and those in
    * `nextRequest`. Deletions are batched, because a new cell lacks every past deletion.
    */
-  listCatchUpRequests(cell: string, nextRequest: CellDeletionRequest): CellDeletionRequest[] {
+  listCatchUpRequests(cell: string, nextRequest: Pick<CellDeletionRequest, 'traceIds'>): CellDeletionRequest[] {
     if (!this.#unfinishedDeletions.some(({ missingByCell }) => missingByCell.has(cell))) return [];
     const nextIds = new Set(formatTraceIds(nextRequest.traceIds));
     const batches: { traceIds: string[]; spans: number; ticket: string | null }[] = [];
@@ -150,6 +165,28 @@ export class DeletionPlan {
       if (batch.ticket !== ticket) batch.ticket = null;
     }
     return batches.map((batch) => ({ ...batch, traceIds: parseTraceIds(batch.traceIds) }));
+  }
+}
+
+/** Retries until the write deadline, so that a leader election does not leave the deletion unfinished. */
+export async function deleteInCell(
+  cell: CellClient,
+  { traceIds, spans, ticket }: CellDeletionRequest,
+  clock: Clock,
+): Promise<DeletionResult> {
+  const query = new URLSearchParams({ spans: String(spans), ...(ticket !== null && { ticket }) }).toString();
+  const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
+  for (;;) {
+    try {
+      return await cell.requestJson<DeletionResult>({
+        method: 'POST',
+        path: `/api/v1/deletions?${query}`,
+        body: traceIds,
+      });
+    } catch (error) {
+      if (isPermanent(error) || clock.monotonicMs() >= deadlineMs) throw error;
+      await new Sleeper(clock).sleep(limits.memberProbeMsMin);
+    }
   }
 }
 
@@ -175,7 +212,10 @@ async function fetchDeletions(cell: CellClient): Promise<DeletionList> {
 const getListTenant = ({ tenant = defaultTenant }: DeletionList): string => tenant;
 
 /** A cell without tenants ignores the client's choice, and would delete the default tenant's traces instead. */
-function requireSameTenant(deletionsByCell: ReadonlyMap<string, DeletionList>, client: Principal): void {
+function requireSameTenant(
+  deletionsByCell: ReadonlyMap<string, DeletionList>,
+  client: Pick<Principal, 'tenants'>,
+): void {
   const cellsByTenant = Map.groupBy(deletionsByCell, ([, list]) => getListTenant(list));
   if (new Set([...cellsByTenant.keys(), ...(client.tenants ?? [])]).size <= 1) return;
   const selections = Array.from(

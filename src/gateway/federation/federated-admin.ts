@@ -1,5 +1,6 @@
-/** The routes for holds, checkpoints and proofs. Without `?cell=NAME`, they cover all cells. */
+/** The routes for holds, checkpoints, proofs and new cells. Without `?cell=NAME`, they cover all cells. */
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { CellAdmission } from '../cell-admission.ts';
 import { createDisconnectSignal } from '../client-signal.ts';
 import { getUpstreamCredentials } from '../credentials.ts';
 import type { RouteOverrides } from '../proxy-routes.ts';
@@ -24,20 +25,32 @@ const defineFanOutRoute = <Declared extends Route & { readonly gateway: 'fan-out
   (admin, request, reply, nowMs) => handle(admin, bindRequest(route, request, nowMs), reply),
 ];
 
-const handlers = new Map([
-  defineFanOutRoute(routes.listHolds, listHolds),
-  defineFanOutRoute(routes.placeHold, (admin, { body }) => placeHold(admin, body)),
-  defineFanOutRoute(routes.releaseHold, (admin, { params, query: { ticket } }) =>
-    releaseHold(admin, params.traceId, ticket),
-  ),
-  defineFanOutRoute(routes.getCheckpoint, createCheckpoint),
-  defineFanOutRoute(routes.proveTrace, (admin, { params }, reply) =>
-    proveTrace(admin, params.traceId, createDisconnectSignal(reply)),
-  ),
-]);
+const createHandlers = (admission: CellAdmission): Map<Route, Handler> =>
+  new Map([
+    defineFanOutRoute(routes.syncCells, (admin, _input, reply) => {
+      // The connection is idle during the copy.
+      reply.raw.setTimeout(0);
+      return admission.sync(admin);
+    }),
+    defineFanOutRoute(routes.listHolds, listHolds),
+    defineFanOutRoute(routes.placeHold, (admin, { body }) => placeHold(admin, body)),
+    defineFanOutRoute(routes.releaseHold, (admin, { params, query: { ticket } }) =>
+      releaseHold(admin, params.traceId, ticket),
+    ),
+    defineFanOutRoute(routes.getCheckpoint, createCheckpoint),
+    defineFanOutRoute(routes.proveTrace, (admin, { params }, reply) =>
+      proveTrace(admin, params.traceId, createDisconnectSignal(reply)),
+    ),
+  ]);
 
 /** `token` is the gateway's token, or null if it has none. */
-export function createAdminOverrides(cells: CellDirectory, token: string | null, clock: Clock): RouteOverrides {
+export function createAdminOverrides(
+  cells: CellDirectory,
+  token: string | null,
+  clock: Clock,
+  admission: CellAdmission,
+): RouteOverrides {
+  const handlers = createHandlers(admission);
   return (request, reply) => {
     const { principal, query, routeOptions } = request;
     const route = routeOptions.config.declaration;

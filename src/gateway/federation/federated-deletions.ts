@@ -43,7 +43,6 @@ import type { DeletionCriteria } from '../../service/deletion/traces-to-delete.t
 import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { Sleeper } from '../../platform/timers.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
@@ -52,9 +51,8 @@ import { splitByTraceIds } from '../../query/language/trace-id-conditions.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { toRecordTimeRange, maxTimestampNs } from '../../query/time-range.ts';
 import { getUpstreamCredentials } from '../credentials.ts';
-import { isPermanent } from '../upstream-errors.ts';
 import { CellAdmin, type CellDirectory, createCellsError, formatCells, toCellFailure } from './cell-admin.ts';
-import { type CellDeletionRequest, DeletionPlan } from './deletion-plan.ts';
+import { deleteInCell, DeletionPlan } from './deletion-plan.ts';
 import { canDuplicatesChangeMatches, findDisputedTraces } from './duplicate-spans.ts';
 import { createStrictClient, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
 import { toQueryLanguageCondition } from './federated-searches.ts';
@@ -141,7 +139,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         );
       const admin = createAdmin(client);
       // A skipped cell may have the log record that excludes a trace.
-      assertGapsCannotChangeMatches(query.traces, listGoneCellGaps(admin));
+      assertGapsCannotChangeMatches(query.traces, listSkippedCellGaps(admin));
       const plan = await DeletionPlan.load(admin, client, executor);
       const unreplicatedNodes = new Set<string>();
       // Gaps in the search for log records are reported too, because they may hide a match that no cell finds alone.
@@ -170,7 +168,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const body = { where: conditionText || '{}', ...formatRangeParameters(time) };
       const foundIds = new Set<string>();
       const isById = /^trace:[\da-f]{32}$/.test(conditionText);
-      const gaps = [...listGoneCellGaps(admin), ...(isById ? [] : plan.findGapsCausedByHolds())];
+      const gaps = [...listSkippedCellGaps(admin), ...(isById ? [] : plan.findGapsCausedByHolds())];
       let tenants: DeletionPreview['tenants'];
       const createChunk = (increment: Pick<DeletionMatches, 'traceIds' | 'spans' | 'matching'>): DeletionMatches => ({
         ...increment,
@@ -266,7 +264,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         ...firstResult,
         nodes: results.flatMap(({ nodes }) => nodes),
         archive: mergePurgeProgress(results),
-        gaps: [...listGoneCellGaps(admin), ...holdGaps, ...results.flatMap(getReportedGaps)],
+        gaps: [...listSkippedCellGaps(admin), ...holdGaps, ...results.flatMap(getReportedGaps)],
       };
     },
 
@@ -277,7 +275,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       );
       return {
         ...summarizeGaps([
-          ...listGoneCellGaps(admin),
+          ...listSkippedCellGaps(admin),
           ...results.flatMap(({ cell, value }) => readCellGaps(cell.name, value)),
         ]),
         tenants: [...new Set(results.flatMap(({ value }) => value.tenants))].toSorted(),
@@ -292,7 +290,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const deletions = results
         .flatMap(({ cell, value }) => value.deletions.map((deletion) => qualifyWithCell(cell.name, deletion)))
         .toSorted((a, b) => b.atMs - a.atMs);
-      const allFailures = [...failures, ...admin.goneCellFailures];
+      const allFailures = [...failures, ...admin.skippedCellFailures];
       if (allFailures.length > 0)
         throw createCellsError('the list of deletions is incomplete', allFailures, { deletions });
       return deletions;
@@ -385,24 +383,6 @@ async function* searchCells(admin: CellAdmin, body: object, signal: AbortSignal)
   }
 }
 
-/** Retries until the write deadline, so that a leader election does not leave the deletion unfinished. */
-async function deleteInCell(
-  cell: CellClient,
-  { traceIds, spans, ticket }: CellDeletionRequest,
-  clock: Clock,
-): Promise<DeletionResult> {
-  const query = new URLSearchParams({ spans: String(spans), ...(ticket !== null && { ticket }) }).toString();
-  const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
-  for (;;) {
-    try {
-      return await cell.requestJson<DeletionResult>({ method: 'POST', path: `${path}?${query}`, body: traceIds });
-    } catch (error) {
-      if (isPermanent(error) || clock.monotonicMs() >= deadlineMs) throw error;
-      await new Sleeper(clock).sleep(limits.memberProbeMsMin);
-    }
-  }
-}
-
 function createPartialDeletionError(
   completedCells: readonly CellClient[],
   failedCell: CellClient,
@@ -430,13 +410,9 @@ function mergeUnknownTenantGaps(gaps: readonly DeletionGap[], cellCount: number)
 const isSameGap = (a: DeletionGap, b: DeletionGap): boolean =>
   a.cell === b.cell && a.reason === b.reason && isDeepStrictEqual(a.names, b.names);
 
-const listGoneCellGaps = ({ goneCellFailures }: CellAdmin): DeletionGap[] =>
-  goneCellFailures.map(({ cell }) => ({
-    ...createGap(
-      'cell',
-      [cell],
-      'The state of this cell is "gone", so it was skipped. Set it to "read" and repeat the deletion, or remove it from the cells file if its disks and archive no longer exist.',
-    ),
+const listSkippedCellGaps = ({ skippedCellFailures }: CellAdmin): DeletionGap[] =>
+  skippedCellFailures.map(({ cell, error }) => ({
+    ...createGap('cell', [cell], `This cell is not covered, because ${error.message}.`),
     cell,
   }));
 

@@ -7,7 +7,14 @@ import type { Hold } from '../../api/admin/hold-routes.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { formatHoldKey } from '../../store/log/hold-list.ts';
-import { type CellAdmin, type CellFailure, type CellResult, createCellsError, formatCells } from './cell-admin.ts';
+import {
+  type CellAdmin,
+  type CellFailure,
+  type CellResult,
+  createCellsError,
+  formatCells,
+  toCellFailure,
+} from './cell-admin.ts';
 import { type CellClient, OldVersionError } from './cell-client.ts';
 
 export interface FederatedHold extends Hold {
@@ -28,7 +35,7 @@ export const fetchHolds = (cell: CellClient): Promise<HoldList> =>
 export async function listHolds(admin: CellAdmin): Promise<HoldList<FederatedHold>> {
   const { results, failures } = await admin.runOnCells(fetchHolds);
   const holds = mergeHolds(results);
-  const allFailures = [...failures, ...admin.goneCellFailures];
+  const allFailures = [...failures, ...admin.skippedCellFailures];
   if (allFailures.length > 0) throw createCellsError('the list of legal holds is incomplete', allFailures, { holds });
   return { holds };
 }
@@ -50,7 +57,10 @@ export async function placeHold(
     acceptWarning(cell, cell.requestJson({ method: 'POST', path, body })),
   );
   if (firstRound.results.length === 0) {
-    const allFailures = [...firstRound.failures.filter((failure) => !hasNoSpans(failure)), ...admin.goneCellFailures];
+    const allFailures = [
+      ...firstRound.failures.filter((failure) => !hasNoSpans(failure)),
+      ...admin.skippedCellFailures,
+    ];
     if (allFailures.length > 0) throw createCellsError(`no hold on trace ${body.traceId} was confirmed`, allFailures);
     throw new QuorateError(
       'not-found',
@@ -79,7 +89,7 @@ export async function placeHold(
     [...firstRound.results, ...secondRound.results].filter((result) => result.cell === cell),
   );
   const holds = mergeHolds(results);
-  const allFailures = [...remainingFailures, ...admin.goneCellFailures];
+  const allFailures = [...remainingFailures, ...admin.skippedCellFailures];
   if (allFailures.length === 0 && warnings.length === 0) return { holds };
   if (allFailures.length === 0)
     throw createCellsError('the legal hold may not protect every span', warnings, { isPlaced: true, holds });
@@ -98,7 +108,14 @@ export async function placeHold(
 const hasNoSpans = ({ error }: CellFailure): boolean =>
   error.code === 'not-found' || error.details['isStored'] === false;
 
-async function placeHoldWithoutLookup(cell: CellClient, body: object): Promise<HoldList> {
+/** Tries to place a hold, and returns whether the cell rejected it and has no span of the trace. */
+export const lacksTrace = (cell: CellClient, body: object): Promise<boolean> =>
+  cell.requestJson({ method: 'POST', path, body }).then(
+    () => false,
+    (error: unknown) => hasNoSpans(toCellFailure(cell, error)),
+  );
+
+export async function placeHoldWithoutLookup(cell: CellClient, body: object): Promise<HoldList> {
   try {
     return await cell.requestJson({ method: 'POST', path: `${path}?allowMissing=true`, body });
   } catch (error) {
@@ -128,7 +145,7 @@ export async function releaseHold(
   const isNotHeld = ({ cell, error: { code } }: CellFailure): boolean =>
     listedHold?.cells.includes(cell) !== true &&
     (code === 'not-found' || (code === 'conflict' && releasedTicket !== null));
-  const allFailures = [...failures.filter((failure) => !isNotHeld(failure)), ...admin.goneCellFailures];
+  const allFailures = [...failures.filter((failure) => !isNotHeld(failure)), ...admin.skippedCellFailures];
   if (allFailures.length === 0 && results.length === 0) throw createNoMatchError(holds, traceId);
   if (allFailures.length === 0) return { holds: holds.filter((hold) => hold !== listedHold) };
   const releasingCellsLabel = results.length === 0 ? 'no cell' : formatCells(results.map(({ cell }) => cell.name));

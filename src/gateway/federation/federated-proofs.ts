@@ -40,7 +40,7 @@ export async function createCheckpoint(admin: CellAdmin): Promise<FederatedCheck
     cell.requestJson<Pick<FederatedCheckpoint, 'checkpoint'>>({ path: '/api/v1/cluster/checkpoint' }),
   );
   const checkpoint = results.map(({ value }) => value.checkpoint).join('\n');
-  const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.goneCellFailures];
+  const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.skippedCellFailures];
   // Include the lines of the cells that responded in the error, because they are valid and useful to an auditor.
   if (allFailures.length > 0) throw createCellsError('the checkpoint is incomplete', allFailures, { checkpoint });
   if (results.length === 0)
@@ -55,7 +55,7 @@ export async function proveTrace(admin: CellAdmin, traceId: string, signal: Abor
   const { results, failures } = await admin.runOnCells((cell) =>
     cell.requestJson<Proof>({ path: `/api/v1/cluster/proofs/${traceId}`, signal }),
   );
-  const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.goneCellFailures];
+  const allFailures = [...failures.filter((failure) => !isNotFound(failure)), ...admin.skippedCellFailures];
   if (allFailures.length > 0) throw createCellsError(`a proof of trace ${traceId} could omit spans`, allFailures);
   if (results.length === 0)
     throw new QuorateError(

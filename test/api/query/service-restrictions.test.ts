@@ -88,7 +88,12 @@ afterAll(async () => {
 /** These responses never end. */
 const streamingRoutes = ['GET /api/v1/tail'];
 /** These routes describe the nodes, and return no span data. */
-const nodeStatusRoutes = ['GET /api/v1/cluster', 'GET /api/v1/cluster/history', 'GET /api/v1/openapi.json'];
+const nodeStatusRoutes = [
+  'GET /api/v1/cluster',
+  'GET /api/v1/cluster/history',
+  'GET /api/v1/cluster/cell-summary',
+  'GET /api/v1/openapi.json',
+];
 /** These routes summarize the spans of all services. */
 const allSpansRoutes = ['GET /api/v1/cluster/digest'];
 /** Lists archive files, which contain the spans of all services. */

@@ -69,6 +69,7 @@ const extraRequests: Readonly<Record<string, readonly string[]>> = {
   'GET /api/v1/services/:service/red': longServices.map((name) => `${name}?${timeRangeParams}`),
   'GET /api/v1/services/:service/operations': longServices.map((name) => `${name}?${timeRangeParams}`),
   'GET /api/v1/attributes': longServices.map((name) => `service=${name}&${timeRangeParams}`),
+  'GET /api/v1/attributes/values': [`key=note&${timeRangeParams}`],
   'GET /api/v1/attributes/:key/values': [`note?${timeRangeParams}`],
   'GET /jaeger/api/operations': longServices.map((name) => `service=${name}`),
   'GET /zipkin/api/v2/spans': longServices.map((name) => `serviceName=${name}`),
@@ -83,9 +84,15 @@ const clusterRoutes = declaredRoutes.filter(
 );
 
 /** These routes describe the nodes or the client, and return no span data. */
-const statusRoutes = ['cluster', 'cluster/history', 'openapi.json', 'prices', 'deletions/allowed', 'tenants'].map(
-  (path) => `GET /api/v1/${path}`,
-);
+const statusRoutes = [
+  'cluster',
+  'cluster/history',
+  'cluster/cell-summary',
+  'openapi.json',
+  'prices',
+  'deletions/allowed',
+  'tenants',
+].map((path) => `GET /api/v1/${path}`);
 const separatelyTestedRoutes = [
   // These have their own tests below.
   ...['GET /api/v1/tail', 'GET,POST,DELETE /mcp', 'GET,POST,DELETE /tempo/api/mcp'],

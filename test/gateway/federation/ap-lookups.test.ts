@@ -86,3 +86,13 @@ test('a gateway that reaches only one member names the others in its 404 respons
   const { status, headers } = await fetch(`${gateway.url}/api/v1/traces/${traceId}`);
   expect([status, headers.get('quorate-unsettled')]).toEqual([404, 'n2, n3']);
 });
+
+test('the first lookup after a switch to ap names the members that it skipped, and the next one queries them', async () => {
+  for (const member of members) member.mode = 'cp';
+  const cell = await openCell();
+  const { gaps } = await lookUp(cell);
+  const skippedMembers = members.filter(({ requestCount }) => requestCount === 0);
+  expect(gaps).toEqual(skippedMembers.map(({ id }) => ({ kind: 'unreplicated', member: id })));
+  expect((await lookUp(cell)).gaps).toEqual([]);
+  expect(skippedMembers.map(({ requestCount }) => requestCount)).toEqual([1, 1]);
+});

@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import {
   createFederationOptions,
-  type SharedFederationOptions,
+  FederatedReads,
+  type FederationOptions,
 } from '../../../src/gateway/federation/federated-reads.ts';
 import { evaluateJoinedTraces } from '../../../src/gateway/federation/split-records.ts';
 import { realCodec as codec } from '../../../src/platform/real/codec.ts';
@@ -20,7 +21,6 @@ import { ManualClock } from '../../support/manual-clock.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { createTokenEntry, deriveTestToken } from '../../support/secrets.ts';
 import { createCell } from '../fake-members.ts';
-import { createAnonymousReads } from './federated-cells.ts';
 
 const directory = createTestDirectory('mixed-archive', afterAll);
 const headers = { authorization: `Bearer ${deriveTestToken('ada')}` };
@@ -59,18 +59,18 @@ async function connect(...nodes: readonly TestNode[]): Promise<FederationOptions
   expect(cell.members.map(({ status }) => status)).toEqual(urls.map(() => null));
   const client = { headers, signal, isPartialAllowed: false, missingCells: new Set<string>(), hasSentHeaders: false };
   const targets = { cells: () => [cell], getLookupTargets: () => cell.lookupTargets };
-  return createFederationOptions({ clock, codec, executor: openRealExecutor(), client, ...targets });
+  return { ...createFederationOptions({ clock, codec, executor: openRealExecutor(), ...targets }), client };
 }
 
 /** Each operation returns the number of archived traces or files that it found. */
 const operations = {
-  search: async (options: SharedFederationOptions) => {
+  search: async (options: FederationOptions) => {
     const request = { query, time, limit: 1, after: null, timeBudgetMs: 1_000, archive: signal };
-    return (await createAnonymousReads(options).searches.readPage(request, null)).traces.length;
+    return (await new FederatedReads(options, null).searches.readPage(request, null)).traces.length;
   },
-  estimate: async (options: SharedFederationOptions) =>
-    (await createAnonymousReads(options).searches.estimateArchiveSearch(time)).files,
-  'lookup for a deletion': async (options: SharedFederationOptions) => {
+  estimate: async (options: FederationOptions) =>
+    (await new FederatedReads(options, null).searches.estimateArchiveSearch(time)).files,
+  'lookup for a deletion': async (options: FederationOptions) => {
     const results = await evaluateJoinedTraces([traceId], { traces: query.traces, time }, options);
     return [...results.values()].filter(({ isMatch }) => isMatch).length;
   },

@@ -4,6 +4,7 @@
  */
 export * from './agents.ts';
 export * from './archive.ts';
+export * from './cells.ts';
 export * from './cluster.ts';
 export * from './deletions.ts';
 export * from './errors.ts';

@@ -1,0 +1,44 @@
+/**
+ * Lets a gateway without the admin role check whether a new cell has the deletions and legal holds of the other cells
+ * (rule K3 in docs/protocol.md). Cells of different releases must compute the same digests.
+ */
+import type { FastifyInstance } from 'fastify';
+import { QuorateError } from '../../common/errors.ts';
+import { sha256Hex } from '../../platform/digest.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import { formatHoldKey } from '../../store/log/hold-list.ts';
+import type { ApiOptions } from '../api-options.ts';
+import { createRouter } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
+
+/** Returns a digest that does not depend on the order of the items, or null if there are none. */
+const digestSet = (items: readonly string[]): string | null =>
+  items.length === 0 ? null : sha256Hex(Buffer.from(JSON.stringify(items.toSorted())));
+
+export async function cellRoutes(
+  server: FastifyInstance,
+  { archive, clock, cluster, executor }: ApiOptions,
+): Promise<void> {
+  const serve = createRouter(server, clock);
+  let cachedSums: { readonly index: LogIndex; readonly result: Promise<string[]> } | null = null;
+
+  serve(routes.getCellSummary, async ({ query }) => {
+    if (query.consistency === 'linearizable') await cluster.linearize();
+    await archive.loadFiles();
+    const { tombstones, isEmpty } = cluster;
+    const index = tombstones.newestIndex;
+    if (cachedSums?.index !== index) cachedSums = { index, result: executor.run(tombstones.asOf(index).sumByTenant()) };
+    return {
+      isEmpty,
+      tombstones: digestSet(await cachedSums.result),
+      holds: digestSet(archive.holds.map(formatHoldKey)),
+    };
+  });
+
+  serve(routes.syncCells, async () => {
+    throw new QuorateError(
+      'conflict',
+      'this request covers several cells: send it to a gateway that runs with --cells, without the cell parameter',
+    );
+  });
+}
