@@ -33,6 +33,8 @@ function toKeyword(gap: Gap): Keyword | null {
     case 'cell-unreachable':
     case 'unreplicated':
       return null;
+    default:
+      return gap satisfies never;
   }
 }
 

@@ -116,6 +116,8 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
         return `This ${subject} has too many log records, so the later ones are omitted.`;
       case 'not-searched':
         return notSearchedMessages[gap.reason];
+      default:
+        return gap satisfies never;
     }
   };
   return [...new Set(gaps.flatMap((gap) => describe(gap) ?? []))];

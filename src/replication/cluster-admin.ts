@@ -1,5 +1,5 @@
 /** The cluster's administrative interface. Operators can use it through any node. */
-import { DigestService, type StoreDigest } from './maintenance/digest-service.ts';
+import { DigestService, type StoreDigest } from './digest-service.ts';
 import type { LeaderInfo } from './membership/leadership.ts';
 import type { HistorySnapshot } from './membership/cluster-history.ts';
 import { summarizeClusterAcks, buildMemberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';

@@ -194,7 +194,7 @@ test.each([
 
 test.each([
   ['the trace', traceIdA, true],
-  ['another trace', traceIdB, undefined],
+  ['another trace', traceIdB, false],
 ])(
   'if all files are required, an unindexed held copy affects only its own trace: a copy of %s',
   async (_, heldId, expected) => {

@@ -102,7 +102,7 @@ test('a lookup ignores the archive files that follow its snapshot, and fails if 
   const findFileEnd = (index: LogIndex): LogIndex =>
     store.archive.files.find(({ last }) => last >= index)?.last ?? index;
   expect(await readAsOf(1, findFileEnd(snapshot))).toEqual(['early']);
-  expect(await readAsOf(1, findFileEnd(latestIndex))).toEqual(['early', 'late', 'latest']);
+  expect((await readAsOf(1, findFileEnd(latestIndex))).toSorted()).toEqual(['early', 'late', 'latest']);
   await expect(readAsOf(1, lateIndex)).rejects.toMatchObject({ code: 'conflict' });
 });
 

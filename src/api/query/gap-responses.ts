@@ -55,6 +55,8 @@ export function toGapError(gaps: readonly Gap[]): QuorateError | null {
       case 'more-pages':
       case 'not-searched':
         return null;
+      default:
+        return gap satisfies never;
     }
   };
   return gaps.reduce<QuorateError | null>((error, gap) => error ?? toError(gap), null);

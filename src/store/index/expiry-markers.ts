@@ -1,7 +1,7 @@
 /**
  * Remembers the traces that have lost blocks to retention, for as long as the index lists any other block of them (rule
  * D3 in docs/protocol.md). Before windows are dropped, their postings are joined with those of the remaining windows,
- * and each trace that is in both gets a marker. It is a partitioned hash join, with one partition per posting bucket.
+ * and each trace that is in both gets a marker. It is a hash join, partitioned by posting bucket.
  *
  * The markers are stored under the number of the first window, in the batch that drops the earlier ones. They are
  * therefore garbage-collected with that window, and no key is overwritten.
@@ -18,6 +18,8 @@ import { createPutRecord } from './searchable-window.ts';
 import type { WindowList } from './window-list.ts';
 
 const recordsPerRead = 128;
+/** A partition of a small index has several buckets, so that its reads are still full batches. */
+const recordsPerPartition = 512;
 /** Markers are encoded like the postings of a window that starts at the first entry. */
 const firstEntry = asIndex(1);
 
@@ -48,9 +50,11 @@ export class ExpiryMarkers {
     return postings;
   }
 
-  setBucket(bucket: number, postings: readonly Posting[]): void {
+  /** `postings` must be all markers of their buckets. */
+  addBuckets(postings: readonly Posting[]): void {
     const sortedPostings = postings.toSorted((a, b) => a.fingerprint - b.fingerprint);
-    if (postings.length > 0) this.#postingsByBucket.set(bucket, encodePostings(sortedPostings, firstEntry));
+    for (const [bucket, group] of Map.groupBy(sortedPostings, ({ fingerprint }) => getPostingBucket(fingerprint)))
+      this.#postingsByBucket.set(bucket, encodePostings(group, firstEntry));
   }
 
   toOperations(firstWindow: number): KeyValueOperation[] {
@@ -66,7 +70,7 @@ export class ExpiryMarkerJoin {
   readonly #store: IndexStore;
   readonly #windows: WindowList;
   readonly #result = new ExpiryMarkers();
-  #nextBucket = 0;
+  readonly #remainingBuckets = Array.from({ length: postingBucketCount }, (_, bucket) => bucket);
 
   constructor(store: IndexStore, windows: WindowList, windowCount: number) {
     this.#store = store;
@@ -76,45 +80,62 @@ export class ExpiryMarkerJoin {
 
   /** Does a bounded amount of work. Resolves with null until the join is complete. Rejects with `CorruptionError`. */
   async advance(currentMarkers: ExpiryMarkers): Promise<ExpiryMarkers | null> {
-    for (let recordCount = 0; this.#nextBucket < postingBucketCount; this.#nextBucket += 1) {
+    for (let recordCount = 0; this.#remainingBuckets.length > 0;) {
       if (recordCount >= limits.indexJoinRecordsMax) return null;
-      this.#result.setBucket(this.#nextBucket, await this.#joinBucket(this.#nextBucket, currentMarkers));
-      recordCount += this.#windows.stored.length;
+      const storedCount = this.#windows.stored.length;
+      const buckets = this.#remainingBuckets.slice(0, Math.ceil(recordsPerPartition / storedCount));
+      this.#result.addBuckets(await this.#joinPartition(buckets, currentMarkers));
+      this.#remainingBuckets.splice(0, buckets.length);
+      recordCount += buckets.length * storedCount;
     }
     return this.#result;
   }
 
-  async #joinBucket(bucket: number, currentMarkers: ExpiryMarkers): Promise<Posting[]> {
+  async #joinPartition(buckets: readonly number[], currentMarkers: ExpiryMarkers): Promise<Posting[]> {
     const { stored, inMemory } = this.#windows;
-    const droppedBlocks = new Map(
-      currentMarkers.readBucket(bucket).map(({ fingerprint, indices }) => [fingerprint, indices]),
-    );
-    await this.#visitPostings(stored.slice(0, this.windowCount), bucket, ({ fingerprint, indices }) => {
+    const markers = buckets.flatMap((bucket) => currentMarkers.readBucket(bucket));
+    const droppedBlocks = new Map(markers.map(({ fingerprint, indices }) => [fingerprint, indices]));
+    await this.#visitPostings(listRecords(stored.slice(0, this.windowCount), buckets), ({ fingerprint, indices }) => {
       const blocks = [...(droppedBlocks.get(fingerprint) ?? []), ...indices];
       droppedBlocks.set(fingerprint, blocks.toSpliced(1, blocks.length - 2));
     });
     const traces = [...droppedBlocks.keys()];
     const survivors = new Set(traces.filter((trace) => inMemory.some((window) => window.find(trace).length > 0)));
-    const candidates = stored
-      .slice(this.windowCount)
-      .filter((window) => traces.some((trace) => window.mayContain(trace)));
-    await this.#visitPostings(candidates, bucket, ({ fingerprint }) => {
-      if (droppedBlocks.has(fingerprint)) survivors.add(fingerprint);
-    });
+    const tracesByBucket = Map.groupBy(traces, getPostingBucket);
+    const mayMatch = ({ window, bucket }: BucketRecord): boolean =>
+      tracesByBucket.get(bucket)?.some((trace) => window.mayContain(trace)) === true;
+    await this.#visitPostings(
+      listRecords(stored.slice(this.windowCount), [...tracesByBucket.keys()]),
+      ({ fingerprint }) => {
+        if (droppedBlocks.has(fingerprint)) survivors.add(fingerprint);
+      },
+      mayMatch,
+    );
     return Array.from(survivors, (fingerprint) => ({ fingerprint, indices: droppedBlocks.get(fingerprint) ?? [] }));
   }
 
+  /** `isNeeded` is evaluated one batch at a time, so that it does not block the event loop. */
   async #visitPostings(
-    windows: readonly StoredWindow[],
-    bucket: number,
+    records: readonly BucketRecord[],
     visit: (posting: Posting) => void,
+    isNeeded: (record: BucketRecord) => boolean = () => true,
   ): Promise<void> {
-    const remainingWindows = windows.filter((window) => window.hasBucket(bucket));
-    while (remainingWindows.length > 0) {
-      const batch = remainingWindows.splice(0, recordsPerRead);
-      const records = await this.#store.getMany(batch.map(({ number }) => bucketKey(number, bucket)));
-      for (const [i, window] of batch.entries())
-        for (const posting of window.decodeBucket(bucket, records[i])) visit(posting);
+    for (let start = 0; start < records.length; start += recordsPerRead) {
+      const batch = records.slice(start, start + recordsPerRead).filter(isNeeded);
+      if (batch.length === 0) continue;
+      const values = await this.#store.getMany(batch.map(({ window, bucket }) => bucketKey(window.number, bucket)));
+      for (const [i, { window, bucket }] of batch.entries())
+        for (const posting of window.decodeBucket(bucket, values[i])) visit(posting);
     }
   }
 }
+
+interface BucketRecord {
+  readonly window: StoredWindow;
+  readonly bucket: number;
+}
+
+const listRecords = (windows: readonly StoredWindow[], buckets: readonly number[]): BucketRecord[] =>
+  windows.flatMap((window) =>
+    buckets.filter((bucket) => window.hasBucket(bucket)).map((bucket) => ({ window, bucket })),
+  );

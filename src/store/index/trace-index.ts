@@ -237,12 +237,12 @@ export class TraceIndex {
     invariant(this.#activeFlush === null, 'cannot reset the index during a flush');
     this.#windows.stored = [];
     this.#firstWindow = 0;
-    this.#expiryMarkers = new ExpiryMarkers();
-    this.#markerJoin = null;
     this.#durableFirstWindow = 0;
     this.#windows.full = [];
     this.#windows.open = new IndexWindow(position.applied, position.hash);
     this.#flushedPosition = null;
+    this.#expiryMarkers = new ExpiryMarkers();
+    this.#markerJoin = null;
     await this.#store.reset();
   }
 

@@ -206,6 +206,7 @@ describe.each(Object.entries(table))(
       });
 
       test(`trace get exits with ${exitCode}`, async () => {
+        vi.spyOn(process.stdout, 'write').mockReturnValue(true);
         const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
         await showTrace(urls.node, { traceId, consistency: 'stale', format: 'logs' });
         expect(process.exitCode ?? 0).toBe(exitCode);

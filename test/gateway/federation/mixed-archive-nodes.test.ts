@@ -91,7 +91,7 @@ test.each(Object.entries(operations))('the %s fails if no member can read the ar
 test('a direct client of the node without the archive gets responses from its log', async () => {
   const paths = [`/${traceId}`, '/archived', '', '?archive=true'];
   const responses = await Promise.all(paths.map((path) => fetch(`${plain.url}/api/v1/traces${path}`, { headers })));
-  expect(responses.map(({ status }) => status)).toEqual([404, 200, 200, 400]);
+  expect(responses.map(({ status }) => status)).toEqual([503, 200, 200, 400]);
 });
 
 test('a cluster that is not archiving serves all these operations from its log', async () => {

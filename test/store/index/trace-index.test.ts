@@ -586,8 +586,9 @@ describe('trimmed trace index', () => {
     index.trimTo(asIndex(20));
     expect(index.first).toBe(1);
     const flushed = index.maybeFlush();
-    await machine.runEvents(1);
-    expect(index.first).toBe(13);
+    // The index first reads postings to compute its expiry markers.
+    for (let events = 0; index.first === 1 && events < 100; events += 1) await machine.runEvents(1);
+    expect([index.first, listWindowsOnDisk(machine).length]).toEqual([13, 10]);
     expect(await machine.wait(flushed)).toBe(true);
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 100 });
     expect(listWindowsOnDisk(machine)).toEqual([4, 5, 6, 7, 8, 9]);
@@ -603,10 +604,10 @@ describe('trimmed trace index', () => {
   });
 
   test('deletes a window only after the flush record that drops it is durable (invariant X10)', async () => {
-    for (let events = 0; events < 40; events += 1) {
+    for (let events = 0; events < 60; events += 1) {
       const { machine, index } = await createTenWindows();
       index.trimTo(asIndex(30));
-      void index.maybeFlush();
+      void index.maybeFlush().catch(() => undefined);
       await machine.runEvents(events);
       machine.crash('power');
       const reopened = await open({ machine, options: createTrimOptions(machine) });

@@ -6,16 +6,16 @@
  * the windows that await it from the log, as the purge will. A node that may have purged later deletions rejects the
  * request with the earliest deletion that it can serve, and stays paused briefly, so that all nodes can agree on one.
  */
-import { QuorateError } from '../../common/errors.ts';
-import { limits } from '../../common/limits.ts';
-import { withTimeout } from '../../platform/timers.ts';
-import { asIndex, emptyLog, type Entry, type EntryHash, type LogIndex } from '../../raft/types.ts';
-import { removeTraces } from '../../store/blocks/trace-removal.ts';
-import type { IndexDigest } from '../../store/index/index-digest.ts';
-import { rebuildWindow } from '../../store/index/window-rebuild.ts';
-import { NotInLogError } from '../../store/log/block-log.ts';
-import { hasIndexInRange } from '../../store/log/sorted-indexes.ts';
-import type { RaftNode } from '../raft-node.ts';
+import { QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
+import { withTimeout } from '../platform/timers.ts';
+import { asIndex, emptyLog, type Entry, type EntryHash, type LogIndex } from '../raft/types.ts';
+import { removeTraces } from '../store/blocks/trace-removal.ts';
+import type { IndexDigest } from '../store/index/index-digest.ts';
+import { rebuildWindow } from '../store/index/window-rebuild.ts';
+import { NotInLogError } from '../store/log/block-log.ts';
+import { hasIndexInRange } from '../store/log/sorted-indexes.ts';
+import type { RaftNode } from './raft-node.ts';
 
 export interface StoreDigest {
   /** The log index of the last entry that the digest covers. */
