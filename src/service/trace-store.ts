@@ -256,8 +256,8 @@ export class TraceStore {
     return this.#ingest;
   }
 
-  #createReadApi(visibility: Visibility): NodeReadApi {
-    const views = new ReadViewFactory(this.#node, this.#resources, visibility);
+  #createReadApi(visibility: Visibility, untrustedThrough = 0): NodeReadApi {
+    const views = new ReadViewFactory(this.#node, this.#resources, visibility, untrustedThrough);
     const searches = new SearchService(views, {
       archive: this.#readableArchive,
       readCombinedTrace: (traceId, options) => this.#readCombinedTrace(traceId, visibility, options),
@@ -297,9 +297,12 @@ export class TraceStore {
     return { slices, isArchived, gaps };
   }
 
-  /** Returns the searches with which a deletion finds its traces and its gaps. */
+  /**
+   * Returns the searches with which a deletion finds its traces and its gaps. Releases before 1.0.0-rc.1 wrote summaries
+   * with false negatives, and a block does not record its release, so all blocks from before format level 11 are scanned.
+   */
   getDeletionSearches(visibility: Visibility): SearchService {
-    return this.#createReadApi(visibility).searches;
+    return this.#createReadApi(visibility, this.cluster.policy?.record.preUpgradeIndex ?? Infinity).searches;
   }
 
   /** Returns the read operations for a client. Every result is computed as if no other tenants and services existed. */

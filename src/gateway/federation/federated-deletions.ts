@@ -123,7 +123,11 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
     const strictClient = createStrictClient(client, getUpstreamCredentials(client, token), signal);
     return evaluateJoinedTraces(
       traceIds,
-      { traces: includePlaceholderSpans(searchPlan.query.traces), time },
+      {
+        traces: includePlaceholderSpans(searchPlan.query.traces),
+        time,
+        visitMismatch: searchPlan.createUnknownCheck(time),
+      },
       { ...reads, executor, client: strictClient },
     ).catch((error: unknown) => {
       throw error instanceof QuorateError && error.code === 'forbidden' ? createPermissionError() : error;
