@@ -7,6 +7,7 @@ import { listFaults } from '../../common/gaps.ts';
 import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Executor } from '../../platform/executor.ts';
+import { assertRecordsJoined } from '../../query/joined-records.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { hasAttribute } from '../../query/language/record-condition.ts';
 import { extractFromMessages } from '../../query/scan/trace-spans.ts';
@@ -77,6 +78,7 @@ function* tallyTrace(
   const [tallies, fields] = [new TraceTallies(traces, time, 1), new SpanFields()];
   const spans = yield* extractFromMessages(slices, traceId, Visibility.all);
   for (const [index, { scope, bytes, start, end }] of spans.entries()) {
+    assertRecordsJoined(bytes);
     fields.read(bytes, start, end);
     tallies.add(0, scope, bytes, fields);
     if (index % spansPerYield === 0) yield;

@@ -82,7 +82,7 @@ export class AggregatorSink implements SpanSink {
   }
 
   /** Ignores a span that starts outside the grid's time range. */
-  readonly addSpan: SpanVisitor = (scope, bytes, fields) => {
+  readonly addSpan: SpanVisitor = (scope, bytes, fields, entryTimeMs = 0) => {
     const { startNs, durationNs } = fields;
     if (startNs < this.#grid.time.fromNs || startNs > this.#grid.time.toNs) return;
     const group = this.#classify(scope, bytes, fields);
@@ -90,6 +90,7 @@ export class AggregatorSink implements SpanSink {
     const summary = this.#summary;
     this.#spanBucket[0] = toFineBucket(durationNs);
     summary.count = 1;
+    summary.firstMs = summary.lastMs = entryTimeMs;
     summary.sumNs = summary.shortestNs = summary.longestNs = durationNs;
     summary.buckets = this.#spanBucket;
     summary.counts = this.#spanCount;

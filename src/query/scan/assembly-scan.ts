@@ -24,6 +24,7 @@ export class AssemblyScan {
   readonly #buffer = new FieldBuffer(maxBufferBytes);
   /** A view of `#buffer`. Decoders cache by identity, so it is replaced whenever the buffer is overwritten. */
   #spanBytes = this.#buffer.bytes;
+  #entryTimeMs = 0;
 
   constructor(matcher: SpanMatcher, time: TimeRangeNs) {
     this.#matcher = matcher;
@@ -42,7 +43,9 @@ export class AssemblyScan {
     const matchers: ScopeMatcher[] = [];
     let spanCount = 0;
     for (const { index } of blocks) {
-      const { start = 0, end = 0 } = PackedBlock.open(pack, index)?.getRows() ?? {};
+      const block = PackedBlock.open(pack, index);
+      const { start = 0, end = 0 } = block?.getRows() ?? {};
+      this.#entryTimeMs = block?.timeMs ?? 0;
       for (let row = start; row < end; row += 1) {
         const verdict = typeof verdicts === 'number' ? verdicts : verdicts[rowSlot[row] as number];
         if (verdict === no || (onlyVerdict !== undefined && verdict !== onlyVerdict)) continue;
@@ -72,6 +75,7 @@ export class AssemblyScan {
     fields.read(this.#spanBytes, start, buffer.length);
     if (!matcher.matches(this.#spanBytes, fields)) return;
     const { startNs } = fields;
-    if (startNs >= this.#time.fromNs && startNs <= this.#time.toNs) visit(scope, this.#spanBytes, fields);
+    if (startNs >= this.#time.fromNs && startNs <= this.#time.toNs)
+      visit(scope, this.#spanBytes, fields, this.#entryTimeMs);
   }
 }

@@ -1,6 +1,12 @@
 /** Applies duplicate marks to a scan, so that it visits a resent span once (rule S7 in docs/protocol.md). */
+import { sortAttributes } from '../../otlp/attribute-order.ts';
+import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
+import { span as spanSchema } from '../../otlp/schema.ts';
+import type { SpanFields } from '../../otlp/span-fields.ts';
+import { computeSpanIdentity, sortScopeAttributes } from '../../otlp/trace-merge.ts';
 import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import type { LogIndex } from '../../raft/types.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { BlockMarks, DuplicateCounts } from '../../store/index/duplicate-marks.ts';
 import type { Pack } from '../../store/packs/pack.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
@@ -30,6 +36,7 @@ export class DuplicateFilter {
    */
   readonly #writers: 'ignored' | 'one' | 'several';
   readonly #states = new Map<ViewWindow, WindowState>();
+  readonly #joinedMatches = new Set<string>();
   #lastMarks: { readonly state: WindowState; readonly blocks: readonly BlockMarks[] } | null = null;
 
   constructor(condition: SpanCondition) {
@@ -44,6 +51,20 @@ export class DuplicateFilter {
     for (const { block, spanCount } of window.reroutedSpans) addToCount(reroutedByBlock, block, spanCount);
     const countsByBlock = new Map(counts.map((blockCounts) => [blockCounts.block, blockCounts]));
     this.#states.set(window, { ...duplicates, countsByBlock, reroutedByBlock });
+  }
+
+  /**
+   * Returns false if a copy of this span has matched before. Marks cannot show that if the condition selects one writer,
+   * because a log record from that writer makes the copies of all writers match.
+   */
+  addJoinedMatch(scope: BlockScope, bytes: Buffer, { start, end }: SpanFields): boolean {
+    if (this.#writers !== 'one') return true;
+    const identity = computeSpanIdentity(
+      sortScopeAttributes(scope),
+      sortAttributes(spanSchema, bytes.subarray(start, end)),
+    );
+    const { size } = this.#joinedMatches;
+    return this.#joinedMatches.add(decodeLatin1(identity)).size > size;
   }
 
   #getState(window: ViewWindow): WindowState {

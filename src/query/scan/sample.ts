@@ -121,7 +121,7 @@ export async function sampleSpans(
   const shouldStop = (): boolean => sampledSpanCount >= maxSpans || isPastDeadline();
   const visitedBlockCount = await visitSpread(blocks, blocks.length, shouldStop, async (block) => {
     const matches: SpanSlice[] = [];
-    await scan.visit([block], (...span) => matches.push(copySpan(...span)));
+    await scan.visit([block], (scope, bytes, fields) => matches.push(copySpan(scope, bytes, fields)));
     const count = Math.min(matches.length, maxSpansPerBlock);
     for (let index = 0; index < count; index += 1)
       visit(matches[Math.floor((index * matches.length) / count)] as SpanSlice, matches.length / count);

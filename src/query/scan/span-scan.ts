@@ -177,14 +177,21 @@ export class SpanScan {
       joined.scan.visitGroup(group.filter(joined.affects), { addSpan, readSelection: null }, selectsCopies);
     const joiner = yield* joined.getJoiner(visitAffected);
     const joinedFields = new SpanFields();
-    const addSpan: SpanVisitor = (scope, storedBytes, storedFields) => {
+    const addSpan: SpanVisitor = (scope, storedBytes, storedFields, entryTimeMs) => {
       const span = joinSpan(joiner, scope, storedBytes, storedFields);
       if (span !== null) {
         assertRecordsJoined(span.bytes);
         joinedFields.read(span.bytes, span.start, span.end);
       }
       const [bytes, fields] = span === null ? [storedBytes, storedFields] : [span.bytes, joinedFields];
-      if (joined.matcher.forScope(scope).matches(bytes, fields)) sink.addSpan(scope, bytes, fields);
+      if (!joined.matcher.forScope(scope).matches(bytes, fields)) return;
+      if (
+        span !== null &&
+        !selectsCopies &&
+        this.duplicates?.addJoinedMatch(scope, storedBytes, storedFields) === false
+      )
+        return;
+      sink.addSpan(scope, bytes, fields, entryTimeMs);
     };
     yield* visitAffected(addSpan);
     const unaffectedBlocks = group.filter((block) => !joined.affects(block));

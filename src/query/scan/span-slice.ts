@@ -2,8 +2,11 @@
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 
-/** `fields` describes the span in `bytes`. Both are valid only during the call; use `copySpan` to retain the span. */
-export type SpanVisitor = (scope: BlockScope, bytes: Buffer, fields: SpanFields) => void;
+/**
+ * `fields` describes the span in `bytes`. Both are valid only during the call; use `copySpan` to retain the span. A
+ * distinct scan also passes the timestamp of the span's log entry.
+ */
+export type SpanVisitor = (scope: BlockScope, bytes: Buffer, fields: SpanFields, entryTimeMs?: number) => void;
 
 /** A span in its stored encoding. The protobuf message is bytes[start, end). */
 export interface SpanSlice {

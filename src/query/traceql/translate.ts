@@ -147,6 +147,10 @@ function toNativeCondition(expression: Expression): SpanCondition | null {
       return isEquality ? negateIf(operator === '!=', { kind: 'span-kind', value: findCode(spanKinds) }) : null;
     case 'status':
       return isEquality ? negateIf(operator === '!=', { kind: 'status', value: findCode(statuses) }) : null;
+    case 'trace:id':
+      return operator === '=' && typeof value === 'string' && /^[\da-f]{32}$/.test(value)
+        ? { kind: 'trace-id', id: value }
+        : null;
     case 'duration':
       return typeof value === 'bigint' ? toDurationCondition(operator, value) : null;
     case 'nestedSetParent':
