@@ -2,17 +2,19 @@
  * A search or count gives the same result whether an event arrives in its span or as a log record (rule S6 in
  * docs/protocol.md). The expected results come from the reference search, applied to spans that contain their events.
  */
-import { beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { minuteMs, nsPerMinute, nsPerMs } from '../../src/common/units.ts';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { limits } from '../../src/common/limits.ts';
 import type { ServiceSet } from '../../src/otlp/services.ts';
 import { sumCounts } from '../../src/query/counts.ts';
 import { formatQuery } from '../../src/query/language/format-query.ts';
+import { hasAttribute } from '../../src/query/language/record-condition.ts';
 import type { TraceCondition } from '../../src/query/language/query.ts';
 import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
 import { findTracesToDelete } from '../../src/service/deletion/traces-to-delete.ts';
+import { decodePageToken } from '../../src/service/page-token.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { getSpanService, matchesSpanCondition, naiveSearch, type NaiveSpan } from '../query/naive-search.ts';
 import { generateSpanCondition, generateTraceCondition } from '../query/random-query.ts';
@@ -160,7 +162,7 @@ describe.each(Array.from({ length: isDeep ? 3 : 1 }, (_, run) => 100 * testSeed 
     );
   }
 
-  test('the pages of a search list the same traces in the same order', () =>
+  const checkSearches = (): Promise<void> =>
     runTrials(true, async ({ random, api, visibleSpans, time }) => {
       const query = { traces: pickQuery(random), lastMs: null };
       const request = { query, time, limit: random.pick([4, 30]), timeBudgetMs: Infinity };
@@ -177,7 +179,8 @@ describe.each(Array.from({ length: isDeep ? 3 : 1 }, (_, run) => 100 * testSeed 
       }));
       expect(found, formatQuery(query)).toEqual(expected);
       return found.length > 0;
-    }));
+    });
+  test('the pages of a search list the same traces in the same order', checkSearches);
 
   test('a deletion that switches to the set search finds the same traces', () =>
     runTrials(false, async ({ random, api, time }) => {
@@ -199,7 +202,7 @@ describe.each(Array.from({ length: isDeep ? 3 : 1 }, (_, run) => 100 * testSeed 
       return found.length > tuning.tracesPerPage;
     }));
 
-  test('groups count the same spans', () =>
+  const checkGroups = (): Promise<void> =>
     runTrials(true, async ({ random, api, visibleSpans, time }) => {
       const condition = generateSpanCondition(random, pickSpan(random), random.below(3));
       const query: TraceCondition = { kind: 'some', spans: condition };
@@ -227,5 +230,40 @@ describe.each(Array.from({ length: isDeep ? 3 : 1 }, (_, run) => 100 * testSeed 
         ).toEqual(texts.map(countGroup));
       }
       return matchingSpans.length > 0;
-    }));
+    });
+  test('groups count the same spans', checkGroups);
+
+  describe('with many matching records of other traces after the time range', () => {
+    beforeAll(async () => {
+      const values = ['Timeout', 'Declined', 'ada', 3, 7];
+      const logRecords = Array.from({ length: 2_000 }, (_, trace) => ({
+        traceId: String(trace + 1).padStart(32, '0'),
+        spanId: '1'.repeat(16),
+        timeUnixNano: String(nowNs + 100n * nsPerMinute),
+        attributes: toKeyValues({ 'exception.type': values, user: values, score: values }),
+      }));
+      const resource = { attributes: toKeyValues({ 'service.name': 'agent' }) };
+      const body = Buffer.from(JSON.stringify({ resourceLogs: [{ resource, scopeLogs: [{ logRecords }] }] }));
+      const written = cluster.nodes[0].runningStore.writeLogs?.(decodeJsonExport(body, limits, 'logs').request);
+      await cluster.scheduler.complete(Promise.resolve(written));
+      await cluster.waitUntilCaughtUp();
+    });
+
+    test('a search finds records through the trace index, with the same results', async () => {
+      const query = { traces: { kind: 'some', spans: hasAttribute('user') }, lastMs: null } as const;
+      const request = { query, time: { fromNs: 0n, toNs: nowNs }, limit: 1, after: null, timeBudgetMs: Infinity };
+      const { end } = await cluster.scheduler.complete(
+        cluster.nodes[0].runningStore.searches.readPage(request, 'stale'),
+      );
+      expect(decodePageToken({ query, after: end.next })?.position.looksUpRecords).toBe(true);
+      await checkSearches();
+    });
+
+    test('groups are exact although those records exceed the memory limit', async () => {
+      const { joinedRecordBytesMax } = limits;
+      onTestFinished(() => void Object.assign(limits, { joinedRecordBytesMax }));
+      Object.assign(limits, { joinedRecordBytesMax: 250_000 });
+      await checkGroups();
+    });
+  });
 });

@@ -11,10 +11,14 @@ export interface JsonLogRecord {
   readonly timeNs?: bigint;
   readonly eventName?: string;
   readonly severityText?: string;
+  readonly severityNumber?: number;
+  readonly flags?: number;
   readonly body?: PlainValue;
   /** The attributes of the record. */
   readonly values?: PlainAttributes;
   readonly service?: string;
+  /** Further attributes of the resource. */
+  readonly resourceValues?: PlainAttributes;
   readonly scope?: string;
 }
 
@@ -36,8 +40,21 @@ export const toKeyValues = (values: PlainAttributes): object[] =>
 /** Returns an ExportLogsServiceRequest with one resource per record. */
 export const buildLogsExport = (records: readonly JsonLogRecord[]): object => ({
   resourceLogs: records.map(
-    ({ trace, span, timeNs, eventName, severityText, body, values, service = 'shop', scope }) => ({
-      resource: { attributes: toKeyValues({ 'service.name': service }) },
+    ({
+      trace,
+      span,
+      timeNs,
+      eventName,
+      severityText,
+      severityNumber,
+      flags,
+      body,
+      values,
+      service = 'shop',
+      resourceValues,
+      scope,
+    }) => ({
+      resource: { attributes: toKeyValues({ 'service.name': service, ...resourceValues }) },
       scopeLogs: [
         {
           ...(scope !== undefined && { scope: { name: scope } }),
@@ -45,6 +62,8 @@ export const buildLogsExport = (records: readonly JsonLogRecord[]): object => ({
             {
               ...(timeNs !== undefined && { timeUnixNano: String(timeNs) }),
               ...(severityText !== undefined && { severityText }),
+              ...(severityNumber !== undefined && { severityNumber }),
+              ...(flags !== undefined && { flags }),
               ...(body !== undefined && { body: toAnyValue(body) }),
               ...(values !== undefined && { attributes: toKeyValues(values) }),
               ...(trace !== undefined && { traceId: deriveTraceId(trace) }),

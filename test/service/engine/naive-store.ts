@@ -91,8 +91,8 @@ export function matchesStoredSpan(stored: JoinedSpan, condition: SpanCondition):
     return matchesPart(stored, { writer: '', content: span }, condition);
   return [...writers].some((spanWriter) =>
     [...new Set([spanWriter, ...records.map(({ writer }) => writer)])].some((writer) => {
-      const { traceId, spanId } = span;
-      const base: NaiveSpan = writer === spanWriter ? withoutRecords : { traceId, spanId, resource: {}, scope: {} };
+      const base: NaiveSpan =
+        writer === spanWriter ? withoutRecords : { traceId: span.traceId, resource: {}, scope: {} };
       const events = records.filter((record) => record.writer === writer).map(({ event }) => event);
       const part = { writer, content: { ...base, events: [...(base.events ?? []), ...events] } };
       const matches = (operand: SpanCondition): boolean => matchesPart(stored, part, operand);
