@@ -19,6 +19,7 @@ import type { Logger } from '../common/logger.ts';
 import { routingHeader, type RoutingHistory } from '../common/routing-history.ts';
 import { strictTenantsHeader } from '../common/tenants.ts';
 import type { Clock } from '../platform/clock.ts';
+import type { ConflictSetting } from '../common/safety-policy.ts';
 
 /** The credentials and TLS settings for connecting to a member. */
 export interface MemberCredentials {
@@ -52,6 +53,10 @@ export interface MemberStatus {
   readonly ready: boolean;
   readonly disk: { readonly level: string } | null;
   readonly members: readonly { readonly id: string; readonly http: string | null }[];
+  /** Absent before 1.0.0. A node that lacks authentication rejects the probe instead, and counts as down. */
+  readonly policy?: {
+    readonly conflicts: readonly { readonly node: string; readonly settings: readonly ConflictSetting[] }[];
+  } | null;
   /** Absent before 0.5.0. Null without an archive, and while the node has not joined its cluster. */
   readonly archive?: {
     /** Whether the cluster is archiving: retention then waits until spans are archived. */
@@ -140,7 +145,14 @@ export class Member {
 
   /** Whether the member serves lookups, as of the last probe. */
   get isReady(): boolean {
-    return !this.#isDown && this.status?.ready !== false;
+    return !this.#isDown && this.status?.ready !== false && !this.#hasPolicyConflict('tenants');
+  }
+
+  #hasPolicyConflict(setting: ConflictSetting): boolean {
+    const { status } = this;
+    return (
+      status?.policy?.conflicts.some(({ node, settings }) => node === status.id && settings.includes(setting)) === true
+    );
   }
 
   /** Whether the cluster writes an archive that this member cannot read, because it runs without `--archive`. */
@@ -148,9 +160,9 @@ export class Member {
     return this.status?.archive?.holdsBack === true && this.status.archive.settings === null;
   }
 
-  /** A member with a full disk accepts no spans, but still serves lookups. */
+  /** A member with a full disk or weakened redaction accepts no spans, but still serves lookups. */
   get canAcceptSpans(): boolean {
-    return this.isReady && (this.status?.disk?.level ?? 'ample') === 'ample';
+    return this.isReady && (this.status?.disk?.level ?? 'ample') === 'ample' && !this.#hasPolicyConflict('redaction');
   }
 
   /**
