@@ -95,6 +95,7 @@ const notSearchedMessages: Readonly<Record<NotSearchedReason, string>> = {
 export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time range' = 'trace'): string[] {
   const mayBeMissing = `Part of this ${subject} may be missing`;
   const faultsMessage = `${mayBeMissing}: ${describeFaults(listFaults(gaps))}.`;
+  const members = selectGaps(gaps, 'unreplicated').map(({ member }) => member);
   const describe = (gap: Gap): string | null => {
     switch (gap.kind) {
       case 'more-pages':
@@ -111,7 +112,7 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
       case 'cell-unreachable':
         return `${mayBeMissing}: cell ${gap.cell} is unavailable.`;
       case 'unreplicated':
-        return `${mayBeMissing}: ${gap.member} may have spans that are not replicated yet.`;
+        return `${mayBeMissing}: ${members.join(', ')} may have spans that are not replicated yet.`;
       case 'records-omitted':
         return `This ${subject} has too many log records, so the later ones are omitted.`;
       case 'not-searched':
