@@ -1,5 +1,6 @@
 # One test for each alert: promtool test rules cluster/prometheus/alerts.test.yaml
 # Each test injects one fault. Nothing fires at the first evaluation time, and only the tested alert fires at the second.
+# A test needs a healthy node (`*up` and `*ready`), or else QuorateDown fires too.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
@@ -316,6 +317,8 @@ tests:
   - name: QuoratePolicyConflict
     interval: 1m
     input_series:
+      - *up
+      - *ready
       - { series: 'quorate_policy_conflict{job="quorate", instance="n1", setting="auth"}', values: '0x9 1x9' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 10m }
