@@ -1139,7 +1139,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'the catalog lists a pack before the pack is durable',
     from: 'rule P2',
     file: 'src/store/packs/pack-store.ts',
-    find: 'value: record }) as const);\n    await this.#kvStore.batch(operations, { sync: true });',
+    find: 'value: record }) as const);\n    await this.#kvStore.batch(operations, deferrableWrite);',
     replace: 'value: record }) as const);\n    await this.#kvStore.batch(operations, { sync: false });',
     caughtBy: ['X13'],
   },
