@@ -335,7 +335,7 @@ function listEncodings(test: ValueTest | StringTest): readonly Uint8Array[] | nu
   // A varint may be padded, in which case its last significant byte has the continuation bit too.
   const padded: number[] = [];
   for (let rest = integer; rest > 0n; rest >>= 7n) padded.push(Number(rest & 0x7fn) | 0x80);
-  return [text, double, Buffer.from(padded), Buffer.from(padded.with(-1, (padded.at(-1) as number) & 0x7f))];
+  return [text, double, Buffer.from(padded), Buffer.from([...padded.slice(0, -1), (padded.at(-1) as number) & 0x7f])];
 }
 
 /** Scope attributes have no column, so this searches the scope's raw bytes. Almost no scope has attributes. */
