@@ -176,7 +176,7 @@ export const plantedDecoderBugs: readonly PlantedDecoderBug[] = [
     name: 'exact duplicates are not removed from a trace',
     target: 'merge',
     file: 'src/otlp/trace-merge.ts',
-    find: 'return distinctRows.length === 1\n    ? distinctRows\n    : yield* deduplicateIgnoringAttributeOrder(collection, distinctRows, sortedScopes);',
+    find: 'return distinctRows.length === 1 ? distinctRows : yield* deduplicateIgnoringAttributeOrder(collection, distinctRows);',
     replace: 'return [...rows];',
     inputs: 5_000,
     caughtBy: /mismatch/,

@@ -29,7 +29,6 @@ import { compileFilter } from './values/filter.ts';
 import { TextValue } from './values/text-value.tsx';
 import { getFailureReason } from './failure-cause.ts';
 import { ResizeHandle } from './resize-handle.tsx';
-import { unsampledKey } from '../../src/otlp/logs/record-joiner.ts';
 import { severityKey } from '../../src/otlp/logs/stored-record.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 
@@ -200,9 +199,6 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
         </div>
       ) : null}
       {isPlaceholder ? <p class="reason warn">The span of these log records is missing.</p> : null}
-      {isPlaceholder && details?.attributes.some(({ key }) => key === unsampledKey) === true ? (
-        <p class="reason">The records are not marked as sampled, so the span may never have been exported.</p>
-      ) : null}
       <dl>
         {isPlaceholder ? null : (
           <>
@@ -255,7 +251,7 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
           {renderEvents(details.events.filter((event) => event.isException).toReversed())}
           <AttributeList
             title="Span attributes"
-            attributes={isPlaceholder ? [] : details.attributes}
+            attributes={details.attributes}
             pattern={pattern}
             links={attributeLinks}
           />

@@ -5,7 +5,7 @@
  * A span that appears on two pages is stored once.
  */
 import { canHavePeerAddress } from '../../src/otlp/address-keys.ts';
-import { placeholderKeyValue } from '../../src/otlp/logs/record-joiner.ts';
+import { placeholderKeyValue } from '../../src/otlp/logs/placeholder.ts';
 import {
   attributesTag,
   endTimeTag,

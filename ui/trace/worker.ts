@@ -7,7 +7,6 @@
  */
 import { parseGapHeaders } from '../../src/common/gap-encoding.ts';
 import { type Gap, hasGap, isPermanentGap, paginate, selectGaps } from '../../src/common/gaps.ts';
-import { joinRecords } from '../../src/otlp/logs/record-joiner.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../src/otlp/logs/stored-record.ts';
 import { getErrorMessage, sendRequest, setAuthToken, setTenant } from '../api.ts';
 import { buildAgentRun, runToCompletion } from './agents/build-run.ts';
@@ -18,6 +17,7 @@ import { analyzeTrace } from './analyze-trace.ts';
 import { SpanColumnTable } from './span-columns.ts';
 
 interface WorkerGlobal {
+  isListening?: true;
   addEventListener(type: 'message', listener: (event: MessageEvent<WorkerRequest>) => void): void;
   postMessage(response: WorkerResponse, transfer?: readonly Transferable[]): void;
 }
@@ -28,13 +28,16 @@ const firstBatchSpanCount = 1_000;
 /** Concatenated, the pages form one protobuf message with all spans. */
 let pages: Uint8Array<ArrayBuffer>[] = [];
 
-workerGlobal.addEventListener('message', ({ data }) => {
-  if (data.kind === 'open') {
-    setAuthToken(data.token);
-    setTenant(data.tenant);
-    void loadTrace(data.path);
-  } else workerGlobal.postMessage({ kind: 'result', requestId: data.requestId, result: runQuery(data) });
-});
+// The joiner's chunk imports this module, and WebKit can then evaluate the entry point of a worker a second time.
+if (!workerGlobal.isListening)
+  workerGlobal.addEventListener('message', ({ data }) => {
+    if (data.kind === 'open') {
+      setAuthToken(data.token);
+      setTenant(data.tenant);
+      void loadTrace(data.path);
+    } else workerGlobal.postMessage({ kind: 'result', requestId: data.requestId, result: runQuery(data) });
+  });
+workerGlobal.isListening = true;
 
 function runQuery(query: WorkerQuery): WorkerResults[keyof WorkerResults] {
   if (query.kind === 'details') return decodeSpanDetails(columns, query.span);
@@ -67,6 +70,7 @@ async function loadTrace(firstPath: string): Promise<void> {
       if (!hasLogRecords) decodePage(bytes, source);
       if (next !== null) continue;
       if (hasLogRecords) {
+        const { joinRecords } = await import('../../src/otlp/logs/record-joiner.ts');
         pages = runToCompletion(joinRecords(pages)) as Uint8Array<ArrayBuffer>[];
         columns = new SpanColumnTable();
         for (const page of pages) decodePage(page, source);

@@ -10,7 +10,7 @@ import {
   type DecodedSpan,
 } from '../../otlp/read-trace.ts';
 import { formatAttributeValue } from '../../otlp/format-value.ts';
-import { isPlaceholder, placeholderKeyValue } from '../../otlp/logs/record-joiner.ts';
+import { isPlaceholder, placeholderKeyValue } from '../../otlp/logs/placeholder.ts';
 import { readFieldValues } from '../../otlp/encoded-fields.ts';
 import { attributesTag } from '../../otlp/span-tags.ts';
 import { spanKinds } from '../../query/language/keywords.ts';

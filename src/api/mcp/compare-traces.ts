@@ -1,6 +1,6 @@
 /** Describes how two traces differ, per operation: in self time, number of calls, failures and attribute values. */
 import { formatDuration, pluralize } from '../../common/format.ts';
-import { isPlaceholder } from '../../otlp/logs/record-joiner.ts';
+import { isPlaceholder } from '../../otlp/logs/placeholder.ts';
 import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed } from '../../otlp/span-outcome.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';

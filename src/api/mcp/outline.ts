@@ -6,7 +6,7 @@ import { formatDuration, pluralize } from '../../common/format.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { rankAddress, canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { describeRecord, listRecordEvents } from '../../otlp/logs/describe-records.ts';
-import { isPlaceholder } from '../../otlp/logs/record-joiner.ts';
+import { isPlaceholder } from '../../otlp/logs/placeholder.ts';
 import { bodyKey } from '../../otlp/logs/stored-record.ts';
 import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';

@@ -14,7 +14,7 @@ import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { ConversationReader } from '../../otlp/agents/conversation.ts';
 import { type TurnStep, toTurnSteps } from '../../otlp/agents/turn.ts';
-import { isPlaceholder } from '../../otlp/logs/record-joiner.ts';
+import { isPlaceholder } from '../../otlp/logs/placeholder.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import { isTraceIdLookup } from '../../query/language/trace-id-conditions.ts';

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { parseGapHeaders } from '../../common/gap-encoding.ts';
 import { defaultTenant, type TenantList } from '../../common/tenants.ts';
 import { CommandError } from '../command.ts';
-import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
+import { placeholderKey } from '../../otlp/logs/placeholder.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import { minFormatLevelForLogRecords, minFormatLevelForRepeatNumbers } from '../../raft/format-level.ts';
 import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';

@@ -4,7 +4,7 @@
  */
 import type { FileFault } from '../../common/archive-faults.ts';
 import { listFaults } from '../../common/gaps.ts';
-import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
+import { placeholderKey } from '../../otlp/logs/placeholder.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { assertRecordsJoined } from '../../query/joined-records.ts';

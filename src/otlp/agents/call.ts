@@ -2,7 +2,7 @@
  * Interprets a span as a call to a model, a tool or an agent, independently of the SDK that recorded it. Shared with
  * the web UI, so it must not use Node.js APIs.
  */
-import { placeholderKey } from '../logs/record-joiner.ts';
+import { placeholderKey } from '../logs/placeholder.ts';
 import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { findFirstValue, isMap, scalarToString, parseEmbeddedJson, type ValueMap } from './json-value.ts';
 import { type GenAiEvent, isMessageEvent, readChoiceEvents, readInputEvents } from './message-events.ts';

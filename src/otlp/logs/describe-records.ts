@@ -3,7 +3,7 @@ import { formatAttributeValue } from '../format-value.ts';
 import type { DecodedEvent, DecodedSpan } from '../read-trace.ts';
 import { describeException } from '../span-outcome.ts';
 import { recordWriterKey } from './record-event.ts';
-import { isPlaceholder } from './record-joiner.ts';
+import { isPlaceholder } from './placeholder.ts';
 import { bodyKey, severityKey } from './stored-record.ts';
 
 export interface RecordDescription {

@@ -3,15 +3,14 @@
  * a joined span is the stored span followed by one `events` field per record.
  *
  * The result depends only on the set of records, not on their order or on duplicates, and its size is proportional to
- * that of the input. The web UI shares this file, so it must not use Node.js APIs, and its top-level calls are marked
- * as pure so that bundles can omit them.
+ * that of the input. The web UI shares this file, so it must not use Node.js APIs.
  */
 import { type EncodedField, findFieldValue, readFields } from '../encoded-fields.ts';
 import { readTenant, readWriter } from '../provenance.ts';
-import type { DecodedSpan } from '../read-trace.ts';
 import * as spanTags from '../span-tags.ts';
 import type { Scope } from '../walk.ts';
 import { concatBytes, WireReader } from '../wire.ts';
+import { placeholderKeyValue, unsampledKeyValue } from './placeholder.ts';
 import {
   addSeverityNames,
   encodeEventAttribute,
@@ -29,17 +28,6 @@ import {
   storedRecordTags,
   withoutRecordMarker,
 } from './stored-record.ts';
-
-/** The boolean attribute that marks a span that stands in for a missing one. */
-export const placeholderKey = 'quorate.placeholder';
-/** The boolean attribute of a placeholder none of whose records has the W3C `sampled` flag. */
-export const unsampledKey = 'quorate.unsampled';
-
-export const isPlaceholder = ({ attributes }: Pick<DecodedSpan, 'attributes'>): boolean =>
-  attributes.some(([key, value]) => key === placeholderKey && value === true);
-
-export const isUnsampled = ({ attributes }: Pick<DecodedSpan, 'attributes'>): boolean =>
-  attributes.some(([key, value]) => key === unsampledKey && value === true);
 
 export interface JoinedSpan {
   readonly scope: Scope;
@@ -78,10 +66,9 @@ const sampledFlag = 1;
 /** How much larger than its records the output of a join may grow because spans share an ID. */
 const maxRepeatedBytes = 32 * 1024 * 1024;
 
-const noBytes = /* @__PURE__ */ new Uint8Array(0);
-const encodeText = (text: string): Uint8Array => new TextEncoder().encode(text);
+const noBytes = new Uint8Array(0);
 /** A single-byte encoding maps different bytes to different strings. */
-const keyDecoder = /* @__PURE__ */ new TextDecoder('latin1');
+const keyDecoder = new TextDecoder('latin1');
 /** The key includes the tenant, so that no tenant can add events to another's span. */
 const toSpanKey = (traceId: Uint8Array, spanId: Uint8Array, tenant: string): string =>
   keyDecoder.decode(traceId) + keyDecoder.decode(spanId) + tenant;
@@ -267,7 +254,7 @@ export class RecordJoiner {
     const span = concatBytes([
       encodeTaggedBytes(spanTags.traceIdTag, traceId),
       encodeTaggedBytes(spanTags.spanIdTag, spanId),
-      encodeTaggedBytes(spanTags.nameTag, encodeText(name)),
+      encodeTaggedBytes(spanTags.nameTag, new TextEncoder().encode(name)),
       encodeTime(spanTags.startTimeTag, first),
       encodeTime(spanTags.endTimeTag, last),
       encodeTaggedBytes(spanTags.attributesTag, placeholderKeyValue),
@@ -289,13 +276,6 @@ export function* joinRecords(pages: readonly Uint8Array[]): Generator<void, Uint
     joinedPages.push(yield* joiner.joinAll(page, { isLast: index === pages.length - 1 }));
   return joinedPages;
 }
-
-/**
- * The KeyValue message that marks a placeholder: the 19 bytes of its key, and the value true. It is a literal so that
- * the viewer for saved traces, which has a size budget, needs no encoder.
- */
-export const placeholderKeyValue: Uint8Array = /* @__PURE__ */ encodeText(`\x0a\x13${placeholderKey}\x12\x02\x10\x01`);
-const unsampledKeyValue = /* @__PURE__ */ encodeText(`\x0a\x11${unsampledKey}\x12\x02\x10\x01`);
 
 /** Returns 0 for a retry (rule C4 in docs/protocol.md). The start time is skipped: it may be the time of receipt. */
 function compareIdentities(a: StoredRecord, b: StoredRecord): number {

@@ -2,7 +2,7 @@
  * Derives the condition that selects the log records on which a span condition depends. A record becomes an event of
  * its span, so it can only make a test of attributes, text or the writer true, never false (rule S6 in docs/protocol.md).
  */
-import { placeholderKey, unsampledKey } from '../../otlp/logs/record-joiner.ts';
+import { placeholderKey, unsampledKey } from '../../otlp/logs/placeholder.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
 import { splitByTraceIds } from './trace-id-conditions.ts';
 

@@ -1,6 +1,6 @@
 /** A placeholder holds the log records of a missing span, and must not affect anything that is derived from spans. */
 import { expect, test } from 'vitest';
-import { placeholderKey } from '../../../src/otlp/logs/record-joiner.ts';
+import { placeholderKey } from '../../../src/otlp/logs/placeholder.ts';
 import { adjustClockSkew } from '../../../ui/trace/clock-skew.ts';
 import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
 import { rasterizeTrace } from '../../../ui/trace/minimap.ts';

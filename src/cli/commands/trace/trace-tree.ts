@@ -11,7 +11,7 @@ import { defaultTenant } from '../../../common/tenants.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { statusCode } from '../../../otlp/constants.ts';
 import { describeRecord, listRecordEvents } from '../../../otlp/logs/describe-records.ts';
-import { isPlaceholder, isUnsampled } from '../../../otlp/logs/record-joiner.ts';
+import { isPlaceholder, isUnsampled } from '../../../otlp/logs/placeholder.ts';
 import type { RecordedProvenance } from '../../../otlp/provenance.ts';
 import { type Attributes, type DecodedSpan, iterateSpans } from '../../../otlp/read-trace.ts';
 import { isExceptionEvent } from '../../../otlp/span-outcome.ts';
