@@ -198,7 +198,7 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
           </div>
         </div>
       ) : null}
-      {isPlaceholder ? <p class="reason warn">The span of these log records is missing.</p> : null}
+      {isPlaceholder ? <p class="reason warn">This span is missing.</p> : null}
       <dl>
         {isPlaceholder ? null : (
           <>

@@ -15,11 +15,13 @@ export const isPlaceholder = ({ attributes }: Pick<DecodedSpan, 'attributes'>): 
 export const isUnsampled = ({ attributes }: Pick<DecodedSpan, 'attributes'>): boolean =>
   attributes.some(([key, value]) => key === unsampledKey && value === true);
 
-const encodeText = (text: string): Uint8Array => new TextEncoder().encode(text);
-
 /**
  * The KeyValue message that marks a placeholder: the 19 bytes of its key, and the value true. It is a literal so that
  * the viewer for saved traces, which has a size budget, needs no encoder.
  */
-export const placeholderKeyValue: Uint8Array = /* @__PURE__ */ encodeText(`\x0a\x13${placeholderKey}\x12\x02\x10\x01`);
-export const unsampledKeyValue: Uint8Array = /* @__PURE__ */ encodeText(`\x0a\x11${unsampledKey}\x12\x02\x10\x01`);
+export const placeholderKeyValue: Uint8Array = /* @__PURE__ */ new TextEncoder().encode(
+  `\x0a\x13${placeholderKey}\x12\x02\x10\x01`,
+);
+export const unsampledKeyValue: Uint8Array = /* @__PURE__ */ new TextEncoder().encode(
+  `\x0a\x11${unsampledKey}\x12\x02\x10\x01`,
+);
