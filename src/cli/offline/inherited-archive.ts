@@ -5,6 +5,7 @@
  */
 import { listLiveFiles } from '../../archive/live-files.ts';
 import { type ArchiveState, emptyLog, type LogIndex, type EntryRef } from '../../raft/types.ts';
+import type { JournalEntry } from '../../store/log/archive-journal.ts';
 import { getClusterEpoch } from '../../store/epoch.ts';
 import { hasTrace, toTraceSet } from '../../store/tombstone-set.ts';
 import {
@@ -78,8 +79,11 @@ export function dropHoldsOnDeletedTraces(
   return findMissingHolds([], holds).filter((hold) => !hasTrace(deletedTraces, hold));
 }
 
-export const listInheritedFiles = ({ chain }: InheritedArchive): readonly ArchivedFile[] =>
-  listLiveFiles((chain?.entries ?? []).map(({ index, payload }) => ({ ...decodeArchiveRecord(payload), index })));
+export const decodeInheritedJournal = (archive: InheritedArchive | null): JournalEntry[] =>
+  (archive?.chain?.entries ?? []).map(({ index, payload }) => ({ ...decodeArchiveRecord(payload), index }));
+
+export const listInheritedFiles = (archive: InheritedArchive): readonly ArchivedFile[] =>
+  listLiveFiles(decodeInheritedJournal(archive));
 
 export function appendInheritedArchive(
   entryBuilder: RecoveryEntryBuilder,

@@ -82,7 +82,7 @@ function findRejectionReason(
   acceptLoss: boolean,
 ): string | null {
   const electableSource = sources.find((candidate) => canWinElection(candidate, sources));
-  if (electableSource !== undefined) {
+  if (electableSource !== undefined && chosenSource.needsNewClusterId !== true) {
     const { voters } = electableSource.configuration.configuration;
     return voters.length === 1
       ? `${getNodeName(electableSource)} is the cluster's only voter and has lost no data: start it; no recovery is needed`

@@ -3,6 +3,7 @@
  * extent of its log. Opening a log truncates a corrupt tail, and LevelDB rewrites files, so pass a copy
  * (src/platform/real/directory-copy.ts).
  */
+import { isBehindArchive } from '../../archive/ownership.ts';
 import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { openLocalBlockLog, localStoreNames } from '../../replication/ap/local-log.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
@@ -14,6 +15,7 @@ import { decodeConfiguration, type RecoveryOrigin } from '../../store/log/config
 import type { HardState } from '../../store/log/hard-state.ts';
 import type { LogHole } from '../../store/log/verified-tail.ts';
 import { type ComplianceState, readComplianceState } from './compliance-state.ts';
+import { decodeInheritedJournal } from './inherited-archive.ts';
 import { readStoredHardState } from './stored-state.ts';
 
 export interface RecoverySource {
@@ -38,6 +40,8 @@ export interface RecoverySource {
   readonly localBlockCount: number;
   /** Whether the local log ends before the position that the hard state records as `own` (rule H12). */
   readonly isLocalLogIncomplete?: boolean;
+  /** Whether the cluster is behind its archive, and needs a new ID to take it over (rule J9). */
+  readonly needsNewClusterId?: boolean;
   /** The marker left by an interrupted recovery of this directory, or null. */
   readonly interruptedRecovery: RecoveryOrigin | null;
 }
@@ -55,7 +59,8 @@ export async function readRecoverySource(
     const { localBlockCount, isLocalLogIncomplete } = await inspectLocalLog(disk, state);
     const source = await buildRecoverySource(log, { state, directory, localBlockCount });
     const compliance = await readComplianceState(kvStore, requireBase(log), log.last.index);
-    return { ...source, isLocalLogIncomplete, compliance };
+    const needsNewClusterId = isBehindArchive(decodeInheritedJournal(compliance.archive), source.clusterId);
+    return { ...source, isLocalLogIncomplete, needsNewClusterId, compliance };
   } finally {
     await kvStore.close();
   }
