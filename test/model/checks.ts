@@ -66,6 +66,10 @@ interface ClusterStatus {
 const formatSpan = ({ trace, spanId, service, storedHour, isRecord }: ModelSpan): string =>
   `${isRecord ? 'record of ' : ''}span ${spanId} of ${formatTrace(trace)} (${service}, stored in hour ${storedHour})`;
 
+/** The log keeps a held trace, and everything after it, while the archive cannot supply that trace (rule J10). */
+const mayPauseRetention = ({ corruption, model }: Context): boolean =>
+  corruption !== null && [...model.holds].some(corruption.affects);
+
 function checkAttributes({ configuration }: Context, span: ModelSpan, { attributes = [], body }: OtlpSpan): void {
   if (span.isRecord && !configuration.redactsPrompts)
     check(body?.stringValue === span.marker, `${formatSpan(span)} is served with the body ${JSON.stringify(body)}`);
@@ -131,7 +135,8 @@ async function compareTrace(
         `${lookup} names ${copy.writer} instead of ${span.writer} as the writer of ${formatSpan(span)}`,
       );
       checkAttributes(context, span, copy);
-      if (span.state === 'expired' && !isAffected) pending = `${lookup} returns the expired ${formatSpan(span)}`;
+      if (span.state === 'expired' && !isAffected && !mayPauseRetention(context))
+        pending = `${lookup} returns the expired ${formatSpan(span)}`;
     } else if (span.state === 'stored' && !(isPartial && isAffected && !span.isInLog)) {
       pending = `${lookup} returns ${response.status} without ${formatSpan(span)}`;
       // In mode ap, a recent span reaches the other nodes only eventually.
@@ -193,7 +198,9 @@ async function compareSearchFor(
     (span) => isSought(span) && span.state !== 'expired' && (includesArchive || model.isWithinRetention(span)),
   );
   const extra = [...returned].find((trace) => !allowed.includes(trace) && !isAffected(trace));
-  return extra === undefined ? null : `${search} returns the expired trace ${formatTrace(extra)}`;
+  return extra === undefined || mayPauseRetention(context)
+    ? null
+    : `${search} returns the expired trace ${formatTrace(extra)}`;
 }
 
 /** Returns the held traces of all tenants in the cell, or null if a request fails. */

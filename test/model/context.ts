@@ -28,6 +28,8 @@ export interface Context {
   random: SeededRandom;
   corruption: Corruption | null;
   backup: Backup | null;
+  /** Whether some values were hashed with a key that the nodes no longer have. */
+  hasRotatedKey: boolean;
   /** Adds a detail to the description of the current step. */
   describe(detail: string): void;
   /** Records that the sequence exercised the named scenario, for the coverage summary. */

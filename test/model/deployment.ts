@@ -137,42 +137,58 @@ export class Deployment {
     writeFileSync(path('hash.key'), testHashKey);
     writeAuthFile(path('auth.json'), { tokens: createTokenEntries(this.#configuration) });
     for (const client of ['admin', 'gateway']) writeFileSync(path(`${client}.token`), deriveTestToken(client));
-    for (const [index, size] of this.#configuration.cells.entries()) {
-      const name = String.fromCodePoint(97 + index);
-      const archive = new ArchiveDirectory(path(`archive-${name}`));
-      const paths = { duckdb: this.#programs.duckdb, hashKey: path('hash.key'), auth: path('auth.json') };
-      const environment = toEnvironment(this.#configuration, { ...paths, archive: archive.path });
-      const ports = await allocateNodePorts(size);
-      const cluster = ports.map(({ peer }, nodeIndex) => `n${nodeIndex + 1}=${host}:${peer}`).join(',');
-      const nodes = ports.map(
-        ({ grpc, http, peer }, nodeIndex) =>
-          new LocalNode({
-            ...this.#createProcessCallbacks(`${name}/n${nodeIndex + 1}`),
-            id: `n${nodeIndex + 1}`,
-            data: path(`${name}-n${nodeIndex + 1}`),
-            grpc: `${host}:${grpc}`,
-            http: `${host}:${http}`,
-            peer: `${host}:${peer}`,
-            members: { cluster },
-            environment,
-          }),
-      );
-      this.cells.push({ name, archive, nodes });
-    }
+    for (const size of this.#configuration.cells) await this.#createCell(size);
     await this.launch(this.nodes);
     if (this.cells.length === 1) return;
 
-    const cells = this.cells.map(({ name, nodes }) => ({ name, state: 'write', urls: nodes.map(({ http }) => http) }));
-    writeFileSync(path('cells.json'), JSON.stringify({ cells }));
+    this.#writeCellsFile();
     const auth = ['--auth', path('auth.json'), '--token-file', path('gateway.token')];
-    const noAuth = hasMultipleTenants(this.#configuration) ? ['--tenant-header'] : [];
     this.#gateway = new LocalGateway({
       ...this.#createProcessCallbacks('gateway'),
       id: 'gateway',
-      backendFlags: ['--cells', path('cells.json'), ...(this.#configuration.hasAuth ? auth : noAuth)],
+      backendFlags: ['--cells', path('cells.json'), ...(this.#configuration.hasAuth ? auth : [])],
       http: `${host}:${await allocatePort()}`,
       grpc: `${host}:${await allocatePort()}`,
     });
+    await this.launch([this.#gateway]);
+  }
+
+  async #createCell(size: number): Promise<readonly LocalNode[]> {
+    const path = (file: string): string => join(this.directory, file);
+    const name = String.fromCodePoint(97 + this.cells.length);
+    const archive = new ArchiveDirectory(path(`archive-${name}`));
+    const paths = { duckdb: this.#programs.duckdb, hashKey: path('hash.key'), auth: path('auth.json') };
+    const environment = toEnvironment(this.#configuration, { ...paths, archive: archive.path });
+    const ports = await allocateNodePorts(size);
+    const cluster = ports.map(({ peer }, nodeIndex) => `n${nodeIndex + 1}=${host}:${peer}`).join(',');
+    const nodes = ports.map(
+      ({ grpc, http, peer }, nodeIndex) =>
+        new LocalNode({
+          ...this.#createProcessCallbacks(`${name}/n${nodeIndex + 1}`),
+          id: `n${nodeIndex + 1}`,
+          data: path(`${name}-n${nodeIndex + 1}`),
+          grpc: `${host}:${grpc}`,
+          http: `${host}:${http}`,
+          peer: `${host}:${peer}`,
+          members: { cluster },
+          environment,
+        }),
+    );
+    this.cells.push({ name, archive, nodes });
+    return nodes;
+  }
+
+  #writeCellsFile(): void {
+    const cells = this.cells.map(({ name, nodes }) => ({ name, state: 'write', urls: nodes.map(({ http }) => http) }));
+    writeFileSync(join(this.directory, 'cells.json'), JSON.stringify({ cells }));
+  }
+
+  /** Starts a cell with one node, and restarts the gateway so that it has read the new list of cells. */
+  async addCell(): Promise<void> {
+    await this.launch(await this.#createCell(1));
+    this.#writeCellsFile();
+    if (this.#gateway === null) throw new Error('the deployment has no gateway');
+    await this.#gateway.kill();
     await this.launch([this.#gateway]);
   }
 
@@ -203,7 +219,14 @@ export class Deployment {
 
   /** Replaces the stopped nodes of a cell with one node that has the ID and addresses of `node`, and runs on `data`. */
   async replaceWithSingleNode(cell: Cell, node: LocalNode, data: string): Promise<void> {
-    cell.nodes = [new LocalNode({ ...node.options, data, members: { cluster: `${node.id}=${node.peer}` } })];
+    cell.nodes = [
+      new LocalNode({
+        ...node.options,
+        environment: node.environment,
+        data,
+        members: { cluster: `${node.id}=${node.peer}` },
+      }),
+    ];
     await this.launch(cell.nodes);
   }
 

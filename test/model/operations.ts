@@ -8,9 +8,10 @@ import {
   deleteHeldInOneCell,
   deleteUnreplicated,
 } from './operations/deletion.ts';
-import { backUp, recover, restore } from './operations/disaster.ts';
+import { backUp, recover, restore, restoreSnapshot } from './operations/disaster.ts';
 import { crash, corruptArchiveFile, killNode, repairFile, restartNode } from './operations/faults.ts';
 import { corruptPack, packCell } from './operations/packs.ts';
+import { addCell, listSafeguards, omitFlag, rotateKey } from './operations/reconfiguration.ts';
 import {
   attemptUnauthorized,
   expire,
@@ -46,6 +47,11 @@ const hasArchived = ({ model }: Context): boolean =>
   model.spans.some((span) => span.state === 'stored' && span.archive);
 const canHold = (context: Context): boolean => hasArchive(context) && listHoldable(context).length > 0;
 const canProve = (context: Context): boolean => hasProofs(context) && listProvable(context).length > 0;
+const hasSafeguards = (context: Context): boolean => listSafeguards(context).length > 0;
+const hasHashKey = ({ configuration }: Context): boolean => configuration.redactsAttributes;
+/** A new cell would become the home of some traces, so it is added only once all spans are from an earlier hour. */
+const canAddCell = ({ deployment, model }: Context): boolean =>
+  deployment.cells.length === 2 && model.spans.every(({ storedHour }) => storedHour < model.hour);
 const not =
   (predicate: (context: Context) => boolean) =>
   (context: Context): boolean =>
@@ -70,6 +76,15 @@ export const operations = {
   'back-up': { weight: 6, run: backUp },
   restore: { weight: 8, requires: [hasBackup, not(isCorrupt)], run: restore },
   recover: { weight: 6, requires: [hasReplicas, not(isCorrupt)], run: recover },
+  'restore-snapshot': {
+    weight: 3,
+    requires: [hasArchive, not(hasCells), not(hasReplicas), not(isCorrupt)],
+    run: restoreSnapshot,
+  },
+
+  'omit-flag': { weight: 3, requires: [hasSafeguards, isAllUp], run: omitFlag },
+  'rotate-key': { weight: 3, requires: [hasHashKey, isAllUp], run: rotateKey },
+  'add-cell': { weight: 8, requires: [canAddCell, isAllUp, not(isCorrupt)], run: addCell },
 
   crash: { weight: 2.5, run: crash },
   'kill-node': { weight: 6, requires: [hasReplicas, isAllUp], run: killNode },

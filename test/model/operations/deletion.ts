@@ -124,7 +124,8 @@ async function confirmDeletion(
 
   // In mode ap, a node that is down may have spans that no other node has.
   const mayLackSpans = configuration.mode === 'ap' && !deployment.nodes.every(isRunning);
-  if (!condition.mayBeIncomplete && !mayLackSpans) {
+  const needsOldKey = context.hasRotatedKey && condition.where.includes('user.id');
+  if (!condition.mayBeIncomplete && !mayLackSpans && !needsOldKey) {
     if (corruption === null) checkSuccess(result, `trace delete --where ${condition.where}`);
     const blocked = missed.filter((trace) => corruption?.affects(trace) !== true);
     check(blocked.length === 0, `a corrupt file blocks the deletion of ${formatTraces(blocked)}: ${result.output}`);

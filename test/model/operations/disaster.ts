@@ -1,12 +1,13 @@
 /** Backup, restore and recovery. Deletions, holds and the archive must survive them. */
-import { mkdtempSync } from 'node:fs';
+import { cpSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LocalNode } from '../../../cluster/local-node.ts';
+import { parseTraceKey } from '../../support/trace-keys.ts';
 import { checkDirectory, compareReads, listHolds, waitForGateway, waitForReplication } from '../checks.ts';
-import { check, checkSuccess, type Context, waitUntil } from '../context.ts';
+import { check, checkStatus, checkSuccess, type Context, waitUntil } from '../context.ts';
 import { type Cell, isRunning } from '../deployment.ts';
-import { formatTrace } from '../workload.ts';
-import { waitForArchivingAndExpiry } from './traces.ts';
+import { drawSpan, formatTrace } from '../workload.ts';
+import { drawNewTrace, holdsPath, send, skipTime, waitForArchivingAndExpiry } from './traces.ts';
 
 const createDirectory = ({ deployment }: Context, prefix: string): string =>
   mkdtempSync(join(deployment.directory, `${prefix}-`));
@@ -144,4 +145,51 @@ export async function recover(context: Context): Promise<void> {
     await waitUntil(context, () => compareReads(context));
   };
   await restartAsSingleNode(context, cell, { node: survivor, data: survivor.data, beforeTakeover });
+}
+
+/**
+ * Restarts a single node from a copy of its disk that predates a held, archived trace. The copy must not change the
+ * archive until it has been recovered and has taken the archive over.
+ */
+export async function restoreSnapshot(context: Context): Promise<void> {
+  const { deployment, model, random } = context;
+  const [cell, node] = [random.pick(deployment.cells), random.pick(deployment.nodes)];
+  const [data, snapshot] = [createDirectory(context, 'snapshot'), model.snapshot()];
+  await waitForReplication(context);
+  await node.kill();
+  cpSync(node.data, data, { recursive: true });
+  await deployment.launch([node]);
+
+  const trace = drawNewTrace(context);
+  const { tenant, traceId } = parseTraceKey(trace);
+  context.describe(`from before ${formatTrace(trace)}`);
+  await send(context, [drawSpan(random, trace)], deployment.url);
+  await skipTime(context, 1);
+  await waitForArchivingAndExpiry(context);
+  checkStatus(await deployment.request(holdsPath, { body: { traceId, ticket: 'case 1' }, tenant }), 200, 'hold');
+  model.hold(trace);
+  await waitForPublishedState(context, cell, { holds: model.holds, deletions: model.deleted });
+  await node.kill();
+
+  await deployment.replaceWithSingleNode(cell, node, data);
+  await waitUntil(context, async () => {
+    const { text } = await deployment.request('/api/v1/cluster');
+    check(
+      cell.archive.filterPublished('holds', model.holds).has(trace),
+      'the snapshot removed a hold from the archive',
+    );
+    return text.includes('"awaitsTakeOver":true') ? null : 'the snapshot still owns the archive';
+  });
+  await Promise.all(cell.nodes.map((copy) => copy.kill()));
+  checkSuccess(
+    await deployment.run('recover', '--data', data, '--cluster', `${node.id}=${node.peer}`, '--yes'),
+    'recover',
+  );
+  await restartAsSingleNode(context, cell, {
+    node,
+    data,
+    beforeTakeover: () => checkHoldsKept(context, cell, snapshot.holds),
+  });
+  model.restore(snapshot, await checkHoldsKept(context, cell, model.holds));
+  await waitForArchivingAndExpiry(context);
 }
