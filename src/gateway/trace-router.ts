@@ -87,11 +87,11 @@ export class TraceRouter {
   /** Whether exports must be routed by trace ID. */
   get isRequired(): boolean {
     const { cells, policy } = this.#options;
-    return cells.writable.length > 1 && (policy === 'trace' || this.#hasServiceRetention);
+    return cells.writable.length > 1 && (policy === 'trace' || this.hasServiceRetention);
   }
 
   /** A cell applies per-service --archive-keep rules only to its own spans, so these rules require whole traces. */
-  get #hasServiceRetention(): boolean {
+  get hasServiceRetention(): boolean {
     const { writable } = this.#options.cells;
     return writable.length > 1 && writable.some((cell) => cell.mayHaveServiceRetention);
   }
@@ -149,7 +149,7 @@ export class TraceRouter {
     if (walkedExport === null || walkedExport.spanCount === 0) return null;
     const { count, firstMessage, countsByReason } = walkedExport.rejected;
     // The nodes may have a higher limit than the gateway.
-    if (countsByReason.has('spans-per-request') && !this.#hasServiceRetention) return null;
+    if (countsByReason.has('spans-per-request') && !this.hasServiceRetention) return null;
     const { startTimeHigh, traceIdOffset } = walkedExport.spans;
     const hasMoved: Delivery['hasMoved'] = (home, rows) =>
       otherLayouts.some(([layout, usedMs]) => {

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { ServerMetrics } from '../../src/api/metrics/server-metrics.ts';
 import type { Acknowledgement } from '../../src/api/otlp/ingest-pipeline.ts';
 import { QuorateError } from '../../src/common/errors.ts';
+import { LogSender } from '../../src/gateway/log-sender.ts';
 import { createCellSelector, type WeightedCell } from '../../src/gateway/rendezvous-hash.ts';
 import { TraceRouter } from '../../src/gateway/trace-router.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -217,3 +218,33 @@ test('routing by load sends equal exports to one cell, and flags those that avoi
   for (const cell of writable) cell.inFlightCount = cell === home ? 10 : 1;
   expect(router.placeExport(request)).toMatchObject({ cell: { inFlightCount: 1 }, isFailover: true });
 });
+
+test.each([true, false])(
+  'too many log records bypass routing unless cells have per-service retention (%s)',
+  async (hasRules) => {
+    const { clock, router, writable } = createRouter();
+    for (const cell of writable) cell.mayHaveServiceRetention = hasRules;
+    const defaultDestination = { request: () => expect.unreachable() };
+    const destinations: unknown[] = [];
+    const sender = new LogSender({
+      clock,
+      router,
+      defaultDestination,
+      executor: { run: async (job) => runSync(job) },
+      metrics: new ServerMetrics(),
+      limits: { spansPerRequestMax: 1 },
+      policy: 'all',
+      forward: null,
+      sender: {
+        sendLogs: async (destination) => {
+          destinations.push(destination);
+          return stored;
+        },
+      },
+    });
+    const records = [1, 2].map((trace) => messageField(2, [bytesField(9, toTraceId(trace))]));
+    const { rejectedSpans } = await sender.write(messageField(1, [messageField(2, records)]), { quota: null });
+    const home = writable.find(({ name }) => name === assign({ a: 1, b: 1, c: 1 }, [1])[0]);
+    expect([destinations, rejectedSpans]).toEqual(hasRules ? [[home], 1] : [[defaultDestination], 0]);
+  },
+);
