@@ -23,12 +23,12 @@ export interface ArchiveConfig {
   readonly duckdb: string | null;
 }
 
-/**
- * Parses retention rules such as `payment=400d,*=30d,*=7d@staging`. The tenant follows the age, because a service name
- * can contain any separator. In that position, it also makes older releases reject the rule instead of misreading it.
- */
-export function parseRetentionRules(text: string): ArchiveConfig['keep'] | InvalidValue {
-  const rules = splitItems(text).map((rule): ArchiveConfig['keep'][number] => {
+/** `isLiteral` confirms a service name that looks like a list or a pattern. */
+type WrittenRule = ArchiveConfig['keep'][number] & { readonly isLiteral: boolean };
+
+const splitRules = (text: string): WrittenRule[] =>
+  splitItems(text).map((item) => {
+    const rule = item.replace(/:literal$/, '');
     const separatorOffset = rule.lastIndexOf('=');
     const [age = '', tenant] = rule.slice(separatorOffset + 1).split(/@(.*)/s);
     const ageMs = parseDurationMs(age.trim());
@@ -36,32 +36,46 @@ export function parseRetentionRules(text: string): ArchiveConfig['keep'] | Inval
       service: rule.slice(0, Math.max(0, separatorOffset)).trim(),
       days: typeof ageMs === 'number' ? ageMs / dayMs : 0,
       ...(tenant !== undefined && { tenant: tenant.trim() }),
+      isLiteral: rule !== item,
     };
   });
+
+const toRuleKeys = (rules: readonly WrittenRule[]): Set<string> =>
+  new Set(rules.map(({ service, tenant = '' }) => `${tenant},${service}`));
+
+/** Whether `text` has a rule for every service and tenant for which `earlierText` has one. */
+export const hasAllRetentionRules = (text: string, earlierText: string): boolean =>
+  earlierText === '' || toRuleKeys(splitRules(text)).isSupersetOf(toRuleKeys(splitRules(earlierText)));
+
+/**
+ * Parses retention rules such as `payment=400d,*=30d,*=7d@staging`. The tenant and `:literal` follow the age, because a
+ * service name can contain any separator. There, they also make older releases reject the rule instead of misreading it.
+ */
+export function parseRetentionRules(text: string): ArchiveConfig['keep'] | InvalidValue {
+  const rules = splitRules(text);
   const areValid = rules.every(({ service, days }) => isServiceName(service) && Number.isInteger(days) && days > 0);
-  const areDistinct = new Set(rules.map(({ service, tenant = '' }) => `${tenant},${service}`)).size === rules.length;
-  if (!areValid || !areDistinct)
+  const defaultRules = rules.filter(({ service }) => service === '*');
+  if (!areValid || toRuleKeys(rules).size < rules.length || defaultRules.some(({ isLiteral }) => isLiteral))
     return new InvalidValue(
       'is not a valid list of retention rules. Use SERVICE=AGE,... in whole days, for example payment=400d,*=30d. For a single tenant, use SERVICE=AGE@TENANT',
     );
-  for (const { service, days } of rules) {
-    const problem = service === '*' ? null : findNameProblem(service);
+  const defaultDays = new Map(defaultRules.map(({ tenant, days }) => [tenant, days]));
+  for (const { service, days, tenant, isLiteral } of rules) {
+    const problem = service === '*' || isLiteral ? null : findNameProblem(service);
     // The services that were meant would fall under the shorter default rule.
-    if (problem?.isPlausible === false && rules.some((rule) => rule.service === '*' && rule.days < days))
+    if (problem?.isPlausible === false && (defaultDays.get(tenant) ?? defaultDays.get(undefined) ?? Infinity) < days)
       return new InvalidValue(
-        `has the service ${JSON.stringify(service)}, which ${problem.reason}. Give each service its own rule, with its exact name`,
+        `has the service ${JSON.stringify(service)}, which ${problem.reason}. Give each service its own rule, or confirm this exact name with SERVICE=AGE:literal`,
       );
   }
   return rules.every(({ tenant }) => tenant === undefined || isTenantName(tenant))
-    ? rules
+    ? rules.map(({ service, days, tenant }) => ({ service, days, ...(tenant !== undefined && { tenant }) }))
     : new InvalidValue(`has an invalid tenant. The name after "@" ${invalidTenantNameMessage}`);
 }
 
 /** Returns warnings about rules that probably match no service, in the form of `Setting.diagnose`. */
 export function diagnoseRetentionRules(text: string): string[] {
-  const rules = parseRetentionRules(text);
-  const services =
-    rules instanceof InvalidValue ? [] : rules.map(({ service }) => service).filter((name) => name !== '*');
+  const services = splitRules(text).flatMap(({ service, isLiteral }) => (service === '*' || isLiteral ? [] : service));
   const hasMisplacedTenant = services.some((service) => /.@/.test(service));
   return [
     ...diagnoseNames(services),

@@ -1,5 +1,6 @@
 /** The flags of `quorate dev`. */
 import { join } from 'node:path';
+import { type Address, parseHostPort } from '../platform/pipe.ts';
 import { type Mode, modes } from '../raft/types.ts';
 import { parseCount, createBooleanSetting, createChoiceSetting } from './flag-values.ts';
 import { nodeSettings } from './node-flags.ts';
@@ -60,6 +61,7 @@ export function readDevConfig(sources: Omit<SettingSources, 'readFile'>): DevCon
   if (flags['data'] === undefined && !stateHome)
     throw new ConfigError('--data is required because HOME is not set. Specify --data DIR.');
   const http = readSettings({ http: nodeSettings.http }, { flags: {}, environment, readFile: () => '' }).values.http;
+  warnAboutNodeVariables(sources, http, basePort);
   return {
     sample,
     nodes: nodes === undefined ? null : Number(nodes),
@@ -68,4 +70,25 @@ export function readDevConfig(sources: Omit<SettingSources, 'readFile'>): DevCon
     basePort,
     host: http?.host ?? 'localhost',
   };
+}
+
+/** Reports the variables of a single node that have no effect, except for the values that the container image sets. */
+function warnAboutNodeVariables(
+  { flags, environment, warn }: Omit<SettingSources, 'readFile'>,
+  http: Address | undefined,
+  basePort: number,
+): void {
+  const report = (variable: string, advice: string): void => {
+    if (environment[variable]) warn?.(`${variable} does not apply to \`quorate dev\` and is ignored. ${advice}`);
+  };
+  for (const name of ['ID', 'CLUSTER', 'JOIN', 'PEER'])
+    report(`QUORATE_${name}`, 'To run one node, use `quorate start`.');
+  if (flags['data'] === undefined && environment['QUORATE_DATA'] !== environment['XDG_STATE_HOME'])
+    report('QUORATE_DATA', 'Use --data.');
+  const basePorts = [basePort, getDefaultValue(devSettings['base-port'])];
+  if (http !== undefined && !basePorts.includes(http.port - 1))
+    warn?.('`quorate dev` ignores the port in QUORATE_HTTP. Use --base-port.');
+  const grpc = parseHostPort(environment['QUORATE_GRPC'] ?? '');
+  if (grpc?.host !== (http?.host ?? 'localhost') || !basePorts.includes(grpc.port))
+    report('QUORATE_GRPC', 'Set the host with QUORATE_HTTP, and the port with --base-port.');
 }

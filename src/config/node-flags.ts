@@ -4,7 +4,12 @@
  */
 import { logPolicies } from '../common/log-policy.ts';
 import { modes } from '../raft/types.ts';
-import { diagnoseRetentionRules, parseRetentionRules, parseArchiveLocation } from './archive-flags.ts';
+import {
+  diagnoseRetentionRules,
+  hasAllRetentionRules,
+  parseRetentionRules,
+  parseArchiveLocation,
+} from './archive-flags.ts';
 import {
   parseAddress,
   parseDurationMs,
@@ -272,6 +277,7 @@ const storageSettings = {
     parse: parseRetentionRules,
     diagnose: diagnoseRetentionRules,
     onRepeat: 'reject',
+    isFullOverride: hasAllRetentionRules,
     default: '<forever>',
   },
   'archive-trace-window': {

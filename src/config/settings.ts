@@ -30,6 +30,10 @@ export interface Setting<Value> extends SettingSyntax {
    * `combine` requires a parser that returns an array.
    */
   readonly onRepeat?: 'combine' | 'reject';
+  /** Exempts a repeat from `reject` if the last value sets everything that an earlier one did. */
+  readonly isFullOverride?: (lastText: string, earlierText: string) => boolean;
+  /** The boolean setting with which this one has no effect, and causes a warning. */
+  readonly disabledBy?: string;
   /** The setting without which this one has no effect, and causes a warning. */
   readonly requires?: string;
   /** Returns warnings about a valid value. Each completes a sentence that starts with the flag's name. */
@@ -120,9 +124,12 @@ export function readSettings<Table extends Settings>(
     values[name] = result.value;
     origins[name] = result.origin;
   }
-  for (const [name, { requires }] of Object.entries(table))
+  for (const [name, { requires, disabledBy }] of Object.entries(table)) {
     if (requires !== undefined && values[requires] === undefined && (values[name] ?? false) !== false)
       warn?.(`--${name}${origins[name]} has no effect without --${requires}.`);
+    if (disabledBy !== undefined && values[disabledBy] === true && values[name] !== undefined)
+      warn?.(`--${name}${origins[name]} has no effect with --${disabledBy}.`);
+  }
   return { values: values as SettingValues<Table>, origins };
 }
 
@@ -168,7 +175,7 @@ function readSetting<Value>(
 /** Returns the last occurrence, if any, and reports earlier ones that differ from it. */
 function selectLastInput(
   name: string,
-  { kind, onRepeat, isQuery }: Setting<unknown>,
+  { kind, onRepeat, isFullOverride, isQuery }: Setting<unknown>,
   inputs: readonly SettingInput[],
   warn: Warn | undefined,
 ): readonly SettingInput[] {
@@ -176,7 +183,8 @@ function selectLastInput(
   if (last === undefined || inputs.every(({ text }) => text === last.text)) return inputs.slice(-1);
   const problem = `--${name}${last.origin} was specified more than once`;
   const advice = `Specify one ${kind === 'list' ? 'comma-separated list' : isQuery === true ? 'query with all conditions' : 'value'}.`;
-  if (onRepeat === 'reject') throw new ConfigError(`${problem}. ${advice}`);
+  if (onRepeat === 'reject' && !inputs.every(({ text }) => isFullOverride?.(last.text ?? '', text ?? '') === true))
+    throw new ConfigError(`${problem}. ${advice}`);
   warn?.(`${problem}, and its earlier values are ignored. ${advice}`);
   return [last];
 }

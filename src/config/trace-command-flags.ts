@@ -37,6 +37,7 @@ export const searchSettings = defineSettings({
     description: 'Maximum number of traces (or groups, with --by) to show.',
     parse: (text) => parseCount(text, { min: 1, max: 1_000_000 }),
     default: '20',
+    disabledBy: 'all',
   },
   by: {
     kind: 'scalar',

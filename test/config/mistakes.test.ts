@@ -3,11 +3,13 @@ import { describe, expect, test } from 'vitest';
 import { FilePriceList } from '../../src/api/prices/prices.ts';
 import { parseAuthFile } from '../../src/config/auth-file.ts';
 import { parseCellsFile } from '../../src/config/cells-file.ts';
-import { listVariableWarnings } from '../../src/config/command-flags.ts';
+import { listVariableWarnings, readCommandSettings } from '../../src/config/command-flags.ts';
+import { readDevConfig } from '../../src/config/dev-flags.ts';
 import { diagnoseHeaderLines } from '../../src/config/header-lines.ts';
 import { readNodeConfig } from '../../src/config/node-config.ts';
 import { parseOidcFile } from '../../src/config/oidc-file.ts';
 import type { Warn } from '../../src/config/settings.ts';
+import { searchSettings } from '../../src/config/trace-command-flags.ts';
 
 function collectWarnings(run: (warn: Warn) => unknown): string {
   const warnings: string[] = [];
@@ -40,12 +42,15 @@ describe('flags and variables', () => {
     },
   );
 
-  test.for([['pay*=400d,*=30d'], ['pay;audit=400d,*=30d'], ['pay=400d', '*=30d']])(
-    '--archive-keep %j is rejected, because traces would expire early',
-    (rules) => {
-      expect(() => readConfig({ 'archive-keep': rules })).toThrow('--archive-keep');
-    },
-  );
+  test.for([
+    ['pay*=400d,*=30d'],
+    ['pay;audit=400d,*=30d'],
+    ['pay*=400d@prod,*=30d'],
+    ['pay=400d', '*=30d'],
+    ['*=400d@prod', '*=30d'],
+  ])('--archive-keep %j is rejected, because traces would expire early', (rules) => {
+    expect(() => readConfig({ 'archive-keep': rules })).toThrow('--archive-keep');
+  });
 
   test.each([
     ['redact', 'password user.email'],
@@ -55,6 +60,9 @@ describe('flags and variables', () => {
     ['redact-key-file', '/key'],
     ['archive-keep', 'pay*=400d'],
     ['archive-keep', 'pay@staging=7d'],
+    ['archive-keep', 'a|b=400d@prod,*=7d@staging'],
+    ['archive-keep', 'a|b=400d,*=7d@staging'],
+    ['archive-keep', ['*=30d', 'pay=400d,*=60d']],
     ['archive', 's3:/traces'],
     ['audit', 'stdout'],
     ['data', '~/quorate'],
@@ -69,6 +77,44 @@ describe('flags and variables', () => {
     ['QUORATE_TENANT_HEADER', '', {}],
   ])('%s=%j with the flags %j starts with a warning', (variable, value, flags) => {
     expect(collectWarnings((warn) => readConfig(flags, { [variable]: value }, warn))).toContain(variable);
+  });
+
+  test('--archive-keep accepts an unusual service that is confirmed as literal', () => {
+    const flags = { 'archive-keep': 'Main$=400d:literal,a|b=90d@prod:literal,*=30d' };
+    expect(readConfig(flags, {}, expect.unreachable).archive?.keep).toEqual([
+      { service: 'Main$', days: 400 },
+      { service: 'a|b', days: 90, tenant: 'prod' },
+      { service: '*', days: 30 },
+    ]);
+    expect(() => readConfig({ 'archive-keep': '*=30d:literal' })).toThrow('--archive-keep');
+  });
+
+  test('trace search warns that --all overrides --limit', () => {
+    const check = (flags: Record<string, string>): string =>
+      collectWarnings((warn) => readCommandSettings(searchSettings, { flags, environment: {}, warn }));
+    expect(check({ all: '', limit: '5' })).toContain('--limit');
+    expect([check({ all: '' }), check({ all: 'false', limit: '5' })]).toEqual(['', '']);
+  });
+
+  test.each([
+    ['QUORATE_DATA', '/srv/n1'],
+    ['QUORATE_ID', 'n7'],
+    ['QUORATE_CLUSTER', 'n1=127.0.0.1:4319'],
+    ['QUORATE_JOIN', '127.0.0.1:4319'],
+    ['QUORATE_PEER', '127.0.0.1:4319'],
+    ['QUORATE_HTTP', '[::]:8080'],
+    ['QUORATE_GRPC', '[::]:8080'],
+    ['QUORATE_GRPC', '127.0.0.1:4317'],
+  ])('quorate dev warns about %s=%s, but not about the variables of the container image', (variable, value) => {
+    const image = {
+      XDG_STATE_HOME: '/data',
+      QUORATE_DATA: '/data',
+      QUORATE_HTTP: '[::]:4318',
+      QUORATE_GRPC: '[::]:4317',
+    };
+    const environment = { ...image, [variable]: value };
+    const warnings = collectWarnings((warn) => readDevConfig({ flags: { 'base-port': '5000' }, environment, warn }));
+    expect(warnings.split('\n')).toEqual([expect.stringContaining(variable)]);
   });
 
   test.each([

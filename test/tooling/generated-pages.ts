@@ -72,8 +72,9 @@ A value that was probably meant differently causes a warning that names its flag
 | A list | Separate the items with commas. In the configuration file, you can also use an array. |
 | Quotes around a value | They are removed. Quotes within free text (\`--where\` and \`--ticket\`) are kept. |
 | A space and \`#\` in a variable | The rest of the line is a comment. If it could be part of the value, Quorate warns. |
-| A repeated flag or configuration file key | The values of \`--redact\`, \`--redact-hash\` and \`recover --data\` add up. Repeating \`--archive-keep\`, \`--where\` or \`--deletions\` is an error. Otherwise, the last value is used, with a warning. |
+| A repeated flag or configuration file key | The values of \`--redact\`, \`--redact-hash\` and \`recover --data\` add up. Repeating \`--where\` or \`--deletions\` is an error, as is an \`--archive-keep\` that omits a rule of an earlier one. Otherwise, the last value is used, with a warning. |
 | An attribute key that looks like a list or a regular expression, such as \`password;token\` | It is rejected. To match a key that really contains such characters, use a prefix, such as \`password*\`. |
+| A service in \`--archive-keep\` that looks like a list or a pattern | It is rejected if the \`*\` rule is shorter. To confirm an unusual name, end its rule with \`:literal\`, as in \`Main$=400d:literal\`. |
 | A name with a space or unusual punctuation | It is matched literally, with a warning. |
 | A path with \`~\`, \`$HOME\`, \`*\` or a comma | It is used literally, with a warning. |
 | A repeated key in the \`--auth\`, \`--oidc\`, \`--cells\` or \`--prices\` file | The file is rejected if the key determines access or routing. Otherwise, the last value is used, with a warning. |
