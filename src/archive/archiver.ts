@@ -72,6 +72,8 @@ export class Archiver {
   /** Makes all changes to files, so that the guard checks each one. */
   readonly #worker: ArchiveWorker;
   readonly #pollSleeper: Sleeper;
+  /** The last ownership marker that was read. It is obsolete once this cluster completes another take-over. */
+  #lastOwner: { readonly cluster: string; readonly takeOverIndex: number } | null = null;
   #isStopped = false;
   #loopPromise: Promise<void> | null = null;
   /** Null unless this node is the leader. */
@@ -137,18 +139,35 @@ export class Archiver {
   }
 
   /**
-   * Returns the cluster that has taken over the archive from this one, or null. An unreachable location counts as still
-   * owned, so that holds can be placed during an outage.
+   * Returns the cluster that has taken over the archive from this one, or null. If the location is unreachable, the
+   * last known owner applies, so that holds can be placed during an outage.
    */
   async findSuccessor(): Promise<string | null> {
-    const { control } = this.#options.worker;
-    const { archiveJournal, log, platform } = this.#node.context;
-    if (control === undefined || this.#isNewArchive || getOwnership(archiveJournal.entries) !== 'owned') return null;
-    const owner = await withTimeout(platform.clock, control.readOwner({}), {
+    const { log, platform } = this.#node.context;
+    if (!this.#expectsOwnMarker) return null;
+    await withTimeout(platform.clock, this.#refreshOwner(), {
       timeoutMs: ownerCheckTimeoutMs,
       createError: () => new Error('timed out reading the ownership marker'),
-    }).catch(() => null);
-    return owner === null || owner.cluster === log.clusterId ? null : owner.cluster;
+    }).catch(() => undefined);
+    const isCurrent = this.#lastOwner?.takeOverIndex === this.#takeOverIndex;
+    const owner = isCurrent ? (this.#lastOwner?.cluster ?? null) : null;
+    return owner === log.clusterId ? null : owner;
+  }
+
+  get #expectsOwnMarker(): boolean {
+    const isOwned = getOwnership(this.#node.context.archiveJournal.entries) === 'owned';
+    return this.#options.worker.control !== undefined && !this.#isNewArchive && isOwned;
+  }
+
+  get #takeOverIndex(): number {
+    return this.#node.context.archiveJournal.entries.findLast(({ what }) => what === 'taken-over')?.index ?? 0;
+  }
+
+  /** Never rejects. */
+  async #refreshOwner(): Promise<void> {
+    const takeOverIndex = this.#takeOverIndex;
+    const owner = await this.#options.worker.control?.readOwner({}).catch(() => null);
+    if (owner != null) this.#lastOwner = { cluster: owner.cluster, takeOverIndex };
   }
 
   /** Polls immediately and resets the backoff. Called after an operator has changed something. */
@@ -214,6 +233,8 @@ export class Archiver {
     // An operator skipped the range that was being written, and it has expired.
     if (error instanceof NotInLogError) this.#splitter = null;
     const isNewError = this.#failure?.message !== error.message;
+    // The cause may be a fence.
+    if (isNewError && this.#expectsOwnMarker) void this.#refreshOwner();
     this.#failure = error;
     this.#failingSinceMs ??= this.#node.context.platform.clock.monotonicMs();
     if (isNewError)

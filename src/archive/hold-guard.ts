@@ -27,6 +27,8 @@ interface Obstacle {
   readonly index: LogIndex;
   /** Null if the entry is known to have the only copy of held spans. */
   readonly error: string | null;
+  /** If true, no archive file counted as a copy. */
+  readonly awaitsTakeOver: boolean;
   readonly sinceMs: number;
   readonly recheckAtMs: number;
   readonly isCurrent: () => boolean;
@@ -36,6 +38,8 @@ const lookupConcurrency = 64;
 
 const pinnedMessage =
   "retention is paused, because the log has the only copy of spans under a legal hold. The leader's log output names the trace: save it with `quorate trace get`, and release the hold";
+const takeOverMessage =
+  'retention is paused at spans under a legal hold until this cluster owns its archive: complete `quorate archive take-over`';
 
 export class HoldGuard implements TrimGuard {
   readonly #node: RaftNode;
@@ -52,10 +56,11 @@ export class HoldGuard implements TrimGuard {
   get delay(): { readonly lagMs: number; readonly failure: string; readonly alarm: string | null } | null {
     const { group, context } = this.#node;
     if (group?.replica.status.role !== 'leader' || this.#obstacle === null) return null;
-    const { index, error, sinceMs } = this.#obstacle;
+    const { index, error, awaitsTakeOver, sinceMs } = this.#obstacle;
     if (index <= group.replica.base.position.index) return null;
     const lagMs = Math.round(context.platform.clock.monotonicMs() - sinceMs);
-    if (error === null) return { lagMs, failure: pinnedMessage, alarm: pinnedMessage };
+    const alarm = awaitsTakeOver ? takeOverMessage : pinnedMessage;
+    if (error === null) return { lagMs, failure: alarm, alarm };
     const failure = `cannot confirm that held traces are archived: ${maskLegalHoldFileNames(error)}`;
     return { lagMs, failure, alarm: null };
   }
@@ -71,7 +76,7 @@ export class HoldGuard implements TrimGuard {
   }
 
   async checkTrim(endIndex: LogIndex): Promise<TrimPermit> {
-    const { limits: nodeLimits, logger, platform } = this.#node.context;
+    const { archiveJournal, limits: nodeLimits, logger, platform } = this.#node.context;
     const [previous, range] = [this.#obstacle, this.#getRangeThrough(endIndex)];
     const isRecent = previous !== null && platform.clock.monotonicMs() < previous.recheckAtMs;
     if (isRecent && previous.isCurrent()) return { through: asIndex(0), isCurrent: previous.isCurrent };
@@ -85,7 +90,8 @@ export class HoldGuard implements TrimGuard {
     if (found !== null && (isNew || found.index !== previous.index))
       logger.warn({ ...found }, 'retention is paused by a legal hold');
     const times = { sinceMs: isNew ? nowMs : previous.sinceMs, recheckAtMs: nowMs + nodeLimits.trimEveryMs };
-    this.#obstacle = found && { ...found, ...times, isCurrent };
+    const awaitsTakeOver = getOwnership(archiveJournal.entries) !== 'owned';
+    this.#obstacle = found && { ...found, ...times, awaitsTakeOver, isCurrent };
     return { through: found === null ? endIndex : asIndex(found.index - 1), isCurrent };
   }
 

@@ -2,7 +2,7 @@
  * No operation destroys a span of a held trace (rule J10 in docs/protocol.md). Restores, recoveries and take-overs are
  * in test/cli/offline/inherited-state.test.ts, and accepted files in process/held-and-shared-traces.test.ts.
  */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { asIndex } from '../../src/raft/types.ts';
 import { type ClusterNode, createSingleSpanExport } from '../service/store-cluster.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
@@ -84,6 +84,22 @@ describe.each([
     expect(archive.status).toMatchObject({ failure: null, alarm: null });
   });
 
+  test('asks for the take-over, and not for a release, while an archived held trace awaits one', async () => {
+    const [cluster, index] = await startWithTrace();
+    await cluster.runFor(archiveDelayMs);
+    expect(await cluster.hold(1, 'case 12')).toBeNull();
+    await cluster.write(cluster.nodes[0], [2, 3]);
+    await cluster.runFor(archiveDelayMs);
+    // This worker cannot complete a take-over.
+    await cluster.scheduler.complete(
+      getLeader(cluster).archive.requestChange({ what: 'take-over', from: null, inPlace: true, by: 'ada' }),
+    );
+    await enableRetention(cluster);
+    const { archive, events } = getLeader(cluster);
+    expect(events.baseIndex).toBeLessThan(index);
+    expect(archive.status?.alarm).toContain('quorate archive take-over');
+  });
+
   test.each([
     ['is held and archived', 'default', (cluster: HoldCluster) => cluster.runFor(archiveDelayMs)],
     ["was skipped, and has the ID of another tenant's held trace", 'prod', skipNextRange],
@@ -143,4 +159,18 @@ test('a cluster whose archive was taken over rejects holds', async () => {
   location.owner = 'successor';
   expect(await cluster.hold(1, 'case 12')).toContain('has taken over the archive');
   expect(getLeader(cluster).archive.holds).toEqual([]);
+});
+
+test('a cluster that was fenced rejects holds even if the ownership marker becomes unreadable', async () => {
+  const location = new MemoryLocation();
+  const [cluster] = await startWithTrace(location);
+  await cluster.runFor(archiveDelayMs);
+  const { owner } = location;
+  Object.assign(location, { owner: 'successor', failureMessage: 'fenced' });
+  await cluster.write(cluster.nodes[0], [2]);
+  await cluster.runFor(archiveDelayMs);
+  vi.spyOn(location.control, 'readOwner').mockReturnValueOnce(new Promise(() => undefined));
+  expect(await cluster.hold(1, 'case 12')).toContain('has taken over the archive');
+  location.owner = owner;
+  expect(await cluster.hold(1, 'case 12')).toBeNull();
 });
