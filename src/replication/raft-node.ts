@@ -328,7 +328,8 @@ export class RaftNode {
   #poll(): void {
     this.#broadcastReport();
     this.group?.poll();
-    if (this.group !== null) this.context.knownFaults.poll(this.group.replica.status.commit);
+    const status = this.group?.replica.status;
+    if (status !== undefined) this.context.knownFaults.poll(status.commit, status.last);
     this.#cancelPoll = this.#options.platform.clock.after(reportIntervalMs, () => this.#poll());
   }
 

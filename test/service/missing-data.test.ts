@@ -171,7 +171,10 @@ test('a digest fails while an entry is known to be corrupt, even after a crash, 
   await cluster.start(node);
   await expect(cluster.read(node, 1, 'stale')).rejects.toMatchObject({ code: 'unavailable' });
   await expect(computeDigest()).rejects.toMatchObject({ code: 'damaged' });
+  await cluster.runFor(500);
   node.crash();
+  // A restart can also find the corruption again, so the digest alone does not show that the fault was stored.
+  expect(Buffer.from(node.disk.slotFiles.get('faults')?.bytes ?? []).includes(`"entries":[${index}]`)).toBe(true);
   await cluster.start(node);
   await expect(computeDigest()).rejects.toMatchObject({ code: 'damaged' });
   await cluster.start(...peers);

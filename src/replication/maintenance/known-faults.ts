@@ -77,10 +77,11 @@ export class KnownFaults {
   }
 
   /** Resumes the repairs that a restart interrupted. A repair ends by itself if its entry turns out to be intact. */
-  poll(commitIndex: LogIndex): void {
+  poll(commitIndex: LogIndex, lastIndex: LogIndex): void {
     for (const index of this.#pendingEntries)
       if (index <= commitIndex) this.#options.logReader.reportCorruption(index, 'it was corrupt before the restart');
-    this.#pendingEntries = this.#pendingEntries.filter((index) => index > commitIndex);
+    // The log may have been cut before a corrupt entry while the node was down.
+    this.#pendingEntries = this.#pendingEntries.filter((index) => index > commitIndex && index <= lastIndex);
     this.#saveChanges();
   }
 

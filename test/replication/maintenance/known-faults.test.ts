@@ -22,10 +22,18 @@ test('the repair of a corrupt entry resumes once it is committed, even if one co
   await machine.wait((await restart(machine, [7])).faults.close());
   machine.disk.overwriteSlot('faults', 0, new Uint8Array(16_384).fill(1));
   const { faults, logReader } = await restart(machine);
-  faults.poll(asIndex(6));
+  faults.poll(asIndex(6), asIndex(7));
   expect([faults.corruptEntries, logReader.reportCorruption.mock.calls]).toEqual([[7], []]);
-  faults.poll(asIndex(7));
+  faults.poll(asIndex(7), asIndex(7));
   expect(logReader.reportCorruption).toHaveBeenCalledExactlyOnceWith(7, expect.any(String));
+});
+
+test('an entry that is no longer in the log does not count as corrupt', async () => {
+  const machine = new SimulatedMachine(1);
+  await machine.wait((await restart(machine, [7, 9])).faults.close());
+  const { faults } = await restart(machine);
+  faults.poll(asIndex(6), asIndex(8));
+  expect(faults.corruptEntries).toEqual([7]);
 });
 
 test('keeps the first faults if they do not all fit, and survives a failed write', async () => {
