@@ -76,7 +76,7 @@ const statusTagKey = Buffer.from('otel.status_description');
  * The tags that hold OTLP string fields in Jaeger and Zipkin. A rule for a tag covers its field, because an importer or
  * a Collector may have converted the span before it arrives.
  */
-const tagsByField: Readonly<Record<string, readonly string[]>> = {
+export const tagsByField: Readonly<Record<string, readonly string[]>> = {
   'Status.message': [statusTagKey.toString()],
   'Span.traceState': ['w3c.tracestate'],
   'Link.traceState': ['w3c.tracestate'],

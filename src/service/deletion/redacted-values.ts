@@ -6,6 +6,8 @@ import { addressKeys } from '../../otlp/address-keys.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
 import { bodyKey } from '../../otlp/logs/stored-record.ts';
 import { maskCardNumbers } from '../../otlp/redaction/card-numbers.ts';
+import { redactedName } from '../../otlp/redaction/genai-filter.ts';
+import { tagsByField } from '../../otlp/redaction/redactor.ts';
 import {
   mayRemoveAttribute,
   mayReplaceSpanName,
@@ -45,6 +47,13 @@ export const hashFormatTest: PatternTest = { kind: 'pattern', pattern: hashPatte
 const cardMask = '***';
 const bodyPrefix = `${bodyKey}.`;
 const promptRules: RedactionRules = { remove: [], hash: [], hashKey: new Uint8Array(0), cards: false, prompts: true };
+/** These facts record a hash outside the attributes, for example in a status message. */
+const hashedFieldFacts = Object.values(tagsByField).flatMap((tags) =>
+  tags.map((tag) => toEffectFact('removedPart', tag)),
+);
+
+const isFullTextTest = (condition: ValueCondition): boolean =>
+  condition.kind === 'text' && condition.speaker === undefined;
 
 export const isHashLike = (value: string): boolean => new RegExp(hashPattern).test(value);
 
@@ -84,12 +93,13 @@ export function listUnknownSpans(
 /** Lists the spans that can pass the test only because redaction changed them. */
 export function listFalseMatches(condition: ValueCondition): StampedSpans[] {
   const keys = getAttributeKeys(condition);
-  const matches: StampedSpans[] = [];
+  const matches = listRenamedSpans(condition);
   // A substring, prefix, pattern or comparison would match the hashes of unrelated values by chance.
   if (getExactValue(condition) === null && !isExistenceTest(condition)) {
     const chanceTest = buildChanceMatchTest(condition);
     if (chanceTest !== null)
       matches.push({ stamp: { facts: listHashFacts(condition) }, spans: withTest(condition, chanceTest) });
+    if (chanceTest !== null && isFullTextTest(condition)) matches.push({ stamp: { facts: hashedFieldFacts } });
     if (keys !== null)
       matches.push({
         stamp: { facts: listCoveringRuleFacts('hashRule', keys) },
@@ -103,6 +113,26 @@ export function listFalseMatches(condition: ValueCondition): StampedSpans[] {
   if (condition.kind !== 'text' && condition.test.kind === 'pattern' && /\[\^|\\[DWP]/.test(condition.test.pattern))
     matches.push(selectMaskedSpans(condition));
   return matches.filter(({ stamp }) => stamp.facts.length > 0);
+}
+
+/** Redaction replaces some span and event names with "redacted", which `text:ted` or `operation:re*` would match. */
+function listRenamedSpans(condition: ValueCondition): StampedSpans[] {
+  const test = { kind: 'equals', text: redactedName.toString() } as const;
+  const eventName = { kind: 'attribute', key: 'event.name', test: { ...test, isString: true } } as const;
+  const ruleFacts = (['removeRule', 'hashRule'] as const).flatMap((kind) =>
+    listCoveringRuleFacts(kind, [eventName.key]),
+  );
+  const stamp = { facts: [factKinds.prompts, ...(condition.kind === 'operation' ? [] : ruleFacts)] };
+  if (condition.kind === 'text')
+    return isFullTextTest(condition) && test.text.includes(condition.text)
+      ? [{ stamp, spans: { kind: 'or', operands: [{ kind: 'operation', test }, eventName] } }]
+      : [];
+  const readsName =
+    condition.kind === 'operation' || (condition.kind === 'attribute' && condition.key === eventName.key);
+  if (!readsName || (condition.test.kind !== 'prefix' && condition.test.kind !== 'pattern')) return [];
+  return compileStringTest(condition.test)(redactedName, 0, redactedName.length)
+    ? [{ stamp, spans: withTest(condition, test) }]
+    : [];
 }
 
 function selectMaskedSpans(condition: ValueCondition): StampedSpans {

@@ -203,3 +203,29 @@ describe('after changes of the flags and the key', () => {
       expect(await evaluate(node, row[0])).toEqual(row);
   });
 });
+
+test('text that redaction writes into a name or a status message selects no trace', async () => {
+  const node = await TestNode.start({ redaction: createRules({ prompts: true, hash: ['otel.status_description'] }) });
+  onTestFinished(() => node.stop());
+  const attributes = toKeyValues({ 'gen_ai.operation.name': 'chat' });
+  const prompt = 'summarize this mail\nfor me';
+  for (const [trace, fields] of Object.entries({
+    name: { name: prompt, attributes },
+    event: { name: 'chat', attributes, events: [{ name: prompt }] },
+    status: { name: 'pay', status: { code: 2, message: 'no funds' } },
+    real: { name: 'redeem', attributes: toKeyValues({ user: 'ted' }), events: [{ name: 'retry' }] },
+  })) {
+    const span = { traceId: toTraceId(trace), spanId: '1'.repeat(16), startTimeUnixNano: time, endTimeUnixNano: time };
+    const resourceSpans = [{ resource: createResource('shop'), scopeSpans: [{ spans: [{ ...span, ...fields }] }] }];
+    expect(await (await postJson(node, '/v1/traces', { resourceSpans })).json()).toEqual({});
+  }
+  const expected: readonly Row[] = [
+    ['text:ted', 'real', removed],
+    ['*=/ted/', 'real', removed],
+    ['operation:re*', 'real', removed],
+    ['event.name=/^re/', 'real', removed],
+    ['operation:redacted', 'name'],
+    [`text:${computeRedactionHash(hashKey, Buffer.from('no funds')).slice(2, 6)}`, '', removed],
+  ];
+  for (const row of expected) expect.soft(await evaluate(node, row[0])).toEqual(row);
+});
