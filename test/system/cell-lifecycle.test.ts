@@ -199,6 +199,27 @@ test.each([
   expect(await countSpans(url, split)).toBe(remainingSpans);
 });
 
+test('cells of the previous release keep accepting exports, and a new cell gets their deletions', async () => {
+  const { program, remove } = unpackRelease('5dcdaf9c');
+  onTestFinished(remove);
+  const [a, b, added] = await Promise.all([
+    startTestCluster({ nodes: 1, program }),
+    startTestCluster({ nodes: 1, program }),
+    startTestCluster({ nodes: 1 }),
+  ]);
+  const [deleted, kept] = [createTraceId(), createTraceId()];
+  await store(getUrl(a), createExport([deleted]));
+  await eventually(
+    'the deletion',
+    async () => (await requestJson(getUrl(a), 'POST', '/api/v1/deletions', { traceId: deleted })).status === 200,
+  );
+  await store(await startGateway({ a: ['read', getUrl(a)], b: ['write', getUrl(b)] }), createExport([kept]));
+  const url = await startGateway({ a: ['read', getUrl(a)], b: ['read', getUrl(b)], c: ['write', getUrl(added)] });
+  await store(url, createExport([deleted, kept]));
+  expect([await countSpans(url, deleted), await countSpans(url, kept)]).toEqual([0, 2]);
+  expect((await requestJson(url, 'GET', '/api/v1/usage')).body).toMatchObject({ approximate: true });
+});
+
 test('a flipped bit in the archive of one cell is reported by lookups and deletions through the gateway', async () => {
   const directory = createTestDirectory('corrupt-cell');
   const [location, duckdb] = [join(directory, 'archive'), join(directory, 'duckdb')];

@@ -408,7 +408,9 @@ function mergeUnknownTenantGaps(gaps: readonly DeletionGap[], cellCount: number)
   const { unknown = [], others = [] } = Object.groupBy(gaps, ({ reason }) =>
     reason === 'unknown-tenant' ? 'unknown' : 'others',
   );
-  return unknown.length < cellCount ? others : [...others, ...unknown.slice(0, 1).map(({ cell: _, ...gap }) => gap)];
+  return unknown.length < cellCount
+    ? others
+    : [...others, ...unknown.slice(0, 1).map(({ cell: _cell, ...gap }) => gap)];
 }
 
 const isSameGap = (a: DeletionGap, b: DeletionGap): boolean =>

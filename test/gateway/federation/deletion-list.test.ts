@@ -5,10 +5,13 @@ import { createTraceId, matchCellFailure, ProxiedCells, requestJson } from '../p
 
 const path = '/api/v1/deletions';
 let setup: ProxiedCells<'a' | 'b'>;
+let bothCellsUrl: string;
 let deletionNumber: string;
 
 beforeAll(async () => {
   setup = await ProxiedCells.start({ a: null, b: null });
+  // A gateway that starts later would copy the deletion to the empty cell.
+  ({ url: bothCellsUrl } = await setup.startGateway({ a: 'write', b: 'write' }));
   const { body } = await setup.cells.a.requestJson('POST', path, { traceId: createTraceId(), ticket: 'DSR-1' });
   deletionNumber = String(body['deletion']);
 });
@@ -27,7 +30,7 @@ test('if a cell is gone, the list fails and names the cell', async () => {
 });
 
 test('the details of a deletion name the only cell that they cover', async () => {
-  const { url } = await setup.startGateway({ a: 'write', b: 'write' });
+  const url = bothCellsUrl;
   expect(await runCli(['deletions', '--url', url])).toMatchObject({ code: 0, stderr: '' });
   const { stdout } = await runCli(['deletions', deletionNumber, '--url', url]);
   expect(stdout).toMatch(/readable in cell a.*other cells/s);
