@@ -5,7 +5,7 @@ import { zstdDecompressSync } from 'node:zlib';
 import { parquetMetadata, parquetReadObjects } from 'hyparquet';
 import { defaultTenant } from '../../src/common/tenants.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
-import { toTraceKey } from '../support/trace-keys.ts';
+import { parseTraceKey, toTraceKey } from '../support/trace-keys.ts';
 import { toItemId } from './workload.ts';
 
 export interface ArchiveFile {
@@ -50,10 +50,17 @@ export class ArchiveDirectory {
   }
 
   /** Returns the given traces that appear in the holds or deletions published under `state/`. */
-  filterPublished(kind: 'holds' | 'deletions', traceIds: Iterable<string>): Set<string> {
+  filterPublished(kind: 'holds' | 'deletions', traces: Iterable<string>): Set<string> {
     const objects = globSync(`state/*-${kind}-${'?'.repeat(32)}`, { cwd: this.path });
     const content = Buffer.concat(objects.flatMap((name) => readIfExists(join(this.path, name)) ?? []));
-    return new Set([...traceIds].filter((id) => content.includes(id) || content.includes(id, 0, 'hex')));
+    return new Set(
+      [...traces].filter((trace) => {
+        const { traceId, tenant } = parseTraceKey(trace);
+        if (kind === 'deletions')
+          return content.includes(traceId, 0, 'hex') && (tenant === defaultTenant || content.includes(tenant));
+        return content.includes(tenant === defaultTenant ? `${traceId}","ticket"` : `${traceId}","tenant":"${tenant}"`);
+      }),
+    );
   }
 
   /** Returns a string that changes whenever any file is added, removed or modified. */

@@ -373,7 +373,9 @@ test('does not report a file that is rewritten during a lookup as corrupt', asyn
 test('passes all live files to the trace index, including those that the log still covers', async () => {
   const locateTrace = vi.spyOn(archive, 'locateTrace');
   await lookUp({ trace: null, base: 9 });
-  expect(locateTrace.mock.calls).toEqual([[traceIdA, archive.archivedFiles.slice(0, 1), archive.archivedFiles]]);
+  expect(locateTrace.mock.calls).toEqual([
+    [traceIdA, archive.archivedFiles.slice(0, 1), archive.archivedFiles, expect.any(Function)],
+  ]);
 });
 
 test.each([

@@ -27,6 +27,7 @@ const exposedHeaders = [
   'quorate-node',
   'quorate-partial',
   'quorate-repeated',
+  'quorate-routing',
   'quorate-searched-to',
   'quorate-skipped-cells',
   'quorate-skipped-files',
