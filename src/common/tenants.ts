@@ -11,6 +11,8 @@ export const tenantHeader = 'x-scope-orgid';
 export const strictTenantsHeader = 'quorate-strict-tenants';
 /** The value of `strictTenantsHeader` with which a gateway reports that its client did not select the tenant. */
 export const implicitTenantValue = 'implicit';
+/** Replaces `implicitTenantValue` if the gateway would let that client select any tenant. */
+export const implicitAnyTenantValue = 'implicit-any';
 /** Bounds metric cardinality, because each tenant has its own series. */
 export const maxTenants = 1_000;
 

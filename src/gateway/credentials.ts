@@ -20,6 +20,8 @@ import {
   strictTenantsHeader,
   tenantHeader,
   implicitTenantValue,
+  implicitAnyTenantValue,
+  anyTenant,
 } from '../common/tenants.ts';
 
 export type UpstreamHeaders = Readonly<Record<string, string>>;
@@ -71,11 +73,15 @@ export function createGatewayAuthorizer(
 
 function createTenantHeaders({
   tenants,
+  grantedTenants,
   isTenantOmitted,
-}: Pick<Principal, 'tenants' | 'isTenantOmitted'>): UpstreamHeaders {
+}: Pick<Principal, 'tenants' | 'grantedTenants' | 'isTenantOmitted'>): UpstreamHeaders {
   const names = tenants === undefined ? defaultTenant : formatTenantHeader(tenants);
   if (isTenantOmitted === true && names === defaultTenant)
-    return { [tenantHeader]: names, [strictTenantsHeader]: implicitTenantValue };
+    return {
+      [tenantHeader]: names,
+      [strictTenantsHeader]: grantedTenants?.has(anyTenant) === true ? implicitAnyTenantValue : implicitTenantValue,
+    };
   // A node that ignores the header uses the default tenant anyway, so such requests may go to earlier releases.
   if (names === defaultTenant) return { [tenantHeader]: names };
   if (names.length > maxTenantHeaderBytes)

@@ -10,11 +10,18 @@ import {
   defaultTenants,
   requireOneTenant,
   implicitTenantValue,
+  implicitAnyTenantValue,
   strictTenantsHeader,
 } from '../../common/tenants.ts';
 import { type GrantedRole, type Permissions, roles as allRoles } from '../../config/client-roles.ts';
 import type { ServiceSet } from '../../otlp/services.ts';
-import { anonymousPrincipal, type Authorizer, type Principal, type RequestMetadata } from './authorizer.ts';
+import {
+  anonymousPrincipal,
+  type Authorizer,
+  gatewayHeader,
+  type Principal,
+  type RequestMetadata,
+} from './authorizer.ts';
 
 /**
  * Returns the principal of one request on a server with tenants. `grants` are the client's entries in the `--auth`
@@ -47,16 +54,16 @@ export function selectTenants(
   const isClusterAdmin =
     clusterGrants.some(({ roles }) => roles.has('admin')) || (role === 'admin' && tenantLists.length === 0);
   const isTenantBound = !hasAnyTenant && !isClusterAdmin;
+  const gatewayScope = role === 'admin' ? parseGatewayScope(request) : null;
   const isTenantOmitted =
-    role === 'admin' &&
-    !isTenantBound &&
-    ((request.headers[tenantHeader] ?? '') === '' || request.headers[strictTenantsHeader] === implicitTenantValue);
+    role === 'admin' && !isTenantBound && ((request.headers[tenantHeader] ?? '') === '' || gatewayScope !== null);
   const scopedPrincipal = {
     ...principal,
     tenants,
     grantedTenants,
     isTenantBound,
     ...(isTenantOmitted && { isTenantOmitted }),
+    ...(gatewayScope !== null && { gatewayScope }),
   };
   if (role !== 'write') {
     // An entry for specific tenants must not lift the service restriction of an entry for the whole cluster.
@@ -76,6 +83,12 @@ export function selectTenants(
     writableServices: findServices(grants, 'write', tenant) ?? undefined,
     ...(hasEmptyTenantHeader && { hasEmptyTenantHeader }),
   };
+}
+
+function parseGatewayScope({ headers }: RequestMetadata): NonNullable<Principal['gatewayScope']> | null {
+  if (headers[gatewayHeader] === undefined) return null;
+  if (headers[strictTenantsHeader] === implicitAnyTenantValue) return 'any-tenant';
+  return headers[strictTenantsHeader] === implicitTenantValue ? 'cluster' : null;
 }
 
 const allPermissions: Permissions = { roles: new Set(allRoles), services: null, tenants: new Set([anyTenant]) };

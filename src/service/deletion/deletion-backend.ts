@@ -16,6 +16,11 @@ export interface DeletionClient extends ReadAccess {
   readonly grantedTenants?: ReadonlySet<string>;
   /** Set if an administrator of the whole cluster selected no tenant, and was therefore given the default one. */
   readonly isTenantOmitted?: true;
+  /**
+   * What a gateway grants to an administrator who selected no tenant: listing all tenants (`cluster`), or deleting in
+   * them too. It is unverified, so it can add gaps, but never grants access.
+   */
+  readonly gatewayScope?: 'cluster' | 'any-tenant';
 }
 
 /** Each deletion applies to the one tenant that the client's request selects. */

@@ -30,7 +30,7 @@ import type { TraceService } from '../trace-store.ts';
 import type { ClusterAdmin } from '../../replication/cluster-admin.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { RedactionRules } from '../../otlp/redaction/redaction-rules.ts';
-import { createUnknownTenantGap, findOmittedTenantGaps, findStoredTenants } from './tenant-scope.ts';
+import { createUnknownTenantGap, findOmittedTenantGaps, findStoredTenants, hiddenTenantsGap } from './tenant-scope.ts';
 import type { StampRules } from '../../otlp/redaction/redaction-stamp.ts';
 import { describeRedaction } from '../../otlp/redaction/recorded-redaction.ts';
 import { reportUnknownTraces } from './unknown-traces.ts';
@@ -101,7 +101,9 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
     client: DeletionClient,
     signal: AbortSignal,
   ): Promise<DeletionGap[]> => {
-    if (client.isTenantOmitted === true && client.grantedTenants?.has(anyTenant) === true)
+    const expectsAllTenants = client.gatewayScope === 'any-tenant';
+    if (expectsAllTenants && client.isTenantOmitted !== true) return [hiddenTenantsGap];
+    if (client.isTenantOmitted === true && (expectsAllTenants || client.grantedTenants?.has(anyTenant) === true))
       return findOmittedTenantGaps(getClusterSearches(), criteria, signal);
     const tenant = requireOneTenant(client);
     if (tenant === defaultTenant || listTenantDeletions(client).some(({ spans }) => spans > 0)) return [];
@@ -174,7 +176,11 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         client.isTenantOmitted === true || client.tenants === undefined ? getClusterSearches() : getSearches(client);
       const { tenants, gaps } = await findStoredTenants(searches, {}, signal);
       const fileGaps = findFileGaps(Visibility.forClient(client).maskFaults(listFaults(gaps)));
-      return { ...summarizeGaps([...barrierGaps, ...findArchiveGaps(archive.status), ...fileGaps]), tenants };
+      const scopeGaps = client.gatewayScope !== undefined && client.isTenantOmitted !== true ? [hiddenTenantsGap] : [];
+      return {
+        ...summarizeGaps([...scopeGaps, ...barrierGaps, ...findArchiveGaps(archive.status), ...fileGaps]),
+        tenants,
+      };
     },
     list: async (client) =>
       listTenantDeletions(client)

@@ -78,5 +78,12 @@ export async function findOmittedTenantGaps(
   return [createGap('other-tenants', names, message)];
 }
 
+/** Reported whether or not other tenants have data, because the client is not allowed to know that. */
+export const hiddenTenantsGap = createGap(
+  'other-tenants',
+  [],
+  `Only "${defaultTenant}" was searched: the gateway lets this client administer the whole cluster, but the nodes restrict its token to specific tenants. Grant it "*" in the nodes' --auth file, or select a tenant with --tenant or the X-Scope-OrgID header.`,
+);
+
 export const createUnknownTenantGap = (tenant: string): DeletionGap =>
   createGap('unknown-tenant', [tenant], `Tenant "${tenant}" has no data. Check its name with \`quorate tenants\`.`);

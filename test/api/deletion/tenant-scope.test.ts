@@ -103,6 +103,30 @@ describe.each(['a node', 'a gateway', 'a gateway with --auth', 'a gateway with c
   });
 });
 
+test.each([
+  ['home', 'members'],
+  ['home', 'cells'],
+  ['plain', 'members'],
+])('a deletion fails if only the gateway grants all tenants to client %s (--%s)', async (client, flag) => {
+  const [members, cells] = [[urls.get('a node') ?? ''], join(directory, 'one-cell.json')];
+  writeFileSync(cells, JSON.stringify({ cells: [{ name: 'a', state: 'write', urls: members }] }));
+  const gateway = await TestGateway.start({
+    ...(flag === 'cells' ? { cells } : { members }),
+    auth: writeAuthFile(join(directory, `${client}-${flag}.json`), {
+      tokens: [createTokenEntry(client, roles, { tenants: ['*'] })],
+    }),
+  });
+  servers.unshift(gateway);
+  const tokenFile = join(directory, `${client}.token`);
+  writeFileSync(tokenFile, deriveTestToken(client));
+  const args = ['trace', 'delete', '--where', 'user=bob', '--url', gateway.url, '--token-file', tokenFile];
+  for (const scope of [[], ['--all-tenants']]) {
+    const { code, stdout, stderr } = await runCli([...args, ...scope]);
+    expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('tenants')]);
+  }
+  expect(await runCli([...args, '--tenant', 'default'])).toMatchObject({ code: 0 });
+});
+
 test('--all-tenants deletes in every tenant, and fails if the client cannot reach one', async () => {
   const run = (client: string, ...args: string[]) => {
     const tokenFile = join(directory, `${client}.token`);
