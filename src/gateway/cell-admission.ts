@@ -5,8 +5,9 @@
  * The gateway is stateless, so a cell is new if it is empty, or was added to the cells file while this gateway was
  * running. Other cells are established: they may have accepted exports before, so an upgrade must not block them.
  */
+import type { CellSummary } from '../api/admin/cell-routes.ts';
+import type { Readiness } from '../api/admin/health-routes.ts';
 import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
-import type { ResponseBody } from '../api/v1/route.ts';
 import { routes } from '../api/v1/routes.ts';
 import { QuorateError, toError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
@@ -15,12 +16,10 @@ import { Sleeper } from '../platform/timers.ts';
 import type { Cell } from './cell.ts';
 import type { CellPool } from './cells.ts';
 import { getUpstreamCredentials } from './credentials.ts';
-import { CellAdmin, createCellsError } from './federation/cell-admin.ts';
+import { CellAdmin, createCellsError, formatCells } from './federation/cell-admin.ts';
 import { CellClient } from './federation/cell-client.ts';
 import { type CellSyncOptions, type CopiedCounts, syncCells } from './federation/cell-sync.ts';
 import { isPermanent } from './upstream-errors.ts';
-
-type CellSummary = ResponseBody<typeof routes.getCellSummary>;
 
 export interface CellAdmissionOptions extends CellSyncOptions {
   readonly cells: CellPool;
@@ -34,6 +33,8 @@ export interface CellAdmissionOptions extends CellSyncOptions {
 interface Check {
   readonly state: Cell['state'];
   clusterIds: ReadonlySet<string>;
+  /** The cells that were active when this one was admitted. It has their deletions, even if they are `gone` now. */
+  peerNames: readonly string[];
   attempt: Promise<void> | null;
   /** Set once an attempt has failed or has been slow. */
   isDelayed: boolean;
@@ -46,6 +47,15 @@ const retryMs = 1_000;
 const copyRetryMs = 30_000;
 const digestNames = ['tombstones', 'holds'] as const;
 const syncHint = 'run `quorate cluster sync-cells --url GATEWAY` as an administrator of all tenants';
+const formerTenantsHint = 'if you enable tenants again, run `quorate cluster sync-cells` before they send spans';
+
+class GoneCellsError extends Error {
+  constructor(names: readonly string[]) {
+    super(
+      `they cannot be copied from ${formatCells(names)} in the state "gone". Change that state to "read" or, to accept exports without them, ${syncHint}`,
+    );
+  }
+}
 
 export class CellAdmission {
   readonly #options: CellAdmissionOptions;
@@ -73,7 +83,7 @@ export class CellAdmission {
     this.#establishedNames = this.#establishedNames?.intersection(names) ?? names;
     for (const cell of cells.all) {
       const check = this.#getCheck(cell);
-      if (names.size === 1) this.#admit(cell);
+      if (names.size === 1 && cells.goneCellNames.length === 0) this.#admit(cell, check);
       if (cell.admissionError !== null)
         check.attempt ??= this.#attempt(cell, check).finally(() => (check.attempt = null));
     }
@@ -96,18 +106,26 @@ export class CellAdmission {
     for (const check of checks) check.isDelayed = true;
   }
 
-  /** Brings all cells up to date with a client's credentials, and admits them. */
+  /** Brings all cells up to date with a client's credentials, and admits them. Then rejects if it skipped anything. */
   async sync(admin: CellAdmin): Promise<{ readonly cells: readonly CopiedCounts[] }> {
     const checks = this.#options.cells.all.map((cell) => ({ cell, check: this.#getCheck(cell) }));
-    const cells = await syncCells(
+    const { cells, skippedTenants } = await syncCells(
       admin,
       admin.cells.map(({ name }) => name),
       this.#options,
     );
-    for (const { cell, check } of checks) if (this.#checks.get(cell) === check) this.#admit(cell);
+    for (const { cell, check } of checks) if (this.#checks.get(cell) === check) this.#admit(cell, check);
     const failures = admin.skippedCellFailures;
     if (failures.length > 0)
-      throw createCellsError('deletions and legal holds were copied only between the other cells', failures);
+      throw createCellsError(
+        'deletions and legal holds were copied only between the other cells, which now accept exports',
+        failures,
+      );
+    if (skippedTenants.length > 0)
+      throw new QuorateError(
+        'conflict',
+        `the cells now accept exports, but the deletions and legal holds of former tenants (${skippedTenants.join(', ')}) were not copied, because tenants are switched off: ${formerTenantsHint}`,
+      );
     return { cells };
   }
 
@@ -119,8 +137,10 @@ export class CellAdmission {
   #getCheck(cell: Cell): Check {
     const { state, clusterIds } = cell;
     let check = this.#checks.get(cell);
-    if (check?.state !== state || (check.clusterIds.size > 0 && check.clusterIds.isDisjointFrom(clusterIds))) {
-      check = { state, clusterIds, attempt: null, isDelayed: false, copyFailure: null };
+    const isReplaced = check !== undefined && check.clusterIds.size > 0 && check.clusterIds.isDisjointFrom(clusterIds);
+    if (check?.state !== state || isReplaced) {
+      const peerNames = isReplaced ? [] : (check?.peerNames ?? []);
+      check = { state, clusterIds, peerNames, attempt: null, isDelayed: false, copyFailure: null };
       this.#checks.set(cell, check);
       cell.admissionError = createAdmissionError(cell, 'retry later');
     }
@@ -128,7 +148,8 @@ export class CellAdmission {
     return check;
   }
 
-  #admit(cell: Cell): void {
+  #admit(cell: Cell, check: Check): void {
+    check.peerNames = this.#options.cells.all.map(({ name }) => name);
     cell.admissionError = null;
     if (cell.state === 'write') this.#establishedNames?.add(cell.name);
   }
@@ -139,12 +160,9 @@ export class CellAdmission {
     if (this.#isClosed || this.#checks.get(cell) !== check || cell.admissionError === null) return;
     if (error === null) {
       if (check.isDelayed) logger.info({ cell: cell.name }, 'cell admitted');
-      return this.#admit(cell);
+      return this.#admit(cell, check);
     }
-    const admissionError = createAdmissionError(
-      cell,
-      isDenied(error) ? `the gateway may not copy them, so ${syncHint}` : 'see the log of the gateway',
-    );
+    const admissionError = createAdmissionError(cell, formatAdvice(error));
     // The cause can name traces and tenants, so it is not sent to exporters.
     if (error.message !== check.lastReason)
       logger.warn(
@@ -171,20 +189,33 @@ export class CellAdmission {
       );
       return results.map(({ value }) => value);
     };
+    const copy = async (): Promise<void> => {
+      const { skippedTenants } = await syncCells(admin, [cell.name], this.#options);
+      if (skippedTenants.length > 0)
+        logger.warn(
+          { cell: cell.name, tenants: skippedTenants, fix: formerTenantsHint },
+          'deletions and legal holds of former tenants were not copied',
+        );
+    };
+    const goneCells = cells.goneCellNames.filter((name) => !check.peerNames.includes(name));
 
     if (this.#establishedNames?.has(cell.name) === true && own?.isEmpty !== true) {
       if (own === null)
         logger.warn(
           { cell: cell.name, fix: `if the cell is new, ${syncHint}` },
-          'cell cannot be checked for deletions and legal holds: upgrade it, or set --token-file',
+          'cell cannot be checked for deletions and legal holds: upgrade it',
+        );
+      if (goneCells.length > 0)
+        logger.warn(
+          { cell: cell.name, goneCells },
+          'cell cannot be checked for the deletions and legal holds of gone cells',
         );
       // A cell without any of the deletions, or any of the holds, was probably added after they were made.
       const absentNames = digestNames.filter((name) => own?.[name] === null);
       if (absentNames.length === 0 || cell.state !== 'write') return;
       const catchUp = async (): Promise<void> => {
         const summaries = await fetchAll();
-        if (absentNames.some((name) => summaries.some((other) => other?.[name] != null)))
-          await syncCells(admin, [cell.name], this.#options);
+        if (absentNames.some((name) => summaries.some((other) => other?.[name] != null))) await copy();
       };
       const warn = (error: unknown): void =>
         logger.warn(
@@ -194,16 +225,19 @@ export class CellAdmission {
       return this.#waitAtMost(limits.memberAnswerMs, catchUp().catch(warn));
     }
 
+    if (goneCells.length > 0) throw new GoneCellsError(goneCells);
     const isCovered = (other: CellSummary | null): boolean =>
       other !== null && digestNames.every((name) => other[name] === null || other[name] === own?.[name]);
     if ((await fetchAll()).every(isCovered)) return;
     if (check.copyFailure !== null && clock.monotonicMs() < check.copyFailure.retryAtMs) throw check.copyFailure.error;
     try {
-      await syncCells(admin, [cell.name], this.#options);
+      await copy();
     } catch (error) {
       if (isPermanent(error)) check.copyFailure = { error, retryAtMs: clock.monotonicMs() + copyRetryMs };
       throw error;
     }
+    if (admin.cells.some(({ name }) => cells.goneCellNames.includes(name)))
+      throw new Error('a cell was marked as gone during the copy');
   }
 
   async #waitAtMost(timeoutMs: number, work: Promise<unknown>): Promise<void> {
@@ -213,10 +247,17 @@ export class CellAdmission {
   }
 }
 
-/** Returns null if a retry would not help, as when the cell runs an earlier release or rejects the gateway's token. */
+/** Returns null if a retry would not help, as when the cell runs an earlier release. */
 async function fetchSummary(cell: CellClient, consistency: 'linearizable' | 'stale'): Promise<CellSummary | null> {
   try {
-    return await cell.requestJson({ path: `${routes.getCellSummary.path}?consistency=${consistency}` });
+    return await cell
+      .requestJson<CellSummary>({ path: `${routes.getCellSummary.path}?consistency=${consistency}` })
+      .catch(async (error: unknown) => {
+        if (!isDenied(error)) throw error;
+        const body = await cell.requestJson<CellSummary | Readiness>({ path: `/readyz?cellSummary=${consistency}` });
+        // A member on an earlier release ignores the parameter.
+        return 'isEmpty' in body ? body : null;
+      });
   } catch (error) {
     if (isPermanent(error)) return null;
     throw error;
@@ -225,6 +266,11 @@ async function fetchSummary(cell: CellClient, consistency: 'linearizable' | 'sta
 
 const isDenied = (error: unknown): boolean =>
   error instanceof QuorateError && (error.code === 'unauthenticated' || error.code === 'forbidden');
+
+function formatAdvice(error: Error): string {
+  if (error instanceof GoneCellsError) return error.message;
+  return isDenied(error) ? `the gateway may not copy them, so ${syncHint}` : 'see the log of the gateway';
+}
 
 /** The error is retryable, so that exporters keep their spans. */
 const createAdmissionError = ({ name }: Cell, advice: string): QuorateError =>

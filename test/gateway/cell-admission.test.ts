@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import type { GatewayConfig } from '../../src/config/gateway-flags.ts';
-import type { TestNode } from '../api/test-node.ts';
+import { TestNode } from '../api/test-node.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { deriveTraceId, getJson, postSpans, toNs } from '../support/json-spans.ts';
@@ -113,6 +113,68 @@ test('a gateway that may not copy names the command, after which every gateway a
     await runCli(['cluster', 'sync-cells', '--url', `${gateways[0]?.url}`, '--token-file', tokenFile]),
   ).toMatchObject({ code: 0, stderr: '' });
   for (const { url } of gateways) await expectUpToDate(url);
+});
+
+async function expectBlocked(url: string, advice: string): Promise<void> {
+  expect((await send(url, 'deleted')).status).toBe(503);
+  await eventually('the advice', async () => (await (await send(url, 'deleted')).text()).includes(advice));
+}
+
+test('gateways without a valid token block a cell that is added at startup, until it has been synchronized', async () => {
+  const [a, b] = await Promise.all([startUsedCell(), startArchivingCell()]);
+  const gateways = await Promise.all(
+    [null, 'revoked'].map((name) => startCellGateway({ a: [a, 'read'], b: [b] }, withToken(name))),
+  );
+  for (const { url } of gateways) await expectBlocked(url, 'quorate cluster sync-cells');
+  const url = `${gateways[0]?.url}`;
+  expect(await getJson(`${url}/readyz`, { cellSummary: 'stale' })).not.toHaveProperty('holds');
+  expect(await post(`${url}/api/v1/cluster/sync-cells`, 'default', {})).toBe(200);
+  for (const gateway of gateways) await expectUpToDate(gateway.url);
+});
+
+test.each(['at startup', 'by a reload'])('a cell that is added %s waits for a gone cell', async (how) => {
+  const [a, b] = await Promise.all([startUsedCell(), startArchivingCell()]);
+  const cells = { a: [a, 'gone'], b: [b] } as const;
+  const { url, setCells } = await startCellGateway(how === 'at startup' ? cells : { a: [a] }, withToken('root'));
+  await setCells(cells);
+  await expectBlocked(url, 'gone');
+  await setCells({ a: [a, 'read'], b: [b] });
+  await expectUpToDate(url);
+});
+
+test('an administrator can admit a cell without a gone cell, and a later gateway does not block it', async () => {
+  const cells = { a: [await startCell(), 'gone'], b: [await startCell()] } as const;
+  const { url } = await startCellGateway(cells);
+  await expectBlocked(url, 'quorate cluster sync-cells');
+  expect(await post(`${url}/api/v1/cluster/sync-cells`, 'default', {})).toBe(409);
+  expect((await send(url, 'other')).status).toBe(200);
+  const laterGateway = await startCellGateway(cells);
+  await eventually('an acknowledgement', async () => (await send(laterGateway.url, 'other')).ok);
+});
+
+test('the deletions of former tenants are skipped and reported, but only if no cell has tenants', async () => {
+  const original = await TestNode.start({ trustsTenantHeader: true });
+  for (const tenant of deletingTenants) {
+    await send(original.url, 'deleted', tenant);
+    expect(await post(`${original.url}/api/v1/deletions`, tenant, { traceId: deriveTraceId('deleted') })).toBe(200);
+  }
+  await original.stopAndKeepData();
+  const a = await TestNode.start({ policyConfirmations: ['tenants:1'] }, original.dataDir);
+  onTestFinished(() => a.stop());
+  const { url, setCells } = await startCellGateway({ a: [a, 'read'], b: [await startCell()] });
+  expect(await runCli(['cluster', 'sync-cells', '--url', url])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('prod'),
+  });
+  expect((await send(url, 'other')).status).toBe(200);
+
+  await setCells({ a: [a, 'read'], c: [await startCell()] });
+  await eventually('the new cell to accept spans', async () => (await send(url, 'deleted')).ok);
+  expect((await fetch(`${url}/api/v1/traces/${deriveTraceId('deleted')}`)).status).toBe(404);
+
+  await setCells({ a: [a, 'read'], d: [await startCell({ trustsTenantHeader: true })] });
+  expect(await post(`${url}/api/v1/cluster/sync-cells`, 'default', {})).toBe(403);
+  expect((await send(url, 'deleted', 'prod')).status).toBe(503);
 });
 
 test('a cell that cannot record holds accepts no exports', async () => {

@@ -8,22 +8,24 @@ import { sha256Hex } from '../../platform/digest.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { formatHoldKey } from '../../store/log/hold-list.ts';
 import type { ApiOptions } from '../api-options.ts';
-import { createRouter } from '../v1/route.ts';
+import { createRouter, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
 /** Returns a digest that does not depend on the order of the items, or null if there are none. */
 const digestSet = (items: readonly string[]): string | null =>
   items.length === 0 ? null : sha256Hex(Buffer.from(JSON.stringify(items.toSorted())));
 
-export async function cellRoutes(
-  server: FastifyInstance,
-  { archive, clock, cluster, executor }: ApiOptions,
-): Promise<void> {
-  const serve = createRouter(server, clock);
+export type CellSummary = ResponseBody<typeof routes.getCellSummary>;
+
+export function createCellSummarizer({
+  archive,
+  cluster,
+  executor,
+}: ApiOptions): (isLinearizable: boolean) => Promise<CellSummary> {
   let cachedSums: { readonly index: LogIndex; readonly result: Promise<string[]> } | null = null;
 
-  serve(routes.getCellSummary, async ({ query }) => {
-    if (query.consistency === 'linearizable') await cluster.linearize();
+  return async (isLinearizable) => {
+    if (isLinearizable) await cluster.linearize();
     await archive.loadFiles();
     const { tombstones, isEmpty } = cluster;
     const index = tombstones.newestIndex;
@@ -33,7 +35,14 @@ export async function cellRoutes(
       tombstones: digestSet(await cachedSums.result),
       holds: digestSet(archive.holds.map(formatHoldKey)),
     };
-  });
+  };
+}
+
+export async function cellRoutes(server: FastifyInstance, options: ApiOptions): Promise<void> {
+  const serve = createRouter(server, options.clock);
+  const summarize = createCellSummarizer(options);
+
+  serve(routes.getCellSummary, ({ query }) => summarize(query.consistency === 'linearizable'));
 
   serve(routes.syncCells, async () => {
     throw new QuorateError(

@@ -2,11 +2,15 @@
  * Health probes. `/livez` succeeds while the process responds. `/readyz` returns 200 if the node can serve writes and
  * linearizable reads, and otherwise 503 with the reason. Proxies and load balancers probe with GET, HEAD or OPTIONS,
  * and many request `/` by default.
+ *
+ * On a node, `/readyz?cellSummary=CONSISTENCY` returns the cell's digests instead, so that a gateway without a token can
+ * recognize a new cell. They contain no trace IDs, tenants or counts.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ApiOptions } from '../api-options.ts';
 import { publicRoute } from '../auth/authorizer.ts';
+import { createCellSummarizer } from './cell-routes.ts';
 
 export interface Readiness {
   readonly ready: boolean;
@@ -14,9 +18,14 @@ export interface Readiness {
   readonly waiting: string | null;
 }
 
-export async function healthRoutes(server: FastifyInstance, { cluster }: Pick<ApiOptions, 'cluster'>): Promise<void> {
+export async function healthRoutes(server: FastifyInstance, options: ApiOptions): Promise<void> {
+  const summarize = createCellSummarizer(options);
+  server.addHook<{ Querystring: { cellSummary?: unknown } }>('preHandler', async ({ query, routeOptions }, reply) => {
+    if (routeOptions.url !== '/readyz' || query.cellSummary === undefined) return undefined;
+    return reply.header('cache-control', 'no-store').send(await summarize(query.cellSummary === 'linearizable'));
+  });
   serveHealthProbes(server, () => {
-    const { ready, waiting } = cluster.status;
+    const { ready, waiting } = options.cluster.status;
     return { ready, waiting };
   });
 }

@@ -11,6 +11,9 @@ import { ClientDenialError, findRequestedTenants } from './client-denial.ts';
 import { checkStrictServices, strictServicesHeader } from './strict-services.ts';
 import { isSameSet, parseTenantHeader } from './tenant-access.ts';
 
+/** Gateways match this text in the errors of every release that has tenants, so it must not change. */
+export const noTenantsReason = 'the server has no tenants';
+
 /**
  * Wraps `authorizer` to reject a request with a strict header unless the server would use exactly the tenants and the
  * service restriction that the request expects.
@@ -48,7 +51,7 @@ function checkTenants({ name, tenants }: Principal, request: RequestMetadata): v
   throw new QuorateError(
     'forbidden',
     tenants === undefined
-      ? `tenant "${tenant}" is not available, because the server has no tenants: add "tenants" to its --auth file, or start the nodes with --tenant-header`
+      ? `tenant "${tenant}" is not available, because ${noTenantsReason}: add "tenants" to its --auth file, or start the nodes with --tenant-header`
       : `${name} does not have access to tenant "${tenant}": add "tenants" to the client's entry in the --auth file`,
   );
 }

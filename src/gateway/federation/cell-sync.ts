@@ -3,6 +3,7 @@
  * interrupted copy can be repeated. A tombstone is never copied while any cell holds its trace.
  */
 import { buffer } from 'node:stream/consumers';
+import { noTenantsReason } from '../../api/auth/strict-tenants.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
@@ -35,12 +36,17 @@ export async function syncCells(
   admin: CellAdmin,
   targetNames: readonly string[],
   { clock, executor }: CellSyncOptions,
-): Promise<CopiedCounts[]> {
+): Promise<{ readonly cells: readonly CopiedCounts[]; readonly skippedTenants: readonly string[] }> {
   const tenantLists = await admin.runOnAllOrThrow(errorSummary, listAffectedTenants);
   const results = targetNames.map((cell) => ({ cell, tombstones: 0, holds: 0 }));
   const allFailures: CellFailure[] = [];
+  const skippedTenants: string[] = [];
   for (const tenant of new Set(tenantLists.flatMap(({ value }) => value))) {
     const tenantAdmin = admin.selectTenant(tenant);
+    if (tenant !== defaultTenant && (await isFormerTenant(tenantAdmin))) {
+      skippedTenants.push(tenant);
+      continue;
+    }
     const plan = await DeletionPlan.load(tenantAdmin, { tenants: new Set([tenant]) }, executor);
     const { failures } = await tenantAdmin.runOnCells(async (cell) => {
       const counts = results.find((result) => result.cell === cell.name);
@@ -54,7 +60,13 @@ export async function syncCells(
     allFailures.push(...failures);
   }
   if (allFailures.length > 0) throw createCellsError(errorSummary, allFailures);
-  return results;
+  return { cells: results, skippedTenants };
+}
+
+/** Whether tenants are switched off in every cell, so that none accepts this tenant's spans, tombstones or holds. */
+async function isFormerTenant(tenantAdmin: CellAdmin): Promise<boolean> {
+  const { results, failures } = await tenantAdmin.runOnCells((cell) => cell.requestJson({ path: '/api/v1/deletions' }));
+  return results.length === 0 && failures.every(({ error }) => error.message.includes(noTenantsReason));
 }
 
 /** Returns false if the cell accepts no exports and has no span of the trace, so that it has nothing to protect. */
