@@ -123,7 +123,11 @@ test('marks an unresponsive member as down and moves its pending requests to oth
   const { onProbe, onRequest } = silent;
   silent.onProbe = silent.onRequest = () => undefined;
   const responses = Array.from({ length: 30 }, async () => send());
-  await eventually('a pending request', async () => silent.requestCount > 0);
+  // Otherwise, the probes of the other members could time out too.
+  await eventually(
+    'only requests to n1 to be pending',
+    async () => silent.requestCount > 0 && cell.inFlightCount === silent.requestCount,
+  );
   clock.advance(limits.memberSilenceMs);
   await eventually('a health probe', async () => silent.probeCount > 1);
   clock.advance(limits.memberAnswerMs);
