@@ -62,6 +62,7 @@ const config: KnipConfig = {
     'etcd',
     'fallocate',
     'kubectl',
+    'promtool',
     'make',
     'mkfifo',
     'mount',

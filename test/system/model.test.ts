@@ -6,8 +6,9 @@ import { runSequence } from '../model/sequence.ts';
 
 /**
  * Seed 2 runs one node without tenants. The others use tenants, and cover one node, three in AP mode, and two cells.
+ * Seed 5 deletes across cells under --redact-prompts.
  */
-const seeds = [1, 2, 3, 14];
+const seeds = [1, 2, 3, 5, 14];
 
 test.each(seeds)('the deployment matches the model throughout sequence %i', async (seed) => {
   const programs = { quorate: process.env['PROGRAM'] || currentProgramPath, duckdb: await installDuckDb() };

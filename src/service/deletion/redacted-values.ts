@@ -4,6 +4,7 @@
  */
 import { addressKeys } from '../../otlp/address-keys.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
+import { placeholderKey, unsampledKey } from '../../otlp/logs/placeholder.ts';
 import { bodyKey } from '../../otlp/logs/stored-record.ts';
 import { maskCardNumbers } from '../../otlp/redaction/card-numbers.ts';
 import { redactedName } from '../../otlp/redaction/genai-filter.ts';
@@ -184,6 +185,8 @@ function getAttributeKeys(condition: ValueCondition): readonly string[] | null {
   switch (condition.kind) {
     case 'attribute':
       if (condition.key === null) return null;
+      // The join of log records adds these after redaction.
+      if (condition.key === placeholderKey || condition.key === unsampledKey) return [];
       // This key also tests the names of events, which a rule for Jaeger's `event` field covers.
       if (condition.key === 'event.name') return [condition.key, 'event'];
       return condition.key.startsWith(bodyPrefix)
