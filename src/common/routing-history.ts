@@ -1,5 +1,5 @@
 /**
- * The routing layouts that gateways have used (rule L2 in docs/protocol.md). A layout determines the home cell of every
+ * The routing layouts that gateways have used (rule GW2 in docs/protocol.md). A layout determines the home cell of every
  * span. Gateways name theirs in each export, and read those of all gateways back from the nodes, so the history
  * survives the restart of a gateway. It is kept only in memory.
  */

@@ -1,5 +1,5 @@
 /**
- * Keeps exports away from a new cell until it has the tombstones and legal holds of the other cells (rule L3 in
+ * Keeps exports away from a new cell until it has the tombstones and legal holds of the other cells (rule GW3 in
  * docs/protocol.md). It would otherwise accept late spans of deleted traces, and let those of held traces expire.
  *
  * The gateway is stateless, so a cell is new if it is empty, or was added to the cells file while this gateway was

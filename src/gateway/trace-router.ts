@@ -1,6 +1,6 @@
 /**
  * Routes spans and log records to the home cell of their trace, so that each cell can count, retain and evaluate whole
- * traces. At most one cell stores a span without the failover flag, which gives counts true bounds (rules L1 and L2 in
+ * traces. At most one cell stores a span without the failover flag, which gives counts true bounds (rules GW1 and GW2 in
  * docs/protocol.md).
  *
  * Availability comes first: if the owner of a trace is down, full or slow, its spans fail over to the next cell in the

@@ -64,7 +64,7 @@ export const entryKinds = {
   archive: { code: 8, formatLevel: 4 },
   /** Holds tombstones for deleted traces. */
   erase: { code: 9, formatLevel: 5 },
-  /** Records the safety policy (rule K1). */
+  /** Records the safety policy (rule SP1). */
   policy: { code: 10, formatLevel: 11 },
 } as const;
 
@@ -195,7 +195,7 @@ export interface RecordedRedaction {
   readonly keyFingerprint: string | null;
 }
 
-/** The settings that a node may weaken only with an operator's confirmation (rule K2). */
+/** The settings that a node may weaken only with an operator's confirmation (rule SP2). */
 export interface SafetyPolicy {
   readonly auth: boolean;
   readonly 'client-certificates': boolean;
@@ -215,7 +215,7 @@ export interface PolicyRecord {
   /** Every policy that this cluster and those that it was restored from have recorded, oldest first. */
   readonly history: readonly SafetyPolicy[];
   /**
-   * The distinct redaction rules that the voters had when the cluster was upgraded to record them (rule K4). Empty if
+   * The distinct redaction rules that the voters had when the cluster was upgraded to record them (rule SP4). Empty if
    * the cluster has always recorded them. Null until all voters of an upgraded cluster have reported.
    */
   readonly preUpgradeRedactions: readonly RecordedRedaction[] | null;

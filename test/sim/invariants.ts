@@ -149,9 +149,9 @@ export const invariants = {
   Y6: 'A deletion by query selects only the matching traces of its tenant. It reports a gap if it misses a committed one.',
 
   // Safety policy
-  P1: 'A committed policy weakens a setting only if that version of the setting was confirmed, and keeps the history of all earlier policies.',
-  P2: 'A node knows the newest policy up to its applied index, even after restarts, trims and snapshots.',
-  P3: 'In CP mode, a node that starts with flags that weaken the committed policy proposes no block.',
+  Y7: 'A committed policy weakens a setting only if that version of the setting was confirmed, and keeps the history of all earlier policies.',
+  Y8: 'A node knows the newest policy up to its applied index, even after restarts, trims and snapshots.',
+  Y9: 'In CP mode, a node that starts with flags that weaken the committed policy proposes no block.',
 
   // Liveness
   L1: 'When the faults end for a majority, its nodes become ready and converge, accept writes, and serve every read within a bounded time, regardless of the other nodes. When the faults end for all nodes, all nodes do so.',

@@ -1311,11 +1311,11 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     id: 'policy-unconfirmed',
     name: 'the leader records a weaker policy on which all voters agree, without a confirmation',
-    from: 'rule K1',
+    from: 'rule SP1',
     file: 'src/replication/policy/policy-plan.ts',
     find: 'weakened.has(setting) || ',
     replace: '',
-    caughtBy: ['P1'],
+    caughtBy: ['Y7'],
     needs: ['pack-transfer', 'policy'],
   },
 ];

@@ -1,6 +1,6 @@
 /**
  * Gives the nodes a safety policy, takes a setting away from some or all of them for a while, and checks invariants
- * P1 to P3. The setting is `tenants`, because a reload of the `--auth` file changes it without a restart.
+ * Y7 to Y9. The setting is `tenants`, because a reload of the `--auth` file changes it without a restart.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Entry, PolicyState } from '../../src/raft/types.ts';
@@ -59,11 +59,11 @@ export class SimPolicy {
     const { history = [] } = this.#committed.at(-1) ?? {};
     assertInvariant(
       state.policy.tenants || !this.#isBinding,
-      () => `P1: entry ${entry.index} weakens the policy without confirmation`,
+      () => `Y7: entry ${entry.index} weakens the policy without confirmation`,
     );
     assertInvariant(
       isDeepStrictEqual(state.history.slice(0, history.length), history),
-      () => `P1: entry ${entry.index} rewrites the history of the policy`,
+      () => `Y7: entry ${entry.index} rewrites the history of the policy`,
     );
     this.#committed.push(state);
   }
@@ -73,7 +73,7 @@ export class SimPolicy {
     const state = this.#committed.findLast(({ newest }) => newest.index <= applied);
     assertInvariant(
       (cluster.policy?.record.history.length ?? 0) >= (state?.history.length ?? 0),
-      () => `P2: ${id} has applied entry ${applied}, but lacks the policy of entry ${state?.newest.index}`,
+      () => `Y8: ${id} has applied entry ${applied}, but lacks the policy of entry ${state?.newest.index}`,
     );
   }
 
@@ -81,7 +81,7 @@ export class SimPolicy {
   onForwarded(node: string): void {
     assertInvariant(
       !this.hasFaults || this.#nowMs() >= (this.#barredUntilMs.get(node) ?? 0),
-      () => `P3: ${node} proposed a block, although its flags have weakened the policy since it started`,
+      () => `Y9: ${node} proposed a block, although its flags have weakened the policy since it started`,
     );
   }
 }

@@ -1,4 +1,4 @@
-/** A cluster from before the safety policy records it after an upgrade with unchanged flags (rule K4). */
+/** A cluster from before the safety policy records it after an upgrade with unchanged flags (rule SP4). */
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgramPath } from '../../cluster/local-process.ts';
 import { tenantHeader } from '../../src/common/tenants.ts';

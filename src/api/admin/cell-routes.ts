@@ -1,6 +1,6 @@
 /**
  * Lets a gateway without the admin role check whether a new cell has the deletions and legal holds of the other cells
- * (rule L3 in docs/protocol.md). Cells of different releases must compute the same digests.
+ * (rule GW3 in docs/protocol.md). Cells of different releases must compute the same digests.
  */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';

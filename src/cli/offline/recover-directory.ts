@@ -158,7 +158,7 @@ function deriveNewClusterMetadata(
   });
 }
 
-/** The safety policy is kept for its history, but must not refer to entries beyond the end of the log (rule K5). */
+/** The safety policy is kept for its history, but must not refer to entries beyond the end of the log (rule SP5). */
 function clampPolicy(state: PolicyState, { index, hash }: LogPosition): PolicyState {
   if (state.newest.index <= index) return state;
   const preUpgradeIndex = (state.preUpgradeIndex ?? 0) > index ? null : state.preUpgradeIndex;

@@ -1,4 +1,4 @@
-/** Decides whether a node's flags weaken the recorded policy (rule K2 in docs/protocol.md). */
+/** Decides whether a node's flags weaken the recorded policy (rule SP2 in docs/protocol.md). */
 import {
   type ConflictSetting,
   formatConfirmation,

@@ -1,6 +1,6 @@
 /**
  * Compares this node's flags with the cluster's safety policy and, on the leader, records changes of the policy
- * (section K of docs/protocol.md). A new cluster without safety settings never writes a `policy` entry.
+ * (section SP of docs/protocol.md). A new cluster without safety settings never writes a `policy` entry.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../common/errors.ts';
@@ -110,7 +110,7 @@ export class PolicyGuard {
 
   #toRecord(state: PolicyState | undefined): PolicyRecord {
     const epoch = getClusterEpoch(this.#options.log.clusterId ?? '');
-    // A restored or recovered cluster inherits everything except the policy itself (rule K5).
+    // A restored or recovered cluster inherits everything except the policy itself (rule SP5).
     if (state !== undefined) return state.epoch === epoch ? state : { ...state, epoch, policy: emptyPolicy };
     return {
       epoch,
@@ -147,7 +147,7 @@ export class PolicyGuard {
     return this.#appliedIndex < this.#durableIndex;
   }
 
-  /** Returns the error for a request that depends on `settings`, or null if this node may serve it (rule K2). */
+  /** Returns the error for a request that depends on `settings`, or null if this node may serve it (rule SP2). */
   getError(settings: readonly PolicySetting[] = policySettings): QuorateError | null {
     const { conflicts } = this.#evaluation;
     if (hasConflictIn(conflicts, settings))
@@ -157,7 +157,7 @@ export class PolicyGuard {
       : new QuorateError('not-ready', "this node is fetching the cluster's safety policy: retry or try another node");
   }
 
-  /** Whether a newer `policy` entry exists, with which this node's flags may conflict (rule K3). */
+  /** Whether a newer `policy` entry exists, with which this node's flags may conflict (rule SP3). */
   #mayLackStricterPolicy(settings: readonly PolicySetting[]): boolean {
     // Every request for spans depends on tenants. The others remain available, so that operators can repair the node.
     if (this.#hasLostRecord && settings.includes('tenants')) return true;
@@ -171,7 +171,7 @@ export class PolicyGuard {
 
   /**
    * Whether a block may be written now. A node that has not caught up since it started may have missed a policy. In AP
-   * mode it cannot wait for a leader, and relies on its disk and on its peers' reports (rule K3).
+   * mode it cannot wait for a leader, and relies on its disk and on its peers' reports (rule SP3).
    */
   get canWrite(): boolean {
     return (this.#hasCaughtUp || this.#options.localWrites.canAckLocally) && this.getError() === null;

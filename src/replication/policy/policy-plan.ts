@@ -1,4 +1,4 @@
-/** Computes the record that the leader proposes, from the flags that the voters report (rule K1 in docs/protocol.md). */
+/** Computes the record that the leader proposes, from the flags that the voters report (rule SP1 in docs/protocol.md). */
 import { isDeepStrictEqual } from 'node:util';
 import { policySettings } from '../../common/safety-policy.ts';
 import type { LogIndex, PolicyRecord, RecordedRedaction } from '../../raft/types.ts';

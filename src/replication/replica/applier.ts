@@ -142,7 +142,7 @@ export class Applier {
     return newest.index <= Math.min(this.#core.commit, this.#core.durable) ? newest : null;
   }
 
-  /** Saves the hard state if the policy has changed, so that it applies immediately after a restart (rule K3). */
+  /** Saves the hard state if the policy has changed, so that it applies immediately after a restart (rule SP3). */
   persistPolicy(): void {
     if (this.findUnsavedPolicy() !== null) this.#deps.saveHardState();
   }

@@ -62,7 +62,7 @@ export class ControlProposer {
     if (this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';
     if (index > getTrimLimit(metadata.current, this.#deps.log.clusterId) || this.#hasPendingExclusiveEntry)
       return 'busy';
-    // Until the first `policy` entry, only the old base shows that the log has spans with unrecorded rules (rule K4).
+    // Until the first `policy` entry, only the old base shows that the log has spans with unrecorded rules (rule SP4).
     const isUnrecorded = metadata.current.policy === undefined && this.#core.base.formatLevel < minFormatLevelForPolicy;
     if (isUnrecorded && base.formatLevel >= minFormatLevelForPolicy) return 'busy';
     return this.#propose('trim', encodeTrim({ ...base, facts: toStoredMetadata(metadata.current) }));

@@ -205,7 +205,7 @@ const nodeStats = shape({
   ),
 });
 
-/** A node's safety settings, and its progress in applying the cluster's (rules K1, K3). */
+/** A node's safety settings, and its progress in applying the cluster's (rules SP1, SP3). */
 export type PolicyReport = Read<typeof policyReport>;
 const policyReport = shape({
   policy: safetyPolicy,
@@ -214,7 +214,7 @@ const policyReport = shape({
   hasArchive: boolean,
   /** The `policy` entry that the node's hard state refers to, or 0. */
   durableIndex: logIndex,
-  /** Whether a block that the node built below the format level for policies could still reach the log (rule K4). */
+  /** Whether a block that the node built below the format level for policies could still reach the log (rule SP4). */
   hasPreUpgradeBlocks: boolean,
 });
 

@@ -56,7 +56,7 @@ const hardState = shape({
    * The highest format level that data on this disk may have. It is raised before any data of that level is written.
    */
   formatLevelWritten: withDefault(wholeNumber, 1),
-  /** The newest applied `policy` entry at or below `commit`, if there is one (rule K3). */
+  /** The newest applied `policy` entry at or below `commit`, if there is one (rule SP3). */
   policy: optional(storedEntryRef),
 });
 const counterField = shape({ counter: wholeNumber });

@@ -1,5 +1,5 @@
 /**
- * The payload of a `policy` entry (rule K1 in docs/protocol.md). Each entry holds the whole policy and its
+ * The payload of a `policy` entry (rule SP1 in docs/protocol.md). Each entry holds the whole policy and its
  * history, so only the newest one matters, and the log metadata carries it across trims.
  */
 import type { Entry, PolicyRecord, PolicyState, RecordedRedaction, SafetyPolicy } from '../../raft/types.ts';

@@ -33,6 +33,7 @@ test('the gRPC API gives each span of a trace with several pages its own ID', as
   const read = async (_id: unknown, _consistency: unknown, { after = 0 }: { readonly after?: number }) => ({
     trace: pages[after],
     next: after + 1 < pages.length ? after + 1 : null,
+    gaps: [],
     release: () => undefined,
   });
   const reads = { read, executor } as unknown as TraceReadApi;

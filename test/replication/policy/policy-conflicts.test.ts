@@ -1,4 +1,4 @@
-/** Which changes of the redaction flags weaken the safety policy (rule K2 in docs/protocol.md). */
+/** Which changes of the redaction flags weaken the safety policy (rule SP2 in docs/protocol.md). */
 import { expect, test } from 'vitest';
 import type { RecordedRedaction, SafetyPolicy } from '../../../src/raft/types.ts';
 import { emptyPolicy, listConflicts } from '../../../src/replication/policy/policy-conflicts.ts';

@@ -1,4 +1,4 @@
-/** How a cluster records and enforces its safety policy (section K of docs/protocol.md). */
+/** How a cluster records and enforces its safety policy (section SP of docs/protocol.md). */
 import { expect, test } from 'vitest';
 import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { minFormatLevelForPolicy, supportedFormatLevels } from '../../../src/raft/format-level.ts';
