@@ -22,6 +22,8 @@ const prettify = createLinePrettifier(useColor);
 
 /** Prints `n1 | line`, in a different color for each node. */
 export function printLine(id: string, line: string): void {
+  // Nodes log audit records at every level, and the web UI's requests would flood the terminal with them.
+  if (process.env['QUORATE_LOG_LEVEL'] === undefined && line.includes('"audit":')) return;
   const colorCode = 31 + ((Number(id.slice(1)) || 0) % 6);
   process.stdout.write(`${useColor ? `\u001B[${colorCode}m${id} |\u001B[0m` : `${id} |`} ${prettify(line)}\n`);
 }

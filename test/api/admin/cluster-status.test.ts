@@ -52,6 +52,7 @@ test('reports the log records that --logs all would have kept, whether a node or
     { body: 'untraced' },
   ];
   for (const { url } of [node, gateway]) await sendLogs(url, records);
-  expect(await get('/api/v1/cluster')).toMatchObject({ members: [{ droppedLogRecords: 4 }] });
+  // A member's statistics are refreshed periodically.
+  await expect.poll(() => get('/api/v1/cluster')).toMatchObject({ members: [{ droppedLogRecords: 4 }] });
   expect((await runCli(['cluster', 'status', '--url', node.url])).stdout).toMatch(/dropped 4 log records.*--logs all/);
 });
