@@ -432,6 +432,21 @@ export const limits = {
   memberProbeMsMin: 250,
   /** Probe timeout. A member that exceeds it is marked down, and its pending requests go to another member. */
   memberAnswerMs: 1_000,
+
+  /** Maximum number of rules in an `--alert-rules` file. */
+  alertRulesMax: 100,
+  /** Maximum number of traces that an alert rule tracks individually. One overflow alert represents the rest. */
+  alertTracesMax: 100,
+  /** Maximum number of transitions in one alert event. Further ones follow in the next event. */
+  alertTransitionsMax: 1_000,
+  /** The interval at which the leader evaluates alert rules. */
+  alertRoundMs: 10_000,
+  /** How long alert rules wait after an outage, so that exporters can resend their spans. */
+  alertGraceMs: 60_000,
+  /** How long a closed alert keeps its slot and is resent to Alertmanager. */
+  alertClosedMs: 300_000,
+  /** The time after which a backtest of alert rules stops and reports what it skipped. */
+  alertTestMs: 20_000,
   /** Initial backoff before a gateway probes a member that is down. It doubles after each failed probe. */
   memberBackoffMsMin: 1_000,
   /** Maximum backoff before a gateway probes a member that is down. */
@@ -615,6 +630,11 @@ export const documentedLimits = [
   'healthCallsPerConnectionMax',
   'signInsPerMinuteMax',
 
+  'alertRulesMax',
+  'alertTracesMax',
+  'alertTransitionsMax',
+  'alertTestMs',
+
   'deletionTracesMax',
   'votersMax',
   'transferDeadlineMs',
@@ -627,6 +647,11 @@ export const documentedLimits = [
 /** The limits that tests override with smaller values. */
 export type Tuning = Pick<
   Limits,
+  | 'alertClosedMs'
+  | 'alertGraceMs'
+  | 'alertRoundMs'
+  | 'alertTracesMax'
+  | 'alertTransitionsMax'
   | 'archiveMarginMs'
   | 'archiveExpireEveryMs'
   | 'archivePollMs'

@@ -83,6 +83,9 @@ export const minFormatLevelForRepeatNumbers = 11;
 /** The lowest level at which the log records the safety policy. */
 export const minFormatLevelForPolicy: number = entryKinds.policy.formatLevel;
 
+/** The lowest level at which the leader evaluates alert rules. */
+export const minFormatLevelForAlerts: number = entryKinds.alert.formatLevel;
+
 /**
  * Returns the level that a node must support to accept the entry. For a `format-level` entry, this is the level that it
  * sets.

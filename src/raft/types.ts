@@ -66,6 +66,8 @@ export const entryKinds = {
   erase: { code: 9, formatLevel: 5 },
   /** Records the safety policy (rule SP1). */
   policy: { code: 10, formatLevel: 11 },
+  /** Holds the state of the alert rules, and their latest transitions (rule AL1). */
+  alert: { code: 11, formatLevel: 11 },
 } as const;
 
 export type EntryKind = keyof typeof entryKinds;
@@ -228,6 +230,13 @@ export interface PolicyState extends PolicyRecord {
   readonly newest: EntryRef;
 }
 
+/** The state of the alert rules, according to the latest `alert` entry. */
+export interface AlertSnapshot {
+  readonly newest: EntryRef;
+  /** JSON, which the layers below src/service/alerts treat as opaque. */
+  readonly state: string;
+}
+
 /**
  * State that is derived from the committed log and outlives trims. It only advances, so the metadata as of a later
  * entry can safely be stored with an earlier entry (rules H3, H9).
@@ -246,6 +255,8 @@ export interface LogMetadata {
   readonly erased?: TombstoneState | undefined;
   /** Absent if no policy has been recorded. */
   readonly policy?: PolicyState | undefined;
+  /** Absent if the cluster has never had alert rules. */
+  readonly alerts?: AlertSnapshot | undefined;
 }
 
 /**

@@ -146,12 +146,13 @@ function deriveNewClusterMetadata(
   end: LogPosition,
 ): LogMetadata | undefined {
   if (facts === undefined) return undefined;
-  const { modeEpoch, erased, policy } = facts;
+  const { modeEpoch, erased, policy, alerts } = facts;
   const early = Object.fromEntries(Object.entries(facts.early).filter(([, { index }]) => index <= end.index));
   return toStoredMetadata({
     modeEpoch,
     early,
     ...(deletions === null && erased !== undefined && { erased }),
+    ...(alerts !== undefined && alerts.newest.index <= end.index && { alerts }),
     ...(policy !== undefined && {
       policy: clampPolicy(policy, end),
     }),

@@ -1,6 +1,6 @@
 /**
  * Proposes the entries that the leader originates itself: trims, archive records, tombstones (`erase` entries), mode
- * changes, policies, change events (`notice` entries) and no-ops.
+ * changes, policies, alert states, change events (`notice` entries) and no-ops.
  *
  * These entries are validated against applied state. Except for a no-op, a proposal therefore returns `busy` until the
  * leader has applied an entry of its own term. At most one trim, `archive`, `erase` or `policy` entry is unapplied at a
@@ -43,6 +43,7 @@ export class ControlProposer {
   readonly #core: Raft;
   /** The last entry of one of the `exclusiveKinds` that this replica appended as leader. */
   #lastExclusiveEntry: LogPosition = emptyLog;
+  #lastAlertEntry: LogPosition = emptyLog;
 
   constructor(deps: ControlProposerDeps) {
     this.#deps = deps;
@@ -100,6 +101,16 @@ export class ControlProposer {
   /** Proposes a `policy` entry that was derived from the applied one. Returns `busy` if a newer one may exist. */
   proposePolicy(payload: Uint8Array): ProposeResult {
     return this.#hasPendingExclusiveEntry ? 'busy' : this.#proposeWhenReady('policy', payload);
+  }
+
+  /** Proposes an `alert` entry that follows the one at `previousIndex` (rule AL1). Returns `busy` if it is stale. */
+  proposeAlert(payload: Uint8Array, previousIndex: number): ProposeResult {
+    const newestIndex = this.#deps.metadata.current.alerts?.newest.index ?? 0;
+    const { term, index } = this.#lastAlertEntry;
+    if (previousIndex !== newestIndex || (term === this.#core.term && index > newestIndex)) return 'busy';
+    const result = this.#proposeWhenReady('alert', payload);
+    if (result === 'appended') this.#lastAlertEntry = this.#core.last;
+    return result;
   }
 
   /** Appends an empty entry to advance the log's latest timestamp. */

@@ -32,6 +32,7 @@ import { getClusterEpoch } from '../epoch.ts';
 import { toArchiveState } from './archive-record.ts';
 import { toTombstoneState } from './tombstone-record.ts';
 import { policyState, toPolicyState } from './policy-record.ts';
+import { alertSnapshot, toAlertSnapshot } from './alert-record.ts';
 
 const archiveState: Reader<ArchiveState> = shape({
   epoch: string,
@@ -50,6 +51,7 @@ export const storedMetadata: Reader<LogMetadata> = shape({
   archive: optional(archiveState),
   erased: optional(shape({ newest: storedEntryRef } satisfies ReadersOf<TombstoneState>)),
   policy: optional(policyState),
+  alerts: optional(alertSnapshot),
 } satisfies ReadersOf<LogMetadata>);
 
 type LocalBlockLocation = LogMetadata['early'][string];
@@ -83,6 +85,7 @@ function readEntryMetadata(entry: Entry): LogMetadata | undefined {
   if (kind === 'archive') return { ...emptyMetadata, archive: toArchiveState(entry) };
   if (kind === 'erase') return { ...emptyMetadata, erased: toTombstoneState(entry) };
   if (kind === 'policy') return { ...emptyMetadata, policy: toPolicyState(entry) };
+  if (kind === 'alert') return { ...emptyMetadata, alerts: toAlertSnapshot(entry) };
   if (kind === 'mode') return { ...emptyMetadata, modeEpoch: decodeMode(payload) };
   const block = kind === 'block' ? readLocalBlockId(payload) : null;
   if (block === null) return undefined;
@@ -168,12 +171,14 @@ function mergeMetadata(a: LogMetadata, b: LogMetadata | undefined): LogMetadata 
   const archive = pickNewer(a.archive, b.archive);
   const erased = pickNewer(a.erased, b.erased);
   const policy = pickNewer(a.policy, b.policy);
+  const alerts = pickNewer(a.alerts, b.alerts);
   return {
     modeEpoch,
     early: newestLocalBlocks,
     ...(archive === undefined ? {} : { archive }),
     ...(erased === undefined ? {} : { erased }),
     ...(policy === undefined ? {} : { policy }),
+    ...(alerts === undefined ? {} : { alerts }),
   };
 }
 
@@ -198,7 +203,8 @@ export function getTrimLimit(metadata: LogMetadata, clusterId: string | null): L
 
 /** Returns undefined for empty metadata, so that the record omits the field, as Quorate 0.2 does. */
 export function toStoredMetadata(metadata: LogMetadata): LogMetadata | undefined {
-  const { modeEpoch, early, archive, erased, policy } = metadata;
-  const isEmpty = modeEpoch === 0 && Object.keys(early).length === 0 && (archive ?? erased ?? policy) === undefined;
+  const { modeEpoch, early, archive, erased, policy, alerts } = metadata;
+  const isEmpty =
+    modeEpoch === 0 && Object.keys(early).length === 0 && (archive ?? erased ?? policy ?? alerts) === undefined;
   return isEmpty ? undefined : metadata;
 }
