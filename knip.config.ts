@@ -8,6 +8,7 @@ const config: KnipConfig = {
   entry: [
     'src/cli/quorate.ts!',
     'src/cli/commands/data/verify-worker.ts!',
+    'src/compute-worker.ts!',
     'src/api/json/json-worker.ts!',
     'src/archive/process/duckdb-worker.ts!',
     'src/archive/process/reading-worker.ts!',

@@ -71,6 +71,7 @@ const bundle = await rolldown({
     node: 'src/node.ts',
     gateway: 'src/gateway.ts',
     log: 'src/cli/log.ts',
+    'compute-worker': 'src/compute-worker.ts',
     'json-worker': 'src/api/json/json-worker.ts',
     'verify-worker': 'src/cli/commands/data/verify-worker.ts',
     'archive-reader': 'src/archive/process/reading-worker.ts',

@@ -1,4 +1,8 @@
 /** Assembles one node from the platform, the peer transport, the trace store and the API, and stops them in order. */
+import { computeWorkerUrl } from './common/program-files.ts';
+import { computeWorkerCount, readAvailableCores } from './platform/real/worker-count.ts';
+import { startWorkerThread } from './platform/real/worker-threads.ts';
+import { WorkerPool } from './platform/worker-pool.ts';
 import { packStoreName } from './store/packs/pack-store.ts';
 import { toListenError } from './api/http/listen-errors.ts';
 import { ServiceGraph } from './api/metrics/service-graph.ts';
@@ -23,6 +27,8 @@ import {
   createArchiveReader,
   removeTemporaryArchiveFiles,
 } from './archive/process/archive-processes.ts';
+import { CorruptionError, UnsupportedFormatError } from './store/storage-errors.ts';
+import { findWorkerTask } from './worker-tasks.ts';
 
 export interface RunningNode {
   /** The addresses on which the node listens for HTTP, gRPC and peer connections. */
@@ -42,7 +48,8 @@ export interface RunningNode {
  * an error whose message is meant for the operator.
  */
 export async function startNode(config: NodeConfig, logger: Logger, signal?: AbortSignal): Promise<RunningNode> {
-  const platform = await openRealPlatform({ dataDir: config.data });
+  const basePlatform = await openRealPlatform({ dataDir: config.data });
+  const platform = { ...basePlatform, compute: createWorkerPool(basePlatform, config, logger) };
   const crashDetector = await CrashLoopDetector.recordStart(config.data, platform.clock.nowMs());
   try {
     if (crashDetector.isCrashLoop) await verifyTablesAfterCrashLoop(crashDetector, { config, platform, logger });
@@ -51,14 +58,37 @@ export async function startNode(config: NodeConfig, logger: Logger, signal?: Abo
       ...node,
       stop: async () => {
         await node.stop();
+        platform.compute.close();
         await crashDetector.recordCleanExit();
       },
     };
   } catch (error) {
+    platform.compute.close();
     // A startup failure that is reported as an error does not count as a crash.
     await crashDetector.recordCleanExit();
     throw error;
   }
+}
+
+/** Below 2% of the main thread's time, scans and packing are not worth the memory of a thread. */
+const inlineBudgetMs = 200;
+
+function createWorkerPool({ clock, codec, executor }: Platform, config: NodeConfig, logger: Logger): WorkerPool {
+  const workerCount = config.workerCount ?? computeWorkerCount(readAvailableCores(), readAvailableMemoryBytes());
+  return new WorkerPool({
+    clock,
+    codec,
+    executor,
+    workerCount,
+    inlineBudgetMs,
+    findTask: findWorkerTask,
+    errorClasses: { CorruptionError, UnsupportedFormatError },
+    startWorker(listener) {
+      logger.debug({ workers: workerCount }, 'starting a worker thread');
+      return startWorkerThread(computeWorkerUrl, listener);
+    },
+    onCrash: (error) => logger.error({ error: error.message }, 'a worker thread crashed, and will be replaced'),
+  });
 }
 
 /**

@@ -86,6 +86,8 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   readonly packAfterMs: number | null;
   /** Null selects the default, which depends on the machine. */
   readonly columnCacheBytes: number | null;
+  /** Null selects a default that follows the available cores. */
+  readonly workerCount: number | null;
   /** Null if this node was started without `--archive`. */
   readonly archive: ArchiveConfig | null;
   readonly freeSpaceMin: FreeSpaceThreshold;
@@ -204,6 +206,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     logLevel: values['log-level'] ?? nodeSettings['log-level'].default,
     retention: { ageMs: values.retention ?? null, bytes: values['retention-bytes'] ?? null },
     packAfterMs: values['pack-after'] === 'off' ? null : (values['pack-after'] ?? limits.packAfterMs),
+    workerCount: values.workers ?? null,
     columnCacheBytes: values['column-cache'] ?? null,
     archive: resolveArchiveConfig(values),
     freeSpaceMin: values['free-space-min'] ?? defaultFreeSpaceThreshold,

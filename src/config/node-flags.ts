@@ -253,6 +253,14 @@ const storageSettings = {
     parse: parseStorageSize,
     default: '<10% of memory>',
   },
+  workers: {
+    kind: 'scalar',
+    placeholder: 'N',
+    description:
+      "Maximum number of threads for scans and packing, from 1 to 48. They start when needed. The default is one less than the machine's cores or the container's CPU limit, from 1 to 16, and at most one per 384MiB of memory.",
+    parse: (text: string) => parseCount(text, { min: 1, max: 48 }),
+    default: '<cores - 1>',
+  },
   archive: {
     kind: 'scalar',
     placeholder: 'DIR|s3://BUCKET/PREFIX',

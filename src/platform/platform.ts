@@ -1,5 +1,6 @@
 import type { Clock } from './clock.ts';
 import type { Codec } from './codec.ts';
+import type { Compute } from './compute.ts';
 import type { DiskSpace } from './disk-space.ts';
 import type { EventLoopMeter } from './event-loop-meter.ts';
 import type { Executor } from './executor.ts';
@@ -16,6 +17,7 @@ export interface Platform {
   readonly random: Random;
   readonly codec: Codec;
   readonly executor: Executor;
+  readonly compute: Compute;
   readonly disk: Disk;
   /** Whether this process has recently had to wait for a CPU. Absent on a platform where that cannot happen. */
   readonly isCpuContended?: () => boolean;

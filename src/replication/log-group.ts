@@ -189,7 +189,6 @@ export class LogGroup {
     this.packer = new Packer({
       ...context,
       index,
-      isBusy,
       isUnpurged,
       isLearner: () => !isVoter(replica.configuration.configuration, self),
       // A node that is catching up reaches the entry that raised the format level only after all older entries.
@@ -198,7 +197,7 @@ export class LogGroup {
       recordCommitAndFormatLevel: (level) => replica.recordCommitAndFormatLevel(level),
     });
     const isPacking = (): boolean => this.packer.status.state === 'on';
-    this.#segmentBuilder = new SegmentBuilder({ ...context, index, isBusy, isUnpurged, isPacking });
+    this.#segmentBuilder = new SegmentBuilder({ ...context, index, isUnpurged, isPacking });
     this.duplicateMarker = new DuplicateMarker({ ...context, index, isBusy });
     this.scrubber = Scrubber.start({
       ...context,

@@ -10,6 +10,7 @@ export const segmentEvents = [
   'prepared pack installed',
   'evicted segment',
   'evicted column',
+  'worker crashed',
 ] as const;
 export type SegmentEvent = (typeof segmentEvents)[number];
 

@@ -1120,9 +1120,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a pack from a faulty writer replaces its entries without being verified',
     from: 'rule P2',
     file: packRound,
-    find: 'record: savesEnoughSpace ? record : null,\n    verify: (storedRecord) => runner.run(verifyPack(storedRecord, entries, codec)).catch(rejectAsWriterError),',
+    find: 'await runner.runTask(verifyPackTask, { record, entries }).catch(rejectAsWriterError);\n  return toCandidate(entries, record);',
     replace:
-      'record: savesEnoughSpace ? await runner.run(writePack(entries.map((entry) => ({ ...entry, timeMs: entry.timeMs + 1 })), codec)) : null, verify: async () => undefined,',
+      'return toCandidate(entries, (await runner.runTask(writePackTask, entries.map((entry) => ({ ...entry, timeMs: entry.timeMs + 1 })))).record);',
     caughtBy: ['X13'],
   },
   {

@@ -12,6 +12,7 @@ import { type SimLinks, type TransportObserver, ObservedTransport } from './link
 import { ObservedSegmentCache, type SegmentEvent } from './observed-segments.ts';
 import { ClockSkew, SimClock } from './platform/clock.ts';
 import { simCodec } from './platform/codec.ts';
+import { SimCompute } from './platform/compute.ts';
 import { SimDiskState } from './platform/disk-state.ts';
 import type { CrashKind } from './platform/disk-io.ts';
 import { SimDisk } from './platform/disk.ts';
@@ -61,6 +62,7 @@ export interface Boot {
   readonly process: SimProcess;
   readonly disk: SimDisk;
   readonly isPacking: boolean;
+  readonly compute: SimCompute;
   readonly segments: ObservedSegmentCache;
   /** Null until the data directory has been opened. */
   store: TraceStore | null;
@@ -170,7 +172,12 @@ export class SimNode {
     const isPacking = hasPacks && packAfterMs !== null;
     const { columnCacheBytes, ...scanTuning } = drawScanning(bootRandom.fork('scans'));
     const segments = new ObservedSegmentCache(columnCacheBytes, (event) => observer.onSegmentEvent(event));
-    const boot: Boot = { name, process, disk, isPacking, segments, store: null };
+    const clock = new SimClock(process, this.skew);
+    const workerRandom = bootRandom.fork('workers');
+    const compute = new SimCompute(process, clock, workerRandom, { inlineBudgetMs: 5 * workerRandom.below(2) });
+    compute.threads.shouldCrash = () => workerRandom.below(25) === 0;
+    compute.threads.onCrash = () => observer.onSegmentEvent('worker crashed');
+    const boot: Boot = { name, process, compute, disk, isPacking, segments, store: null };
     this.#boot = boot;
     const fail = (error: Error): void => {
       if (!process.alive) return;
@@ -188,7 +195,8 @@ export class SimNode {
     };
     const opened = TraceStore.open({
       platform: {
-        clock: new SimClock(process, this.skew),
+        clock,
+        compute,
         random: bootRandom.fork('random'),
         codec: simCodec,
         executor: new SimExecutor(process, bootRandom.fork('executor')),

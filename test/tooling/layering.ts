@@ -148,7 +148,9 @@ const rules: Readonly<Record<string, ImportRule>> = {
     deny: [...realIoDirectories, 'src/replication'],
     packages: ['*'],
   },
-  'src/node.ts': { allow: listModulesBefore('gateway'), packages: ['*'] },
+  'src/worker-tasks.ts': createSimulatedRule('archive'),
+  'src/compute-worker.ts': { allow: ['src/worker-tasks.ts', 'src/platform'], packages: [] },
+  'src/node.ts': { allow: [...listModulesBefore('gateway'), 'src/worker-tasks.ts'], packages: ['*'] },
   'src/gateway.ts': { allow: listModulesBefore('cli'), packages: ['*'] },
   // `quorate dev` runs a cluster of local processes.
   'src/cli': { allow: ['src', 'cluster'], packages: ['*'] },

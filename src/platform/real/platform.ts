@@ -1,6 +1,7 @@
 /** The production `Platform`, with the real disk, clock and randomness. */
 import { mkdir, open, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { createInlineCompute } from '../compute.ts';
 import { DiskError } from '../disk-error.ts';
 import type { Platform } from '../platform.ts';
 import { realClock } from './clock.ts';
@@ -21,11 +22,14 @@ export async function openRealPlatform(options: { readonly dataDir: string }): P
   await ensureWritable(dataDir);
   const disk = new RealDisk(dataDir);
   await disk.removeTrash();
+  const executor = openRealExecutor();
   return {
     clock: realClock,
     random: realRandom,
     codec: realCodec,
-    executor: openRealExecutor(),
+    executor,
+    // A node replaces this with a pool of threads.
+    compute: createInlineCompute(realCodec, executor),
     disk,
     isCpuContended: createContentionDetector(realClock),
     eventLoopMeter: realEventLoopMeter,

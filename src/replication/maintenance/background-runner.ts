@@ -4,19 +4,21 @@
  * sleeps for a multiple of it. An idle node therefore runs the job at full speed, and a saturated one hardly at all.
  *
  * The event loop does not show the load of other processes, such as other nodes on the same machine. While entries are
- * being written, the job therefore also yields if the process has to wait for a CPU.
+ * being written, the job therefore also yields if the process has to wait for a CPU. That is the only reason to delay
+ * a task, which runs on a worker.
  */
+import type { Task } from '../../platform/compute.ts';
 import { runQuantum } from '../../platform/executor.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { Sleeper } from '../../platform/timers.ts';
+import { sleep, Sleeper } from '../../platform/timers.ts';
 
 export interface BackgroundRunnerOptions {
-  readonly platform: Pick<Platform, 'clock' | 'executor' | 'eventLoopMeter'>;
+  readonly platform: Pick<Platform, 'clock' | 'executor' | 'compute' | 'eventLoopMeter'>;
   readonly getLastLogIndex: () => number;
   /** Whether to leave the CPUs to other processes while entries are being written. */
   readonly isCpuContended: () => boolean;
   /** Whether writes are queued, in which case the job sleeps for `maxDelayMs` after each quantum. */
-  readonly isBusy: () => boolean;
+  readonly isBusy?: () => boolean;
   /** Whether other work is waiting for the job, in which case it does not sleep. */
   readonly isUrgent: () => boolean;
 }
@@ -31,6 +33,9 @@ const quantumMs = 1;
 const maxIdleTurnMs = 0.25;
 const delayFactor = 4;
 const maxDelayMs = 100;
+/** While the CPUs are contended, a task waits this many times as long as the previous one took. */
+const taskDelayFactor = 20;
+const maxTaskDelayMs = 5_000;
 /** Once the log has not grown for this long, the job no longer yields to other processes. */
 const writesIdleAfterMs = 250;
 
@@ -38,6 +43,7 @@ export class BackgroundRunner {
   readonly #options: BackgroundRunnerOptions;
   readonly #sleeper: Sleeper;
   #lastWrite: { readonly index: number; readonly atMs: number } | null = null;
+  #nextTaskAtMs = -Infinity;
   #isStopped = false;
 
   constructor(options: BackgroundRunnerOptions) {
@@ -57,9 +63,23 @@ export class BackgroundRunner {
       if (step.done === true) return step.value;
       const otherWorkMs = clock.monotonicMs() - startMs - runTimeMs;
       if (isUrgent() || this.#isStopped) continue;
-      if (isBusy() || this.#competesWithWrites()) await this.#sleeper.sleep(maxDelayMs);
+      if (isBusy?.() === true || this.#competesWithWrites()) await this.#sleeper.sleep(maxDelayMs);
       else if (otherWorkMs > maxIdleTurnMs) await this.#sleeper.sleep(Math.min(maxDelayMs, delayFactor * otherWorkMs));
     }
+  }
+
+  /** Calls may overlap. Rejects like `Compute.run`, or with `StoppedError` after `stop`. */
+  async runTask<Input, Output>(task: Task<Input, Output>, input: Input): Promise<Output> {
+    const { platform, isUrgent } = this.#options;
+    const { clock, compute } = platform;
+    while (!this.#isStopped && !isUrgent() && this.#competesWithWrites() && clock.monotonicMs() < this.#nextTaskAtMs)
+      await sleep(clock, maxDelayMs);
+    if (this.#isStopped) throw new StoppedError('the node is stopping');
+    const startMs = clock.monotonicMs();
+    const output = await compute.run(task, input);
+    const endMs = clock.monotonicMs();
+    this.#nextTaskAtMs = endMs + Math.min(maxTaskDelayMs, taskDelayFactor * (endMs - startMs));
+    return output;
   }
 
   #competesWithWrites(): boolean {

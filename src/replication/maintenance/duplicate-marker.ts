@@ -26,7 +26,7 @@ import { isCorruption } from '../../store/storage-errors.ts';
 import { BackgroundRunner } from './background-runner.ts';
 
 export interface DuplicateMarkerOptions {
-  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'isCpuContended'>;
+  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'compute' | 'isCpuContended'>;
   readonly logger: Logger;
   readonly limits: Pick<Limits, 'recentSpanKeysMin' | 'unmarkedBytesMax'>;
   readonly log: Pick<BlockLog, 'base' | 'last'>;

@@ -7,14 +7,14 @@
 import { toError } from '../../common/errors.ts';
 import type { Limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
+import { WorkerCrashError } from '../../platform/compute.ts';
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import { NotInLogError } from '../../store/log/block-log.ts';
 import { getEntryStats } from '../../store/log/entry.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import { createPackInfo, type PackInfo } from '../../store/packs/pack-catalog.ts';
 import { describePack, type EntryRange } from '../../store/packs/pack-format.ts';
-import { verifyPack } from '../../store/packs/pack-verifier.ts';
-import { writePack } from '../../store/packs/pack-writer.ts';
+import { verifyPackTask, writePackTask } from '../../store/packs/pack-tasks.ts';
 import type { PackCandidate, PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { measureRawBytes, raftLogName, type SegmentCache } from '../../store/segments/segment-cache.ts';
 import { CorruptEntryError } from '../../store/storage-errors.ts';
@@ -27,6 +27,8 @@ export interface PackRoundDeps {
   readonly logReader: Pick<LogReader, 'readStoredEntry'>;
   readonly packs: Pick<PackedLogStore, 'beginPacking' | 'install'>;
   readonly runner: BackgroundRunner;
+  /** The number of packs that are built at once. */
+  readonly concurrency: number;
   readonly receivedPacks: Pick<ReceivedPacks, 'findNext' | 'isReceiving'>;
   readonly segments: Pick<SegmentCache, 'findNextPrepared' | 'onPackInstalled' | 'onPackSkipped' | 'discardThrough'>;
   /**
@@ -57,7 +59,8 @@ export async function packRange(
 ): Promise<PackRoundResult> {
   const { limits, packs, receivedPacks, segments } = deps;
   packs.beginPacking(range);
-  const candidates: PackCandidate[] = [];
+  const pendingCandidates: Promise<PackCandidate>[] = [];
+  const outcomes: Promise<unknown>[] = [];
   let blockedIndex: LogIndex | null = null;
   let isCorrupt = false;
   let roundBytes = 0;
@@ -80,19 +83,24 @@ export async function packRange(
     if (run.entries.length === 0 || !shouldPackNow) break;
     // The entries differ from the existing pack if they have been purged since it was built.
     const record = existing?.contentKey === computeContentKey(run.entries) ? existing.record : null;
+    await outcomes.at(-deps.concurrency);
     const candidate =
       record !== null && nextReceived !== null
-        ? reuseReceivedPack(run.entries, record)
-        : await buildCandidate(run.entries, record, deps);
-    candidates.push(candidate);
-    roundBytes += candidate.info.entryBytes;
-    first = asIndex(candidate.info.last + 1);
+        ? Promise.resolve(toCandidate(run.entries, record))
+        : buildCandidate(run.entries, record, deps);
+    pendingCandidates.push(candidate);
+    outcomes.push(Promise.allSettled([candidate]));
+    roundBytes += sumEntryBytes(run.entries);
+    first = asIndex(first + run.entries.length);
   }
-  const installed = await packs.install(candidates).catch((error: unknown) => {
+  const discardAndThrow = (error: unknown): never => {
     // Queries must stop reading a prepared pack that may not reproduce its entries.
     if (error instanceof PackWriterError) segments.discardThrough(raftLogName, range.last);
     throw error;
-  });
+  };
+  await Promise.all(outcomes);
+  const candidates = await Promise.all(pendingCandidates).catch(discardAndThrow);
+  const installed = await packs.install(candidates).catch(discardAndThrow);
   for (const { info, record } of candidates)
     if (record === null) segments.onPackSkipped(info);
     else if (installed.includes(info)) segments.onPackInstalled(info, record);
@@ -132,10 +140,10 @@ const sumEntryBytes = (entries: readonly Entry[]): number =>
   entries.reduce((sum, entry) => sum + getEntryStats(entry).bytes, 0);
 
 /**
- * Reuses `record`, an encoded pack from the leader. The entries were rebuilt from it, so a byte comparison verifies the
- * write.
+ * `record` must be known to reproduce the entries, because it has been verified or because they were rebuilt from it. A
+ * byte comparison then verifies the write.
  */
-function reuseReceivedPack(entries: readonly Entry[], record: Uint8Array): PackCandidate {
+function toCandidate(entries: readonly Entry[], record: Uint8Array): PackCandidate {
   const info = createPackInfo(entries, { bytes: record.length, entryBytes: sumEntryBytes(entries) });
   const verify = async (storedRecord: Uint8Array): Promise<void> => {
     if (Buffer.compare(storedRecord, record) !== 0)
@@ -150,20 +158,18 @@ async function buildCandidate(
   preparedRecord: Uint8Array | null,
   deps: PackRoundDeps,
 ): Promise<PackCandidate> {
-  const { codec, limits, runner } = deps;
+  const { limits, runner } = deps;
   const entryBytes = sumEntryBytes(entries);
   const baseInfo = createPackInfo(entries, { bytes: 0, entryBytes });
   const rejectAsWriterError = (error: unknown): never => {
-    if (error instanceof StoppedError) throw error;
+    if (error instanceof StoppedError || error instanceof WorkerCrashError) throw error;
     throw new PackWriterError(`failed to write the ${describePack(baseInfo)}: ${toError(error).message}`, {
       cause: error,
     });
   };
-  const record = preparedRecord ?? (await runner.run(writePack(entries, codec)).catch(rejectAsWriterError));
-  const savesEnoughSpace = record.length <= entryBytes * (1 - limits.packSavingsPercentMin / 100);
-  return {
-    info: savesEnoughSpace ? { ...baseInfo, bytes: record.length } : { ...baseInfo, state: 'skipped' },
-    record: savesEnoughSpace ? record : null,
-    verify: (storedRecord) => runner.run(verifyPack(storedRecord, entries, codec)).catch(rejectAsWriterError),
-  };
+  const record = preparedRecord ?? (await runner.runTask(writePackTask, entries).catch(rejectAsWriterError)).record;
+  if (record.length > entryBytes * (1 - limits.packSavingsPercentMin / 100))
+    return { info: { ...baseInfo, state: 'skipped' }, record: null, verify: async () => undefined };
+  await runner.runTask(verifyPackTask, { record, entries }).catch(rejectAsWriterError);
+  return toCandidate(entries, record);
 }

@@ -8,7 +8,7 @@
  *   they amount to half of `packRoundBytes`, or for another `packAfterMs`.
  * - A gap between packs, left by a purge, a repair or a trim, is packed again at once.
  * - A failure to build or verify a pack stops packing until the node restarts. A disk write error stops the node
- *   (rule A5), unless the disk is merely full. Other failures are retried.
+ *   (rule A5), unless the disk is merely full. Other failures, including a worker's crash, are retried.
  */
 import { toError } from '../../common/errors.ts';
 import type { Limits } from '../../common/limits.ts';
@@ -31,7 +31,7 @@ import { packRange, type PackRoundDeps, PackWriterError } from './pack-round.ts'
 import { ReceivedPacks } from './received-packs.ts';
 
 export interface PackerOptions extends Pick<PackRoundDeps, 'logReader' | 'isUnpurged' | 'segments'> {
-  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'isCpuContended' | 'eventLoopMeter'>;
+  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'compute' | 'isCpuContended'>;
   readonly logger: Logger;
   readonly limits: Limits;
   /** The age at which entries are packed, or null if packing is off. */
@@ -46,8 +46,6 @@ export interface PackerOptions extends Pick<PackRoundDeps, 'logReader' | 'isUnpu
   readonly getClusterFormatLevel: () => number;
   /** Makes the commit index durable, and keeps binaries that cannot read this format level from starting. */
   readonly recordCommitAndFormatLevel: (level: number) => Promise<void>;
-  /** Whether writes are queued. */
-  readonly isBusy: () => boolean;
   /** Whether this node is still being added to the cluster. */
   readonly isLearner: () => boolean;
 }
@@ -94,7 +92,7 @@ export class Packer {
   #isStopped = false;
 
   constructor(options: PackerOptions) {
-    const { platform, isBusy, isLearner, packs, diskMonitor, limits } = options;
+    const { platform, isLearner, packs, diskMonitor, limits } = options;
     this.#options = options;
     this.#backoff = new Backoff(limits.packPollMs, maxRetryDelayMs);
     this.#receivedPacks = new ReceivedPacks(platform.clock);
@@ -106,7 +104,6 @@ export class Packer {
       // Ignore contention once the backlog is large. On a machine that is always busy, the backlog would otherwise keep
       // growing until the disk is low on space.
       isCpuContended: () => this.#pendingBytes <= limits.packDeferredBytesMax && platform.isCpuContended?.() === true,
-      isBusy,
       isUrgent,
     });
   }
@@ -255,7 +252,13 @@ export class Packer {
     if (!isRecorded()) await recordCommitAndFormatLevel(minFormatLevelForPacks);
     const last = asIndex(Math.min(range.last, hardState.state?.commit ?? 0));
     if (last < range.first) return false;
-    const deps = { ...this.#options, codec: platform.codec, runner: this.#runner, receivedPacks: this.#receivedPacks };
+    const deps = {
+      ...this.#options,
+      codec: platform.codec,
+      concurrency: platform.compute.workerCount,
+      runner: this.#runner,
+      receivedPacks: this.#receivedPacks,
+    };
     const round = await packRange({ first: range.first, last }, range.includesPartialRun, deps);
     const { installed, blockedIndex } = round;
     // Wait for a block that is about to be purged. Any other blocked entry must not hold up the entries after it.

@@ -2,7 +2,7 @@
  * Builds packs in memory as soon as enough entries have been applied, so that queries on recent spans read columns. The
  * packer later verifies and installs the same bytes (rule P7 in docs/protocol.md).
  *
- * This is only an optimization. It yields to all other work, and skips the entries that it cannot read.
+ * This is only an optimization. It skips the entries that it cannot read.
  */
 import { type Limits, limits as defaultLimits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -10,13 +10,14 @@ import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.t
 import type { WindowInfo } from '../../store/index/window-list.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
+import { writePackTask } from '../../store/packs/pack-tasks.ts';
 import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
-import { buildSegment, measureRawBytes, raftLogName, type SegmentCache } from '../../store/segments/segment-cache.ts';
+import { measureRawBytes, raftLogName, type SegmentCache, toBuiltSegment } from '../../store/segments/segment-cache.ts';
 import { BackgroundRunner } from './background-runner.ts';
 import { computeContentKey } from './received-packs.ts';
 
 export interface SegmentBuilderOptions {
-  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'isCpuContended'>;
+  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'compute' | 'isCpuContended'>;
   readonly limits: Pick<Limits, 'packRawBytesTarget' | 'packEntriesMax' | 'appendBytesMax'>;
   readonly packAfterMs: number | null;
   readonly log: Pick<BlockLog, 'base' | 'last'>;
@@ -28,8 +29,6 @@ export interface SegmentBuilderOptions {
   readonly isPacking: () => boolean;
   /** Whether a block still has spans of deleted traces. */
   readonly isUnpurged: (index: LogIndex) => boolean;
-  /** Whether writes are queued. */
-  readonly isBusy: () => boolean;
 }
 
 export class SegmentBuilder {
@@ -41,13 +40,12 @@ export class SegmentBuilder {
   #isStopped = false;
 
   constructor(options: SegmentBuilderOptions) {
-    const { platform, log, isBusy } = options;
+    const { platform, log } = options;
     this.#options = options;
     this.#runner = new BackgroundRunner({
       platform,
       getLastLogIndex: () => log.last.index,
       isCpuContended: () => platform.isCpuContended?.() === true,
-      isBusy,
       isUrgent: () => false,
     });
   }
@@ -68,7 +66,7 @@ export class SegmentBuilder {
   }
 
   async #buildAll(): Promise<void> {
-    const { platform, segments, isPacking, isUnpurged } = this.#options;
+    const { segments, isPacking, isUnpurged } = this.#options;
     while (!this.#isStopped && !(isPacking() && segments.isFullOfPreparedPacks)) {
       const first = this.#findFirstRecentEntry();
       if (first === null) return;
@@ -78,7 +76,7 @@ export class SegmentBuilder {
       if (entries === null) return;
       this.#startRun(this.#run.next);
       if (entries.some(({ index }) => isUnpurged(index))) continue;
-      const built = await this.#runner.run(buildSegment(entries, platform.codec, purgeCount));
+      const built = toBuiltSegment(await this.#runner.runTask(writePackTask, entries), purgeCount);
       if (built.segment.first > this.#options.packs.catalog.last)
         segments.add(raftLogName, built, computeContentKey(entries));
     }

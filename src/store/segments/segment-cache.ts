@@ -18,6 +18,7 @@ import { BlockReader } from '../blocks/block-reader.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
 import type { EntryRange } from '../packs/pack-format.ts';
+import type { WrittenPack } from '../packs/pack-tasks.ts';
 import { writePack } from '../packs/pack-writer.ts';
 import { Pack } from '../packs/pack.ts';
 import { concatUnpooled, toTraceColumn, type TraceColumn, traceColumn } from './columns.ts';
@@ -62,6 +63,13 @@ export function* buildSegment(
   const pack = new Pack(record, codec);
   return { segment: new Segment(pack, record), record, traces: toTraceColumn(pack.fingerprints), purgeCount };
 }
+
+export const toBuiltSegment = (pack: WrittenPack, purgeCount: number): BuiltSegment => ({
+  segment: new Segment(pack, pack.record),
+  record: pack.record,
+  traces: toTraceColumn(pack.fingerprints),
+  purgeCount,
+});
 
 interface MemoryPack extends Pick<BuiltSegment, 'record' | 'traces'> {
   readonly log: MemorySegments;

@@ -1,7 +1,9 @@
 /** The throttle delays queries in proportion to the share of the event loop that other work uses. */
 import { expect, test } from 'vitest';
 import type { Clock } from '../../../src/platform/clock.ts';
+import { createInlineCompute } from '../../../src/platform/compute.ts';
 import { type Executor, runSync } from '../../../src/platform/executor.ts';
+import { realCodec } from '../../../src/platform/real/codec.ts';
 import { QueryThrottle } from '../../../src/query/scan/throttle.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import { BackgroundRunner } from '../../../src/replication/maintenance/background-runner.ts';
@@ -157,7 +159,7 @@ test('does not mistake an occasional long pause for load', async () => {
 test.each(['a background job', 'an exempt query'])('does not count %s as load', async (kind) => {
   const node = new SimulatedNode();
   const runner = new BackgroundRunner({
-    platform: node.platform,
+    platform: { ...node.platform, compute: createInlineCompute(realCodec, node.platform.executor) },
     getLastLogIndex: () => 0,
     isCpuContended: () => false,
     isBusy: () => false,

@@ -1,6 +1,8 @@
 /** Background work sleeps between its steps while clients are writing and the CPU is contended, unless it is urgent. */
 import { expect, test } from 'vitest';
+import { createInlineCompute } from '../../../src/platform/compute.ts';
 import { synchronousExecutor } from '../../../src/platform/executor.ts';
+import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BackgroundRunner } from '../../../src/replication/maintenance/background-runner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -26,7 +28,7 @@ test.each([
 ])('a job sleeps $sleeps times if contended: $isContended, writes: $hasWrites, urgent: $isUrgent', async (row) => {
   const clock = new SkippingClock();
   const runner = new BackgroundRunner({
-    platform: { clock, executor: synchronousExecutor },
+    platform: { clock, executor: synchronousExecutor, compute: createInlineCompute(realCodec, synchronousExecutor) },
     getLastLogIndex: () => (row.hasWrites ? clock.monotonicMs() : 1),
     isCpuContended: () => row.isContended,
     isBusy: () => false,

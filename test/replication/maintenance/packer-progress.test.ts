@@ -59,7 +59,6 @@ function runPacker({ ageMs, corruptIndex, unpurgedIndex = corruptIndex, pollCoun
       formats: supportedFormatLevels,
       getClusterFormatLevel: () => minFormatLevelForPacks,
       recordCommitAndFormatLevel: async () => undefined,
-      isBusy: () => false,
       isLearner: () => false,
     });
     for (let count = 0; count < pollCount; count += 1) {

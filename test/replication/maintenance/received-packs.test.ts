@@ -38,6 +38,7 @@ function packAfterTransfer(stored: readonly Entry[], last: number): Promise<stri
       receivedPacks,
       segments: new SegmentCache(0),
       codec: simCodec,
+      concurrency: 2,
       // The negative savings threshold keeps every pack, even if it is larger than its entries.
       limits: { ...limits, packEntriesMax: 3, packSavingsPercentMin: -1_000 },
       logReader: { readStoredEntry: async (index) => stored[index - 1] ?? null },

@@ -2,6 +2,7 @@
 import type { Platform } from '../../../src/platform/platform.ts';
 import { SimClock, type ClockSkew } from './clock.ts';
 import { simCodec } from './codec.ts';
+import { SimCompute } from './compute.ts';
 import { SimDisk } from './disk.ts';
 import type { SimDiskState } from './disk-state.ts';
 import { SimExecutor } from './executor.ts';
@@ -13,6 +14,7 @@ export interface SimPlatform extends Platform {
   readonly process: SimProcess;
   readonly clock: SimClock;
   readonly random: SimRandom;
+  readonly compute: SimCompute;
   /** `disk.crash(kind)` also kills the process. */
   readonly disk: SimDisk;
 }
@@ -26,12 +28,14 @@ export interface SimMachine {
 /** `random` must be a stream dedicated to this boot, such as `seed.fork('n1 boot 3')`. */
 export function bootSimPlatform(machine: SimMachine, random: SimRandom): SimPlatform {
   const process = new SimProcess(machine.scheduler);
+  const clock = new SimClock(process, machine.skew);
   return {
     process,
-    clock: new SimClock(process, machine.skew),
+    clock,
     random: random.fork('node'),
     codec: simCodec,
     executor: new SimExecutor(process, random.fork('executor')),
+    compute: new SimCompute(process, clock, random.fork('compute')),
     disk: new SimDisk(machine.disk, process, random.fork('disk')),
   };
 }

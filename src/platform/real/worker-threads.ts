@@ -1,0 +1,58 @@
+/** Both ends of a worker thread in a `WorkerPool`. */
+import { getPriority, platform, setPriority } from 'node:os';
+import { parentPort, Worker, workerData } from 'node:worker_threads';
+import { createBugError, toError } from '../../common/errors.ts';
+import { type RunnerRequest, type RunnerResponse, TaskRunner, type TaskRunnerOptions } from '../task-runner.ts';
+import type { WorkerHandle, WorkerListener } from '../worker-pool.ts';
+import { realClock } from './clock.ts';
+import { realCodec } from './codec.ts';
+import { openRealExecutor } from './executor.ts';
+
+/** On a contended core, a worker gets about a third as much time as the main thread. Less would time queries out. */
+const workerNice = 5;
+/** A task that exceeds this ends its thread instead of the process. Buffers, including cached columns, do not count. */
+const maxHeapMb = 1_024;
+
+/** Starts a thread whose entry point calls `serveTasks`. It does not keep the process alive. */
+export function startWorkerThread(url: URL, { onMessage, onCrash }: WorkerListener): WorkerHandle {
+  // Shared memory survives the thread, so it identifies the task that was executing in a crash.
+  const executingTask = new Int32Array(new SharedArrayBuffer(4));
+  const reportCrash = (error: unknown): void => onCrash(toError(error), executingTask[0] || null);
+  let worker: Worker | undefined;
+  try {
+    const resourceLimits = { maxOldGenerationSizeMb: maxHeapMb };
+    worker = new Worker(url, { name: 'compute', workerData: executingTask, resourceLimits });
+    worker.on('message', onMessage).on('error', reportCrash).on('messageerror', reportCrash);
+    worker.on('exit', (code) => reportCrash(new Error(`exited with code ${code}`)));
+    worker.unref();
+  } catch (error) {
+    setImmediate(reportCrash, error);
+  }
+  return { send: (request) => worker?.postMessage(request, []), terminate: () => void worker?.terminate() };
+}
+
+export function serveTasks(findTask: TaskRunnerOptions['findTask']): void {
+  if (parentPort === null) throw createBugError('tasks can be served only on a worker thread');
+  const [port, executingTask] = [parentPort, workerData as Int32Array];
+  const send = (response: RunnerResponse): void => port.postMessage(response, []);
+  const runner = new TaskRunner({
+    clock: realClock,
+    codec: realCodec,
+    executor: openRealExecutor(),
+    findTask,
+    send,
+    onQuantumStart: (taskId) => (executingTask[0] = taskId),
+    onQuantumEnd: () => (executingTask[0] = 0),
+  });
+  port.on('message', (request: RunnerRequest) => runner.receive(request));
+  port.on('messageerror', (error) => {
+    throw error;
+  });
+  try {
+    // On other systems, this would lower the priority of the whole process.
+    if (platform() === 'linux') setPriority(0, Math.min(19, getPriority(0) + workerNice));
+  } catch {
+    // Not permitted on this system, so keep the normal priority.
+  }
+  send({ kind: 'ready' });
+}
