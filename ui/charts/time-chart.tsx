@@ -4,6 +4,7 @@
  */
 import './charts.css';
 import type { Signal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { palette, type Palette } from '../colors.ts';
 import { settings } from '../settings.ts';
@@ -60,8 +61,22 @@ export interface TimeChartProps {
    * Called after a click or drag. `steps` is a half-open range. If `canSelectHeight` is set, `heights` is the selected
    * vertical range, from 0 at the bottom to 1 at the top.
    */
-  readonly onSelect: (steps: AxisRange, heights: AxisRange) => void;
+  readonly onSelect?: (steps: AxisRange, heights: AxisRange) => void;
   readonly canSelectHeight?: boolean;
+  /** Handles a click in place of `onSelect`. */
+  readonly onPoint?: (point: ChartPoint) => void;
+  /** Called with null when the pointer leaves the chart or starts to drag. */
+  readonly onHover?: (point: ChartPoint | null) => void;
+  /** Time that was not searched completely. It is hatched, so that it does not look like time without spans. */
+  readonly unsearched?: readonly { readonly fromMs: number; readonly toMs: number }[];
+  /** An overlay, such as a tooltip. */
+  readonly children?: ComponentChildren;
+}
+
+export interface ChartPoint {
+  readonly step: number;
+  /** From 0 at the bottom of the chart to 1 at the top. */
+  readonly height: number;
 }
 
 const labelHeightPx = 14;
@@ -77,7 +92,7 @@ interface Drag {
 
 export function TimeChart(props: TimeChartProps) {
   const { title, label, fromMs, stepMs, steps, marks = [], cursor, describe, canSelectHeight = false } = props;
-  const { axis = [], legend } = props;
+  const { axis = [], legend, unsearched = [] } = props;
   const canvas = useRef<HTMLCanvasElement>(null);
   const drag = useRef<Drag | null>(null);
   const colors = palette.value;
@@ -91,6 +106,8 @@ export function TimeChart(props: TimeChartProps) {
     ctx.fillStyle = colors.line;
     for (const tick of axis) ctx.fillRect(0, Math.round((1 - tick.height) * height), width, 1);
     const area = { ctx, width, height, stepWidth, colors };
+    const toLeft = (ms: number): number => Math.min(width, Math.max(0, ((ms - fromMs) / stepMs) * stepWidth));
+    for (const range of unsearched) drawUnsearched(area, toLeft(range.fromMs), toLeft(range.toMs));
     props.draw(area);
     drawTimeAxis(area, { from: fromMs, to: fromMs + steps * stepMs }, zone);
     ctx.font = chartFont;
@@ -142,11 +159,15 @@ export function TimeChart(props: TimeChartProps) {
 
   const toStep = (x: number): number =>
     Math.min(steps - 1, Math.max(0, Math.floor((x / (canvas.current?.clientWidth ?? 1)) * steps)));
+  const toRelativeY = (top: number): number =>
+    Math.min(1, Math.max(0, 1 - top / ((canvas.current?.clientHeight ?? 1) - axisHeightPx)));
   const finishDrag = ({ x, y, toX, toY }: Drag): void => {
-    const height = (canvas.current?.clientHeight ?? 1) - axisHeightPx;
-    const toRelativeY = (top: number): number => Math.min(1, Math.max(0, 1 - top / height));
     const isClick = Math.abs(toX - x) + Math.abs(toY - y) < 4;
-    props.onSelect(
+    if (isClick && props.onPoint !== undefined) {
+      props.onPoint({ step: toStep(x), height: toRelativeY(y) });
+      return;
+    }
+    props.onSelect?.(
       { from: toStep(Math.min(x, toX)), to: toStep(Math.max(x, toX)) + 1 },
       isClick || !canSelectHeight
         ? { from: 0, to: 1 }
@@ -169,6 +190,7 @@ export function TimeChart(props: TimeChartProps) {
       <canvas
         ref={canvas}
         onPointerDown={(event) => {
+          if (event.button !== 0) return;
           event.currentTarget.setPointerCapture(event.pointerId);
           const { offsetX: x, offsetY: y } = event;
           drag.current = { x, y, toX: x, toY: y };
@@ -178,12 +200,16 @@ export function TimeChart(props: TimeChartProps) {
           const anchor = drag.current === null ? pointerStep : toStep(drag.current.x);
           if (cursor.value?.anchor !== anchor || cursor.value.head !== pointerStep)
             cursor.value = { anchor, head: pointerStep };
+          props.onHover?.(drag.current === null ? { step: pointerStep, height: toRelativeY(offsetY) } : null);
           if (drag.current === null) return;
           drag.current.toX = offsetX;
           drag.current.toY = offsetY;
           draw();
         }}
-        onPointerLeave={() => (cursor.value = null)}
+        onPointerLeave={() => {
+          cursor.value = null;
+          props.onHover?.(null);
+        }}
         onPointerUp={() => {
           if (drag.current === null) return;
           const finishedDrag = drag.current;
@@ -192,11 +218,28 @@ export function TimeChart(props: TimeChartProps) {
         }}
         onPointerCancel={() => (drag.current = null)}
       />
+      {props.children}
     </figure>
   );
 }
 
 const axisHeightPx = 17;
+
+function drawUnsearched({ ctx, height, colors }: PlotArea, left: number, right: number): void {
+  ctx.save();
+  ctx.beginPath();
+  ctx.rect(left, 0, right - left, height);
+  ctx.clip();
+  ctx.beginPath();
+  for (let x = left - height; x < right; x += 8) {
+    ctx.moveTo(x, height);
+    ctx.lineTo(x + height, 0);
+  }
+  ctx.strokeStyle = colors.bar;
+  ctx.lineWidth = 1;
+  ctx.stroke();
+  ctx.restore();
+}
 
 /** Draws the time axis below the plot area. `range` is in ms since the epoch. */
 function drawTimeAxis({ ctx, width, height: top, colors }: PlotArea, range: AxisRange, zone: TimeZone): void {
