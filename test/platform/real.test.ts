@@ -279,3 +279,22 @@ it("frees the disk space of LevelDB's info log while the store stays open", asyn
   expect(await store.get(value)).toEqual(value);
   await store.close();
 });
+
+it('bounds the MANIFEST of an open store, without disturbing concurrent reads or losing writes', async () => {
+  const path = join(dataDir, 'compacting');
+  const store = await openLevel(path, { compression: false, writeBufferBytes: MiB, dataDir, manifestBytesMin: 8_192 });
+  // The MANIFEST records the key range of every table, so long keys make it grow quickly.
+  const key = new Uint8Array(2_000).fill(1);
+  for (let round = 0; round < 6; round += 1) {
+    await store.compact({ gte: Uint8Array.of(1), lt: Uint8Array.of(2) });
+    for (let batch = 0; batch < 256; batch += 1) {
+      const value = Uint8Array.of(round, batch);
+      const write = store.batch([{ type: 'put', key, value }], { sync: false });
+      await Promise.all([write, store.get(key).then(() => store.get(key))]);
+      expect(await store.get(key)).toEqual(value);
+    }
+  }
+  await store.close();
+  const manifest = (await readFile(join(path, 'CURRENT'), 'latin1')).trimEnd();
+  expect((await stat(join(path, manifest))).size).toBeLessThan(32_768);
+});

@@ -21,12 +21,14 @@ export interface LevelOptions {
   readonly writeBufferBytes: number;
   /** The data directory, for error messages. */
   readonly dataDir: string;
+  /** The MANIFEST is rewritten once it has doubled and exceeds this size. Defaults to 1 MiB. */
+  readonly manifestBytesMin?: number;
 }
 
 /** The number of bytes that an iterator fetches per trip to the thread pool. */
 const iteratorFetchBytes = 256 * KiB;
 /** Every flush or compaction follows a batch, so counting batches bounds how much LevelDB logs between checks. */
-const batchesPerInfoLogCheck = 256;
+const batchesPerSizeCheck = 256;
 
 /** The `level` typings omit `compactRange`, because the browser implementation lacks it. */
 type CompactableLevel = Level<Uint8Array, Uint8Array> & {
@@ -47,8 +49,14 @@ export async function openLevel(path: string, options: LevelOptions): Promise<Ke
   } catch (error) {
     throw toDiskError(error, options.dataDir);
   }
-  return new LevelKeyValueStore(store, options.dataDir);
+  return new LevelKeyValueStore(store, options, await readManifestBytes(path));
 }
+
+/** Resolves with 0 if the size cannot be read. */
+const readManifestBytes = (path: string): Promise<number> =>
+  readFile(join(path, 'CURRENT'), 'latin1')
+    .then(async (name) => (await stat(join(path, name.trimEnd()))).size)
+    .catch(() => 0);
 
 /**
  * Rejects a store whose CURRENT file is missing, invalid or names a missing MANIFEST. Without CURRENT, LevelDB would
@@ -82,8 +90,13 @@ class LevelKeyValueStore implements KeyValueStore {
   #suspension: { readonly cause: DiskError; readonly deferredBatches: KeyValueOperation[][] } | null = null;
   #failure: DiskError | null = null;
   #batchCount = 0;
+  readonly #manifestBytesMin: number;
+  #manifestBytesAtOpen: number;
+  #isManifestTooLarge = false;
 
-  constructor(store: CompactableLevel, dataDir: string) {
+  constructor(store: CompactableLevel, { dataDir, manifestBytesMin = MiB }: LevelOptions, manifestBytes: number) {
+    this.#manifestBytesMin = manifestBytesMin;
+    this.#manifestBytesAtOpen = manifestBytes;
     this.#store = store;
     this.#dataDir = dataDir;
   }
@@ -104,19 +117,48 @@ class LevelKeyValueStore implements KeyValueStore {
     const batch = [...operations];
     recordDiskWrite(batch);
     this.#batchCount += 1;
-    if (this.#batchCount % batchesPerInfoLogCheck === 0) void truncateInfoLog(this.#store.location);
+    if (this.#batchCount % batchesPerSizeCheck === 0) void this.#checkFileSizes();
     await this.#scheduler.write(async (withoutReads) => {
       // Never write after a failed write: the new write could be acknowledged although an earlier one is lost (rule A5
       // in docs/protocol.md).
       if (this.#failure !== null) throw this.#failure;
       if (this.#suspension === null) await this.#write(batch, sync, isDeferrable);
       const suspension = this.#suspension;
-      if (suspension === null) return;
+      if (suspension === null) {
+        // Reopening would hide the failure of an unconfirmed compaction.
+        if (this.#isManifestTooLarge && this.#unconfirmedCompactions.size === 0)
+          await this.#rewriteManifest(withoutReads);
+        return;
+      }
       suspension.deferredBatches.push(batch);
       if (await hasSpaceToReopen(this.#store.location, suspension.deferredBatches))
         return withoutReads(() => this.#resume(suspension.deferredBatches));
       throw isDeferrable ? new DeferredWriteError(suspension.cause) : this.#recordFailure(suspension.cause);
     });
+  }
+
+  async #checkFileSizes(): Promise<void> {
+    const { location } = this.#store;
+    const maxBytes = Math.max(this.#manifestBytesMin, 2 * this.#manifestBytesAtOpen);
+    this.#isManifestTooLarge = (await readManifestBytes(location)) > maxBytes;
+    await truncateInfoLog(location);
+  }
+
+  /** LevelDB appends to its MANIFEST for every flush and compaction, and starts a new one only when it is opened. */
+  async #rewriteManifest(withoutReads: (work: () => Promise<void>) => Promise<void>): Promise<void> {
+    const { location } = this.#store;
+    if (await hasSpaceToReopen(location, [])) {
+      await withoutReads(async () => {
+        // Flush the memtable first, because replaying the write-ahead log would silently skip corrupt records.
+        await this.#store.compactRange(keyAfterAll, keyAfterAll);
+        await this.#store.close();
+        await this.#store.open({ createIfMissing: false });
+      }).catch((error: unknown) => {
+        throw this.#recordFailure(error);
+      });
+      this.#manifestBytesAtOpen = await readManifestBytes(location);
+    }
+    this.#isManifestTooLarge = false;
   }
 
   /** Suspends the store, instead of rejecting, if a deferrable batch or a compaction may have run out of space. */
