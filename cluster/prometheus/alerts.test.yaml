@@ -286,6 +286,20 @@ tests:
           - labels: ALERTS{alertname="QuorateDiskDamages", alertstate="firing", severity="warning", job="quorate", instance="n1"}
             value: 1
 
+  - name: QuorateScrubBehind
+    interval: 1m
+    input_series:
+      - *up
+      - *ready
+      - { series: 'quorate_scrub_missed_entries_total{job="quorate", instance="n1"}', values: '0+100x130' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="QuorateScrubBehind", alertstate="firing"}', eval_time: 119m }
+      - expr: ALERTS{alertname="QuorateScrubBehind", alertstate="firing"}
+        eval_time: 125m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateScrubBehind", alertstate="firing", severity="warning", job="quorate", instance="n1"}
+            value: 1
+
   - name: QuoratePackingFailed
     interval: 1m
     input_series:

@@ -143,6 +143,14 @@ groups:
           summary: The node at {{ $labels.instance }} found corrupt data on its disk
           description: The data is repaired automatically, but the disk may be failing.
 
+      - alert: QuorateScrubBehind
+        expr: increase(quorate_scrub_missed_entries_total[1h]) > 0 or quorate_scrub_lag_seconds > 30 * 86400 or quorate_archive_scrub_lag_seconds > 86400
+        for: 2h
+        labels: { severity: warning }
+        annotations:
+          summary: The scrub on the node at {{ $labels.instance }} is falling behind
+          description: Corrupt log entries or missing archive files may go unnoticed.
+
       - alert: QuoratePackingFailed
         expr: quorate_packing_failed == 1
         for: 5m

@@ -359,7 +359,7 @@ export const limits = {
   /** Maximum number of packs that are unpacked at once to purge deleted traces. */
   purgeBatchPacksMax: 32,
 
-  /** Read rate of the scrub, which checks the whole log for corruption in the background (rule F3). */
+  /** Minimum read rate of the scrub, which checks the whole log for corruption in the background (rule F3). */
   scrubBytesPerSecond: 1 * MiB,
   /** Interval between the scrub's reads. */
   scrubTickMs: 250,
@@ -542,6 +542,12 @@ export const limits = {
   archiveSweepAfterMs: 3_600_000,
   /** Once traces have been deleted, the leader sweeps the archive at this interval for files that the log does not reference. */
   archiveSweepEveryMs: 86_400_000,
+  /** Interval at which each node checks that all archive files exist and have their recorded size. */
+  archiveScrubEveryMs: 21_600_000,
+  /** Minimum number of archive journal entries between two snapshots of the journal (rule J12). */
+  archiveSnapshotEntriesMin: 1_024,
+  /** Target size of one log entry of such a snapshot. */
+  archiveSnapshotPartBytes: 256 * KiB,
   /** Maximum number of active legal holds. */
   holdsMax: 10_000,
   /** Maximum length of the ticket of a hold or deletion, in characters. */
@@ -656,6 +662,8 @@ export type Tuning = Pick<
   | 'archiveExpireEveryMs'
   | 'archivePollMs'
   | 'archiveRawBytesMax'
+  | 'archiveSnapshotEntriesMin'
+  | 'archiveSnapshotPartBytes'
   | 'archiveSweepAfterMs'
   | 'blockRawBytesTarget'
   | 'clockToleranceMs'

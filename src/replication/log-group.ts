@@ -204,6 +204,10 @@ export class LogGroup {
       index,
       getAppliedIndex: () => replica.status.applied,
       isBusy,
+      getRecentEntryBytes: () => {
+        const window = index.windows.findLast(({ bytes }) => bytes > 0);
+        return window === undefined ? 0 : window.bytes / (window.last - window.first + 1);
+      },
       bytesPerSecond: limits.scrubBytesPerSecond,
       passDelayMs: limits.scrubRestMs,
     });

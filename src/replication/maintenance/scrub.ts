@@ -4,14 +4,17 @@
  * (rule F2). Corruption is repaired as for any other read: entries by `LogReader`, and the index by `TraceIndexer`.
  *
  * To avoid delaying other work, the scrub reads a limited number of bytes per tick, yields after each entry, and pauses
- * while writes are queued. A pass over a large log takes days, and its position is not stored. Each pass therefore
- * starts at a random position and wraps around, so that restarts do not confine the scrub to the oldest entries.
+ * while writes are queued. The limit rises with the ingest rate, so that each entry is checked before it expires.
+ *
+ * A pass starts with the entries that are new since the previous one, and wraps around. Its position is not stored, so
+ * the first pass starts at a random position: otherwise restarts would confine the scrub to the oldest entries.
  *
  * A pack's checksum covers all of its entries, so the scrub rebuilds only a sample of them.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
+import { MiB } from '../../common/units.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -37,7 +40,9 @@ export interface ScrubberOptions {
   readonly getAppliedIndex: () => LogIndex;
   /** Whether writes are queued, in which case the scrub pauses. */
   readonly isBusy: () => boolean;
-  /** 0 disables the scrub. */
+  /** Returns the average size of the newest entries. */
+  readonly getRecentEntryBytes: () => number;
+  /** The minimum rate. 0 disables the scrub. */
   readonly bytesPerSecond: number;
   readonly passDelayMs: number;
 }
@@ -49,13 +54,20 @@ export interface ScrubStatus {
   readonly findings: number;
   /** The wall-clock time at which the last pass finished, or null if none has. */
   readonly lastPassMs: number | null;
+  /** The time since the start of the last complete pass, or since startup. 0 if the scrub is disabled. */
+  readonly lagMs: number;
+  /** The number of entries that were applied since startup, and expired during a pass before their first check. */
+  readonly missedEntries: number;
 }
 
 export class Scrubber {
   readonly #options: ScrubberOptions;
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
-  readonly #totals = { entries: 0, bytes: 0, findings: 0 };
+  readonly #totals = { entries: 0, bytes: 0, findings: 0, missedEntries: 0 };
+  /** The entries after this one have never been checked. */
+  #checkedThrough = 0;
+  #lagStartMs: number;
   #lastPassMs: number | null = null;
   #isStopped = false;
   #running: Promise<void> = Promise.resolve();
@@ -63,6 +75,7 @@ export class Scrubber {
   private constructor(options: ScrubberOptions) {
     this.#options = options;
     this.#sleeper = new Sleeper(options.platform.clock);
+    this.#lagStartMs = options.platform.clock.monotonicMs();
   }
 
   static start(options: ScrubberOptions): Scrubber {
@@ -72,54 +85,91 @@ export class Scrubber {
   }
 
   get status(): ScrubStatus {
-    return { ...this.#totals, lastPassMs: this.#lastPassMs };
+    const { bytesPerSecond, platform } = this.#options;
+    const lagMs = bytesPerSecond === 0 ? 0 : platform.clock.monotonicMs() - this.#lagStartMs;
+    return { ...this.#totals, lastPassMs: this.#lastPassMs, lagMs };
+  }
+
+  get #baseIndex(): number {
+    return this.#options.log.base?.position.index ?? 0;
   }
 
   async #run(): Promise<void> {
-    const { passDelayMs, logger, platform } = this.#options;
+    const { logger, platform } = this.#options;
     while (!this.#isStopped) {
       try {
+        const startMs = platform.clock.monotonicMs();
         await this.#runPass();
-        if (!this.#isStopped) this.#lastPassMs = platform.clock.nowMs();
+        if (this.#isStopped) return;
+        this.#lastPassMs = platform.clock.nowMs();
+        this.#lagStartMs = startMs;
       } catch (error) {
         if (this.#isStopped) return;
         logger.warn({ error: toError(error).message }, 'log scrub failed; will retry');
       }
-      if (!this.#isStopped) await this.#sleeper.sleep(passDelayMs);
+      await this.#waitForNextPass();
+    }
+  }
+
+  /** Ends early if retention is so short that half of the log has been replaced in the meantime. */
+  async #waitForNextPass(): Promise<void> {
+    const { getAppliedIndex, passDelayMs } = this.#options;
+    const middleIndex = (this.#baseIndex + this.#checkedThrough) / 2;
+    for (let leftMs = passDelayMs; leftMs > 0 && !this.#isStopped; leftMs -= delayPollMs) {
+      await this.#sleeper.sleep(Math.min(leftMs, delayPollMs));
+      if (this.#baseIndex > middleIndex && getAppliedIndex() > this.#checkedThrough) return;
     }
   }
 
   /** Scrubs every entry that was applied when the pass started, unless it is trimmed first. */
   async #runPass(): Promise<void> {
-    const { getAppliedIndex, log, platform } = this.#options;
-    const [baseIndex, lastIndex] = [log.base?.position.index ?? 0, getAppliedIndex()];
-    const startPointCount = Math.ceil((lastIndex - baseIndex) / startPointInterval);
-    const startIndex =
-      baseIndex + 1 + (startPointCount > 1 ? platform.random.below(startPointCount) * startPointInterval : 0);
+    const { getAppliedIndex, platform } = this.#options;
+    const [baseIndex, lastIndex] = [this.#baseIndex, getAppliedIndex()];
+    this.#checkedThrough = Math.max(this.#checkedThrough, baseIndex);
+    let startIndex = this.#checkedThrough + 1;
+    if (this.#lastPassMs === null) {
+      const startPointCount = Math.ceil((lastIndex - baseIndex) / startPointInterval);
+      startIndex =
+        baseIndex + 1 + (startPointCount > 1 ? platform.random.below(startPointCount) * startPointInterval : 0);
+      this.#checkedThrough = lastIndex;
+    }
     await this.#scrubRange(startIndex, lastIndex);
     await this.#scrubRange(baseIndex + 1, startIndex - 1);
   }
 
   async #scrubRange(firstIndex: number, lastIndex: number): Promise<void> {
-    const { bytesPerSecond, isBusy, log, platform } = this.#options;
-    const bytesPerTick = (bytesPerSecond * limits.scrubTickMs) / 1_000;
-    let budgetBytes = 0;
+    const { bytesPerSecond, getAppliedIndex, getRecentEntryBytes, isBusy, platform } = this.#options;
+    const minBytesPerTick = (bytesPerSecond * limits.scrubTickMs) / 1_000;
+    let [budgetBytes, previousApplied] = [0, getAppliedIndex()];
     for (let nextIndex = firstIndex; nextIndex <= lastIndex && !this.#isStopped;) {
       await this.#sleeper.sleep(limits.scrubTickMs);
+      this.#countMissedEntries();
       if (isBusy()) continue;
+      const ingestedBytes = (getAppliedIndex() - previousApplied) * (getRecentEntryBytes() + entryCostBytes);
+      previousApplied = getAppliedIndex();
       // If a large entry exceeds the tick's budget, the following ticks read less.
-      budgetBytes = Math.min(0, budgetBytes) + bytesPerTick;
-      for (; budgetBytes > 0 && nextIndex <= lastIndex && !this.#isStopped; nextIndex += 1) {
-        nextIndex = Math.max(nextIndex, (log.base?.position.index ?? 0) + 1);
+      budgetBytes += Math.max(minBytesPerTick, ingestRateFactor * ingestedBytes);
+      budgetBytes = Math.min(budgetBytes, Math.max(minBytesPerTick, maxBudgetBytes));
+      for (; budgetBytes > 0 && !isBusy() && !this.#isStopped; nextIndex += 1) {
+        this.#countMissedEntries();
+        nextIndex = Math.max(nextIndex, this.#baseIndex + 1);
+        if (nextIndex > lastIndex) return;
         budgetBytes -= await this.#checkEntry(asIndex(nextIndex));
+        this.#checkedThrough = Math.max(this.#checkedThrough, nextIndex);
         await platform.executor.nextTurn();
       }
     }
   }
 
+  #countMissedEntries(): void {
+    const missedCount = Math.max(0, this.#baseIndex - this.#checkedThrough);
+    this.#totals.missedEntries += missedCount;
+    this.#checkedThrough += missedCount;
+  }
+
   /** Resolves with the number of bytes to charge against the budget. */
   async #checkEntry(index: LogIndex): Promise<number> {
-    const { logReader, log, logger } = this.#options;
+    const { logReader, logger } = this.#options;
     try {
       const packedBytes = await this.#checkPackedEntry(index);
       if (packedBytes !== null) return packedBytes + entryCostBytes;
@@ -131,7 +181,7 @@ export class Scrubber {
       return entry.payload.length + entryCostBytes;
     } catch (error) {
       // The entry was trimmed in the meantime, and may already be deleted (rule D3).
-      const isTrimmed = index <= (log.base?.position.index ?? 0);
+      const isTrimmed = index <= this.#baseIndex;
       if (error instanceof NotInLogError || isTrimmed || this.#isStopped) return entryCostBytes;
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
       this.#totals.findings += 1;
@@ -185,7 +235,12 @@ export class Scrubber {
   }
 }
 
-/** A pass starts at a multiple of this many entries after the log's base. */
+/** The scrub reads this many times faster than data arrives, so it reaches an entry about halfway to its expiry. */
+const ingestRateFactor = 1.5;
+/** Limits the burst that follows a pause. */
+const maxBudgetBytes = 64 * MiB;
+const delayPollMs = 10_000;
+/** The first pass starts at a multiple of this many entries after the log's base. */
 const startPointInterval = 1_024;
 /** The scrub verifies the summary of every Nth block against its spans. */
 const summaryCheckInterval = 16;

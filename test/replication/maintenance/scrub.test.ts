@@ -26,6 +26,7 @@ const defaultOptions = {
   index: { verifyBlock: async () => true },
   logger: silentLogger,
   isBusy: () => false,
+  getRecentEntryBytes: () => 0,
   bytesPerSecond: 1_000_000,
   passDelayMs: 1_000_000,
 };
@@ -163,6 +164,48 @@ test('starts at different entries after restarts, and reads every entry once per
     startIndexes.add(readIndexes[0]);
   }
   expect(startIndexes.size).toBeGreaterThan(2);
+});
+
+/** Scrubs a log that receives 2.6 MB per second, or 30,000 spans, and retains 200 seconds of them. */
+async function scrubUnderIngest(isBusy: () => boolean) {
+  const { platform, scheduler } = new SimulatedMachine(1);
+  const [entry, retainedCount] = [{ kind: 'noop', payload: new Uint8Array(2_600_000) } as Entry, 200];
+  const startMs = platform.clock.monotonicMs();
+  const getBaseIndex = (): number => Math.floor((platform.clock.monotonicMs() - startMs) / 1_000);
+  const unchecked = new Set(Array.from({ length: 800 }, (_, offset) => retainedCount + 1 + offset));
+  const scrub = Scrubber.start({
+    ...defaultOptions,
+    platform,
+    isBusy,
+    log: {
+      get base() {
+        return { position: { index: getBaseIndex() } } as BaseRecord;
+      },
+    },
+    logReader: {
+      readStoredEntry: async (index) => {
+        unchecked.delete(index);
+        return entry;
+      },
+    },
+    getAppliedIndex: () => asIndex(getBaseIndex() + retainedCount),
+    getRecentEntryBytes: () => entry.payload.length,
+  });
+  await scheduler.run({ afterEvent: () => getBaseIndex() >= 1_000 });
+  scrub.stop();
+  return { ...scrub.status, uncheckedCount: unchecked.size };
+}
+
+test('checks every entry before it expires, although ingest exceeds the configured rate', async () => {
+  const result = await scrubUnderIngest(() => false);
+  expect(result).toMatchObject({ uncheckedCount: 0, missedEntries: 0 });
+  expect(result.lagMs).toBeLessThan(400_000);
+});
+
+test('reports its lag and the missed entries while writes keep it paused', async () => {
+  const { missedEntries, lagMs } = await scrubUnderIngest(() => true);
+  expect(missedEntries).toBeGreaterThanOrEqual(799);
+  expect(lagMs).toBeGreaterThanOrEqual(1_000_000);
 });
 
 /** Empties the posting lists in the first stored hash bucket of the trace index, and keeps the checksum valid. */
