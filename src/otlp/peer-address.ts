@@ -1,7 +1,7 @@
 /** Reads the peer address of an encoded span: the target of a call, or the source of a message. */
 import { rankAddress, canHavePeerAddress, isAddressKeyLength, isIpAddress } from './address-keys.ts';
 import { decodeLatin1 } from './encoded-fields.ts';
-import { getSpanAttributes, keyTag, type SpanFields, readStringAttribute } from './span-fields.ts';
+import { getSpanAttributes, peekKeyLength, type SpanFields, readStringAttribute } from './span-fields.ts';
 
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -14,7 +14,8 @@ export function readPeerAddress(bytes: Uint8Array, fields: SpanFields): Uint8Arr
   let [bestAddress, bestRank]: [Uint8Array, number] = [noBytes, Infinity];
   for (let index = 0; index < length; index += 1) {
     const offset = start[index] as number;
-    if (bytes[offset] === keyTag && !isAddressKeyLength(bytes[offset + 1] as number)) continue;
+    const keyLength = peekKeyLength(bytes, offset, end[index] as number);
+    if (keyLength >= 0 && !isAddressKeyLength(keyLength)) continue;
     const { key, text } = readStringAttribute(bytes, offset, end[index] as number);
     const rank = rankAddress(fields.kind, decodeLatin1(key), decodeLatin1(text));
     // On a tie, the last attribute wins.

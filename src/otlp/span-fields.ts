@@ -271,12 +271,27 @@ function findStringAttribute(
   for (let index = length - 1; index >= 0; index -= 1) {
     const offset = start[index] as number;
     // The key length rules out nearly all other attributes.
-    if (bytes[offset] === keyTag && bytes[offset + 1] !== targetKey.length) continue;
+    const keyLength = peekKeyLength(bytes, offset, end[index] as number);
+    if (keyLength >= 0 && keyLength !== targetKey.length) continue;
     const { key, text } = readStringAttribute(bytes, offset, end[index] as number);
     // The search runs backward because the last occurrence of a key wins.
     if (targetKey.equals(key)) return text;
   }
   return noBytes;
+}
+
+/**
+ * Returns the key length of the KeyValue in bytes[start, end) if it is one short key followed by one value. Returns -1
+ * for any other encoding, in which a second key may replace the first.
+ */
+export function peekKeyLength(bytes: Uint8Array, start: number, end: number): number {
+  const keyLength = bytes[start + 1] as number;
+  const valueOffset = start + 2 + keyLength;
+  if (bytes[start] !== keyTag || keyLength >= 0x80 || valueOffset >= end || bytes[valueOffset] !== valueTag) return -1;
+  const firstByte = bytes[valueOffset + 1] as number;
+  if (firstByte < 0x80) return valueOffset + 2 + firstByte === end ? keyLength : -1;
+  const reader = new WireReader(bytes, valueOffset + 1, end);
+  return reader.readLength() === end - reader.offset ? keyLength : -1;
 }
 
 /**

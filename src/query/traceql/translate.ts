@@ -3,7 +3,7 @@
  * that meets an expression also meets its translation.
  */
 import { type AttributeValue, decodeAttributeValue } from '../../otlp/read-trace.ts';
-import type { SpanFields } from '../../otlp/span-fields.ts';
+import { peekKeyLength, type SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { keepIfSelective } from '../filter/condition-kinds.ts';
 import { hasBytesAt } from '../filter/string-predicates.ts';
@@ -34,8 +34,6 @@ import {
   type Stage,
 } from './ast.ts';
 import { buildFilterRecordCondition, toProjection } from './field-projection.ts';
-import { valueTag, keyTag } from '../../otlp/span-tags.ts';
-import { WireReader } from '../../otlp/wire.ts';
 
 const noSpan: SpanCondition = { kind: 'or', operands: [] };
 
@@ -303,27 +301,13 @@ function readSpanAttribute(
   const { bytes } = span;
   for (let index = (spanAttributeCount ?? 0) - 1; index >= 0; index -= 1) {
     const start = attributes.start[index] as number;
-    const keyLength = bytes[start + 1] as number;
+    const keyLength = peekKeyLength(bytes, start, attributes.end[index] as number);
     // The attribute has an unusual encoding, such as a second key, so fall back to a full decode.
-    if (
-      bytes[start] !== keyTag ||
-      keyLength >= 0x80 ||
-      !isSingleValue(bytes, start + 2 + keyLength, attributes.end[index] as number)
-    )
-      return findAttributeValue(decodeStoredSpan(span).attributes, name);
+    if (keyLength < 0) return findAttributeValue(decodeStoredSpan(span).attributes, name);
     if (keyLength === key.length && hasBytesAt(key, bytes, start + 2))
       return decodeAttributeValue(bytes, start, attributes.end[index] as number);
   }
   return spanAttributeCount === null || key.length >= 0x80
     ? findAttributeValue(decodeStoredSpan(span).attributes, name)
     : undefined;
-}
-
-/** Whether bytes[start, end) of a validated KeyValue is exactly one `value` field. */
-function isSingleValue(bytes: Uint8Array, start: number, end: number): boolean {
-  if (start === end || bytes[start] !== valueTag) return false;
-  const firstByte = bytes[start + 1] as number;
-  if (firstByte < 0x80) return start + 2 + firstByte === end;
-  const reader = new WireReader(bytes, start + 1, end);
-  return reader.readLength() === end - reader.offset;
 }

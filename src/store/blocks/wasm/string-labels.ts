@@ -48,10 +48,17 @@ function readStringValue(start: usize, end: usize): void {
   }
 }
 
-/** Fast rejection: true if the KeyValue starts with a key whose length differs from `length`, as nearly all keys do. */
+/**
+ * Returns the key length of the KeyValue in [start, end) if it is one short key followed by one short value, as nearly
+ * all are. Returns -1 for any other encoding, in which a second key may replace the first.
+ */
 @inline
-function hasDifferentKeyLength(start: usize, length: i32): bool {
-  return load<u8>(start) === keyTag && <i32>load<u8>(start + 1) !== length;
+function peekKeyLength(start: usize, end: usize): i32 {
+  const length = <i32>load<u8>(start + 1);
+  const value = start + 2 + length;
+  if (load<u8>(start) !== keyTag || length >= 0x80 || value >= end || load<u8>(value) !== valueTag) return -1;
+  const valueLength = <i32>load<u8>(value + 1);
+  return valueLength < 0x80 && value + 2 + valueLength === end ? length : -1;
 }
 
 // ---- Resources
@@ -100,7 +107,8 @@ export function readResource(start: usize, end: usize): void {
 
 @inline
 function matchResourceAttribute(start: usize, end: usize): void {
-  if (hasDifferentKeyLength(start, serviceKeyLength) && hasDifferentKeyLength(start, versionKeyLength)) return;
+  const keyLength = peekKeyLength(start, end);
+  if (keyLength >= 0 && keyLength !== serviceKeyLength && keyLength !== versionKeyLength) return;
   readAttribute(start, end);
   const length = <i32>(keyEnd - keyStart);
   if (length === serviceKeyLength && isEqual(serviceKey, keyStart, length)) {
@@ -159,7 +167,8 @@ export function canHaveAddress(kind: u32): bool {
 /** Uses the attribute in [start, end) as the span's address if it ranks at least as high as the current one. */
 @inline
 export function matchAddressAttribute(start: usize, end: usize, kind: u32): void {
-  if (load<u8>(start) === keyTag && load<u8>(ranks + load<u8>(start + 1)) === 0) return;
+  const keyLength = peekKeyLength(start, end);
+  if (keyLength >= 0 && load<u8>(ranks + keyLength) === 0) return;
   readAddress(start, end, kind);
 }
 
