@@ -58,7 +58,10 @@ export function createGatewayAuthorizer(
         const { authorization = session == null ? undefined : `Bearer ${session}` } = request.headers;
         // The gateway serves the list of tenants itself, so the size limit of the tenant header must not apply.
         if (request.readsNoSpans === true && principal.grantedTenants !== undefined) return principal;
-        const tenantHeaders = hasAuthFile ? createTenantHeaders(principal) : copyTenantHeaders(request.headers);
+        // The nodes may have tenants although the gateway has none. Its administrators then cannot select one.
+        const scope =
+          role === 'admin' && principal.tenants === undefined ? ({ isTenantOmitted: true } as const) : principal;
+        const tenantHeaders = hasAuthFile ? createTenantHeaders(scope) : copyTenantHeaders(request.headers);
         // Only reads need the nodes to enforce the client's service restrictions. The gateway itself enforces the
         // services that a client may write, and rejects admin routes that expose spans.
         if (role !== 'read' || principal.services === null)

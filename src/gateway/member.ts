@@ -17,7 +17,7 @@ import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import { routingHeader, type RoutingHistory } from '../common/routing-history.ts';
-import { strictTenantsHeader } from '../common/tenants.ts';
+import { defaultTenant, implicitTenantValue, strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { ConflictSetting } from '../common/safety-policy.ts';
 
@@ -171,7 +171,7 @@ export class Member {
    */
   async send(request: MemberRequest, signal: AbortSignal | null): Promise<MemberResponse> {
     const { method, path, headers, body } = request;
-    if (strictTenantsHeader in headers && !this.#supportsTenants) await this.#requireTenantSupport();
+    if (needsTenantSupport(headers) && !this.#supportsTenants) await this.#requireTenantSupport();
     if (strictServicesHeader in headers && !this.#supportsStrictServices) await this.#requireAuthentication(signal);
     const release = isStreaming(request) ? this.#acquireStreamSlot() : () => undefined;
     const cancelTimer = this.#options.clock.after(limits.memberSilenceMs, () => this.probeSoon());
@@ -245,7 +245,7 @@ export class Member {
 
   /** Resolves with `socket: null` if the member declines the upgrade, for example because the query is invalid. */
   async openWebSocket({ path, headers }: MemberRequest): Promise<SocketResponse> {
-    if (strictTenantsHeader in headers && !this.#supportsTenants) await this.#requireTenantSupport();
+    if (needsTenantSupport(headers) && !this.#supportsTenants) await this.#requireTenantSupport();
     if (strictServicesHeader in headers && !this.#supportsStrictServices) await this.#requireAuthentication(null);
     const { promise, resolve, reject } = Promise.withResolvers<SocketResponse>();
     const release = this.#acquireStreamSlot();
@@ -415,3 +415,8 @@ async function raceWithAbort<Result extends { readonly body: Readable }>(
     signal.removeEventListener('abort', abort);
   }
 }
+
+/** A release without tenants has only the default tenant, so a request that selects none cannot miss another. */
+const needsTenantSupport = (headers: MemberRequest['headers']): boolean =>
+  strictTenantsHeader in headers &&
+  (headers[strictTenantsHeader] !== implicitTenantValue || headers[tenantHeader] !== defaultTenant);

@@ -139,3 +139,18 @@ test('--all-tenants deletes in every tenant, and fails if the client cannot reac
   expect([code, stdout]).toEqual([0, expect.stringContaining('tenants default, logs, shop')]);
   expect(await run('any', 'tenants')).toMatchObject({ code: 0, stdout: '' });
 });
+
+test('a deletion fails if the nodes have tenants but the gateway has none', async () => {
+  const gateway = await TestGateway.start({
+    members: [urls.get('a node') ?? ''],
+    auth: writeAuthFile(join(directory, 'no-tenants.json'), { tokens: [createTokenEntry('any', roles)] }),
+  });
+  servers.unshift(gateway);
+  const tokenFile = join(directory, 'any.token');
+  writeFileSync(tokenFile, deriveTestToken('any'));
+  const args = ['trace', 'delete', '--where', 'user=bob', '--url', gateway.url, '--token-file', tokenFile];
+  for (const scope of [[], ['--all-tenants']]) {
+    const { code, stdout, stderr } = await runCli([...args, ...scope]);
+    expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('logs')]);
+  }
+});
