@@ -100,12 +100,14 @@ export class GrpcClient {
     path: string,
     body: Uint8Array,
     headers: Readonly<Record<string, string>> = {},
+    onMetadata: (metadata: object) => void = () => undefined,
   ): Promise<{ readonly code: number; readonly messages: readonly Buffer[] }> {
     return new Promise((resolve) => {
       const messages: Buffer[] = [];
       const metadata = new Metadata();
       for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
       const call = this.#client.makeServerStreamRequest(path, identity, identity, Buffer.from(body), metadata);
+      call.on('metadata', (received: Metadata) => onMetadata(received.getMap()));
       call.on('data', (message: Buffer) => messages.push(message));
       // The `status` event follows and reports the error.
       call.on('error', () => undefined);

@@ -4,6 +4,7 @@
  * over OTLP.
  */
 import { badRequest, QuorateError } from '../../common/errors.ts';
+import type { Gap } from '../../common/gaps.ts';
 import { nsPerMs, nsPerSecond } from '../../common/units.ts';
 import { decodeAttributeValue } from '../../otlp/read-trace.ts';
 import { splitTraces } from '../../otlp/regroup-spans.ts';
@@ -30,7 +31,10 @@ export type JaegerDeps = Pick<ApiOptions, 'clock' | 'executor'>;
 export type JaegerMethod = (
   request: Uint8Array,
   reads: TraceReadApi,
-  deps: JaegerDeps,
+  deps: JaegerDeps & {
+    /** Adds the gaps to the response metadata. Must be called before the first message. */
+    readonly reportGaps: (gaps: readonly Gap[]) => void;
+  },
 ) => AsyncGenerator<Uint8Array, void, void>;
 
 const queryService = '/jaeger.api_v3.QueryService';
@@ -75,9 +79,10 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
       jaegerRequests.storageSearch,
       jaegerResponses.storageSummaries,
     ),
-    [`${storagePackage}.TraceReader/FindTraceIDs`]: async function* (request, reads, { clock }) {
+    [`${storagePackage}.TraceReader/FindTraceIDs`]: async function* (request, reads, { clock, reportGaps }) {
       const search = parseSearch(request, jaegerRequests.storageSearch, clock.nowMs());
       const result = await findJaegerTraces(reads.searches, search);
+      reportGaps(result.gaps);
       yield writeObject(jaegerResponses.traceIds, {
         traceIds: result.traces.map(({ traceId, startNs, durationNs }) => ({
           traceId,
@@ -127,8 +132,9 @@ export function describeJaegerCall(path: string, request: Uint8Array): Record<st
 }
 
 function createFindSummariesMethod(requestSchema: MessageSchema, responseSchema: MessageSchema): JaegerMethod {
-  return async function* (request, reads, { clock }) {
+  return async function* (request, reads, { clock, reportGaps }) {
     const result = await findJaegerTraces(reads.searches, parseSearch(request, requestSchema, clock.nowMs()));
+    reportGaps(result.gaps);
     yield writeObject(responseSchema, { summaries: result.traces.map(toJaegerSummaryJson) });
   };
 }
@@ -139,6 +145,7 @@ function createFindTracesMethod(schema: MessageSchema): JaegerMethod {
       schema === jaegerRequests.storageSearch ||
       getObjectField(decodeRequest(schema, request), 'query')['rawTraces'] === true;
     const result = await findJaegerTraces(reads.searches, parseSearch(request, schema, deps.clock.nowMs()));
+    deps.reportGaps(result.gaps);
     yield* streamTraceMessages(openFoundTraces(reads, result), isRaw, deps);
   };
 }

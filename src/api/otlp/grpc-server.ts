@@ -11,6 +11,8 @@ import {
 } from 'node:http2';
 import { pipeline } from 'node:stream/promises';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
+import { formatGapHeaders } from '../../common/gap-encoding.ts';
+import type { Gap } from '../../common/gaps.ts';
 import { limits as fixedLimits } from '../../common/limits.ts';
 import { KiB } from '../../common/units.ts';
 import type { Signal } from '../../otlp/constants.ts';
@@ -323,10 +325,11 @@ class GrpcCall {
       const controller = new AbortController();
       stream.once('close', () => controller.abort(new QuorateError('unavailable', 'the call has ended')));
       const reads = store.getScopedReadApi(principal, { principal, signal: controller.signal });
-      const messages = method(request, reads, this.#options);
+      const gaps: Gap[] = [];
+      const messages = method(request, reads, { ...this.#options, reportGaps: (found) => void gaps.push(...found) });
       try {
         const firstResult = await messages.next();
-        startResponse(stream);
+        startResponse(stream, formatGapHeaders(gaps));
         await pipeline(encodeFrames(firstResult, messages), stream);
       } finally {
         // If the client has disconnected, the generator may be unfinished. Close it to release its large-lookup permit.

@@ -38,7 +38,11 @@ test('the gRPC API gives each span of a trace with several pages its own ID', as
   });
   const reads = { read, executor } as unknown as TraceReadApi;
   const request = writeObject(jaegerRequests.queryTrace, { traceId });
-  const messages = jaegerMethods.get('/jaeger.api_v3.QueryService/GetTrace')?.(request, reads, { clock, executor });
+  const messages = jaegerMethods.get('/jaeger.api_v3.QueryService/GetTrace')?.(request, reads, {
+    clock,
+    executor,
+    reportGaps: () => undefined,
+  });
   const ids = new Set<string>();
   for await (const message of messages ?? []) for (const { spanId } of decodeTrace(message)) ids.add(spanId);
   expect(ids.size).toBe(6);

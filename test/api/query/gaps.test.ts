@@ -235,6 +235,18 @@ describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
         expect((await get(urls[server] + path)).headers, path).toEqual(headers);
     });
 
+    test.each(['FindTraces', 'FindTraceIDs', 'FindTraceSummaries'])(
+      'reports it in the gRPC metadata of %s',
+      async (name) => {
+        const range = { startTimeMin: { seconds: '1600000000' }, startTimeMax: { seconds: '4000000000' } };
+        const request = writeObject(jaegerRequests.storageSearch, { query: { serviceName: 'x', ...range } });
+        const onMetadata = vi.fn<(metadata: object) => void>();
+        await grpc.readStream(`/jaeger.storage.v2.TraceReader/${name}`, request, {}, onMetadata);
+        const metadata = Object.entries(headers).map(([key, value]) => [`quorate-${key}`, value]);
+        expect(onMetadata).toHaveBeenCalledWith(expect.objectContaining(Object.fromEntries(metadata)));
+      },
+    );
+
     test('reports it to MCP clients and the CLI', async () => {
       expect(JSON.stringify(await mcp.callTool({ name: 'find_traces', arguments: { query: '' } }))).toMatch(warning);
       const pager = new TracePager(urls.node, {});
