@@ -91,6 +91,9 @@ export async function rotateKey(context: Context): Promise<void> {
   for (const where of ['user.id!=user-ada', `service:${span.service} -user.id=user-ada`]) {
     const request = { body: { where }, accept: 'application/x-ndjson', tenant };
     const response = await deployment.request('/api/v1/deletions/found', request);
+    // A gateway refuses to delete on partial evidence, such as a log record that another cell cannot evaluate.
+    if (response.status === 409 && deployment.cells.length > 1 && response.text.includes('in a different cell'))
+      continue;
     check([200, 400].includes(response.status), `the preview of ${where} fails with ${formatResponse(response)}`);
     const lists = response.text.match(/"traceIds":\[[^\]]*/g) ?? [];
     check(!lists.join().includes(traceId), `${where} selects ${formatTrace(span.trace)}, which belongs to that user`);
