@@ -14,6 +14,7 @@ import {
   hasAdoptedPrefix,
   hasRange,
   toAdoptedName,
+  parseFileDateMs,
   parseFileRange,
   parseRevision,
   toStem,
@@ -165,7 +166,7 @@ export function buildAdoptedFile(
   { replaces, record }: Adoption,
   { name, contents, periodMs, nowMs }: { name: string; contents: FileContents; periodMs: number; nowMs: number },
 ): ArchivedFile {
-  const dateMs = Date.parse(/\/date=([\d-]+)\//.exec(name)?.[1] ?? '') || 0;
+  const dateMs = parseFileDateMs(name) ?? 0;
   const latestMs = Number(BigInt(contents.latestNanos) / nsPerMs);
   const estimatedTimes = { firstMs: dateMs, lastMs: Math.min(nowMs, Math.max(dateMs + dayMs + periodMs, latestMs)) };
   const { firstMs, lastMs } = record ?? replaces ?? estimatedTimes;

@@ -7,6 +7,7 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import type { RemovedFile } from './coverage.ts';
 import { toParquetKey } from './file-name.ts';
+import type { UnadoptedFile } from './unadopted-files.ts';
 
 /** A file that may contain spans of a trace, and the candidate row groups within it. */
 export interface TraceLocation {
@@ -106,6 +107,10 @@ export interface ReadableArchive {
   /** Returns the files that have expired or were lost, by name. Call `files` first. */
   readonly getRemovedFiles: () => ReadonlyMap<string, RemovedFile>;
   readonly getLostFiles: () => readonly ArchivedFile[];
+  /** Returns the files that a take-over could not adopt. Call `files` first. */
+  readonly getUnadoptableFiles: () => readonly UnadoptedFile[];
+  /** Returns the files that are newer than the log, and await a take-over. Call `files` first. */
+  readonly listPendingFiles: () => Promise<readonly UnadoptedFile[]>;
   readonly reader: ArchiveReader;
 }
 

@@ -77,6 +77,10 @@ export function toPurgedName(name: string, purgedThrough: LogIndex): string {
 const withRevision = (name: string, purgedThrough: LogIndex): string =>
   name.replace(/(?:-c\d+)?$/, formatRevisionSuffix(purgedThrough));
 
+/** Returns the start of the day in the name, or null if it has none. */
+export const parseFileDateMs = (name: string): number | null =>
+  Date.parse(/\/date=([\d-]+)\//.exec(name)?.[1] ?? '') || null;
+
 export const parseRevision = (name: string): number => parseFileRange(name)?.cleanTo ?? 0;
 
 /** Returns the part of the name that all revisions of a file share, with or without the `adopted-` prefix. */

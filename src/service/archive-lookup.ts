@@ -105,7 +105,9 @@ export const missingArchiveReader: TraceReader = {
 };
 
 export interface ArchiveLookupDeps {
-  readonly archive: Pick<ReadableArchive, 'files' | 'getRemovedFiles'> & { readonly reader: TraceReader };
+  readonly archive: Pick<ReadableArchive, 'files' | 'getRemovedFiles' | 'getUnadoptableFiles' | 'listPendingFiles'> & {
+    readonly reader: TraceReader;
+  };
   readonly clock: Clock;
   readonly executor: Executor;
   readonly largeLookupSemaphore: Semaphore;
@@ -170,11 +172,10 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     const liveFiles = await archive.files();
     const files = liveFiles.filter(({ first }) => first <= page.base);
     const removedFiles = archive.getRemovedFiles();
-    if (files.length === 0 && removedFiles.size === 0) return page;
+    if (files.length === 0 && removedFiles.size === 0)
+      return { ...page, gaps: [...page.gaps, ...(await findUnadoptedGaps(page.trace, lookup, archive))] };
     const candidateFiles = selectCandidateFiles(files, page, lookup);
-    // Skip other tenants' copies of traces under a hold: a fault in one would reveal that they hold this trace ID.
-    const isSelected = ({ name }: ArchivedFile): boolean =>
-      [getContentKind(name), 'both'].includes(visibility.contents) && !isHeldByOtherTenant(name, visibility.tenants);
+    const isSelected = ({ name }: ArchivedFile): boolean => isVisibleFile(name, visibility);
     uncheckedFiles = candidateFiles.filter(isSelected);
     const otherNames: string[] = [];
     const allLocations = await withArchiveTimeout(
@@ -202,7 +203,11 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     if (locations.length === 0 && after === null)
       return {
         ...page,
-        gaps: [...gaps, ...findReadGaps(page.trace, { traceLocations, skipped: [], lookup })],
+        gaps: [
+          ...gaps,
+          ...findReadGaps(page.trace, { traceLocations, skipped: [], lookup }),
+          ...(await findUnadoptedGaps(page.trace, lookup, archive)),
+        ],
       };
     uncheckedFiles = null;
     // The cursor must not depend on the kind of content, because a client can change that between pages.
@@ -231,7 +236,11 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       trace: pageTrace,
       next,
       isArchived: archivePage.slices.length > 0,
-      gaps: [...gaps, ...findReadGaps(pageTrace, { traceLocations, skipped: archivePage.skipped, lookup })],
+      gaps: [
+        ...gaps,
+        ...findReadGaps(pageTrace, { traceLocations, skipped: archivePage.skipped, lookup }),
+        ...(await findUnadoptedGaps(pageTrace, lookup, archive)),
+      ],
       release: () => {
         releasePermit();
         page.release();
@@ -332,6 +341,28 @@ function findReadGaps(
   return toFaultGaps(lookup.visibility.maskFaults(faults));
 }
 
+/** Excludes other tenants' copies of held traces, because a fault in one would reveal that they hold this trace ID. */
+const isVisibleFile = (name: string, { contents, tenants }: Visibility): boolean =>
+  [getContentKind(name), 'both'].includes(contents) && !isHeldByOtherTenant(name, tenants);
+
+/**
+ * Like `findReadGaps`, for the files that the log does not list. Before a take-over, a trace that was found has no such
+ * gap, because it is complete as of the time to which the cluster was restored.
+ */
+async function findUnadoptedGaps(
+  trace: Uint8Array | null,
+  lookup: ArchiveLookupRequest,
+  archive: ArchiveLookupDeps['archive'],
+): Promise<readonly Gap[]> {
+  if (lookup.after !== null) return [];
+  const files = [...archive.getUnadoptableFiles(), ...(trace === null ? await archive.listPendingFiles() : [])];
+  const visibleFiles = files.filter(({ name }) => isVisibleFile(name, lookup.visibility));
+  const faults = selectFilesWithPossibleSpans(trace, visibleFiles, lookup).map(({ fault }) => fault);
+  if (faults.length === 0) return [];
+  if (trace === null) throw new ArchiveFileError(faults);
+  return toFaultGaps(lookup.visibility.maskFaults(faults));
+}
+
 /** The assumed maximum clock skew between clients and nodes. */
 const maxClockSkewMs = 3_600_000;
 
@@ -339,11 +370,11 @@ const maxClockSkewMs = 3_600_000;
  * Returns the unchecked files that may have more spans of the trace. The root span starts first, and spans are stored
  * after they end, so a file whose entries all predate the root has none.
  */
-function selectFilesWithPossibleSpans(
+function selectFilesWithPossibleSpans<File extends Pick<ArchivedFile, 'name' | 'lastMs'>>(
   trace: Uint8Array | null,
-  uncheckedFiles: readonly ArchivedFile[],
+  uncheckedFiles: readonly File[],
   { traceId, requiresAllFiles = false }: ArchiveLookupRequest,
-): readonly ArchivedFile[] {
+): readonly File[] {
   if (uncheckedFiles.length === 0) return uncheckedFiles;
   // A stored log record has no parent, but is not a root.
   const spanScopes = [...splitByScope(trace ?? new Uint8Array(0))].filter(({ scope }) => !isRecordScope(scope));

@@ -5,9 +5,9 @@
  * any node that has its blocks can serve the next page, and the server keeps no state for the client.
  */
 import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
-import { type FileContentKind, selectFiles } from '../archive/file-name.ts';
+import { type FileContentKind, isHeldByOtherTenant, selectFiles } from '../archive/file-name.ts';
 import type { FileFault } from '../common/archive-faults.ts';
-import { badRequest, QuorateError } from '../common/errors.ts';
+import { badRequest, QuorateError, toError } from '../common/errors.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { type Gap, listFaults, mergeGaps, toFaultGaps } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
@@ -270,6 +270,18 @@ export class SearchService {
     return hasExpired ? [{ kind: 'expired' }] : [];
   }
 
+  async #findUnadoptedFaults({ fromNs }: TimeRangeNs): Promise<FileFault[]> {
+    const { archive } = this.#archiveDeps;
+    if (archive === null) return [];
+    const pendingFiles = await archive.listPendingFiles().catch((error: unknown) => {
+      throw new QuorateError('unavailable', `the archive is unavailable (${toError(error).message}): retry later`);
+    });
+    return [...archive.getUnadoptableFiles(), ...pendingFiles]
+      .filter(({ name }) => !isHeldByOtherTenant(name, this.#views.visibility.tenants))
+      .filter(({ lastMs }) => lastMs * nsPerMsNumber >= Number(fromNs))
+      .map(({ fault }) => fault);
+  }
+
   /** Like `readWithConsistency`, but gives an archive search a longer deadline. */
   async #read<Result extends object>(
     { archive }: SearchPageRequest,
@@ -345,6 +357,7 @@ export class SearchService {
         await this.#requireNoNewFiles(files, { ...time, fromNs: end.searchedToNs ?? time.fromNs });
       const skipped = [...archiveState.skipped.values()];
       if (this.#archiveDeps.archive !== null) await requireStillArchived(this.#archiveDeps.archive, files, skipped);
+      if (request.archive !== undefined && next === null) skipped.push(...(await this.#findUnadoptedFaults(time)));
       const faultGaps = toFaultGaps(view.visibility.maskFaults(skipped));
       return {
         ...end,

@@ -7,6 +7,7 @@ import { getAppliedArchiveState } from '../archive/archive-state.ts';
 import { Archive } from '../archive/archive.ts';
 import type { ArchiveOptions } from '../archive/archiver.ts';
 import { listLostFiles, mapRemovedFiles } from '../archive/coverage.ts';
+import { listUnadoptableFiles, PendingFiles } from '../archive/unadopted-files.ts';
 import { listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import { type Gap, mergeGaps, paginate, requireReachableArchive, toFaultGaps } from '../common/gaps.ts';
@@ -169,11 +170,14 @@ export class TraceStore {
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
     this.deletions = new DeletionService(node);
     const { archiveJournal } = node.context;
+    const pendingFiles = new PendingFiles(node, archive?.worker.control ?? null);
     const catalog = {
       files: () => this.archive.loadFiles(),
       getCompleteFromMs: () => this.archive.completeFromMs,
       getRemovedFiles: () => mapRemovedFiles(archiveJournal.entries),
       getLostFiles: () => listLostFiles(archiveJournal.entries),
+      getUnadoptableFiles: () => listUnadoptableFiles(archiveJournal.entries),
+      listPendingFiles: () => pendingFiles.list(),
     };
     this.#readableArchive = archiveReader && { ...catalog, reader: archiveReader };
     this.#unconfiguredArchive = archive === null ? { ...catalog, reader: missingArchiveReader } : null;

@@ -63,6 +63,8 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
   readonly getCompleteFromMs = (): number => 0;
   readonly removedFiles = new Map<string, RemovedFile>();
   readonly getRemovedFiles = (): ReadonlyMap<string, RemovedFile> => this.removedFiles;
+  readonly getUnadoptableFiles = (): never[] => [];
+  readonly listPendingFiles = async (): Promise<never[]> => [];
   readonly getLostFiles = (): readonly ArchivedFile[] => [];
 
   readonly readLeaves = async (): Promise<null> => null;

@@ -201,6 +201,8 @@ test('a restored cluster only reads the archive until it takes over from a clust
   const lookUp = async (trace: number): Promise<number> =>
     (await fetch(`${restored.client.url}/api/v1/traces/${toTraceId(trace)}`)).status;
   expect([await lookUp(4), await lookUp(3)]).toEqual([200, 503]);
+  // Trace 7 is only in a file that is newer than the backup.
+  expect(await lookUp(7)).toBe(503);
   expect(await restored.delete(1)).toMatchObject({ status: 409 });
   await restored.delete(4);
   const isOverdue = async (): Promise<boolean> => {

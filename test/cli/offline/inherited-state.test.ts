@@ -4,15 +4,20 @@
  */
 import { describe, expect, test, vi } from 'vitest';
 import { unknownHoldTicket } from '../../../src/archive/compliance-plan.ts';
-import { parseHeldTraceId } from '../../../src/archive/file-name.ts';
+import { parseHeldTraceId, toParquetKey } from '../../../src/archive/file-name.ts';
 import { planCarryOver } from '../../../src/cli/offline/compliance-state.ts';
 import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts';
 import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
 import { restoreBackup, type RestoreOptions } from '../../../src/cli/offline/restore-backup.ts';
+import { listSkippedFiles } from '../../../src/common/archive-faults.ts';
+import { listFaults } from '../../../src/common/gaps.ts';
+import { everySpan } from '../../../src/query/language/query.ts';
+import { allTime } from '../../../src/query/time-range.ts';
 import { minFormatLevelForTenants, supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
 import { decodeJournal } from '../../../src/store/log/journal-chain.ts';
 import { journalKey } from '../../../src/store/log/log-keys.ts';
+import { FakeArchive } from '../../archive/fake-archive.ts';
 import { MemoryLocation } from '../../archive/memory-location.ts';
 import { hasTrace } from '../../archive/memory-worker.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
@@ -404,6 +409,39 @@ test('a node that joins the restored cluster receives the inherited state, and c
   expect(cluster.filterArchived([1, 3, 12], listFileNames(node))).toEqual([1, 3, 12]);
   await cluster.takeOver(node);
   expect(cluster.location.owner).toBe(node.runningStore.cluster.status.clusterId);
+});
+
+test('lookups and searches report the files that are newer than the log until they are adopted', async () => {
+  const [cluster] = await RecoveryCluster.prepare();
+  const saved = await cluster.backUp();
+  await cluster.archiveAndTrim(cluster.first, 13);
+  const name = [...cluster.location.files.keys()].at(-1) ?? '';
+  const node = await cluster.restore(saved);
+  node.crash();
+  node.archiveReader = Object.assign(new FakeArchive([]), {
+    locateTrace: async () => [],
+    findCandidates: async () => ({ traces: [], skipped: [] }),
+  });
+  await cluster.start(node);
+  await cluster.runUntil(() => node.runningStore.ready);
+  const store = node.runningStore;
+  const query = { traces: { kind: 'some', spans: everySpan }, lastMs: null } as const;
+  const archive = new AbortController().signal;
+  const search = { query, time: allTime, limit: 100, after: null, timeBudgetMs: 1_000, archive };
+  const listReported = async (): Promise<string[][]> => {
+    const lookup = store.read(makeTraceId(99), null).then(() => [], listSkippedFiles);
+    const page = store.searches.readPage(search, null).then(({ end }) => listFaults(end.gaps));
+    const lists = await cluster.scheduler.complete(Promise.all([lookup, page]));
+    return lists.map((faults) => faults.map((fault) => fault.name));
+  };
+  const reportedByBoth = [[toParquetKey(name)], [toParquetKey(name)]];
+  expect(await listReported()).toEqual(reportedByBoth);
+  cluster.location.namesWithoutFilter.add(name);
+  await cluster.takeOver(node);
+  expect(await listReported()).toEqual(reportedByBoth);
+  cluster.location.namesWithoutFilter.clear();
+  await cluster.takeOver(node);
+  expect(await listReported()).toEqual([[], []]);
 });
 
 test('a take-over resumes after a crash, and reports a file that it cannot read', async () => {
