@@ -107,6 +107,11 @@ export interface PackSource {
   readonly open: (index: LogIndex, arena?: Arena) => Promise<Pack | null>;
   /** Opens the pack of a result of `find`, including any deleted traces. Null if it is gone or unreadable. */
   readonly openWithDeleted: (range: EntryRange, arena?: Arena) => Promise<Pack | null>;
+  /**
+   * Reads the same parts of the scan indexes of several results of `find`, ordered by pack and then by part. A part is
+   * null if it is unavailable. The index includes deleted traces.
+   */
+  readonly readIndexParts?: (ranges: readonly EntryRange[], parts: readonly number[]) => Promise<(Uint8Array | null)[]>;
 }
 
 export interface LogBlockSource {

@@ -312,6 +312,7 @@ function pinRaftLog(
       find: (index) => packs.catalog.find(index),
       open: (index, arena) => filteredLog.openPack(index, { limiter, arena }),
       openWithDeleted: (range, arena) => filteredLog.openPackWithDeleted(range, { limiter, arena }),
+      readIndexParts: (ranges, parts) => packs.readIndexParts(ranges, parts, limiter),
     },
     lookup: (fingerprint, ranges) => group.index.lookup(fingerprint, limiter, ranges),
     listUnpurgedBlocks: async () => unpurgedBlocks?.raft ?? group.unpurgedBlocks.listBlocksForReads(),

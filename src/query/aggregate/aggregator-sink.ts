@@ -11,7 +11,6 @@ import {
   type EntryColumn,
   entryColumn,
   scopeColumn,
-  startColumn,
 } from '../../store/segments/columns.ts';
 import type { ColumnSpec } from '../../store/segments/segment.ts';
 import { addToCount } from '../counts.ts';
@@ -20,7 +19,7 @@ import type { SlotVerdicts } from '../filter/slot-verdicts.ts';
 import { restrictToBlocks, type Selection } from '../scan/segment-scan.ts';
 import type { SpanSink } from '../scan/span-scan.ts';
 import type { SpanVisitor } from '../scan/span-slice.ts';
-import { findGridStep, findSegmentSteps, type SegmentSteps, type StepGrid } from '../scan/step-grid.ts';
+import { findGridStep, readSegmentSteps, type SegmentSteps, type StepGrid } from '../scan/step-grid.ts';
 import { type Aggregator, type Group, needsSpans } from './aggregator.ts';
 import { CellSummarizer, createSummary } from './cell-summarizer.ts';
 
@@ -100,7 +99,7 @@ export class AggregatorSink implements SpanSink {
   *#readColumns(selection: Selection, classColumn: ColumnSpec<ClassColumn>): WaitingJob<Iterable<void>> {
     const { reader } = selection;
     const { measure } = this.#aggregator;
-    const steps = findSegmentSteps(this.#grid, yield* reader.read(startColumn));
+    const steps = yield* readSegmentSteps(this.#grid, reader);
     if (steps === null) return [];
     return this.#addColumns({
       steps,

@@ -29,7 +29,7 @@ export async function sampleRecordAttributes(
   const [windows, pruner] = [view.windows(time, 'records'), compilePruner(everySpan, 'records')];
   const blocks: CandidateBlock[] = [];
   for (const window of listInSpreadOrder(windows).slice(0, maxSampledWindows))
-    for (const block of await findCandidateBlocks(window, pruner, time, view.executor)) blocks.push(block);
+    for (const block of await findCandidateBlocks(window, pruner, time, view)) blocks.push(block);
   const visibility = view.visibility.narrow(service === null ? null : [service]).select('records');
   const sample = await sampleBlocks({ ...view, visibility }, blocks, time, (records) =>
     records((record) => visit(...readSearchableAttributes(record))),

@@ -44,7 +44,7 @@ async function estimateSpanBytes(view: ReadView, time: TimeRangeNs): Promise<num
   const windows = view.windows(time);
   if (windows.length > maxMeasuredWindows) return sumCounts(windows.map(({ bytes }) => bytes));
   const pruner = compilePruner(everySpan);
-  const blocks = await Promise.all(windows.map((window) => findCandidateBlocks(window, pruner, time, view.executor)));
+  const blocks = await Promise.all(windows.map((window) => findCandidateBlocks(window, pruner, time, view)));
   return sumCounts(blocks.flat().map(estimateBlockBytes));
 }
 

@@ -62,6 +62,7 @@ export class SegmentScan {
   readonly #view: ReadView;
   readonly #select: SegmentSelector;
   readonly #arena = new Arena();
+  readonly #usedIndexParts = new Set<number>();
   readonly #columnCaches = new Map<SegmentCache, ScanColumnCache>();
   readonly #recentVerdicts = new BoundedCache<object, SlotVerdicts>(maxRememberedSegments);
 
@@ -124,7 +125,13 @@ export class SegmentScan {
   #createReader(segment: Segment, { window }: CandidateBlock, cachesPacks: boolean): SegmentReader {
     const columns = this.#columnCaches.get(window.segments) ?? window.segments.beginScan();
     this.#columnCaches.set(window.segments, columns);
+    const { source } = segment;
+    const readIndexParts = window.packs?.readIndexParts;
     return new SegmentReader(segment, {
+      scanIndex:
+        readIndexParts === undefined || source instanceof Uint8Array
+          ? undefined
+          : { readParts: (parts) => readIndexParts([source], parts), usedParts: this.#usedIndexParts },
       codec: this.#view.codec,
       arena: cachesPacks ? undefined : this.#arena,
       openPack: async (range, arena) => (await window.packs?.openWithDeleted(range, arena)) ?? null,

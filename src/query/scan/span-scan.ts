@@ -131,7 +131,7 @@ export class SpanScan {
 
   /** Returns the blocks of a window that the index cannot rule out. */
   async findCandidates(window: ViewWindow): Promise<CandidateBlock[]> {
-    const candidates = await findCandidateBlocks(window, this.#pruner, this.#time, this.#view.executor);
+    const candidates = await findCandidateBlocks(window, this.#pruner, this.#time, this.#view);
     if (candidates.length > 0) await this.duplicates?.load(window);
     const joined = this.#getJoinedScan && (await this.#getJoinedScan());
     if (joined === null) return candidates;

@@ -1,6 +1,8 @@
 /** Assigns start times to time steps, exactly to the nanosecond. */
-import { nsPerMs } from '../../common/units.ts';
-import type { StartColumn } from '../../store/segments/columns.ts';
+import { nsPerMs, nsPerSecond } from '../../common/units.ts';
+import type { WaitingJob } from '../../platform/waiting-job.ts';
+import { type StartColumn, startColumn, startRangeColumn, startSecondsColumn } from '../../store/segments/columns.ts';
+import type { SegmentReader } from '../../store/segments/segment.ts';
 import { intersectTimeRanges, type TimeRangeNs } from '../time-range.ts';
 import { getStepsEndMs, type TimeSteps } from './time-steps.ts';
 
@@ -45,8 +47,24 @@ export interface SegmentSteps {
 
 const maxExactNs = 2n ** 52n;
 
-/** Returns null if no span of the segment starts in the grid's time range. */
-export function findSegmentSteps(grid: StepGrid, { words, minNs, maxNs }: StartColumn): SegmentSteps | null {
+/** Whether `startSecondsColumn` decides which spans start before this time. */
+const isSecondBoundary = (timeNs: bigint): boolean => timeNs % nsPerSecond === 0n || timeNs % nsPerSecond === 1n;
+
+/** Reads the cheapest column that decides the steps. Returns null if no span starts in the grid's time range. */
+export function* readSegmentSteps(grid: StepGrid, reader: SegmentReader): WaitingJob<SegmentSteps | null> {
+  const { minNs, maxNs } = yield* reader.read(startRangeColumn);
+  const { fromNs, toNs } = grid.time;
+  if (minNs > maxNs || fromNs > maxNs || toNs < minNs) return null;
+  if (fromNs <= minNs && toNs >= maxNs && findGridStep(grid, minNs) === findGridStep(grid, maxNs))
+    return { first: findGridStep(grid, minNs), count: 1, write: null };
+  const isDecidedBySeconds =
+    (fromNs <= minNs - nsPerSecond || isSecondBoundary(fromNs)) &&
+    (toNs >= maxNs || isSecondBoundary(toNs + 1n)) &&
+    (grid.count === 1 || (isSecondBoundary(grid.originNs) && grid.stepNs % nsPerSecond === 0n));
+  return findSegmentSteps(grid, yield* reader.read(isDecidedBySeconds ? startSecondsColumn : startColumn));
+}
+
+function findSegmentSteps(grid: StepGrid, { words, minNs, maxNs }: StartColumn): SegmentSteps | null {
   const { fromNs, toNs } = intersectTimeRanges(grid.time, { fromNs: minNs, toNs: maxNs });
   if (fromNs > toNs) return null;
   const [first, last] = [findGridStep(grid, fromNs), findGridStep(grid, toNs)];

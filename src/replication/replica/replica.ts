@@ -224,7 +224,7 @@ export class Replica {
    */
   async recordCommitAndFormatLevel(level: number): Promise<void> {
     if (this.#stopped) throw new Error('the replica has stopped');
-    this.#requiredFormatLevel = level;
+    this.#requiredFormatLevel = Math.max(this.#requiredFormatLevel, level);
     await this.#writeHardState().catch((error: unknown) => {
       this.#fatal(error);
       throw error;

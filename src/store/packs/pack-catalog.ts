@@ -11,6 +11,7 @@ import {
   list,
   logIndex,
   oneOf,
+  optional,
   type Reader,
   type ReadersOf,
   shape,
@@ -28,6 +29,12 @@ import { type EntryRange, findFirstEndingAtOrAfter } from './pack-format.ts';
  */
 const packStates = ['packed', 'skipped', 'dropped'] as const;
 
+export interface ScanIndexInfo {
+  readonly bytes: number;
+  /** The checksums of the index include this, so that the index of an earlier pack with the same key is never used. */
+  readonly packChecksum: number;
+}
+
 /** A catalog record. It is stored as JSON, so the field names are part of the on-disk format. */
 export interface PackInfo extends PackOutline {
   readonly state: (typeof packStates)[number];
@@ -38,6 +45,8 @@ export interface PackInfo extends PackOutline {
   readonly timeMs: number;
   /** The index of the newest trim entry, or 0 if there is none. */
   readonly trimIndex: LogIndex;
+  /** Present once this node has stored the pack's scan index. Only `PackCatalog.setScanIndex` changes it. */
+  scanIndex?: ScanIndexInfo | undefined;
 }
 
 const packInfo: Reader<PackInfo> = shape({
@@ -51,6 +60,7 @@ const packInfo: Reader<PackInfo> = shape({
   end: storedPosition,
   timeMs: wholeNumber,
   trimIndex: logIndex,
+  scanIndex: optional(shape({ bytes: wholeNumber, packChecksum: wholeNumber })),
 } satisfies ReadersOf<PackInfo>);
 
 /** `entries` must not be empty. */
@@ -88,7 +98,7 @@ export const createDroppedInfo = ({ first, last }: EntryRange): PackInfo => ({
   trimIndex: emptyLog.index,
 });
 
-const packKeyBytes = 17;
+export const packKeyBytes = 17;
 
 /** The key of a pack in the pack store, and of its catalog record in the log store. */
 export function packKey({ first, last }: { readonly first: number; readonly last: number }): Uint8Array {
@@ -132,6 +142,11 @@ export interface PackTotals {
   readonly entryBytes: number;
 }
 
+export interface ScanIndexTotals {
+  readonly bytes: number;
+  readonly unindexedPackCount: number;
+}
+
 /** Entries that are neither packed nor skipped. The last gap ends at infinity. */
 interface Gap {
   readonly first: number;
@@ -143,11 +158,16 @@ export class PackCatalog {
   /** In log order. */
   readonly #ranges: PackInfo[] = [];
   readonly #totals = { packCount: 0, bytes: 0, entryBytes: 0 };
+  readonly #scanIndexTotals = { bytes: 0, unindexedPackCount: 0 };
   /** Cached because the packer polls for gaps. Null after `#ranges` has changed. */
   #gaps: readonly Gap[] | null = null;
 
   get totals(): PackTotals {
     return { ...this.#totals };
+  }
+
+  get scanIndexTotals(): ScanIndexTotals {
+    return { ...this.#scanIndexTotals };
   }
 
   /** The last entry that is packed or skipped, or 0. */
@@ -199,7 +219,8 @@ export class PackCatalog {
     let savedBytes = 0;
     for (const info of this.list(first, last)) {
       const fraction = (Math.min(last, info.last) - Math.max(first, info.first) + 1) / (info.last - info.first + 1);
-      if (info.state === 'packed') savedBytes += fraction * (info.entryBytes - info.bytes);
+      if (info.state === 'packed')
+        savedBytes += fraction * Math.max(0, info.entryBytes - info.bytes - (info.scanIndex?.bytes ?? 0));
     }
     return Math.floor(savedBytes);
   }
@@ -223,10 +244,35 @@ export class PackCatalog {
     this.#gaps = null;
   }
 
-  #addToTotals({ state, bytes, entryBytes }: PackInfo, sign: 1 | -1): void {
+  /** Yields the packs that have no scan index, newest first. The catalog must not change meanwhile. */
+  *listUnindexed(): Generator<PackInfo, void, void> {
+    let remaining = this.#scanIndexTotals.unindexedPackCount;
+    for (let position = this.#ranges.length - 1; remaining > 0; position -= 1) {
+      const info = this.#ranges[position] as PackInfo;
+      if (info.state !== 'packed' || info.scanIndex !== undefined) continue;
+      remaining -= 1;
+      yield info;
+    }
+  }
+
+  /** Whether `range` is the catalog's object for a pack. A pack that replaces another can have the same entries. */
+  has(range: EntryRange): range is PackInfo {
+    return this.find(range.first) === range;
+  }
+
+  /** Changes a listed pack in place, because caches are keyed by its identity. */
+  setScanIndex(info: PackInfo, scanIndex: ScanIndexInfo | undefined): void {
+    this.#addToTotals(info, -1);
+    info.scanIndex = scanIndex;
+    this.#addToTotals(info, 1);
+  }
+
+  #addToTotals({ state, bytes, entryBytes, scanIndex }: PackInfo, sign: 1 | -1): void {
     if (state !== 'packed') return;
     this.#totals.packCount += sign;
     this.#totals.bytes += sign * bytes;
     this.#totals.entryBytes += sign * entryBytes;
+    if (scanIndex === undefined) this.#scanIndexTotals.unindexedPackCount += sign;
+    else this.#scanIndexTotals.bytes += sign * scanIndex.bytes;
   }
 }

@@ -200,6 +200,24 @@ export class PackColumn {
     if (key !== null && this.layout === valueFirstLayout) putKey(key, target);
   }
 
+  /** Visits each value without its key and tags. Hex strings and UUIDs are expanded into `scratch`. */
+  visitValues(scratch: FieldBuffer, visit: (bytes: Uint8Array, start: number, end: number) => void): void {
+    const { words, offsets, texts, binary } = (this.#dictionary ??= this.#decodeDictionary());
+    for (let number = 0; number < words.length; number += 1) {
+      const form = (words[number] as number) % formCount;
+      const length = ((words[number] as number) - form) / formCount;
+      const offset = offsets[number] as number;
+      if (form === textForm) {
+        visit(texts, offset, offset + length);
+        continue;
+      }
+      scratch.length = 0;
+      scratch.reserve(length);
+      putHex(binary, offset, { length, isUuid: form === uuidForm }, scratch);
+      visit(scratch.bytes, 0, length);
+    }
+  }
+
   /** Appends a span message that has only this value. */
   writePartialSpan(valueNumber: number, target: FieldBuffer): void {
     if (this.level !== eventLevel) {

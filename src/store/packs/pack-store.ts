@@ -1,6 +1,6 @@
 /**
- * The key-value store that holds the bytes of the packs, with a cache of open packs. It is separate from the log's
- * store, because two growing key ranges would make LevelDB's files overlap.
+ * The key-value store that holds the packs and their scan indexes, with a cache of open packs. It is separate from the
+ * log's store, because two growing key ranges would make LevelDB's files overlap.
  */
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -10,9 +10,10 @@ import { CorruptionError } from '../storage-errors.ts';
 import type { Arena } from './arena.ts';
 import { EntryRebuilder } from './entry-rebuilder.ts';
 import { PackCache } from './pack-cache.ts';
-import { packKey, parsePackKey, toPackKeyRange } from './pack-catalog.ts';
+import { isSameRange, packKey, packKeyBytes, parsePackKey, toPackKeyRange } from './pack-catalog.ts';
 import { describePack, type EntryRange } from './pack-format.ts';
 import { Pack } from './pack.ts';
+import { allIndexParts, type BuiltScanIndex, indexPartKey } from './scan-index-records.ts';
 
 export const packStoreName = 'log-packs';
 
@@ -107,10 +108,27 @@ export class PackStore {
     return entries;
   }
 
-  /** Lists the stored packs whose first entry is in [first, last], whether or not the catalog has them. */
+  /** Returns the records by pack and then by part, without verifying them. */
+  readIndexRecords(ranges: readonly EntryRange[], parts: readonly number[]): Promise<(Uint8Array | undefined)[]> {
+    return this.#kvStore.getMany(ranges.flatMap((range) => parts.map((part) => indexPartKey(range, part))));
+  }
+
+  /** Also compacts the `replaced` ranges, so that no file keeps a corrupt block of their previous index. */
+  async writeIndexes(indexes: readonly BuiltScanIndex[], replaced: readonly EntryRange[]): Promise<void> {
+    const operations = indexes.flatMap(({ writes }) => writes);
+    await this.#kvStore.batch(operations, deferrableWrite);
+    await this.#compact(replaced.toSorted((a, b) => a.first - b.first));
+  }
+
+  /**
+   * Lists the stored packs whose first entry is in [first, last], whether or not the catalog has them. That includes
+   * packs of which corruption has left only a part of the scan index.
+   */
   async list(first: number, last: number): Promise<EntryRange[]> {
     const keys = await this.#kvStore.keys(toPackKeyRange(first, last));
-    return keys.flatMap((key) => parsePackKey(key) ?? []);
+    return keys
+      .flatMap((key) => parsePackKey(key.length === packKeyBytes + 1 ? key.subarray(0, -1) : key) ?? [])
+      .filter((range, position, ranges) => !isSameRange(range, ranges[position - 1] ?? null));
   }
 
   /** Writes and syncs packs, which must be in log order. They leave the memtable, so later reads come from a file. */
@@ -120,9 +138,11 @@ export class PackStore {
     await this.#compact(packs.map(({ range }) => range));
   }
 
-  /** Deletes packs, which must be in log order, and removes their bytes from all files. */
+  /** Deletes packs, which must be in log order, with their scan indexes, and removes their bytes from all files. */
   async erase(ranges: readonly EntryRange[]): Promise<void> {
-    const operations = ranges.map((range) => ({ type: 'del', key: packKey(range) }) as const);
+    const operations = ranges
+      .flatMap((range) => [...allIndexParts.map((part) => indexPartKey(range, part)), packKey(range)])
+      .map((key) => ({ type: 'del', key }) as const);
     await this.#kvStore.batch(operations, deferrableWrite);
     await this.#compact(ranges);
     // LevelDB may report a failed compaction only on the next write.

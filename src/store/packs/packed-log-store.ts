@@ -15,7 +15,7 @@ import { limits } from '../../common/limits.ts';
 import { DeferredWriteError, DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueOperation, KeyValueRange, KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { createMutex } from '../../platform/semaphore.ts';
+import { createMutex, type Limiter, unlimited } from '../../platform/semaphore.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { encodeEntry } from '../log/entry.ts';
 import { entriesEndKey, entryKey, parseEntryKey } from '../log/log-keys.ts';
@@ -27,6 +27,7 @@ import { createCatalogPut, isSameRange, overlaps, type PackCatalog, type PackInf
 import { describePack, type EntryRange } from './pack-format.ts';
 import { deferrableWrite, mergeAdjacent, type OpenPackOptions, PackStore, packStoreName } from './pack-store.ts';
 import type { Pack } from './pack.ts';
+import { type BuiltScanIndex, decodeIndexRecord } from './scan-index-records.ts';
 
 /** A pack that has been built, but has not replaced its entries yet. */
 export interface PackCandidate {
@@ -53,6 +54,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   /** Serializes the writes to the pack store. It is acquired before the catalog lock. */
   readonly #withPackStoreLock = createMutex();
   #garbageWaiterCount = 0;
+  readonly #packsWithCorruptIndex = new WeakSet<PackInfo>();
   /** Lets a read detect that its entry was packed and unpacked again while the read was in progress. */
   #dropCount = 0;
   /** The ranges of the writes in progress. */
@@ -114,6 +116,62 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   /** Returns the bytes of a pack after verifying their checksum, or null if they cannot be read. */
   async readIntactPack(info: PackInfo): Promise<Uint8Array | null> {
     return this.packStore.readVerifiedRecord(info).catch(ignoreUnreadable);
+  }
+
+  /**
+   * Reads parts of the scan indexes of listed packs, ordered by pack and then by part. A part is null if its pack is gone
+   * or has no index. It is also null if it is unreadable, and the pack then counts as unindexed (rule P8).
+   */
+  async readIndexParts(
+    ranges: readonly EntryRange[],
+    parts: readonly number[],
+    limiter: Limiter = unlimited,
+  ): Promise<(Uint8Array | null)[]> {
+    const { catalog, packStore } = this;
+    const scanIndexes = ranges.map((range) => (catalog.has(range) ? range.scanIndex : undefined));
+    const indexed = ranges.filter((_, position) => scanIndexes[position] !== undefined);
+    const records =
+      indexed.length === 0
+        ? null
+        : await limiter(() => packStore.readIndexRecords(indexed, parts).catch(ignoreUnreadable));
+    let nextRecord = 0;
+    return ranges.flatMap((range, position) => {
+      const scanIndex = scanIndexes[position];
+      if (scanIndex === undefined) return parts.map(() => null);
+      const results = parts.map((part) => decodeIndexRecord(records?.[nextRecord++], scanIndex, part));
+      if (results.includes(null) && catalog.has(range) && range.scanIndex === scanIndex) {
+        catalog.setScanIndex(range, undefined);
+        this.#packsWithCorruptIndex.add(range);
+      }
+      return results;
+    });
+  }
+
+  /** Stores scan indexes, except those of packs that have been dropped since they were read (rule P9). */
+  installIndexes(built: readonly BuiltScanIndex[]): Promise<void> {
+    const listCurrent = (): BuiltScanIndex[] => built.filter(({ info }) => this.catalog.has(info));
+    // A pack that is dropped during the write is erased after it, because that needs this lock too.
+    return this.#withPackStoreLock(async () => {
+      const replaced = built.map(({ info }) => info).filter((info) => this.#packsWithCorruptIndex.delete(info));
+      await this.packStore.writeIndexes(listCurrent(), replaced).catch(this.#rejectPackWrite);
+      await this.#withCatalogLock(async () => {
+        const current = listCurrent();
+        for (const { info, scanIndex } of current) this.catalog.setScanIndex(info, scanIndex);
+        await this.#writeLogOrDefer(current.map(({ info }) => createCatalogPut(info)));
+      });
+    });
+  }
+
+  /** Stops using a wrong scan index. The pack gets a new identity, so that no column from that index stays in use. */
+  discardIndex(info: PackInfo): Promise<void> {
+    return this.#withCatalogLock(async () => {
+      if (!this.catalog.has(info)) return;
+      const unindexed = { ...info, scanIndex: undefined };
+      this.catalog.remove([info]);
+      this.catalog.add(unindexed);
+      this.packStore.evict(info);
+      await this.#writeLogOrDefer([createCatalogPut(unindexed)]);
+    });
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {

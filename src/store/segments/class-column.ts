@@ -14,9 +14,22 @@ import { firstColumnStep, scopeLevel, spanLevel, verbatimLevel } from '../packs/
 import type { Pack } from '../packs/pack.ts';
 import { toDataView } from '../record.ts';
 import { concatUnpooled } from './columns.ts';
-import type { Column, ColumnSpec } from './segment.ts';
+import { defineAttributeSection, defineTagSection, rootSection, scopeClassesSection } from './scan-index-format.ts';
+import type { ColumnSpec } from './segment.ts';
+import {
+  allocateClassCodes,
+  type ClassColumn,
+  combineClasses,
+  createClassColumn,
+  decodeClasses,
+} from './stored-classes.ts';
 
-/** The parts of a span that a computation reads, apart from its scope. */
+export type { ClassCodes, ClassColumn } from './stored-classes.ts';
+
+/**
+ * The parts of a span that a computation reads, apart from its scope. A partial span preserves the order of the values
+ * of each field or attribute key, but not the order of different ones.
+ */
 export interface SpanProjection {
   /** The tags of fields other than IDs, times, attributes and events. */
   readonly fieldTags?: readonly number[];
@@ -32,21 +45,6 @@ export const mergeProjections = (projections: readonly SpanProjection[]): Requir
   readsRoot: projections.some(({ readsRoot = false }) => readsRoot),
 });
 
-export type ClassCodes = Uint8Array | Uint16Array | Uint32Array;
-
-export interface ClassColumn extends Column {
-  readonly classCount: number;
-  /** Per slot: its class. */
-  readonly codes: ClassCodes;
-  /** Per class: its number of spans, which is never 0. */
-  readonly sizes: Uint32Array;
-  /** Per class: its scope in `scopeColumn`. */
-  readonly scopeNumbers: Uint32Array;
-  /** The partial span of class n is spans[offsets[n], offsets[n + 1]). */
-  readonly spans: Buffer;
-  readonly offsets: Uint32Array;
-}
-
 export function defineClassColumn(projection: SpanProjection): ColumnSpec<ClassColumn> {
   const normalized = mergeProjections([projection]);
   const keys = normalized.attributeKeys.map((key) => Buffer.from(key));
@@ -57,13 +55,36 @@ export function defineClassColumn(projection: SpanProjection): ColumnSpec<ClassC
     keys.some((key) => mayHoldAttribute(column, key));
   return {
     key: `class ${JSON.stringify(normalized)}`,
-    *build(pack) {
-      const trie = new ClassTrie(pack, isSelected);
-      yield* trie.addShapes();
-      if (normalized.readsRoot) trie.splitRoots();
-      return yield* trie.toColumn();
+    build: (pack) => buildClassColumn(pack, isSelected, normalized.readsRoot),
+    stored: {
+      sections: [
+        scopeClassesSection,
+        ...normalized.fieldTags.map(defineTagSection),
+        ...keys.map(defineAttributeSection),
+        ...(normalized.readsRoot ? [rootSection] : []),
+      ],
+      *decode([scopeClasses, ...fields]) {
+        let classes = decodeClasses(scopeClasses as Uint8Array);
+        for (const field of fields) {
+          if (field.length > 0) classes = combineClasses(classes, decodeClasses(field));
+          yield;
+        }
+        return classes;
+      },
     },
   };
+}
+
+/** Groups the spans by the selected columns. Unless those include the scope column, all scope numbers are 0. */
+export function* buildClassColumn(
+  pack: Pack,
+  isSelected: (column: PackColumn) => boolean,
+  readsRoot: boolean,
+): Generator<void, ClassColumn, void> {
+  const trie = new ClassTrie(pack, isSelected);
+  yield* trie.addShapes();
+  if (readsRoot) trie.splitRoots();
+  return yield* trie.toColumn();
 }
 
 /** The column number of the trie nodes that stand for "has a parent". */
@@ -72,12 +93,36 @@ const parentField = Uint8Array.of(parentSpanIdTag, spanIdBytes, ...new Uint8Arra
 const workPerYield = 4_096;
 const classesPerYield = 512;
 
+/** The steps of each column as a linked list that ends with -1. A scan index builds many class columns of one pack. */
+const stepListsByPack = new WeakMap<Pack, { readonly heads: Int32Array; readonly links: Int32Array }>();
+
+/** Returns the positions of the columns' steps in `PackShapes.steps`, in ascending order. */
+function listSteps(pack: Pack, columns: readonly number[]): Int32Array {
+  let lists = stepListsByPack.get(pack);
+  if (lists === undefined) {
+    const { steps } = pack.shapes;
+    const heads = new Int32Array(firstColumnStep + pack.columns.length).fill(-1);
+    const links = new Int32Array(steps.length);
+    for (let step = steps.length - 1; step >= 0; step -= 1) {
+      links[step] = heads[steps[step] as number] as number;
+      heads[steps[step] as number] = step;
+    }
+    stepListsByPack.set(pack, (lists = { heads, links }));
+  }
+  const positions: number[] = [];
+  for (const column of columns)
+    for (let step = lists.heads[firstColumnStep + column] as number; step >= 0; step = lists.links[step] as number)
+      positions.push(step);
+  return columns.length > 1 ? new Int32Array(positions).toSorted() : new Int32Array(positions);
+}
+
 /** Node 0 has no values, and every other node adds one value to those of its parent. */
 class ClassTrie {
   readonly #pack: Pack;
   /** Per slot: its node. */
   readonly #slotNodes: Int32Array;
-  /** Per column: the ID of its first value, or -1 if it is not selected. IDs are consecutive across columns. */
+  readonly #selectedSteps: Int32Array;
+  /** Per selected column: the ID of its first value. IDs are consecutive across columns. */
   readonly #firstValueIds: Int32Array;
   /** Per value ID: the first node that added it. Most values have no other, which saves a hash lookup. */
   readonly #firstNodes: Int32Array;
@@ -92,32 +137,45 @@ class ClassTrie {
     // Value ID 0 belongs to `parentColumn`.
     let valueCount = 1;
     this.#pack = pack;
-    this.#firstValueIds = Int32Array.from(pack.columns, (column) =>
-      isSelected(column) ? (valueCount += column.valueCount) - column.valueCount : -1,
-    );
+    this.#firstValueIds = new Int32Array(pack.columns.length);
+    const selectedColumns: number[] = [];
+    for (let number = 0; number < pack.columns.length; number += 1) {
+      const column = pack.columns[number] as PackColumn;
+      if (!isSelected(column)) continue;
+      selectedColumns.push(number);
+      this.#firstValueIds[number] = valueCount;
+      valueCount += column.valueCount;
+    }
+    this.#selectedSteps = listSteps(pack, selectedColumns);
     this.#firstNodes = new Int32Array(valueCount);
     this.#slotNodes = new Int32Array(shapeFirstSlot[shapeCount] as number);
   }
 
   *addShapes(): Generator<void, void, void> {
-    const { shapeCount, shapeFirstSlot } = this.#pack.shapes;
-    for (let shape = 0, nextYieldSlot = workPerYield; shape < shapeCount; shape += 1) {
-      this.#addShape(shape);
+    const { shapeFirstStep, shapeFirstSlot } = this.#pack.shapes;
+    const steps = this.#selectedSteps;
+    for (let shape = 0, end = 0, nextYieldSlot = workPerYield; end < steps.length;) {
+      const start = end;
+      while ((shapeFirstStep[shape + 1] as number) <= (steps[start] as number)) shape += 1;
+      end += 1;
+      while (end < steps.length && (steps[end] as number) < (shapeFirstStep[shape + 1] as number)) end += 1;
+      this.#addShape(shape, start, end);
       if ((shapeFirstSlot[shape + 1] as number) < nextYieldSlot) continue;
       nextYieldSlot = (shapeFirstSlot[shape + 1] as number) + workPerYield;
       yield;
     }
   }
 
-  #addShape(shape: number): void {
-    const { shapeFirstStep, shapeFirstSlot, steps, stepValues } = this.#pack.shapes;
+  /** The shape has the selected steps [start, end). */
+  #addShape(shape: number, start: number, end: number): void {
+    const { shapeFirstSlot, steps, stepValues } = this.#pack.shapes;
     const firstSlot = shapeFirstSlot[shape] as number;
     const slotEnd = shapeFirstSlot[shape + 1] as number;
     // The node of all slots of the shape, until a step has different values. From then on it is -1.
     let commonNode = 0;
-    for (let step = shapeFirstStep[shape] as number; step < (shapeFirstStep[shape + 1] as number); step += 1) {
+    for (let position = start; position < end; position += 1) {
+      const step = this.#selectedSteps[position] as number;
       const column = (steps[step] as number) - firstColumnStep;
-      if (column < 0 || (this.#firstValueIds[column] as number) < 0) continue;
       const stepValue = stepValues[step] as number;
       if (commonNode >= 0 && stepValue < 0) {
         commonNode = this.#extend(commonNode, column, -1 - stepValue);
@@ -191,8 +249,7 @@ class ClassTrie {
       if (spanClass % classesPerYield === classesPerYield - 1) yield;
     }
     const spans = concatUnpooled([buffer.bytes.subarray(0, buffer.length)]);
-    const memoryBytes = codes.byteLength + 3 * offsets.byteLength + spans.length;
-    return { classCount, codes, sizes, scopeNumbers, spans, offsets, memoryBytes };
+    return createClassColumn({ codes, sizes, scopeNumbers, spans, offsets });
   }
 
   /** Appends the values of a node in their original order, and returns its scope number. `path` is scratch space. */
@@ -202,7 +259,7 @@ class ClassTrie {
     let depth = 0;
     for (let node = lastNode; node > 0; node = nodes[3 * node] as number, depth += 1) path[depth] = node;
     const start = target.length;
-    let scopeNumber = scopes.length;
+    let scopeNumber = 0;
     for (depth -= 1; depth >= 0; depth -= 1) {
       const node = path[depth] as number;
       const columnNumber = nodes[3 * node + 1] as number;
@@ -227,9 +284,12 @@ function numberClasses(
   nodeCount: number,
 ): Pick<ClassColumn, 'codes' | 'sizes'> & { readonly classNodes: readonly number[] } {
   const nodeSizes = new Uint32Array(nodeCount);
-  for (let slot = 0; slot < slotNodes.length; slot += 1) {
+  // Most slots have the same node as the previous one, so count whole runs.
+  for (let slot = 0, slotCount = slotNodes.length; slot < slotCount;) {
+    const start = slot;
     const node = slotNodes[slot] as number;
-    nodeSizes[node] = (nodeSizes[node] as number) + 1;
+    while (slot < slotCount && slotNodes[slot] === node) slot += 1;
+    nodeSizes[node] = (nodeSizes[node] as number) + slot - start;
   }
   const nodeClasses = new Uint32Array(nodeCount);
   const classNodes: number[] = [];
@@ -238,8 +298,9 @@ function numberClasses(
   const sizes = new Uint32Array(classNodes.length);
   for (let spanClass = 0; spanClass < sizes.length; spanClass += 1)
     sizes[spanClass] = nodeSizes[classNodes[spanClass] as number] as number;
-  const Codes = sizes.length <= 2 ** 8 ? Uint8Array : sizes.length <= 2 ** 16 ? Uint16Array : Uint32Array;
-  const codes = new Codes(slotNodes.length);
-  for (let slot = 0; slot < codes.length; slot += 1) codes[slot] = nodeClasses[slotNodes[slot] as number] as number;
+  const codes = allocateClassCodes(slotNodes.length, sizes.length);
+  if (sizes.length === nodeCount) codes.set(slotNodes);
+  else
+    for (let slot = 0; slot < codes.length; slot += 1) codes[slot] = nodeClasses[slotNodes[slot] as number] as number;
   return { codes, sizes, classNodes };
 }

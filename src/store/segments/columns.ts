@@ -1,19 +1,42 @@
 /** The columns of a segment that hold one number per span or trace, and the text of its dictionaries. */
 import { toFineBucket } from '../../common/duration-buckets.ts';
+import { nsPerSecond } from '../../common/units.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
+import { decodeScopes } from '../blocks/frame-writer.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
 import { FieldBuffer } from '../packs/field-buffer.ts';
 import { type ColumnText, mayHoldAttribute } from '../packs/pack-column.ts';
 import { scopeLevel, verbatimLevel } from '../packs/pack-constants.ts';
 import type { Pack } from '../packs/pack.ts';
-import type { Column, ColumnSpec } from './segment.ts';
+import { toDataView } from '../record.ts';
+import { VarintReader } from '../varint.ts';
+import * as format from './scan-index-format.ts';
+import type { Column, ColumnSpec, SegmentReader, StoredColumn } from './segment.ts';
+import { decodeAscending, decodeDurations, decodeSeconds } from './slot-encodings.ts';
+import { decodeClasses } from './stored-classes.ts';
 
 /** Defines a column that takes too little time to build to need a yield. */
-const defineColumn = <Value extends Column>(key: string, build: (pack: Pack) => Value): ColumnSpec<Value> => ({
+const defineColumn = <Value extends Column>(
+  key: string,
+  build: (pack: Pack) => Value,
+  stored?: StoredColumn<Value>,
+): ColumnSpec<Value> => ({
   key,
+  stored,
   *build(pack) {
     yield;
     return build(pack);
+  },
+});
+
+const defineStored = <Value>(
+  sections: readonly format.SectionId[],
+  decode: (...sections: Uint8Array[]) => Value,
+): StoredColumn<Value> => ({
+  sections,
+  *decode(bytes) {
+    yield;
+    return decode(...bytes);
   },
 });
 
@@ -38,32 +61,44 @@ export interface ScopeColumn extends Column {
 
 const scopesPerYield = 256;
 
+function* toScopeColumn(
+  packScopes: readonly BlockScope[],
+  { internScope }: SegmentReader,
+): Generator<void, ScopeColumn, void> {
+  const scopes: BlockScope[] = [];
+  // Scopes are usually shared between segments, so this is an upper bound.
+  let memoryBytes = 0;
+  for (const scope of packScopes) {
+    if (scopes.push(internScope(scope)) % scopesPerYield === 0) yield;
+    memoryBytes += scope.resourceBytes.length + scope.scopeBytes.length;
+  }
+  return { scopes, memoryBytes };
+}
+
 export const scopeColumn: ColumnSpec<ScopeColumn> = {
   key: 'scope',
-  *build(pack, { internScope }) {
-    const scopes: BlockScope[] = [];
-    // Scopes are usually shared between segments, so this is an upper bound.
-    let memoryBytes = 0;
-    for (const scope of pack.scopes) {
-      if (scopes.push(internScope(scope)) % scopesPerYield === 0) yield;
-      memoryBytes += scope.resourceBytes.length + scope.scopeBytes.length;
-    }
-    return { scopes, memoryBytes };
+  build: (pack, reader) => toScopeColumn(pack.scopes, reader),
+  stored: {
+    sections: [format.scopesSection],
+    decode: ([bytes], reader) => toScopeColumn(decodeScopes(new VarintReader(bytes as Uint8Array)), reader),
   },
 };
 
-export interface StartColumn extends Column {
-  /** Per slot: the low and the high 32 bits of the start time in ns. */
-  readonly words: Uint32Array;
-  /** Bounds on the start times, which may be up to 4 µs too wide. */
+/** Bounds on the start times, which may be up to 4 µs too wide. */
+export interface StartRange extends Column {
   readonly minNs: bigint;
   readonly maxNs: bigint;
+}
+
+export interface StartColumn extends StartRange {
+  /** Per slot: the low and the high 32 bits of the start time in ns. */
+  readonly words: Uint32Array;
 }
 
 /** The largest distance between adjacent doubles below 2^64. */
 const roundingErrorNs = 2_048n;
 
-export const startColumn = defineColumn('start', (pack): StartColumn => {
+export function buildStartColumn(pack: Pack): StartColumn {
   const { rowCount, rowSlot, startTimes } = pack.rows;
   const words = new Uint32Array(2 * rowCount);
   for (let row = 0; row < rowCount; row += 1) {
@@ -83,7 +118,42 @@ export const startColumn = defineColumn('start', (pack): StartColumn => {
   }
   const [minNs, maxNs] = [BigInt(min) - roundingErrorNs, BigInt(max) + roundingErrorNs];
   return { words, minNs, maxNs, memoryBytes: words.byteLength };
+}
+
+export const startColumn = defineColumn('start', buildStartColumn);
+
+export function encodeStartRange({ minNs, maxNs }: StartRange): Uint8Array {
+  const bytes = new Uint8Array(16);
+  toDataView(bytes).setFloat64(0, Number(minNs + roundingErrorNs));
+  toDataView(bytes).setFloat64(8, Number(maxNs - roundingErrorNs));
+  return bytes;
+}
+
+const decodeStartRange = (bytes: Uint8Array): StartRange => ({
+  minNs: BigInt(toDataView(bytes).getFloat64(0)) - roundingErrorNs,
+  maxNs: BigInt(toDataView(bytes).getFloat64(8)) + roundingErrorNs,
+  memoryBytes: 0,
 });
+
+export const startRangeColumn = defineColumn(
+  'start range',
+  (pack): StartRange => {
+    const { minNs, maxNs } = buildStartColumn(pack);
+    return { minNs, maxNs, memoryBytes: 0 };
+  },
+  defineStored([format.startRangeSection], decodeStartRange),
+);
+
+/** Like `startColumn`, but a fraction of a second may be replaced by 1 ns, and `minNs` may be a second lower. */
+export const startSecondsColumn = defineColumn(
+  'start seconds',
+  buildStartColumn,
+  defineStored([format.startRangeSection, format.startSecondsSection], (range, seconds) => {
+    const { minNs, maxNs } = decodeStartRange(range);
+    const words = decodeSeconds(seconds);
+    return { words, minNs: minNs - nsPerSecond, maxNs, memoryBytes: words.byteLength };
+  }),
+);
 
 export interface DurationColumn extends Column {
   /** Per slot, as `SpanFields.durationNs`. */
@@ -92,18 +162,31 @@ export interface DurationColumn extends Column {
   readonly buckets: Uint16Array;
 }
 
-export const durationColumn = defineColumn('duration', (pack): DurationColumn => {
+export function listDurations(pack: Pack): Float64Array {
   const { rowCount, rowSlot, startTimes, endTimes } = pack.rows;
-  const [durationsNs, buckets] = [new Float64Array(rowCount), new Uint16Array(rowCount)];
+  const durationsNs = new Float64Array(rowCount);
   for (let row = 0; row < rowCount; row += 1) {
     const high = (endTimes[2 * row + 1] as number) - (startTimes[2 * row + 1] as number);
     const durationNs = high * 2 ** 32 + (endTimes[2 * row] as number) - (startTimes[2 * row] as number);
     durationsNs[rowSlot[row] as number] = durationNs > 0 ? durationNs : 0;
   }
   visitVerbatimRows(pack, (row, _, { durationNs }) => (durationsNs[rowSlot[row] as number] = durationNs));
-  for (let slot = 0; slot < rowCount; slot += 1) buckets[slot] = toFineBucket(durationsNs[slot] as number);
+  return durationsNs;
+}
+
+function toDurationColumn(durationsNs: Float64Array): DurationColumn {
+  const buckets = new Uint16Array(durationsNs.length);
+  for (let slot = 0; slot < buckets.length; slot += 1) buckets[slot] = toFineBucket(durationsNs[slot] as number);
   return { durationsNs, buckets, memoryBytes: durationsNs.byteLength + buckets.byteLength };
-});
+}
+
+export const durationColumn = defineColumn(
+  'duration',
+  (pack) => toDurationColumn(listDurations(pack)),
+  defineStored([format.durationSizesSection, format.durationBitsSection], (sizes, bits) =>
+    toDurationColumn(decodeDurations({ sizes, bits })),
+  ),
+);
 
 export interface EntryColumn extends Column {
   /** Per slot: the position of its entry in the segment. */
@@ -112,7 +195,7 @@ export interface EntryColumn extends Column {
   readonly timesMs: Float64Array;
 }
 
-export const entryColumn = defineColumn('entry', (pack): EntryColumn => {
+export function buildEntryColumn(pack: Pack): EntryColumn {
   const { timesMs, entryFirstFrame, frameFirstRow } = pack.frameTable;
   const { rowCount, rowSlot } = pack.rows;
   const entries = new Uint16Array(rowCount);
@@ -121,7 +204,16 @@ export const entryColumn = defineColumn('entry', (pack): EntryColumn => {
       entries[rowSlot[row] as number] = entry;
   }
   return { entries, timesMs, memoryBytes: entries.byteLength + timesMs.byteLength };
-});
+}
+
+export const entryColumn = defineColumn(
+  'entry',
+  buildEntryColumn,
+  defineStored([format.entriesSection], (bytes) => {
+    const { codes, values } = decodeAscending(bytes);
+    return { entries: codes, timesMs: values, memoryBytes: codes.byteLength + values.byteLength };
+  }),
+);
 
 export interface TraceColumn extends Column {
   /** The fingerprints of the segment's traces, in no particular order. */
@@ -139,20 +231,30 @@ export const traceColumn = defineColumn('trace', (pack) => toTraceColumn(pack.fi
  * The concatenated dictionaries that can hold an attribute or, if `key` is null, any field. One search of them rules
  * out a substring for the whole segment.
  */
-export const defineTextColumn = (key: string | null): ColumnSpec<ColumnText & Column> =>
-  defineColumn(key === null ? 'text' : `text ${key}`, (pack) => {
-    const keyBytes = key === null ? null : Buffer.from(key);
-    const parts = pack.columns
-      .filter((column) =>
-        keyBytes === null
-          ? column.level !== scopeLevel
-          : column.level === verbatimLevel || mayHoldAttribute(column, keyBytes),
-      )
-      .map((column) => ({ key: column.key, ...column.text }));
-    const texts = concatUnpooled(parts.flatMap((part) => (part.key === null ? part.texts : [part.key, part.texts])));
-    const binary = concatUnpooled(parts.map((part) => part.binary));
-    return { texts, binary, memoryBytes: texts.length + binary.length };
+export function defineTextColumn(key: string | null): ColumnSpec<ColumnText & Column> {
+  if (key === null) return defineColumn('text', (pack) => buildTextColumn(pack, null));
+  const keyBytes = Buffer.from(key);
+  const stored = defineStored([format.defineAttributeSection(keyBytes)], (bytes) => {
+    const texts = bytes.length === 0 ? noBytes : decodeClasses(bytes).spans;
+    return { texts, binary: noBytes, memoryBytes: texts.length };
   });
+  return defineColumn(`text ${key}`, (pack) => buildTextColumn(pack, keyBytes), stored);
+}
+
+const noBytes = new Uint8Array(0);
+
+function buildTextColumn(pack: Pack, keyBytes: Uint8Array | null): ColumnText & Column {
+  const parts = pack.columns
+    .filter((column) =>
+      keyBytes === null
+        ? column.level !== scopeLevel
+        : column.level === verbatimLevel || mayHoldAttribute(column, keyBytes),
+    )
+    .map((column) => ({ key: column.key, ...column.text }));
+  const texts = concatUnpooled(parts.flatMap((part) => (part.key === null ? part.texts : [part.key, part.texts])));
+  const binary = concatUnpooled(parts.map((part) => part.binary));
+  return { texts, binary, memoryBytes: texts.length + binary.length };
+}
 
 /** A small result of `Buffer.concat` would retain a whole slab of Node's buffer pool. */
 export function concatUnpooled(parts: readonly Uint8Array[]): Buffer {
