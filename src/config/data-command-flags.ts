@@ -1,6 +1,8 @@
 /** The flags of `quorate verify`, `reindex`, `export`, `import`, `recover`, `backup` and `restore`. */
 import { resolve } from 'node:path';
+import { parseArchiveLocation } from './archive-flags.ts';
 import {
+  parseAddress,
   createChoiceSetting,
   parseDurationMs,
   parseNodeId,
@@ -8,7 +10,6 @@ import {
   parseUrl,
   createBooleanSetting,
   parseFile,
-  parseDirectory,
 } from './flag-values.ts';
 import { credentialSettings } from './node-credentials.ts';
 import { nodeSettings } from './node-flags.ts';
@@ -127,17 +128,49 @@ export const recoverSettings = defineSettings({
   ),
 });
 
+const backupLocationSetting = {
+  kind: 'scalar',
+  placeholder: 'DIR|s3://BUCKET/PREFIX',
+  parse: (text: string): string | InvalidValue => {
+    const location = parseArchiveLocation(text);
+    if (location instanceof InvalidValue) return new InvalidValue(location.reason.replace('archive', 'backup'));
+    // URLs normalize such segments, but listings do not.
+    return /^s3:\/\/.*\/\.{0,2}(?:\/|$)/.test(location)
+      ? new InvalidValue('has an empty, `.` or `..` segment. Use a plain prefix, such as s3://backups/quorate')
+      : location;
+  },
+  requiredHint: 'DIR or s3://BUCKET/PREFIX, the backup location',
+} as const;
+
 /** Settings of `quorate backup`. */
 export const backupSettings = defineSettings({
   to: {
+    ...backupLocationSetting,
+    description:
+      'Backup directory or bucket. If it contains an earlier backup, only new data is added. A bucket uses the same AWS_* variables as an archive.',
+  },
+  every: {
     kind: 'scalar',
-    placeholder: 'DIR',
-    description: 'Backup directory. If it contains an earlier backup, only new data is added.',
-    parse: (text) =>
-      /^[a-z\d]+:\/\//i.test(text)
-        ? new InvalidValue('must be a directory. To keep the backup in a bucket, copy the directory there afterward')
-        : parseDirectory(text),
-    requiredHint: 'DIR, the backup directory',
+    placeholder: 'AGE',
+    description: 'Keeps running, and repeats the backup at this interval, for example 1m. Failed runs are retried.',
+    parse: parseDurationMs,
+    default: '<run once>',
+  },
+  keep: {
+    kind: 'scalar',
+    placeholder: 'AGE',
+    description:
+      "Removes log files older than this, for example 35d. Use at least the cluster's --retention, or a restore lacks the older spans. Deletions, legal holds and spans that await archiving are always kept.",
+    parse: parseDurationMs,
+    default: '<keep everything>',
+  },
+  metrics: {
+    kind: 'scalar',
+    placeholder: 'HOST:PORT',
+    description: 'With --every, serves Prometheus metrics at /metrics on this address, without TLS or authentication.',
+    parse: parseAddress,
+    requires: 'every',
+    default: '<none>',
   },
   ...connectionSettings,
 });
@@ -145,11 +178,8 @@ export const backupSettings = defineSettings({
 /** Settings of `quorate restore`. */
 export const restoreSettings = defineSettings({
   from: {
-    kind: 'scalar',
-    placeholder: 'DIR',
-    description: 'Backup directory.',
-    parse: parseDirectory,
-    requiredHint: 'DIR, the backup directory',
+    ...backupLocationSetting,
+    description: 'Backup directory or bucket. A bucket uses the same AWS_* variables as an archive, and is only read.',
   },
   data: {
     ...nodeSettings.data,

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { connectionSettings } from '../../src/config/client-flags.ts';
 import { readCommandSettings } from '../../src/config/command-flags.ts';
 import { parseArchiveLocation } from '../../src/config/archive-flags.ts';
-import { backupSettings, importSettings } from '../../src/config/data-command-flags.ts';
+import { backupSettings, importSettings, restoreSettings } from '../../src/config/data-command-flags.ts';
 import { InvalidValue } from '../../src/config/settings.ts';
 import {
   deleteSettings,
@@ -43,7 +43,7 @@ describe('client command settings', () => {
 
   it('name a missing required flag, and describe the value that it takes', () => {
     expect(() => readCommandSettings(backupSettings, { flags: {}, environment: {} })).toThrow(
-      '--to is required. Specify --to DIR, the backup directory.',
+      '--to is required. Specify --to DIR or s3://BUCKET/PREFIX, the backup location.',
     );
   });
 });
@@ -92,8 +92,11 @@ it.each([
 });
 
 it('never treats a bucket URL as a local directory', () => {
-  const flags = { to: 's3://traces/backup' };
-  expect(() => readCommandSettings(backupSettings, { flags, environment: {} })).toThrow('must be a directory');
+  for (const { parse } of [backupSettings.to, restoreSettings.from]) {
+    expect(parse('s3://traces/backup/')).toBe('s3://traces/backup');
+    for (const text of ['S3://traces', 'gs://traces', 's3://key:secret@traces', 's3://traces/a/../b', 's3://traces/a//b'])
+      expect(parse(text)).toBeInstanceOf(InvalidValue);
+  }
   expect(parseArchiveLocation('S3://traces/quorate')).toBeInstanceOf(InvalidValue);
 });
 

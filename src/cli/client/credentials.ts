@@ -26,6 +26,11 @@ export function registerCredentialFlags(argv: Readonly<Record<string, unknown>>)
   readTenants = () => readCommandSettings(tenantSettings, { flags: { tenant: flags['tenant'] }, environment }).tenant;
 }
 
+/** Makes the next request read the files again, so that a long-running command uses renewed credentials. */
+export function reloadCredentials(): void {
+  cachedCredentials = null;
+}
+
 /** Returns the tenants that `--tenant` selects, or null if it is not set. Throws ConfigError. */
 export const getSelectedTenants = (): readonly string[] | null => readTenants();
 

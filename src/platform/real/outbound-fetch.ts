@@ -8,13 +8,22 @@ import type { Dispatcher } from 'undici';
 /** Applies if NO_PROXY is not set: a proxy cannot reach this machine's loopback interface. */
 const defaultNoProxy = 'localhost,127.0.0.1,[::1]';
 
+export interface OutboundOptions {
+  /** Never uses the global dispatcher, in which a command trusts only the cluster's CA (`--ca-file`). */
+  readonly isIsolated?: boolean;
+}
+
 /** `ca` holds the PEM certificates to trust instead of the default ones. */
-export function createOutboundFetch(ca: string | null = null, environment = process.env): typeof fetch {
+export function createOutboundFetch(
+  ca: string | null = null,
+  environment = process.env,
+  { isIsolated = false }: OutboundOptions = {},
+): typeof fetch {
   const readVariable = (name: string): string | undefined => environment[name] ?? environment[name.toUpperCase()];
   const [httpProxy = '', httpsProxy = ''] = ['http_proxy', 'https_proxy'].map((name) =>
     addScheme(readVariable(name)?.trim()),
   );
-  if (ca === null && httpProxy === '' && httpsProxy === '') return (url, init) => fetch(url, init);
+  if (!isIsolated && ca === null && httpProxy === '' && httpsProxy === '') return (url, init) => fetch(url, init);
   let dispatcher: Dispatcher | undefined;
   return (async (url: string, init: object) => {
     // Loaded on demand, because it would slow the start of every node.

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsClient } from 'aws4fetch';
 import { toError } from '../../../common/errors.ts';
 import { Backoff } from '../../../platform/backoff.ts';
-import { createOutboundFetch } from '../../../platform/real/outbound-fetch.ts';
+import { createOutboundFetch, type OutboundOptions } from '../../../platform/real/outbound-fetch.ts';
 import { type Environment, loadAwsConfig } from './aws-config.ts';
 import { CredentialProvider } from './bucket-credentials.ts';
 import { isCredentialRejection, toBucketError } from './bucket-errors.ts';
@@ -33,14 +33,16 @@ export class BucketClient {
   readonly #location: string;
   readonly #bucket: string;
   readonly #environment: Environment;
+  readonly #options: OutboundOptions;
   readonly #credentialProvider = new CredentialProvider();
   #fetch: typeof fetch | null = null;
 
   /** `location` names the archive in errors. */
-  constructor(location: string, bucket: string, environment: Environment) {
+  constructor(location: string, bucket: string, environment: Environment, options: OutboundOptions = {}) {
     this.#location = location;
     this.#bucket = bucket;
     this.#environment = environment;
+    this.#options = options;
   }
 
   async readSettings(): Promise<BucketSettings> {
@@ -59,7 +61,7 @@ export class BucketClient {
       const delayMs = backoff.nextDelayMs();
       const config = await loadAwsConfig(this.#environment);
       const { baseUrl, region } = resolveBucketSettings(bucket, config);
-      const fetch = (this.#fetch ??= createOutboundFetch(await readCaBundle(config), this.#environment));
+      const fetch = (this.#fetch ??= createOutboundFetch(await readCaBundle(config), this.#environment, this.#options));
       const credentials = await this.#credentialProvider.getCredentials({ location, config, region, fetch });
       const url = baseUrl + key.split('/').map(encodeURIComponent).join('/') + (request.query ?? '');
       const outcome = await this.#sendOnce(url, request, { credentials, region, fetch });

@@ -9,6 +9,7 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { pluralize } from '../../../common/format.ts';
 import { MiB } from '../../../common/units.ts';
+import type { OutboundOptions } from '../../../platform/real/outbound-fetch.ts';
 import { withDiskErrors } from '../../../platform/real/system-error.ts';
 import { BucketClient, type BucketRequest, type BucketResponse } from './bucket-client.ts';
 import { listAllPages, type ObjectVersion, parseObjectPage, parseVersionPage } from './bucket-listing.ts';
@@ -36,6 +37,20 @@ interface VersionSearch {
   readonly mayHaveVersions: (status: number) => Promise<boolean>;
 }
 
+/** Identifies the content of an object at one time. */
+export interface ObjectRevision {
+  readonly etag: string;
+  /** Null unless the bucket is versioned. */
+  readonly versionId: string | null;
+}
+
+function describeBytes(bytes: Uint8Array): Omit<LocalFile, 'path'> {
+  const hash = (algorithm: string): string => createHash(algorithm).update(bytes).digest('hex');
+  return { bytes: bytes.length, sha256: hash('sha256'), md5: hash('md5') };
+}
+
+const toBase64 = (hex: string): string => Buffer.from(hex, 'hex').toString('base64');
+
 export class BucketStore implements ObjectStore {
   readonly name: string;
   /** Ends with a slash, or is empty. */
@@ -45,12 +60,17 @@ export class BucketStore implements ObjectStore {
   readonly #tempFiles: TempFileTracker;
 
   /** `name` is `s3://BUCKET/PREFIX`. New files are kept in `scratchDirectory` until they are uploaded. */
-  constructor(name: string, scratchDirectory = tmpdir(), environment: NodeJS.ProcessEnv = process.env) {
+  constructor(
+    name: string,
+    scratchDirectory = tmpdir(),
+    environment: NodeJS.ProcessEnv = process.env,
+    options: OutboundOptions = {},
+  ) {
     const [, bucket = '', prefix = ''] = /^s3:\/\/([^/]+)\/*(.*?)\/*$/.exec(name) ?? [];
     this.name = name;
     this.#prefix = prefix === '' ? '' : `${prefix}/`;
     this.#scratchDirectory = scratchDirectory;
-    this.#client = new BucketClient(name, bucket, environment);
+    this.#client = new BucketClient(name, bucket, environment, options);
     this.#tempFiles = new TempFileTracker(scratchDirectory);
   }
 
@@ -76,8 +96,50 @@ export class BucketStore implements ObjectStore {
   }
 
   async putBytes(key: string, bytes: Uint8Array): Promise<void> {
-    const hash = (algorithm: string): string => createHash(algorithm).update(bytes).digest('hex');
-    await this.#upload(key, new Blob([bytes]), { bytes: bytes.length, sha256: hash('sha256'), md5: hash('md5') });
+    await this.#upload(key, new Blob([bytes]), describeBytes(bytes));
+  }
+
+  /**
+   * Writes an object if it still has this ETag or, if `etag` is null, if it does not exist. Otherwise, returns null. Null
+   * can also mean that the response to a successful first attempt was lost.
+   */
+  async putIf(key: string, bytes: Uint8Array, etag: string | null): Promise<ObjectRevision | null> {
+    const condition = etag === null ? { 'if-none-match': '*' } : { 'if-match': etag };
+    const response = await this.#send(key, {
+      method: 'PUT',
+      body: new Blob([bytes]),
+      headers: { ...(await this.#createUploadHeaders(describeBytes(bytes))), ...condition },
+      signal: AbortSignal.timeout(uploadTimeoutMs),
+      allowedStatuses: [404, 409, 412, 501],
+    });
+    if (response.status === 501)
+      throw new ObjectStoreError(`${this.name} does not support conditional writes (501): use another object store`);
+    return response.ok ? this.#toRevision(response) : null;
+  }
+
+  /** Reads a whole object in one request. Returns null if it does not exist. */
+  async readRevision(key: string): Promise<(ObjectRevision & { readonly bytes: Uint8Array }) | null> {
+    // A compressed response may have a weak ETag, which never satisfies If-Match. `fetch` requests ranges uncompressed.
+    const response = await this.#send(key, { headers: { range: 'bytes=0-' }, allowedStatuses: [404, 416] });
+    if (response.status === 416) return { etag: '', versionId: null, bytes: new Uint8Array(0) };
+    return response.ok ? { ...this.#toRevision(response), bytes: response.body } : null;
+  }
+
+  /** Deletes a replaced version of an object, unless the bucket's policy or Object Lock prevents that. */
+  async tryRemoveRevision(key: string, { versionId }: ObjectRevision): Promise<void> {
+    // If versioning is suspended, the current version has the ID "null" too.
+    if (versionId !== null && versionId !== 'null')
+      await this.#deleteVersion({ key, versionQuery: { versionId }, isDeleteMarker: false });
+  }
+
+  /** Whether `key` exists in a prefix that encloses this one, as far as the credentials allow reading there. */
+  async hasInParentPrefix(key: string): Promise<boolean> {
+    const segments = this.#prefix.split('/').slice(0, -1);
+    for (const depth of segments.keys()) {
+      const parentKey = [...segments.slice(0, depth), key].join('/');
+      if ((await this.#client.send(parentKey, { method: 'HEAD', allowedStatuses: [403, 404] })).ok) return true;
+    }
+    return false;
   }
 
   async read(key: string, start: number, end: number, signal?: AbortSignal): Promise<Uint8Array | null> {
@@ -112,9 +174,9 @@ export class BucketStore implements ObjectStore {
     await this.#send(key, { method: 'DELETE', allowedStatuses: [404] });
   }
 
-  removeVersions(matches: (key: string) => Promise<boolean>, recentKey: string | null): Promise<void> {
+  removeVersions(matches: (key: string) => Promise<boolean>, recentKey: string | null, prefix = ''): Promise<void> {
     return this.#removeVersions({
-      prefix: '',
+      prefix,
       matches,
       mayHaveVersions: (status) => this.#isVersioned(recentKey ?? markerKey, status),
     });
@@ -192,23 +254,36 @@ export class BucketStore implements ObjectStore {
     return versionId !== null || headers.has('x-goog-generation');
   }
 
+  #toRevision({ headers }: BucketResponse): ObjectRevision {
+    const etag = headers.get('etag');
+    if (etag === null)
+      throw new ObjectStoreError(
+        `${this.name} returned no ETag, which conditional writes need: check the object store`,
+      );
+    return { etag, versionId: headers.get('x-amz-version-id') };
+  }
+
+  async #createUploadHeaders({ sha256, md5 }: Omit<LocalFile, 'path'>): Promise<Record<string, string>> {
+    const { shouldSendChecksums, encryptionHeaders } = await this.#client.readSettings();
+    // A bucket with Object Lock requires one of these two headers.
+    const checksumHeader = shouldSendChecksums
+      ? { 'x-amz-checksum-sha256': toBase64(sha256) }
+      : { 'content-md5': toBase64(md5) };
+    return { 'x-amz-content-sha256': sha256, ...checksumHeader, ...encryptionHeaders };
+  }
+
   async #upload(key: string, body: Blob, file: Omit<LocalFile, 'path'>): Promise<void> {
     const signal = AbortSignal.timeout(uploadTimeoutMs);
-    const { shouldSendChecksums, encryptionHeaders } = await this.#client.readSettings();
-    const toBase64 = (hex: string): string => Buffer.from(hex, 'hex').toString('base64');
-    const [sha256, md5] = [toBase64(file.sha256), toBase64(file.md5)];
-    // A bucket with Object Lock requires one of these two headers.
-    const checksumHeader = shouldSendChecksums ? { 'x-amz-checksum-sha256': sha256 } : { 'content-md5': md5 };
-    const headers = { 'x-amz-content-sha256': file.sha256, ...checksumHeader, ...encryptionHeaders };
+    const headers = await this.#createUploadHeaders(file);
     await this.#send(key, { method: 'PUT', body, headers, signal });
     const headResponse = await this.#send(key, {
       method: 'HEAD',
-      headers: shouldSendChecksums ? { 'x-amz-checksum-mode': 'ENABLED' } : {},
+      headers: 'x-amz-checksum-sha256' in headers ? { 'x-amz-checksum-mode': 'ENABLED' } : {},
       signal,
     });
     const isIntact =
       Number(headResponse.headers.get('content-length')) === file.bytes &&
-      (headResponse.headers.get('x-amz-checksum-sha256') === sha256 ||
+      (headResponse.headers.get('x-amz-checksum-sha256') === toBase64(file.sha256) ||
         headResponse.headers.get('etag')?.replaceAll('"', '') === file.md5 ||
         (await this.#downloadAndHash(key, file.bytes)) === file.sha256);
     if (!isIntact)

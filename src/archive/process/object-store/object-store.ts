@@ -3,6 +3,9 @@
 /** The key of the ownership marker: the object that records which cluster writes to an archive. */
 export const markerKey = 'quorate-archive.json';
 
+/** The key of the object that marks a prefix as the location of a backup. */
+export const backupMarkerKey = 'quorate-backup.json';
+
 /** A local file that is ready to be stored. */
 export interface LocalFile {
   readonly path: string;

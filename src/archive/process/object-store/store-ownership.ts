@@ -19,7 +19,7 @@ import { parseObjectKey } from '../../sweep.ts';
 import { BucketStore } from './bucket-store.ts';
 import { DirectoryStore, tempDirectoryName } from './directory-store.ts';
 import { isTempFile } from './temp-files.ts';
-import { type ObjectStore, markerKey, ObjectStoreError } from './object-store.ts';
+import { type ObjectStore, backupMarkerKey, markerKey, ObjectStoreError } from './object-store.ts';
 
 const maxMarkerBytes = 65_536;
 const formatVersion = 1;
@@ -99,6 +99,8 @@ export async function claimStore(
         ? `the cluster's nodes already archive to ${store.name}: choose another location for a second archive`
         : `${store.name} was written by \`quorate archive write\`: choose another location for --archive to avoid duplicate spans`,
     );
+  if (isNew && (await store.read(backupMarkerKey, 0, maxMarkerBytes)) !== null)
+    throw new ObjectStoreError(`${store.name} contains a backup: choose a separate prefix or bucket for the archive`);
   if (isNew) await assertNoOtherFiles(store, ['state']);
   const names = await listArchiveFileNames(store, parquetPrefixes);
   if (!isNew && (newestFileName === null || !names.includes(newestFileName)))

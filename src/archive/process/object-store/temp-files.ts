@@ -47,8 +47,9 @@ export class TempFileTracker {
     this.#paths.delete(path);
   }
 
-  /** Deletes all of this process's temporary files synchronously, because it is about to exit. */
+  /** Deletes all of this process's temporary files synchronously, so that it also works at exit. */
   removeAllSync(): void {
     for (const path of this.#paths) rmSync(path, { force: true });
+    this.#paths.clear();
   }
 }

@@ -28,7 +28,7 @@ import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
 import { readSegment } from '../../../store/log/log-segment.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { waitUntilLogIsCurrent } from '../data/backup-deletions.ts';
+import { waitUntilLogIsCurrent } from '../../backup/cluster-state.ts';
 import { formatRowCounts } from './row-counts.ts';
 import { LogDownload } from '../../client/log-download.ts';
 

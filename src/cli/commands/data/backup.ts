@@ -1,88 +1,37 @@
 /**
- * `quorate backup`: incrementally copies the committed log of a running node into files. `quorate backup verify` checks
- * these files without a node.
+ * `quorate backup`: incrementally copies the committed log of a running node to a directory or a bucket. `quorate backup
+ * verify` checks a backup without a node.
  */
-import type { FileHandle } from 'node:fs/promises';
-import { resolve } from 'node:path';
 import { formatBytes, pluralize } from '../../../common/format.ts';
-import { MiB } from '../../../common/units.ts';
 import { backupSettings } from '../../../config/data-command-flags.ts';
-import { checkBackupFile, type BackupFileRange } from '../../offline/backup-file.ts';
-import { asIndex, type LogIndex } from '../../../raft/types.ts';
+import { ConfigError, InvalidValue } from '../../../config/settings.ts';
 import { CorruptionError } from '../../../store/storage-errors.ts';
-import { getPosition } from '../../../store/log/entry.ts';
-import { readSegment } from '../../../store/log/log-segment.ts';
-import { backUpJournal, readBackupJournal } from './backup-archive.ts';
-import { addBackupFile, listBackupFiles, requireBackupFiles } from './backup-directory.ts';
+import { toTraceSet } from '../../../store/tombstone-set.ts';
+import { BackupRun } from '../../backup/backup-run.ts';
 import {
-  waitUntilLogIsCurrent,
-  markBackupDirty,
-  purgeBackup,
-  purgeDiscontinuedBackup,
-  readBackupDeletions,
-} from './backup-deletions.ts';
-import { defineCommand, CommandError } from '../../command.ts';
-import { ProgressBar } from '../../output/progress-bar.ts';
+  BackupChangedError,
+  type BackupReader,
+  type BackupStore,
+  formatNewBackupHint,
+} from '../../backup/backup-store.ts';
+import { openBackup, readBackup } from '../../backup/open-backup.ts';
+import { BackupProgress } from '../../backup/progress.ts';
 import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
-import { hasErrorCode } from '../../client/fetch-json.ts';
-import { LogDownload } from '../../client/log-download.ts';
-
-const syncIntervalBytes = 8 * MiB;
+import { CommandError, defineCommand } from '../../command.ts';
+import { checkBackupFile } from '../../offline/backup-file.ts';
 
 const formatTime = (ms: number): string => new Date(ms).toISOString();
-
-/** The cluster's log does not continue the backup: the next entries have expired, or the log has diverged. */
-class BackupGapError extends CommandError {}
-
-function reportPurgedFiles(fileCount: number): void {
-  if (fileCount === 0) return;
-  process.stdout.write(
-    `Purged deleted traces from ${pluralize(fileCount, 'file')}. Copies of this backup still contain them.\n`,
-  );
-}
+const printLine = (text: string): void => void process.stdout.write(`${text}\n`);
 
 const backupVerify = defineCommand({
   command: 'verify <dir>',
   describe: 'Read an entire backup and report any corruption',
-  args: { dir: 'Backup directory' },
+  args: { dir: 'Backup directory, or s3://BUCKET/PREFIX' },
   settings: {},
   run: async (_, argv) => {
-    const directory = resolve(String(argv['dir']));
-    const files = await requireBackupFiles(directory);
-    const bar = new ProgressBar();
-    let [bytes, endTimeMs, corruptFileCount] = [0, 0, 0];
-    for (const [index, file] of files.entries()) {
-      bar.show('files', index, files.length);
-      try {
-        const checkedFile = await checkBackupFile(file, files[index - 1] ?? null);
-        bytes += checkedFile.bytes;
-        ({ endTimeMs } = checkedFile);
-      } catch (error) {
-        if (!(error instanceof CorruptionError)) throw error;
-        corruptFileCount += 1;
-        bar.clear();
-        process.stdout.write(`${error.message}\n`);
-      }
-    }
-    bar.clear();
-    const isMetadataIntact = await Promise.all([readBackupDeletions(directory), readBackupJournal(directory)]).then(
-      () => true,
-      (error: unknown) => {
-        if (!(error instanceof CommandError)) throw error;
-        process.stdout.write(`${error.message}\n`);
-        return false;
-      },
-    );
-    if (corruptFileCount > 0 || !isMetadataIntact) process.exitCode = 1;
-    const [first, last] = [files[0]?.first, files.at(-1)?.last];
-    if (corruptFileCount > 0)
-      process.stdout.write(
-        `${corruptFileCount} of ${pluralize(files.length, 'file')} ${corruptFileCount === 1 ? 'is' : 'are'} corrupt. If the cluster is still running, start a new backup in an empty directory.\n`,
-      );
-    else if (isMetadataIntact)
-      process.stdout.write(
-        `The backup is intact: entries ${first} to ${last}, last written at ${formatTime(endTimeMs)}, ${pluralize(files.length, 'file')}, ${formatBytes(bytes)}.\n`,
-      );
+    const location = backupSettings.to.parse(String(argv['dir']) || '.');
+    if (location instanceof InvalidValue) throw new ConfigError(`the argument ${location.reason}.`);
+    if (!(await readBackup(location, verifyBackup))) process.exitCode = 1;
   },
 });
 
@@ -91,119 +40,85 @@ export const backupCommand = defineCommand({
   describe: 'Back up a running cluster, or verify a backup',
   subcommands: [backupVerify],
   settings: backupSettings,
-  run: async ({ url, to: directory }) => {
+  examples: {
+    '$0 backup --to /backup/quorate': 'Add the new data to a backup, and exit',
+    '$0 backup --to s3://backups/quorate --every 1m --keep 35d': 'Back up continuously',
+  },
+  run: async ({ url, to: location, every: intervalMs, keep: keepMs, metrics: metricsAddress }) => {
     warnIfTenantIsSelected('backup');
-    const bar = new ProgressBar();
-    let [addedFileCount, bytes, endTimeMs, mode] = [0, 0, 0, ''];
-    const onProgress = (done: number, total: number): void => bar.show('files', done, total);
-    const purgeOptions = { url, purgedThrough: await markBackupDirty(directory), onProgress };
-    // Operators keep a discontinued backup, so deleted traces must be purged from it, too.
-    const purgeOnGap = async (failure: unknown): Promise<never> => {
-      if (failure instanceof BackupGapError)
-        reportPurgedFiles(await purgeDiscontinuedBackup(directory, purgeOptions).finally(() => bar.clear()));
-      throw failure;
-    };
-    await waitUntilLogIsCurrent(url, 'backup');
-    for (let targetIndex = Number.POSITIVE_INFINITY; ;) {
-      const addedFile = await downloadNextFile(url, directory, (writtenBytes) =>
-        bar.showStatus(`${formatBytes(bytes + writtenBytes)} written`),
-      ).catch(purgeOnGap);
-      // Entries that are committed during this run are left for the next backup.
-      targetIndex = Math.min(targetIndex, addedFile.commitIndex);
-      ({ mode } = addedFile);
-      if (addedFile.lastIndex === null) break;
-      addedFileCount += 1;
-      bytes += addedFile.bytes;
-      ({ endTimeMs } = addedFile);
-      if (addedFile.lastIndex >= targetIndex) break;
-    }
-    const purgedFileCount = await purgeBackup(directory, purgeOptions).finally(() => bar.clear());
-    // The purge has made a linearizable read, so the journal includes every hold that was placed before this run.
-    await backUpJournal(url, directory);
-    const allFiles = await listBackupFiles(directory);
-    const range = `entries ${allFiles[0]?.first} to ${allFiles.at(-1)?.last}`;
-    process.stdout.write(
-      allFiles.length === 0
-        ? `${url} has nothing to back up yet.\n`
-        : addedFileCount === 0
-          ? `${url} has no new entries. ${directory} contains ${range}.\n`
-          : `Added and verified ${formatBytes(bytes)}. ${directory} now contains ${range}, last written at ${formatTime(endTimeMs)}.\n`,
-    );
-    reportPurgedFiles(purgedFileCount);
-    if (mode === 'ap')
-      process.stdout.write(
-        'In ap mode, spans that have not been replicated yet are not backed up. The next backup will include them.\n',
-      );
+    // A run can be interrupted at any point. Exiting explicitly removes its lock and its temporary files.
+    for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(intervalMs === null ? 130 : 0));
+    const backup = await openBackup(location);
+    if (intervalMs === null) return backUpOnce(backup, url, keepMs);
+    const { backUpContinuously } = await import('../../backup/continuous-backup.ts');
+    return backUpContinuously(backup, { url, keepMs, intervalMs, metricsAddress });
   },
 });
 
-interface AddedFile {
-  /** The index of the file's last entry, or null if the node has no new entries. */
-  readonly lastIndex: LogIndex | null;
-  readonly bytes: number;
-  readonly endTimeMs: number;
-  /** The node's commit index. */
-  readonly commitIndex: number;
-  readonly mode: string;
-}
-
-/** Adds a file with the entries that follow the end of the backup. */
-async function downloadNextFile(
-  url: string,
-  directory: string,
-  onProgress: (bytes: number) => void,
-): Promise<AddedFile> {
-  let [bytes, endTimeMs, commitIndex, mode] = [0, 0, 0, ''];
-  let previousRange: BackupFileRange | null = null;
-  const range = await addBackupFile(directory, {
-    write: async (file) => {
-      previousRange = (await listBackupFiles(directory)).at(-1) ?? null;
-      const afterIndex = previousRange?.last ?? null;
-      const download = new LogDownload(url, afterIndex);
-      bytes = await writeChunks(file, download.chunks, onProgress).catch((error: unknown) => {
-        if (!hasErrorCode(error, 'expired')) throw error;
-        throw new BackupGapError(
-          `the backup in ${directory} ends at entry ${afterIndex}, and the entries that follow have expired: keep this backup, and start a new one in an empty directory`,
-        );
-      });
-      ({ commitIndex, mode } = download);
-    },
-    check: async (read) => {
-      const { base, entries } = await readSegment(read());
-      if (previousRange !== null && base.position.hash !== previousRange.hash)
-        throw new BackupGapError(
-          `entry ${previousRange.last} on ${url} differs from the backup in ${directory}: the node belongs to another cluster or was restored to an earlier point; start a new backup in an empty directory`,
-        );
-      let endPosition = base.position;
-      for await (const entry of entries) {
-        endPosition = getPosition(entry);
-        endTimeMs = entry.timeMs;
-      }
-      if (endPosition.index > base.position.index)
-        return { first: asIndex(base.position.index + 1), last: endPosition.index, hash: endPosition.hash };
-      if (endPosition.index >= commitIndex) return null;
-      throw new CommandError(
-        `the log entries after ${endPosition.index} expired on ${url} while they were being copied: run the command again`,
+async function backUpOnce(backup: BackupStore, url: string, keepMs: number | null): Promise<void> {
+  const progress = new BackupProgress();
+  const run = new BackupRun(backup, { url, keepMs, onProgress: progress.show });
+  try {
+    await run.run().finally(() => progress.stop());
+    if (run.isJournalMissing)
+      printLine(
+        'This node runs Quorate 0.6.0 or earlier, so the backup may be missing legal holds and the list of archived files. Upgrade the node and back up again.',
       );
-    },
-  });
-  return { lastIndex: range?.last ?? null, bytes, endTimeMs, commitIndex, mode };
+    const files = backup.listFiles();
+    const range = `entries ${files[0]?.first} to ${files.at(-1)?.last}`;
+    if (files.length === 0) printLine(`${url} has nothing to back up yet.`);
+    else if (run.endTimeMs === null) printLine(`${url} has no new entries. ${backup.location} contains ${range}.`);
+    else
+      printLine(
+        `Added and verified ${formatBytes(run.addedBytes)}. ${backup.location} now contains ${range}, last written at ${formatTime(run.endTimeMs)}.`,
+      );
+  } finally {
+    if (run.rewrittenFileCount > 0)
+      printLine(
+        `Purged deleted traces from ${pluralize(run.rewrittenFileCount, 'file')}. Copies of this backup still contain them.`,
+      );
+  }
+  if (run.prunedFileCount > 0) printLine(`Pruned ${pluralize(run.prunedFileCount, 'file')} older than --keep.`);
+  if (run.mode === 'ap')
+    printLine(
+      'In ap mode, spans that have not been replicated yet are not backed up. The next backup will include them.',
+    );
 }
 
-/** Returns the number of bytes written. */
-async function writeChunks(
-  file: FileHandle,
-  chunks: AsyncIterable<Uint8Array>,
-  onProgress: (bytes: number) => void,
-): Promise<number> {
-  let bytes = 0;
-  for await (const chunk of chunks) {
-    await file.writeFile(chunk);
-    // Sync periodically, because one large sync at the end would stall a node on the same disk.
-    if (Math.floor((bytes + chunk.length) / syncIntervalBytes) > Math.floor(bytes / syncIntervalBytes))
-      await file.datasync();
-    bytes += chunk.length;
-    onProgress(bytes);
+/** Prints the findings, and returns whether the backup is intact. */
+async function verifyBackup(backup: BackupReader, progress: BackupProgress): Promise<boolean> {
+  const [files, noTraces] = [backup.listFiles(), toTraceSet([])];
+  let [bytes, endTimeMs, corruptFileCount, findingCount] = [0, 0, 0, 0];
+  const report = (error: unknown, remark = ''): void => {
+    const isFinding = error instanceof CorruptionError || error instanceof CommandError;
+    if (!isFinding || error instanceof BackupChangedError) throw error;
+    findingCount += 1;
+    progress.clear();
+    printLine(error.message + remark);
+  };
+  // The lists come first, because a running backup replaces them often.
+  await backup.readDeletions().catch(report);
+  await backup.readJournal().catch(report);
+  for (const [index, file] of files.entries()) {
+    progress.show(`verified ${index} of ${files.length} files, ${formatBytes(bytes)}`);
+    try {
+      const checkedFile = await checkBackupFile(file, files[index - 1] ?? null);
+      bytes += checkedFile.bytes;
+      ({ endTimeMs } = checkedFile);
+    } catch (error) {
+      report(error);
+      corruptFileCount += 1;
+    }
+    await backup.mayContain(file, noTraces).catch((error: unknown) => report(error, '; a restore does not need it'));
   }
-  return bytes;
+  progress.stop();
+  if (corruptFileCount > 0)
+    printLine(
+      `${corruptFileCount} of ${pluralize(files.length, 'file')} ${corruptFileCount === 1 ? 'is' : 'are'} corrupt. If the cluster is still running, ${formatNewBackupHint(backup.location)}.`,
+    );
+  else if (findingCount === 0)
+    printLine(
+      `The backup is intact: entries ${files[0]?.first} to ${files.at(-1)?.last}, last written at ${formatTime(endTimeMs)}, ${pluralize(files.length, 'file')}, ${formatBytes(bytes)}.`,
+    );
+  return findingCount === 0;
 }

@@ -1,18 +1,17 @@
 /** `quorate restore`: creates the data directory for the first node of a new cluster from a backup. */
+import { readFile } from 'node:fs/promises';
 import { restoreSettings } from '../../../config/data-command-flags.ts';
 import { restoreBackup } from '../../offline/restore-backup.ts';
 import { withNewDirectory } from '../../../platform/real/new-directory.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
+import { ignoreNotFound } from '../../../platform/real/system-error.ts';
 import { isSameLineage } from '../../../raft/cluster-id.ts';
 import { asNodeId } from '../../../raft/types.ts';
-import { mergeDeletionLists } from '../../../store/log/deletion-list.ts';
+import { decodeDeletions, type DeletionList, mergeDeletionLists } from '../../../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../../../store/log/tombstone-record.ts';
-import { readBackupJournal } from './backup-archive.ts';
-import { requireBackupFiles } from './backup-directory.ts';
-import { readBackupDeletions, readDeletions } from './backup-deletions.ts';
+import { readBackup } from '../../backup/open-backup.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { describePreservedState, takeOverInstructions } from './inherited-state.ts';
-import { ProgressBar } from '../../output/progress-bar.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatNextSteps } from './recover.ts';
 
@@ -20,32 +19,35 @@ export const restoreCommand = defineCommand({
   command: 'restore',
   describe: 'Create a new cluster from a backup',
   settings: restoreSettings,
-  run: async ({ from: backupDir, data: dataDir, id, until, deletions: deletionsPath, 'accept-loss': acceptLoss }) => {
-    const files = await requireBackupFiles(backupDir);
-    const providedDeletions = deletionsPath === null ? null : await readDeletions(deletionsPath);
-    if (deletionsPath !== null && providedDeletions === null)
-      throw new CommandError(`file ${deletionsPath} not found: create it with \`quorate deletions --export FILE\``);
-    if (providedDeletions?.tenant !== undefined)
-      throw new CommandError(
-        `file ${deletionsPath} lists only the deletions of one tenant: create a complete list with \`quorate deletions --export FILE\``,
+  run: async ({ from: location, data: dataDir, id, until, deletions: deletionsPath, 'accept-loss': acceptLoss }) => {
+    const providedDeletions = deletionsPath === null ? null : await readExportedDeletions(deletionsPath);
+    const { deletionLists, ...restoreResult } = await readBackup(location, async (backup, progress) => {
+      const lists = [await backup.readDeletions(providedDeletions !== null), providedDeletions].filter(
+        (list) => list !== null,
       );
-    const deletionLists = [await readBackupDeletions(backupDir), providedDeletions].filter((list) => list !== null);
-    const deletions = mergeDeletionLists(deletionLists);
-    const archiveJournal = await readBackupJournal(backupDir);
-    const bar = new ProgressBar();
-    const restoreResult = await withNewDirectory(dataDir, async (path) =>
-      restoreBackup({
-        platform: await openRealPlatform({ dataDir: path }),
-        files,
-        node: asNodeId(id),
-        until,
-        deletions,
-        providedDeletions,
-        journal: archiveJournal,
-        acceptLoss,
-        onProgress: (index, last) => bar.show('entries', index, last),
-      }),
-    ).finally(() => bar.clear());
+      const journal = await backup.readJournal(acceptLoss);
+      const files = backup.listFiles().map((file, index, { length }) => ({
+        ...file,
+        read: () => {
+          progress.show(`reading file ${index + 1} of ${length}`);
+          return file.read();
+        },
+      }));
+      const result = await withNewDirectory(dataDir, async (path) =>
+        restoreBackup({
+          platform: await openRealPlatform({ dataDir: path }),
+          files,
+          node: asNodeId(id),
+          until,
+          deletions: mergeDeletionLists(lists),
+          providedDeletions,
+          journal,
+          acceptLoss,
+          onProgress: (index, last) => progress.show(`restored entry ${index} of ${last}`),
+        }),
+      );
+      return { ...result, deletionLists: lists };
+    });
     const { clusterId, first: firstIndex, lastRetained, endTimeMs, archive, losses } = restoreResult;
     const summary = [
       ...describePreservedState(archive, groupCompleteDeletions(restoreResult.deletions ?? []).length),
@@ -75,3 +77,14 @@ export const restoreCommand = defineCommand({
     );
   },
 });
+
+async function readExportedDeletions(path: string): Promise<DeletionList> {
+  const bytes = await readFile(path).catch(ignoreNotFound);
+  if (bytes === undefined)
+    throw new CommandError(`file ${path} not found: create it with \`quorate deletions --export FILE\``);
+  const list = decodeDeletions(bytes, path);
+  if (list.tenant === undefined) return list;
+  throw new CommandError(
+    `file ${path} lists only the deletions of one tenant: create a complete list with \`quorate deletions --export FILE\``,
+  );
+}

@@ -2,7 +2,7 @@
 import { pluralize } from '../../../common/format.ts';
 import { deletionsSettings } from '../../../config/trace-command-flags.ts';
 import type { ArchivePurgeStatus, NodePurgeStatus, Deletion } from '../../../common/api-types.ts';
-import { exportDeletions } from '../data/backup-deletions.ts';
+import { exportDeletions } from '../../backup/cluster-state.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
 import { formatLocalTime, formatShortTime } from '../../output/local-time.ts';

@@ -24,6 +24,7 @@ export interface MockRequest {
   readonly key: string;
   readonly query: URLSearchParams;
   readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
 }
 
 /** The XML element names (`root`, `id`, `next`) and query parameters (`selector`, `markers`) of each API. */
@@ -43,8 +44,8 @@ const formats = {
     next: ['NextMarker', 'NextGenerationMarker'],
   },
 } as const;
-/** Small, so that every listing has several pages. */
-const pageSize = 1;
+
+const computeEtag = (bytes: Buffer): string => createHash('md5').update(bytes).digest('hex');
 
 export const createErrorResponse = (status: number, code: string): MockResponse => ({
   status,
@@ -58,6 +59,8 @@ export class MockBucket {
   override: (request: MockRequest) => MockResponse | null = () => null;
   /** The body bytes of all successful GET requests for objects. */
   bytesServed = 0;
+  /** Small by default, so that every listing of versions has several pages. */
+  pageSize = 1;
   readonly #format: (typeof formats)[keyof typeof formats];
   readonly #server = createServer((request, response) => {
     void this.#handle(request).then(({ status, body, headers }) => response.writeHead(status, headers).end(body));
@@ -110,20 +113,22 @@ export class MockBucket {
     const { pathname, searchParams: query } = new URL(request.url ?? '', 'http://bucket');
     const key = decodeURIComponent(pathname.replace(/^\/(?:traces\/?)?/, ''));
     const { method = '', headers } = request;
-    const override = this.override({ method, key, query, headers });
+    const override = this.override({ method, key, query, headers, body });
     if (override !== null) return override;
     if (key === '') return query.has('versions') ? this.#listVersions(query) : this.#listObjects(query);
     if (method === 'DELETE') return this.#delete(key, query);
-    if (method === 'PUT') {
-      this.put(key, body);
-      return { status: 200 };
-    }
     const bytes = this.get(key);
-    if (bytes === null) return createErrorResponse(404, 'NoSuchKey');
-    if (method === 'HEAD') {
-      const etag = createHash('md5').update(bytes).digest('hex');
-      return { status: 200, headers: { etag, 'content-length': String(bytes.length) } };
+    if (method === 'PUT') {
+      const { 'if-match': expectedEtag, 'if-none-match': excludedEtag } = headers;
+      if ((excludedEtag === '*' && bytes !== null) || (expectedEtag !== undefined && expectedEtag !== (bytes && computeEtag(bytes))))
+        return createErrorResponse(412, 'PreconditionFailed');
+      this.put(key, body);
+      return { status: 200, headers: { etag: computeEtag(body) } };
     }
+    if (bytes === null) return createErrorResponse(404, 'NoSuchKey');
+    if (method === 'HEAD')
+      return { status: 200, headers: { etag: computeEtag(bytes), 'content-length': String(bytes.length) } };
+    if (headers.range === 'bytes=0-') return { status: 206, headers: { etag: computeEtag(bytes) }, body: bytes };
     const [firstByte = 0, lastByte = 0] = (request.headers.range ?? '').slice('bytes='.length).split('-').map(Number);
     if (firstByte >= bytes.length) return createErrorResponse(416, 'InvalidRange');
     const part = bytes.subarray(firstByte, lastByte + 1);
@@ -161,14 +166,14 @@ export class MockBucket {
       )
       .filter((version) => toSortKey(version.key, version.id) > toSortKey(query.get(markers[0]), query.get(markers[1])))
       .toSorted((a, b) => (toSortKey(a.key, a.id) < toSortKey(b.key, b.id) ? -1 : 1));
-    const page = remainingVersions.slice(0, pageSize);
+    const page = remainingVersions.slice(0, this.pageSize);
     const entries = page.map((version) => {
       const element = version.bytes === null ? 'DeleteMarker' : 'Version';
       return `<${element}><Key>${version.key}</Key><${id}>${version.id}</${id}></${element}>`;
     });
     const last = page.at(-1);
     const pagination =
-      remainingVersions.length > pageSize && last !== undefined
+      remainingVersions.length > this.pageSize && last !== undefined
         ? `<IsTruncated>true</IsTruncated><${next[0]}>${last.key}</${next[0]}><${next[1]}>${last.id}</${next[1]}>`
         : '<IsTruncated>false</IsTruncated>';
     return { status: 200, body: `<${root}>${pagination}${entries.join('')}</${root}>` };

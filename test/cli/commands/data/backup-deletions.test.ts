@@ -5,7 +5,7 @@ import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { listBackupFiles } from '../../../../src/cli/commands/data/backup-directory.ts';
+import { parseBackupFileName } from '../../../../src/cli/offline/backup-file.ts';
 import { decodeDeletions, encodeDeletions } from '../../../../src/store/log/deletion-list.ts';
 import { TestNode } from '../../../api/test-node.ts';
 import { deepTest } from '../../../support/depth.ts';
@@ -130,7 +130,7 @@ test('purges the trace even if the backup cannot be extended because the deletio
 test('a cluster whose log has diverged from the backup after a restore still purges its deleted traces from it', async () => {
   const [backup, restored] = [copyOldBackup('diverged'), join(directory, 'earlier')];
   // The last entry of the first file, which contains the trace `keptId`.
-  const until = String((await listBackupFiles(backup))[0]?.last);
+  const until = String(parseBackupFileName(readdirSync(backup).toSorted()[0] ?? '')?.last);
   expect((await runCli(['restore', '--from', backup, '--data', restored, '--until', until])).code).toBe(0);
   const restoredNode = await TestNode.start({}, restored);
   onTestFinished(async () => restoredNode.stop());

@@ -1,0 +1,33 @@
+/** Checks that a bucket prefix can hold a backup. */
+import type { BucketStore } from '../../archive/process/object-store/bucket-store.ts';
+import { backupMarkerKey, markerKey } from '../../archive/process/object-store/object-store.ts';
+import { CommandError } from '../command.ts';
+import { BackupGapError } from './backup-store.ts';
+import { manifestKey, parseBackupKey } from './manifest.ts';
+
+/** Rejects a prefix that overlaps an archive, or that has the files of a backup without its manifest. */
+export async function assertUnusedPrefix(bucket: BucketStore): Promise<void> {
+  const overlapError = new CommandError(
+    `${bucket.name} overlaps an archive: choose a separate prefix or bucket for --to`,
+  );
+  if (await bucket.hasInParentPrefix(markerKey)) throw overlapError;
+  for await (const { key } of bucket.list('')) {
+    if (key.split('/').at(-1) === markerKey) throw overlapError;
+    if (parseBackupKey(key) !== null)
+      throw new BackupGapError(
+        `${bucket.name} contains backup files, but no ${manifestKey}: recover that object, or start a new backup in an empty prefix`,
+      );
+  }
+}
+
+/** Rejects a store that ignores conditional writes. The probe is the marker, whose content never changes. */
+export async function assertConditionalWrites(bucket: BucketStore): Promise<void> {
+  const marker = Buffer.from(`${JSON.stringify({ manifest: manifestKey })}\n`);
+  const canReplace = async (etag: string | null): Promise<boolean> =>
+    (await bucket.putIf(backupMarkerKey, marker, etag)) !== null;
+  // The first write may succeed, because it creates the marker.
+  if (((await canReplace(null)) && (await canReplace(null))) || (await canReplace(`"${'0'.repeat(32)}"`)))
+    throw new CommandError(
+      `${bucket.name} ignores conditional writes (If-Match and If-None-Match), so two writers could corrupt the backup: upgrade the object store, or back up to a directory`,
+    );
+}

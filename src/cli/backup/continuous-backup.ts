@@ -1,0 +1,66 @@
+/** `quorate backup --every`: repeats the backup until the process is stopped, and retries failures. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { toError } from '../../common/errors.ts';
+import { dayMs } from '../../common/units.ts';
+import { Backoff } from '../../platform/backoff.ts';
+import type { Address } from '../../platform/pipe.ts';
+import { reloadCredentials } from '../client/credentials.ts';
+import { CommandError } from '../command.ts';
+import { createLogger } from '../log.ts';
+import { createBackupMetrics, serveBackupMetrics } from './backup-metrics.ts';
+import { BackupRun, type BackupRunOptions } from './backup-run.ts';
+import { BackupGapError, type BackupStore } from './backup-store.ts';
+import { BackupProgress } from './progress.ts';
+
+const retryDelayMs = { min: 1_000, max: 60_000 };
+const purgeBudgetMsMin = 10_000;
+
+interface ContinuousBackupOptions extends Pick<BackupRunOptions, 'url' | 'keepMs'> {
+  readonly intervalMs: number;
+  readonly metricsAddress: Address | null;
+}
+
+export async function backUpContinuously(
+  backup: BackupStore,
+  { intervalMs, metricsAddress, ...options }: ContinuousBackupOptions,
+): Promise<never> {
+  const log = createLogger({ id: 'backup', level: 'info' });
+  const metrics = createBackupMetrics();
+  metrics.interval.set(intervalMs / 1000);
+  if (metricsAddress !== null) await serveBackupMetrics(metrics.registry, metricsAddress);
+  log.info({ to: backup.location, intervalMs, keepMs: options.keepMs }, 'continuous backup started');
+  const backoff = new Backoff(retryDelayMs.min, Math.min(intervalMs, retryDelayMs.max));
+  const purgeBudgetMs = Math.max(intervalMs, purgeBudgetMsMin);
+  for (let mustExist = false; ; mustExist ||= backup.listFiles().length > 0) {
+    const startMs = Date.now();
+    let nextRunMs = performance.now() + intervalMs;
+    const progress = new BackupProgress((step) => log.info({ step }, 'backup in progress'));
+    const run = new BackupRun(backup, { ...options, purgeBudgetMs, mustExist, onProgress: progress.show });
+    try {
+      reloadCredentials();
+      await run.run().finally(() => progress.stop());
+      metrics.gap.set(0);
+      if (!run.isCurrent || run.isJournalMissing)
+        throw new CommandError(
+          'the backup may lack spans, deletions or holds: set --url to an up-to-date node that can reach a majority',
+        );
+      const { addedBytes, rewrittenFileCount, prunedFileCount, pendingDeletions } = run;
+      const isComplete = (pendingDeletions ?? 0) === 0;
+      if (isComplete) metrics.lastSuccess.set(startMs / 1000);
+      log.info(
+        { asOf: new Date(startMs).toISOString(), addedBytes, rewrittenFileCount, prunedFileCount, pendingDeletions },
+        isComplete ? 'backup complete' : 'backup copied, purge continues in the next run',
+      );
+      backoff.reset();
+    } catch (error) {
+      log.error({ error: toError(error).message, pendingDeletions: run.pendingDeletions }, 'backup failed');
+      metrics.failures.inc();
+      if (error instanceof BackupGapError) metrics.gap.set(1);
+      else if (!(run.isCopied && run.isCurrent)) nextRunMs = performance.now() + backoff.nextDelayMs();
+    }
+    if (run.isCopied && run.isCurrent) metrics.lastCopy.set(startMs / 1000);
+    if (run.pendingDeletions !== null) metrics.pendingDeletions.set(run.pendingDeletions);
+    // A single timer cannot exceed 24 days.
+    for (let delayMs; (delayMs = nextRunMs - performance.now()) > 0;) await sleep(Math.min(delayMs, dayMs));
+  }
+}

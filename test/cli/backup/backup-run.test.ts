@@ -1,0 +1,210 @@
+/** Backup runs against one node, with a directory or a mock bucket (rules BK1 to BK4). */
+import { readdirSync, utimesSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { claimStore } from '../../../src/archive/process/object-store/store-ownership.ts';
+import { BackupRun, type BackupRunOptions } from '../../../src/cli/backup/backup-run.ts';
+import { BackupChangedError, BackupGapError, type BackupStore } from '../../../src/cli/backup/backup-store.ts';
+import { BucketBackup } from '../../../src/cli/backup/bucket-backup.ts';
+import { BucketSweeper } from '../../../src/cli/backup/bucket-sweeper.ts';
+import { DirectoryBackup } from '../../../src/cli/backup/directory-backup.ts';
+import { DirectoryLock } from '../../../src/cli/backup/directory-lock.ts';
+import { pruneBackup } from '../../../src/cli/backup/maintenance.ts';
+import { createBackupKey, emptyManifest } from '../../../src/cli/backup/manifest.ts';
+import { TestNode } from '../../api/test-node.ts';
+import { createErrorResponse, MockBucket } from '../../archive/process/object-store/mock-bucket.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { deleteKeywordTrace, sendKeywordTrace } from '../../support/keyword-traces.ts';
+import { findStoredKeywords } from '../../support/stored-bytes.ts';
+
+let node: TestNode;
+let keywordCount = 0;
+beforeAll(async () => {
+  node = await TestNode.start({ 'tenant-header': 'true' });
+});
+afterAll(() => node.stop());
+
+async function backUp(backup: BackupStore, options: Partial<BackupRunOptions> = {}): Promise<BackupRun> {
+  const run = new BackupRun(backup, { url: node.url, keepMs: null, onProgress: () => undefined, ...options });
+  await run.run();
+  return run;
+}
+
+/** Adds a file with a new trace, and returns the trace's keyword. */
+async function addFile(backup: BackupStore, headers = {}): Promise<string> {
+  const keyword = `keyword-${(keywordCount += 1)}-end`;
+  await sendKeywordTrace(node.url, keyword, headers);
+  await backUp(backup);
+  return keyword;
+}
+
+async function createBucket() {
+  const bucket = new MockBucket();
+  bucket.pageSize = 1_000;
+  const store = await bucket.listen(createTestDirectory('scratch'), {}, 's3://traces/site/backup');
+  onTestFinished(() => bucket.close());
+  return {
+    bucket,
+    store,
+    open: (): BackupStore => new BucketBackup(store),
+    findKey: (suffix: string): string => bucket.versions.find(({ key }) => key.endsWith(suffix))?.key ?? '',
+    findKeywords: (...keywords: string[]): Promise<string[]> => {
+      const copy = createTestDirectory('versions');
+      for (const { id, bytes } of bucket.versions) writeFileSync(join(copy, id), bytes ?? '');
+      return findStoredKeywords(copy, keywords);
+    },
+  };
+}
+
+async function createDirectory() {
+  const directory = createTestDirectory('backup');
+  return {
+    open: (): BackupStore => new DirectoryBackup(directory),
+    findKeywords: (...keywords: string[]) => findStoredKeywords(directory, keywords),
+  };
+}
+
+describe.each([
+  ['bucket', createBucket],
+  ['directory', createDirectory],
+])('a backup in a %s', (_, create) => {
+  test('continues a purge that exceeds its budget, and keeps the same trace ID in another tenant', async () => {
+    const { open, findKeywords } = await create();
+    const [backup, tenant] = [open(), { 'x-scope-orgid': 'shop' }];
+    const [kept, deleted] = [await addFile(backup), await addFile(backup, tenant)];
+    for (const keyword of [kept, deleted]) await deleteKeywordTrace(node.url, keyword, tenant);
+    const pending = [];
+    for (let run = 0; run < 3; run += 1) pending.push((await backUp(backup, { purgeBudgetMs: 0 })).pendingDeletions);
+    expect(pending).toEqual([2, 2, 0]);
+    expect(await findKeywords(kept, deleted)).toEqual([kept]);
+  });
+
+  test('prunes old files, but not recent or unarchived ones, or the newest', async () => {
+    const { open, findKeywords } = await create();
+    const [backup, reader] = [open(), open()];
+    const keywords = [await addFile(backup), await addFile(backup), await addFile(backup)];
+    await reader.load();
+    const prune = (nowMs: number, archivedThrough = Infinity): Promise<number> =>
+      backup.update(async () => {
+        const count = await pruneBackup(backup, { nowMs, keepMs: 86_400_000, archivedThrough });
+        await backup.commit();
+        await backup.cleanUp(backup.completedParts);
+        return count;
+      });
+    expect(await prune(Date.now())).toBe(0);
+    expect(await prune(Infinity, reader.listFiles()[0]?.last)).toBe(1);
+    expect(await prune(Infinity)).toBe(1);
+    expect(await findKeywords(...keywords)).toEqual(keywords.slice(2));
+    await expect(Promise.all(reader.listFiles().slice(0, 1).map((file) => buffer(file.read())))).rejects.toThrow(BackupChangedError);
+  });
+
+  test('stays readable while a purge rewrites a file', async () => {
+    const { open } = await create();
+    await deleteKeywordTrace(node.url, await addFile(open()));
+    const reader = open();
+    await reader.load();
+    expect((await backUp(open())).rewrittenFileCount).toBe(1);
+    for (const file of reader.listFiles()) expect((await buffer(file.read())).length).toBeGreaterThan(0);
+  });
+
+  test('is not started again if it has disappeared', async () => {
+    await expect(backUp((await create()).open(), { mustExist: true })).rejects.toThrow(BackupGapError);
+  });
+});
+
+test.each(['', 'site/', 'site/backup/', 'site/backup/archive/'])('rejects an archive in "%s"', async (prefix) => {
+  const { bucket, open } = await createBucket();
+  bucket.put(`${prefix}quorate-archive.json`, Buffer.from('{}'));
+  await expect(backUp(open())).rejects.toThrow('overlaps an archive');
+  expect(bucket.versions).toHaveLength(1);
+});
+
+test('a new archive rejects the prefix of a backup', async () => {
+  const { store, open } = await createBucket();
+  await addFile(open());
+  await expect(claimStore(store, { cluster: 'a', writer: 'command', isNew: true })).rejects.toThrow('contains a backup');
+});
+
+test.each(['if-match', 'if-none-match'])('rejects a store that ignores %s', async (name) => {
+  const { bucket, open } = await createBucket();
+  bucket.override = ({ headers }) => {
+    headers[name] = undefined;
+    return null;
+  };
+  await expect(backUp(open())).rejects.toThrow('ignores conditional writes');
+});
+
+test('a commit succeeds if its retry conflicts with its own first attempt', async () => {
+  const { bucket, open, findKeywords } = await createBucket();
+  bucket.override = ({ method, key, body }) => {
+    if (method !== 'PUT' || !key.endsWith('.manifest')) return null;
+    bucket.put(key, body);
+    return createErrorResponse(412, 'PreconditionFailed');
+  };
+  expect(await findKeywords(await addFile(open()))).toHaveLength(1);
+});
+
+test.each(['.manifest', '.log'])('a lost %s object is a gap, and nothing else is removed', async (suffix) => {
+  const { bucket, open, findKey } = await createBucket();
+  await addFile(open());
+  bucket.put(findKey(suffix), null);
+  await expect(backUp(open())).rejects.toThrow(BackupGapError);
+  expect(bucket.get(findKey('.filter'))).not.toBeNull();
+});
+
+test.each([
+  ['missing', '.filter', null],
+  ['corrupt', '.filter', Buffer.from('damaged')],
+  ['missing', '.deletions', null],
+  ['corrupt', '.deletions', Buffer.from('damaged')],
+])('a %s %s object does not prevent a purge', async (_, suffix, content) => {
+  const { bucket, open, findKey, findKeywords } = await createBucket();
+  await deleteKeywordTrace(node.url, 'earlier');
+  const keyword = await addFile(open());
+  bucket.put(findKey(suffix), content);
+  await deleteKeywordTrace(node.url, keyword);
+  await backUp(open());
+  expect(await findKeywords(keyword)).toEqual([]);
+});
+
+test("a run removes unlisted files, but not a later writer's uploads or unrelated objects", async () => {
+  const { bucket, open } = await createBucket();
+  await addFile(open());
+  const keys = [createBackupKey(1, 'a.log'), createBackupKey(99, 'a.log'), 'files/notes.log'].map((key) => `site/backup/${key}`);
+  for (const key of keys) bucket.put(key, Buffer.from('spans'));
+  await backUp(open());
+  expect(bucket.versions.map(({ key }) => key).filter((key) => keys.includes(key))).toEqual(keys.slice(1));
+});
+
+test('the requests of a run do not grow with the backup, and sweeps cycle through a large one', async () => {
+  const { bucket, store, open } = await createBucket();
+  await addFile(open());
+  const counts = new Set<number>();
+  for (let run = 0; run < 3; run += 1) {
+    let count = 0;
+    bucket.override = () => {
+      count += 1;
+      return null;
+    };
+    await addFile(open());
+    counts.add(count);
+  }
+  expect(counts.size).toBe(1);
+  const logs = Array.from({ length: 500 }, () => ({ key: createBackupKey(1, 'a.log'), bytes: 0, sha256: '', endTimeMs: 0, purgedParts: 0 }));
+  const shards = Array.from({ length: 16 }, (_, run) => new BucketSweeper(store, { ...emptyManifest, logs, generation: 700 + run }).selectShard());
+  expect(logs.every(({ key }) => shards.filter((shard) => key.startsWith(shard)).length === 1)).toBe(true);
+});
+
+test('a paused writer cannot add a file to a directory after its lock was broken', async () => {
+  const directory = createTestDirectory('lock');
+  const lock = new DirectoryLock(directory);
+  const write = lock.writeFile([Buffer.from('spans')], async () => {
+    utimesSync(join(directory, 'partial'), 0, 0);
+    onTestFinished(new DirectoryLock(directory).release);
+    return 'file';
+  });
+  await expect(write).rejects.toThrow('another `quorate backup`');
+  lock.release();
+  expect(readdirSync(directory)).toEqual(['partial']);
+});
