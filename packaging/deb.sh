@@ -21,7 +21,7 @@ cp -r "$program"/{README.md,CHANGELOG.md,docs,cluster} "$root/usr/share/doc/quor
 ln -s ../../share/doc/quorate/docs "$root/usr/lib/quorate/docs"
 cat "$program"/{LICENSE,lib/node-LICENSE.txt,lib/duckdb/LICENSE,lib/THIRD-PARTY.txt} >"$root/usr/share/doc/quorate/copyright"
 
-cp "$here/debian/quorate.env" "$root/usr/lib/quorate"
+cp "$here"/debian/{quorate,backup}.env "$root/usr/lib/quorate"
 # Derive the unit from the template in cluster/systemd, for a single node with a permanent user.
 sed -e '/^#.*@/d; /^# docs/d' \
   -e 's|^Description=.*|Description=Quorate, a trace store for OpenTelemetry|' \
@@ -30,6 +30,8 @@ sed -e '/^#.*@/d; /^# docs/d' \
   -e 's|^DynamicUser=yes|User=quorate|' \
   -e 's|%i|node|g; s|quorate/ID|quorate/node|' \
   "$program/cluster/systemd/quorate@.service" >"$root/usr/lib/systemd/system/quorate.service"
+sed -e '/^#.*@/d; s|[ -]%i||; s|/opt/quorate/bin|/usr/bin|; s|^DynamicUser=yes|User=quorate|' \
+  "$program/cluster/systemd/quorate-backup@.service" >"$root/usr/lib/systemd/system/quorate-backup.service"
 
 install -m 755 "$here"/debian/{postinst,prerm,postrm} "$root/DEBIAN"
 cat >"$root/DEBIAN/control" <<END

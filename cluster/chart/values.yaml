@@ -70,6 +70,19 @@ gateways: 0
 # The flags of `quorate gateway`. Gateways also inherit `auth`, `oidc`, `cors-origins` and the request limits from `settings`.
 gatewaySettings: {}
 
+# Continuous backup. These are the flags of `quorate backup`, which docs/backup.md explains.
+# Its pod shares the members' service account, `token-file`, environment, volumes and scheduling settings.
+backup:
+  # A bucket, such as s3://backups/quorate. Setting this enables the backup.
+  to: ''
+  every: 1m
+  # Without `keep`, the backup grows indefinitely. Use at least `settings.retention`.
+  # keep: 35d
+  # Variables that override `env`, for a bucket with another region or other credentials than the archive.
+  env: []
+  # Replaces the default requests and the memory limit of 1Gi.
+  resources: {}
+
 # TLS for clients and between the members. Requires cert-manager and its CSI driver.
 tls: false
 

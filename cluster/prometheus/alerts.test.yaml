@@ -428,3 +428,46 @@ tests:
         exp_samples:
           - labels: ALERTS{alertname="QuorateAuditFails", alertstate="firing", severity="critical", job="quorate", instance="n1"}
             value: 1
+
+  - name: QuorateBackupStale
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quorate", instance="n1"}', values: '1x21' }
+      - { series: 'quorate_ready{job="quorate", instance="n1"}', values: '1x21' }
+      - { series: 'quorate_backup_last_copy_timestamp_seconds{job="quorate-backup"}', values: '0+60x10 600x20' }
+      - { series: 'quorate_backup_interval_seconds{job="quorate-backup"}', values: '60x30' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 20m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 21m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateBackupStale", alertstate="firing", severity="critical", job="quorate-backup"}
+            value: 1
+
+  - name: QuorateBackupGap
+    interval: 1m
+    input_series:
+      - *up
+      - *ready
+      - { series: 'quorate_backup_gap{job="quorate-backup"}', values: '0x9 1x9' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 11m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 12m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateBackupGap", alertstate="firing", severity="critical", job="quorate-backup"}
+            value: 1
+
+  - name: QuorateBackupIncomplete
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quorate", instance="n1"}', values: '1x70' }
+      - { series: 'quorate_ready{job="quorate", instance="n1"}', values: '1x70' }
+      - { series: 'quorate_backup_pending_deletions{job="quorate-backup"}', values: '0x9 1x70' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 69m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 70m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateBackupIncomplete", alertstate="firing", severity="warning", job="quorate-backup"}
+            value: 1

@@ -214,3 +214,32 @@ groups:
         annotations:
           summary: The node at {{ $labels.instance }} cannot write to the audit log
           description: Requests are still served, but audit records are dropped once the in-memory buffer is full.
+
+      # The job that scrapes `quorate backup --metrics` must be called `quorate-backup`.
+      - alert: QuorateBackupStale
+        expr: |
+          time() - quorate_backup_last_copy_timestamp_seconds > 2 * quorate_backup_interval_seconds + 180
+            or up{job="quorate-backup"} == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The backup is out of date
+          description: The backup process is down, or cannot reach the cluster or the bucket. Recent spans would be lost with the site.
+
+      - alert: QuorateBackupGap
+        expr: quorate_backup_gap == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The backup written by {{ $labels.instance }} has a gap
+          description: The cluster's log does not continue the backup, or a file is missing from it.
+
+      - alert: QuorateBackupIncomplete
+        expr: |
+          quorate_backup_pending_deletions > 0
+            or quorate_backup_last_copy_timestamp_seconds > quorate_backup_last_success_timestamp_seconds
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: Deleted traces or pruned files remain in the backup written by {{ $labels.instance }}
+          description: Purging or pruning has not finished for an hour.

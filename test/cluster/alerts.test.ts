@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { createBackupMetrics } from '../../src/cli/backup/backup-metrics.ts';
 import { TestNode } from '../api/test-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
@@ -25,7 +26,7 @@ test('each alert has a test, and a section in docs/operations.md', () => {
   expect(findMatches(read('docs/operations.md'), /^## (Quorate\w+)/gm)).toEqual(alerts);
 });
 
-test('a node exports every metric that the alerts and the dashboard use', async () => {
+test('a node or a backup exports every metric that the alerts and the dashboard use', async () => {
   const directory = createTestDirectory('alerts');
   // Some metrics exist only on nodes with these flags.
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens: [], anonymous: ['metrics'] });
@@ -35,7 +36,7 @@ test('a node exports every metric that the alerts and the dashboard use', async 
   const node = await TestNode.start({ auth, oidc, audit: join(directory, 'audit.log') });
   onTestFinished(async () => node.stop());
   const page = await (await fetch(`${node.url}/metrics`)).text();
-  const metrics = new Set(findMatches(page, /^# TYPE (\w+)/gm));
+  const metrics = new Set(findMatches(page + (await createBackupMetrics().registry.metrics()), /^# TYPE (\w+)/gm));
   const queries = `${rules}${read('cluster/prometheus/dashboard.json')}`;
   const referenced = new Set(findMatches(queries, /\b((?:quorate|process|http_server|rpc_server)_\w+)/g));
   // A histogram is declared without these suffixes.

@@ -94,7 +94,13 @@ it.each([
 it('never treats a bucket URL as a local directory', () => {
   for (const { parse } of [backupSettings.to, restoreSettings.from]) {
     expect(parse('s3://traces/backup/')).toBe('s3://traces/backup');
-    for (const text of ['S3://traces', 'gs://traces', 's3://key:secret@traces', 's3://traces/a/../b', 's3://traces/a//b'])
+    for (const text of [
+      'S3://traces',
+      'gs://traces',
+      's3://key:secret@traces',
+      's3://traces/a/../b',
+      's3://traces/a//b',
+    ])
       expect(parse(text)).toBeInstanceOf(InvalidValue);
   }
   expect(parseArchiveLocation('S3://traces/quorate')).toBeInstanceOf(InvalidValue);

@@ -10,7 +10,12 @@ import { TestNode } from '../api/test-node.ts';
 import { createCleanEnvironment, quorateExecutable, runCli } from '../cli/run-quorate.ts';
 import { createTestDirectory, startTestCluster } from '../support/fixtures.ts';
 import { getJson } from '../support/json-spans.ts';
-import { deleteKeywordTrace, findKeywordTraces, sendKeywordTrace, toKeywordTraceId } from '../support/keyword-traces.ts';
+import {
+  deleteKeywordTrace,
+  findKeywordTraces,
+  sendKeywordTrace,
+  toKeywordTraceId,
+} from '../support/keyword-traces.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -23,8 +28,8 @@ const location = 's3://backups/quorate';
 const keywords = ['Ada-Lovelace', 'Charles-Babbage', 'Grace-Hopper'] as const;
 const [ada, charles, grace] = keywords;
 
-async function startNode(flags: Record<string, string> = {}, data?: string): Promise<TestNode> {
-  const node = await TestNode.start(flags, data);
+async function startNode(data?: string): Promise<TestNode> {
+  const node = await TestNode.start({}, data);
   onTestFinished(() => node.stop());
   return node;
 }
@@ -81,7 +86,9 @@ async function setUp(skip: Skip, { isVersioned = true } = {}) {
   };
 }
 
-test('restores all spans, holds and deletions after the backup was killed repeatedly and all nodes were lost', async ({ skip }) => {
+test('restores all spans, holds and deletions after the backup was killed repeatedly and all nodes were lost', async ({
+  skip,
+}) => {
   const { directory, proxy, quorate, spawnBackup, restore, listVersions, findKeywordsInVersions } = await setUp(skip);
   const archive = join(directory, 'archive');
   const cluster = await startTestCluster({ settings: { QUORATE_ARCHIVE: archive } });
@@ -103,7 +110,8 @@ test('restores all spans, holds and deletions after the backup was killed repeat
     proxy.intercept = () => true;
   };
   for (const keyword of [ada, charles]) await sendKeywordTrace(url, keyword);
-  for (const step of [/^PUT .*\.log$/, /^PUT .*\.filter$/, /^PUT .*manifest$/, /^DELETE .*manifest/]) await killBefore(step);
+  for (const step of [/^PUT .*\.log$/, /^PUT .*\.filter$/, /^PUT .*manifest$/, /^DELETE .*manifest/])
+    await killBefore(step);
   await quorate('trace', 'hold', toKeywordTraceId(charles), '--ticket', 'case 12', '--url', url);
   await deleteKeywordTrace(url, ada);
   for (const step of [/^GET .*\.log$/, /^DELETE .*\.log$/, /^DELETE .*\.log\?versionId/]) await killBefore(step);
@@ -122,9 +130,12 @@ test('restores all spans, holds and deletions after the backup was killed repeat
   await quorate('backup', 'verify', location);
   const production = await listProduction();
   proxy.requests = [];
-  const restored = await startNode({}, (await restore()).data);
+  const restored = await startNode((await restore()).data);
   const asOfMs = Date.parse(backup.output.match(/(?<="asOf":")[^"]+/g)?.at(-1) ?? '');
-  const expected = Map.groupBy(acks.filter(({ atMs }) => atMs < asOfMs), ({ traceId }) => traceId);
+  const expected = Map.groupBy(
+    acks.filter(({ atMs }) => atMs < asOfMs),
+    ({ traceId }) => traceId,
+  );
   expect(expected.size).toBeGreaterThan(0);
   for (const [traceId, exports] of expected) {
     const trace = await (await fetch(`${restored.url}/api/v1/traces/${traceId}`)).text();
@@ -146,7 +157,8 @@ test('--until gives the same result from an unversioned bucket as from a directo
   await sendKeywordTrace(url, ada);
   await backUp(url);
   await sendKeywordTrace(url, charles);
-  const [, index = '', time = ''] = /to (\d+), last written at (\S+)\./.exec(await quorate('backup', '--url', url, '--to', copy)) ?? [];
+  const [, index = '', time = ''] =
+    /to (\d+), last written at (\S+)\./.exec(await quorate('backup', '--url', url, '--to', copy)) ?? [];
   await sendKeywordTrace(url, grace);
   await deleteKeywordTrace(url, ada);
   await backUp(url);
@@ -155,7 +167,7 @@ test('--until gives the same result from an unversioned bucket as from a directo
     for (const from of [location, copy]) {
       const { data, output } = await restore(from, '--until', until);
       expect(output).toContain(`Restored entries 1 to ${index} `);
-      expect(await findKeywordTraces((await startNode({}, data)).url, keywords)).toEqual([charles]);
+      expect(await findKeywordTraces((await startNode(data)).url, keywords)).toEqual([charles]);
     }
 });
 
@@ -196,38 +208,47 @@ test('a deletion is incomplete for as long as Object Lock protects an old versio
   expect(await findKeywordsInVersions()).toEqual([]);
 });
 
-test.for(['.log', '.manifest'])('a writer that is paused while uploading a %s file cannot bring back a purged trace', async (suffix, { skip }) => {
-  const { proxy, backUp, spawnBackup, restore, findKeywordsInVersions } = await setUp(skip);
-  const { url } = await startNode();
-  await sendKeywordTrace(url, charles);
-  await backUp(url);
-  await sendKeywordTrace(url, ada);
-  const [paused, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
-  proxy.intercept = (request) => {
-    if (!request.startsWith('PUT ') || !request.endsWith(suffix)) return true;
-    proxy.intercept = () => true;
-    paused.resolve();
-    return resumed.promise;
-  };
-  const oldWriter = spawnBackup(url);
-  await paused.promise;
-  await backUp(url);
-  await deleteKeywordTrace(url, ada);
-  expect(await backUp(url)).toContain('Purged');
-  resumed.resolve(true);
-  expect(await oldWriter.exited).toEqual([1, null]);
-  expect(await findKeywordsInVersions()).toEqual([charles]);
-  expect(await findKeywordTraces((await startNode({}, (await restore()).data)).url, keywords)).toEqual([charles]);
-  expect(oldWriter.output).toContain('another `quorate backup`');
-});
+test.for(['.log', '.manifest'])(
+  'a writer that is paused while uploading a %s file cannot bring back a purged trace',
+  async (suffix, { skip }) => {
+    const { proxy, backUp, spawnBackup, restore, findKeywordsInVersions } = await setUp(skip);
+    const { url } = await startNode();
+    await sendKeywordTrace(url, charles);
+    await backUp(url);
+    await sendKeywordTrace(url, ada);
+    const [paused, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
+    proxy.intercept = (request) => {
+      if (!request.startsWith('PUT ') || !request.endsWith(suffix)) return true;
+      proxy.intercept = () => true;
+      paused.resolve();
+      return resumed.promise;
+    };
+    const oldWriter = spawnBackup(url);
+    await paused.promise;
+    await backUp(url);
+    await deleteKeywordTrace(url, ada);
+    expect(await backUp(url)).toContain('Purged');
+    resumed.resolve(true);
+    expect(await oldWriter.exited).toEqual([1, null]);
+    expect(await findKeywordsInVersions()).toEqual([charles]);
+    expect(await findKeywordTraces((await startNode((await restore()).data)).url, keywords)).toEqual([charles]);
+    expect(oldWriter.output).toContain('another `quorate backup`');
+  },
+);
 
-test('a pruned backup restores its holds and deletions, and the held trace is read from the archive', async ({ skip }) => {
+test('a pruned backup restores its holds and deletions, and the held trace is read from the archive', async ({
+  skip,
+}) => {
   const { directory, quorate, backUp, findKeywordsInVersions } = await setUp(skip);
   const settings = { QUORATE_ARCHIVE: join(directory, 'archive'), QUORATE_ARCHIVE_EVERY: '1s' };
   const node = (await startTestCluster({ nodes: 1, settings })).node('n1');
   const url = node.http;
   const waitForArchive = (spans: number) =>
-    eventually('the archive', async () => (await getJson<{ archive: { spans: number } | null }>(`${url}/api/v1/cluster`)).archive?.spans === spans);
+    eventually(
+      'the archive',
+      async () =>
+        (await getJson<{ archive: { spans: number } | null }>(`${url}/api/v1/cluster`)).archive?.spans === spans,
+    );
   await deleteKeywordTrace(url, ada);
   await sendKeywordTrace(url, charles);
   await waitForArchive(1);
@@ -256,7 +277,12 @@ async function scrape(address: string): Promise<Record<string, number>> {
  * Evaluates the shipped rules as if the scraped state lasted for `minutes`. A timestamp keeps advancing if it has changed
  * since the `previous` scrape.
  */
-function expectAlerts(metrics: Record<string, number>, alerts: string[], minutes: number, previous: Record<string, number> = {}): void {
+function expectAlerts(
+  metrics: Record<string, number>,
+  alerts: string[],
+  minutes: number,
+  previous: Record<string, number> = {},
+): void {
   const series = Object.entries(metrics).map(([name, value]) => ({
     series: `${name}{job="quorate-backup"}`,
     values: `${name.includes('timestamp') ? `0+${value > (previous[name] ?? 0) ? 60 : 0}` : value}x${minutes}`,
@@ -266,13 +292,24 @@ function expectAlerts(metrics: Record<string, number>, alerts: string[], minutes
     eval_time: `${minutes}m`,
     exp_samples: alerts.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
   };
-  const [rules, file] = [join(import.meta.dirname, '../../cluster/prometheus/alerts.yaml'), join(createTestDirectory('alerts'), 'test.yaml')];
-  writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [{ interval: '1m', input_series: series, promql_expr_test: [check] }] }));
+  const [rules, file] = [
+    join(import.meta.dirname, '../../cluster/prometheus/alerts.yaml'),
+    join(createTestDirectory('alerts'), 'test.yaml'),
+  ];
+  writeFileSync(
+    file,
+    JSON.stringify({
+      rule_files: [rules],
+      tests: [{ interval: '1m', input_series: series, promql_expr_test: [check] }],
+    }),
+  );
   const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' });
   expect(status, stdout + stderr).toBe(0);
 }
 
-test('an unreachable bucket triggers the alert, the backup catches up afterward, and a lost file is a gap', async ({ skip }) => {
+test('an unreachable bucket triggers the alert, the backup catches up afterward, and a lost file is a gap', async ({
+  skip,
+}) => {
   const { client, proxy, spawnBackup, restore, listVersions } = await setUp(skip);
   const { url } = await startNode();
   const address = `127.0.0.1:${await allocatePort()}`;
@@ -292,7 +329,7 @@ test('an unreachable bucket triggers the alert, the backup catches up afterward,
   expectAlerts(failedAgain, ['QuorateBackupStale'], 15, failed);
   proxy.intercept = () => true;
   expectAlerts(await waitForRun('backup complete'), [], 15, failedAgain);
-  expect(await findKeywordTraces((await startNode({}, (await restore()).data)).url, keywords)).toEqual([ada, charles]);
+  expect(await findKeywordTraces((await startNode((await restore()).data)).url, keywords)).toEqual([ada, charles]);
 
   await client.fetch((await listVersions()).find((version) => version.includes('.log?')) ?? '', { method: 'DELETE' });
   expectAlerts(await waitForRun('is missing'), ['QuorateBackupGap'], 15);

@@ -168,6 +168,40 @@ test('applies env, volume, scheduling and auth values to members and gateways, a
   expect(helm(['install', 'quorate', chart, ...flags])).toMatchObject({ status: 0, stderr: '' });
 });
 
+test("backup.to adds one monitored backup pod, with the members' credentials", async ({ skip }) => {
+  const programs = await installKubernetes(skip);
+  const flags = [
+    '--set=backup.to=s3://backups/quorate,settings.token-file=/secret/admin,serviceAccount.create=true',
+    '--set=env[0].name=AWS_REGION,env[0].value=near,backup.env[0].name=AWS_REGION,backup.env[0].value=far',
+  ];
+  const objects = normalize(
+    parseManifests(renderChart(join(programs, 'helm'), 'quorate', chart, ...allComponents, ...flags)),
+  );
+  const env = Object.entries({
+    AWS_REGION: 'far',
+    QUORATE_CA_FILE: '/tls/ca.crt',
+    QUORATE_CERTIFICATE: '/tls',
+    QUORATE_EVERY: '1m',
+    QUORATE_METRICS: '[::]:4320',
+    QUORATE_TO: 's3://backups/quorate',
+    QUORATE_TOKEN_FILE: '/secret/admin',
+    QUORATE_URL: 'https://quorate:4318',
+    TMPDIR: '/backup-scratch',
+  }).map(([name, value]) => ({ name, value }));
+  expect(objects['Deployment quorate-backup']).toMatchObject({
+    spec: {
+      replicas: 1,
+      template: { spec: { serviceAccountName: 'quorate', containers: [{ args: ['backup'], env }] } },
+    },
+  });
+  expect(objects['PodMonitor quorate-backup']).toHaveProperty('spec.podMetricsEndpoints', [
+    { port: 'http', interval: '15s' },
+  ]);
+  expect(JSON.stringify(objects['PrometheusRule quorate'])).toContain('or absent(up{');
+  const { helm } = await startKubernetes(programs);
+  expect(helm(['install', 'quorate', chart, ...flags])).toMatchObject({ status: 0, stderr: '' });
+});
+
 test('renders pods without a fixed user or group, for OpenShift', async ({ skip }) => {
   const ids = ['runAsUser', 'runAsGroup', 'fsGroup'].map((name) => `podSecurityContext.${name}=null`);
   const text = renderChart(
@@ -183,7 +217,7 @@ test('renders pods without a fixed user or group, for OpenShift', async ({ skip 
 test('renders the same objects without the values added after 0.6.0, as with --reuse-values', async ({ skip }) => {
   const helm = join(await installKubernetes(skip), 'helm');
   const absent =
-    '--set=serviceAccount=null,podSecurityContext=null,gatewaySettings=null,env=null,volumes=null,minDomains=null,monitoringLabels=null';
+    '--set=serviceAccount=null,podSecurityContext=null,gatewaySettings=null,env=null,volumes=null,minDomains=null,monitoringLabels=null,backup=null';
   expect(renderChart(helm, 'quorate', chart, ...allComponents, absent)).toBe(
     renderChart(helm, 'quorate', chart, ...allComponents),
   );

@@ -17,7 +17,11 @@ interface S3Server {
 }
 
 /** `dataDir` must not exist yet. */
-export async function startS3(dataDir: string, skip: Skip, registerCleanup: (stop: () => Promise<void>) => void = onTestFinished): Promise<S3Server> {
+export async function startS3(
+  dataDir: string,
+  skip: Skip,
+  registerCleanup: (stop: () => Promise<void>) => void = onTestFinished,
+): Promise<S3Server> {
   const script = 'micromamba create --yes --prefix "$PWD" --override-channels --channel conda-forge minio-server';
   const installDir = await install({ name: 'minio', command: 'sh', args: ['-c', script] }, skip);
   const [port, consolePort] = [await allocatePort(), await allocatePort()];

@@ -5,6 +5,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse, parseAllDocuments } from 'yaml';
+import { createBackupMetrics } from '../../src/cli/backup/backup-metrics.ts';
 import { parseAuthFile } from '../../src/config/auth-file.ts';
 import { cellStates, parseCellsFile } from '../../src/config/cells-file.ts';
 import { roles } from '../../src/config/client-roles.ts';
@@ -17,8 +18,11 @@ export function listFileContract(): string[] {
   const compose = readClusterFile('compose.yaml');
   const { services, volumes } = parse(compose, { merge: true }) as { services: object; volumes: object };
   const composeNames = [...Object.keys(services), ...Object.keys(volumes).map((name) => `volume ${name}`)];
-  const unitLines =
-    readClusterFile('systemd/quorate@.service').match(/^(ExecStart|EnvironmentFile|\w+Directory)=.*/gm) ?? [];
+  const unitLines = ['quorate@.service', 'quorate-backup@.service'].flatMap((unit) =>
+    (readClusterFile(`systemd/${unit}`).match(/^(ExecStart|EnvironmentFile|\w+Directory)=.*/gm) ?? []).map(
+      (line) => `${unit}: ${line}`,
+    ),
+  );
   // The Kubernetes alerts file is generated from prometheus/alerts.yaml, and the sidecar is only an example.
   const manifests = globSync(['k8s/**/*.yaml', 'prometheus/alerts.yaml'], { cwd: clusterDirectory }).filter(
     (name) => !/monitoring.alerts|sidecar/.test(name),
@@ -38,7 +42,10 @@ export function listFileContract(): string[] {
     ...[...composeNames, ...(compose.match(/\$\{\w+|127\.0\.0\.1:\d+:\d+/g) ?? [])].map(
       (item) => `compose.yaml: ${item}`,
     ),
-    ...unitLines.map((line) => `quorate@.service: ${line}`),
+    ...unitLines,
+    ...createBackupMetrics()
+      .registry.getMetricsAsArray()
+      .map(({ name }) => `backup --metrics: ${name}`),
     ...manifests.flatMap((name) =>
       parseAllDocuments(readClusterFile(name)).flatMap((item) => [...walkManifestNames(item.toJS(), `${name}:`)]),
     ),

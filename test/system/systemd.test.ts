@@ -16,19 +16,19 @@ const root = join(import.meta.dirname, '../..');
 const run = promisify(execFile);
 
 /** Writes a copy of the unit that refers to this repository instead of /opt. */
-function install(): { directory: string; service: string; text: string } {
+function install(unit = 'quorate'): { directory: string; service: string; text: string } {
   const directory = createTestDirectory('systemd');
-  const text = readFileSync(join(root, 'cluster/systemd/quorate@.service'), 'utf8').replaceAll('/opt/quorate', root);
-  const service = join(directory, 'quorate@n1.service');
+  const text = readFileSync(join(root, `cluster/systemd/${unit}@.service`), 'utf8').replaceAll('/opt/quorate', root);
+  const service = join(directory, `${unit}@n1.service`);
   writeFileSync(service, text);
   return { directory, service, text };
 }
 
-test('systemd accepts the unit, and rates its exposure below 3 of 10', async () => {
-  const { service } = install();
+test.each(['quorate', 'quorate-backup'])('systemd accepts %s, and rates its exposure below 3 of 10', async (unit) => {
+  const { service } = install(unit);
   const { stderr } = await run('systemd-analyze', ['verify', service]);
   // The output may also mention other units on this machine.
-  expect(stderr).not.toContain('quorate@n1.service');
+  expect(stderr).not.toContain(`${unit}@n1.service`);
   await run('systemd-analyze', ['security', '--offline=yes', '--threshold=30', '--no-pager', service]);
 });
 

@@ -36,6 +36,11 @@ export function renderChartSchema(): string {
       image: stringSchema,
       settings: flagsSchema(nodeSettingNames),
       gatewaySettings: flagsSchema(Object.keys(gatewaySettings).filter((name) => !managedFlags.has(name))),
+      backup: objectSchema({
+        ...Object.fromEntries(['to', 'every', 'keep', 'url', 'token-file'].map((name) => [name, stringSchema])),
+        env: listSchema,
+        resources: { type: 'object' },
+      }),
       secret: stringSchema,
       env: listSchema,
       envFrom: listSchema,

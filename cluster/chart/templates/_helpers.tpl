@@ -13,6 +13,10 @@
 { app.kubernetes.io/name: {{ include "quorate.name" . }}-gateway }
 {{- end }}
 
+{{- define "quorate.backup.labels" -}}
+{ app.kubernetes.io/name: {{ include "quorate.name" . }}-backup }
+{{- end }}
+
 {{/* Converts flags to environment variables. Without toJson, 40000000000 would become 4e+10. */}}
 {{- define "quorate.variables" -}}
 {{- range $flag, $value := . }}

@@ -63,7 +63,9 @@ export class BucketSweeper {
   }
 
   async #listKeys(prefix: string): Promise<ReadonlySet<string>> {
-    return new Set(await Array.fromAsync(this.#bucket.list(prefix), ({ key }) => key));
+    const keys = new Set<string>();
+    for await (const { key } of this.#bucket.list(prefix)) keys.add(key);
+    return keys;
   }
 
   #isObsolete(key: string): boolean {

@@ -21,7 +21,7 @@ import { findStoredKeywords } from '../../support/stored-bytes.ts';
 let node: TestNode;
 let keywordCount = 0;
 beforeAll(async () => {
-  node = await TestNode.start({ 'tenant-header': 'true' });
+  node = await TestNode.start({ trustsTenantHeader: true });
 });
 afterAll(() => node.stop());
 
@@ -96,7 +96,14 @@ describe.each([
     expect(await prune(Infinity, reader.listFiles()[0]?.last)).toBe(1);
     expect(await prune(Infinity)).toBe(1);
     expect(await findKeywords(...keywords)).toEqual(keywords.slice(2));
-    await expect(Promise.all(reader.listFiles().slice(0, 1).map((file) => buffer(file.read())))).rejects.toThrow(BackupChangedError);
+    await expect(
+      Promise.all(
+        reader
+          .listFiles()
+          .slice(0, 1)
+          .map((file) => buffer(file.read())),
+      ),
+    ).rejects.toThrow(BackupChangedError);
   });
 
   test('stays readable while a purge rewrites a file', async () => {
@@ -123,7 +130,9 @@ test.each(['', 'site/', 'site/backup/', 'site/backup/archive/'])('rejects an arc
 test('a new archive rejects the prefix of a backup', async () => {
   const { store, open } = await createBucket();
   await addFile(open());
-  await expect(claimStore(store, { cluster: 'a', writer: 'command', isNew: true })).rejects.toThrow('contains a backup');
+  await expect(claimStore(store, { cluster: 'a', writer: 'command', isNew: true })).rejects.toThrow(
+    'contains a backup',
+  );
 });
 
 test.each(['if-match', 'if-none-match'])('rejects a store that ignores %s', async (name) => {
@@ -171,7 +180,9 @@ test.each([
 test("a run removes unlisted files, but not a later writer's uploads or unrelated objects", async () => {
   const { bucket, open } = await createBucket();
   await addFile(open());
-  const keys = [createBackupKey(1, 'a.log'), createBackupKey(99, 'a.log'), 'files/notes.log'].map((key) => `site/backup/${key}`);
+  const keys = [createBackupKey(1, 'a.log'), createBackupKey(99, 'a.log'), 'files/notes.log'].map(
+    (key) => `site/backup/${key}`,
+  );
   for (const key of keys) bucket.put(key, Buffer.from('spans'));
   await backUp(open());
   expect(bucket.versions.map(({ key }) => key).filter((key) => keys.includes(key))).toEqual(keys.slice(1));
@@ -191,8 +202,16 @@ test('the requests of a run do not grow with the backup, and sweeps cycle throug
     counts.add(count);
   }
   expect(counts.size).toBe(1);
-  const logs = Array.from({ length: 500 }, () => ({ key: createBackupKey(1, 'a.log'), bytes: 0, sha256: '', endTimeMs: 0, purgedParts: 0 }));
-  const shards = Array.from({ length: 16 }, (_, run) => new BucketSweeper(store, { ...emptyManifest, logs, generation: 700 + run }).selectShard());
+  const logs = Array.from({ length: 500 }, () => ({
+    key: createBackupKey(1, 'a.log'),
+    bytes: 0,
+    sha256: '',
+    endTimeMs: 0,
+    purgedParts: 0,
+  }));
+  const shards = Array.from({ length: 16 }, (_, run) =>
+    new BucketSweeper(store, { ...emptyManifest, logs, generation: 700 + run }).selectShard(),
+  );
   expect(logs.every(({ key }) => shards.filter((shard) => key.startsWith(shard)).length === 1)).toBe(true);
 });
 

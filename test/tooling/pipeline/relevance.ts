@@ -27,6 +27,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/cluster/': ['cluster/'],
   'test/fuzz/': ['test/fuzz/corpus/'],
   'test/interop/archive': ['docs/archive.md'],
+  'test/interop/backup': ['src/cli/backup/', 'src/archive/process/object-store/'],
   'test/interop/chart': ['cluster/chart/', 'cluster/k8s/'],
   'test/interop/collector': exporterInputs,
   'test/interop/kubernetes': ['cluster/k8s/'],

@@ -120,7 +120,10 @@ export class MockBucket {
     const bytes = this.get(key);
     if (method === 'PUT') {
       const { 'if-match': expectedEtag, 'if-none-match': excludedEtag } = headers;
-      if ((excludedEtag === '*' && bytes !== null) || (expectedEtag !== undefined && expectedEtag !== (bytes && computeEtag(bytes))))
+      if (
+        (excludedEtag === '*' && bytes !== null) ||
+        (expectedEtag !== undefined && expectedEtag !== (bytes && computeEtag(bytes)))
+      )
         return createErrorResponse(412, 'PreconditionFailed');
       this.put(key, body);
       return { status: 200, headers: { etag: computeEtag(body) } };
