@@ -73,3 +73,18 @@ export function formatBytes(bytes: number): string {
   const value = bytes / 1_000 ** unitIndex;
   return `${value.toFixed(unitIndex === 0 || value >= 10 ? 0 : 1)} ${units[unitIndex]}`;
 }
+
+/** For example, "copying data from n2: 40% of 3.0 GB, about 35 s left". */
+export function formatTransferProgress(progress: {
+  readonly donor: string;
+  readonly copiedBytes: number;
+  readonly totalBytes: number;
+  readonly remainingMs: number | null;
+}): string {
+  const { donor, copiedBytes, totalBytes, remainingMs } = progress;
+  const percent = Math.floor((100 * copiedBytes) / Math.max(1, totalBytes));
+  const seconds = Math.ceil((remainingMs ?? 0) / 1_000);
+  const remaining =
+    remainingMs === null ? '' : `, about ${seconds < 60 ? `${seconds} s` : formatLongDuration(seconds)} left`;
+  return `copying data from ${donor}: ${percent}% of ${formatBytes(totalBytes)}${remaining}`;
+}

@@ -340,6 +340,10 @@ export const limits = {
   packDeferredBytesMax: 1_024 * MiB,
   /** Memory for the packs that a node has received from the leader, but has not installed yet (rule P6). */
   receivedPackBytesMax: 48 * MiB,
+  /** Target size of one response when a new node copies packs and index windows from a donor. */
+  transferChunkBytes: 4 * MiB,
+  /** Time after which a new node tries another donor. After twice this time without progress, it catches up from the leader instead. */
+  transferTimeoutMs: 30_000,
   /** Interval at which a node checks for entries to pack. */
   packPollMs: 1_000,
   /** The default size of the column cache is this share of the memory available to the process, within the two bounds below. */
@@ -678,6 +682,8 @@ export type Tuning = Pick<
   | 'recentSpanKeysMin'
   | 'retentionWindowBytesMin'
   | 'scrubRestMs'
+  | 'transferChunkBytes'
+  | 'transferTimeoutMs'
   | 'trimEveryMs'
 >;
 

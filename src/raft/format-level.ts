@@ -74,6 +74,9 @@ export const minFormatLevelForTraceRetention = 11;
 /** The lowest level that a node must support to receive whole packs from the leader. */
 export const minFormatLevelForPackTransfer = 10;
 
+/** The first level at which a node copies packs, index windows and expiry markers from another (rules P10 to P14). */
+export const minFormatLevelForStateTransfer = 11;
+
 /** The lowest level at which nodes store the faults that they find, and the log records lost archive files. */
 export const minFormatLevelForFaultRecords = 11;
 

@@ -1,16 +1,18 @@
 /**
  * Starts a node's `LogGroup` (rules A4, B1, B2 in docs/protocol.md). A node that belongs to a cluster starts it
  * immediately, or after repairing a corrupt entry. Any other node bootstraps a cluster with the nodes in `--cluster`,
- * or waits to be added to one.
+ * or waits to be added to one. A node that was added first copies its data from another member (rule P10).
  */
 import { toError } from '../common/errors.ts';
+import { formatTransferProgress } from '../common/format.ts';
 import { Bootstrapper } from './membership/bootstrap.ts';
 import { createVoterConfiguration } from '../raft/configuration.ts';
 import type { LogBase, Mode, NodeId, TermRun } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
 import { CorruptEntryError } from '../store/storage-errors.ts';
 import type { HardState } from '../store/log/hard-state.ts';
-import type { BootstrapRecord, Hello } from './transport/transport.ts';
+import { needsStateTransfer, StateTransfer } from './transfer/state-transfer.ts';
+import type { BootstrapRecord, Hello, TransferProgress } from './transport/transport.ts';
 import { LogGroup, type LogGroupOptions, type NodeContext } from './log-group.ts';
 import type { BlockLog } from '../store/log/block-log.ts';
 
@@ -30,7 +32,8 @@ export class LogGroupStarter {
   #exportQueue: LogGroupOptions['exportQueue'] = { isOverloaded: false };
   #group: LogGroup | null = null;
   #bootstrapper: Bootstrapper | null = null;
-  /** A running or finished bootstrap or repair. */
+  #transfer: StateTransfer | null = null;
+  /** A running or finished bootstrap, state transfer or repair. */
   #backgroundTask: Promise<void> | null = null;
   #stopped = false;
 
@@ -47,10 +50,18 @@ export class LogGroupStarter {
 
   /** The reason why there is no group yet. */
   get notReadyReason(): string {
+    const progress = this.transferProgress;
+    if (progress !== null) return `this node is ${formatTransferProgress(progress)}`;
+    if (this.#transfer !== null) return 'this node is waiting for a member from which to copy its data';
     if (this.#bootstrapper !== null) return this.#bootstrapper.notReadyReason;
     return this.#context.logReader.corruptCount > 0
       ? 'this node is repairing a corrupt log entry from another node'
       : 'this node is starting';
+  }
+
+  /** Null unless this node is copying its data from a donor. */
+  get transferProgress(): TransferProgress | null {
+    return this.#transfer?.progress ?? null;
   }
 
   get clusterId(): string | null {
@@ -82,6 +93,10 @@ export class LogGroupStarter {
     // This incarnation belongs to a cluster only if its hard state and its log name the same one.
     if (base === null || base.clusterId !== this.#hardState.clusterId) {
       this.#bootstrapper = this.#createBootstrapper();
+      return null;
+    }
+    if (needsStateTransfer(this.#context)) {
+      void this.#runInBackground(this.#transferAndStart());
       return null;
     }
     const termRuns = await this.#findTermRunsOrTruncate();
@@ -144,6 +159,16 @@ export class LogGroupStarter {
       await log.bootstrap({ clusterId, configuration, formatLevel, ...metadataField });
     }
     await this.#writeBootstrappedState(record);
+    if (!this.#stopped) await this.#transferAndStart();
+  }
+
+  async #transferAndStart(): Promise<void> {
+    if (needsStateTransfer(this.#context)) {
+      this.#bootstrapper = null;
+      this.#transfer = new StateTransfer(this.#context);
+      await this.#transfer.run();
+      this.#transfer = null;
+    }
     if (this.#stopped) return;
     // A log that has lost its base record may also be corrupt elsewhere.
     const termRuns = await this.#findTermRunsOrTruncate();
@@ -229,6 +254,7 @@ export class LogGroupStarter {
 
   stop(): void {
     this.#stopped = true;
+    this.#transfer?.stop();
     this.#group?.stop();
   }
 

@@ -49,6 +49,9 @@ import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
 import type { PackedLogStore } from '../store/packs/packed-log-store.ts';
 import type { SegmentCache } from '../store/segments/segment-cache.ts';
+import { Donor } from './transfer/donor.ts';
+import { MarkerFetcher } from './transfer/marker-fetcher.ts';
+import type { TransferClient } from './transfer/transfer-client.ts';
 import type { PeerLink } from './transport/peer-link.ts';
 import type { BootstrapRecord, Hello, Transport } from './transport/transport.ts';
 import { ExpiryCoordinator } from './maintenance/expiry.ts';
@@ -100,6 +103,7 @@ export interface NodeContext {
   readonly link: PeerLink;
   readonly peers: PeerRegistry;
   readonly addresses: AddressBook;
+  readonly transferClient: TransferClient;
   /** Stops the node with the given error. */
   readonly fatal: (error: Error) => void;
 }
@@ -144,7 +148,9 @@ export class LogGroup {
   readonly stopCoordinator: StopCoordinator;
   readonly history: ClusterHistory;
   readonly requestRouter: LeaderRequestRouter;
+  readonly markerFetcher: MarkerFetcher;
   readonly #context: NodeContext;
+  readonly #donor: Donor;
   readonly #consumers: readonly LogConsumer[];
   readonly #appendReceiver: AppendReceiver;
   readonly #segmentBuilder: SegmentBuilder;
@@ -226,6 +232,8 @@ export class LogGroup {
       shouldDrop: (append) => diskMonitor.shouldDrop(append) || this.packer.shouldDrop(append),
       onPackVerified: (record, entries) => this.packer.offerPack(record, entries),
     });
+    this.#donor = new Donor({ ...context, replica, index });
+    this.markerFetcher = new MarkerFetcher({ ...context, replica, index });
     context.addresses.start(replica);
     expiry.start(replica, this.packer);
     localWrites.start(replica);
@@ -459,6 +467,7 @@ export class LogGroup {
     this.#segmentBuilder.poll();
     this.packer.poll();
     this.localWrites.poll();
+    this.markerFetcher.poll();
     this.leaderHealth.poll();
     this.expiry.poll();
     this.history.update(this.#observations, this.leadership.lastTransfer);
@@ -520,6 +529,8 @@ export class LogGroup {
     this.#isShuttingDown = true;
     this.replica.stop();
     this.#appendReceiver.stop();
+    this.#donor.stop();
+    this.markerFetcher.stop();
     this.policy.stop();
     for (const consumer of this.#consumers) consumer.stop?.();
     this.scrubber.stop();
@@ -535,6 +546,7 @@ export class LogGroup {
     this.stop();
     await this.replica.idle();
     await this.#appendReceiver.idle();
+    await this.#donor.idle();
     await this.scrubber.idle();
     await this.purger.idle();
     await this.packer.idle();

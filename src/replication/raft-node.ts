@@ -23,6 +23,7 @@ import { TombstoneJournal } from '../store/log/tombstone-journal.ts';
 import { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import { LogReader } from '../store/log/log-reader.ts';
+import { TransferClient } from './transfer/transfer-client.ts';
 import { PeerLink } from './transport/peer-link.ts';
 import {
   type Hello,
@@ -153,6 +154,7 @@ export class RaftNode {
       link,
       peers,
       addresses,
+      transferClient: new TransferClient({ platform, limits: effectiveLimits, bootId, link, peers }),
       fatal,
     };
     this.#starter = new LogGroupStarter(this.context, options, () => this.#broadcastReport());
@@ -357,6 +359,7 @@ export class RaftNode {
     const { hardState, diskMonitor, bootId } = this.context;
     const faultyFiles = this.context.knownFaults.archiveFaults.slice(0, maxReportedFaults).map(({ name }) => name);
     const replicaStatus = this.group?.replica.status;
+    const stateTransfer = this.#starter.transferProgress;
     return {
       kind: 'report',
       applied: replicaStatus?.applied ?? asIndex(0),
@@ -374,6 +377,7 @@ export class RaftNode {
       vitals: this.#stats,
       committed: hardState.state?.commit ?? asIndex(0),
       timestamp: { boot: bootId, monotonicMs: Math.floor(platform.clock.monotonicMs()) },
+      ...(stateTransfer !== null && { stateTransfer }),
       ...(faultyFiles.length > 0 && { faultyFiles }),
       clean: this.group?.purger.state ?? unknownPurgeStatus,
     };
@@ -407,6 +411,7 @@ export class RaftNode {
     this.#cancelPoll();
     diskMonitor.stop();
     this.#starter.stop();
+    this.context.transferClient.stop();
     logReader.close();
   }
 

@@ -341,6 +341,7 @@ export class TraceStore {
       permissions.select(contents).withoutTenants(filteredLog.listDeletingTenants(traceId));
     const lookUp = async ({ group, consistency, deadlineMs }: ReadContext): Promise<TraceLookupPage> => {
       if (maxIndex !== null && maxIndex > group.index.applied) throw createNodeBehindError();
+      if (group.index.lacksMarkers) await group.markerFetcher.waitForMarkers();
       const visibility = getVisibility();
       if (visibility === null) return deletedTracePage;
       const traceLog = filteredLog.getTraceReader();

@@ -5,7 +5,7 @@ import { spanIdsStream } from '../../src/store/packs/pack-constants.ts';
 import { PackStore, packStoreName } from '../../src/store/packs/pack-store.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { alterStream } from '../store/packs/pack-fixtures.ts';
-import { startPackingCluster, verifyNode, waitUntilPacked } from './packing-cluster.ts';
+import { disableStateTransfer, startPackingCluster, verifyNode, waitUntilPacked } from './packing-cluster.ts';
 import type { ClusterNode, StoreCluster } from './store-cluster.ts';
 
 const traces = Array.from({ length: 40 }, (_, position) => position + 1);
@@ -17,7 +17,7 @@ interface Scenario {
 }
 
 /** Returns a cluster that has packed `traces`, with one follower stopped and wiped. */
-async function loseDisk(configure?: (node: ClusterNode) => void): Promise<Scenario> {
+async function loseDisk(configure = disableStateTransfer): Promise<Scenario> {
   const cluster = await startPackingCluster({ tuning: { packEntriesMax: 24 } }, configure);
   await cluster.write(cluster.nodes[0], traces);
   await waitUntilPacked(cluster, ...cluster.nodes);

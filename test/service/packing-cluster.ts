@@ -1,10 +1,16 @@
 /** Helpers for simulated clusters whose nodes pack their logs within seconds. */
 import { verifyDirectory } from '../../src/cli/offline/verify-directory.ts';
+import { minFormatLevelForStateTransfer } from '../../src/raft/format-level.ts';
 import type { PackingStatus } from '../../src/replication/maintenance/packer.ts';
 import { bootPlatform } from '../cli/offline/simulated-recovery.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './store-cluster.ts';
 
 export const packAfterMs = 500;
+
+/** Runs an older release, in which a new node receives its packs from the leader (rule P6 in docs/protocol.md). */
+export function disableStateTransfer(node: ClusterNode): void {
+  node.formats = { ...node.formats, newest: minFormatLevelForStateTransfer - 1 };
+}
 
 /** `configure` is called for each node before it starts. */
 export async function startPackingCluster(

@@ -128,9 +128,11 @@ export const invariants = {
 
   // Packs
   X13: 'Packing, unpacking, dropping or erasing a pack never loses or alters a durable entry above the base (rules P1, P2 and P3).',
-  X14: 'A pack replaces only entries that are applied, and covered by the commit index in the hard state. Every member reads the format level of packs, and the hard state records that level (rule P2).',
+  X14: 'A pack replaces only entries that are applied, and covered by the commit index in the hard state unless a state transfer is copying them. Every member reads the format level of packs, and the hard state records that level (rule P2).',
   X15: 'A pack fails verification only if the disk has altered it.',
   X16: 'Once the faults have ended, every stored pack is listed and intact, and a node that packs has no entries left that are old enough (rules P3 and P4).',
+  X20: 'During a state transfer, a node takes no part in Raft. Its hard state names a committed entry, a term no older than that entry, and the configuration in force there (rules P10 and P11).',
+  X21: 'A donor sends no span of a trace that was deleted before the receiver finished copying the index (rule P13).',
 
   // Archive
   V1: 'Starting with the first `archive` entry, each committed span is in the log, in exactly one archive file, or in both.',

@@ -12,6 +12,7 @@ import { deleteWithLaggingFollower, restoreOriginalPayload, stopBeforePurge } fr
 import { faults } from './faults/faults.ts';
 import { modeFaults } from './faults/mode.ts';
 import { disconnect } from './faults/network.ts';
+import { interruptTransfer, type Transfer } from './faults/transfer.ts';
 import { createPackFaults } from './faults/packs.ts';
 import { crashDuringBootstrap } from './faults/process.ts';
 import type { ViolationMessage } from './invariants.ts';
@@ -118,6 +119,12 @@ export class Nemesis {
   /** Called when `node` starts to bootstrap the cluster, or to join the bootstrap. */
   onBootstrapStarted(node: SimNode): void {
     this.#injectTriggered('crash during bootstrap', (context) => crashDuringBootstrap(context, node));
+  }
+
+  /** Called when a phase of a state transfer begins. */
+  onTransferPhase(transfer: Transfer, deletions: DeletionClients): void {
+    if (!this.#hasEnded)
+      this.#injectTriggered('interrupted transfer', (context) => interruptTransfer(context, transfer, deletions));
   }
 
   /** Called when `node` has replaced conflicting entries. */

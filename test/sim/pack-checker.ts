@@ -11,9 +11,12 @@ import type { SimNode } from './sim-node.ts';
 
 export function checkEntriesPreserved({ id, view }: SimNode, change: PackChange): void {
   const isPacking = change.records.some(({ state }) => state === 'packed');
+  // A state transfer may abandon packs that it has written but not yet recorded in the hard state (rule P11).
+  const state = view.hardState();
+  const lastRequired = state?.isTransferring === true ? state.commit : Infinity;
   for (const [index, previous] of change.previousEntries) {
     const isTruncated = !isPacking && change.deletedIndexes.has(index);
-    if (index <= view.base || isTruncated) continue;
+    if (index <= view.base || index > lastRequired || isTruncated) continue;
     const entry = view.entry(index);
     assertInvariant(entry !== null, () => `X13: ${id} lost entry ${index} when it changed its packs`);
     const isRewritten = change.writtenIndexes.has(index) && entry?.hash === previous.hash;
@@ -31,9 +34,9 @@ export function checkPackAllowed(
   cluster: { readonly commitIndex: number; readonly members: readonly SimNode[] },
 ): void {
   const describe = (): string => `${node.id} wrote the ${describePack(pack)}`;
-  const { commit = 0, formatLevelWritten = 0 } = node.view.hardState() ?? {};
+  const { commit = 0, formatLevelWritten = 0, isTransferring = false } = node.view.hardState() ?? {};
   assertInvariant(
-    pack.last <= Math.min(commit, cluster.commitIndex),
+    pack.last <= Math.min(isTransferring ? Infinity : commit, cluster.commitIndex),
     () => `X14: ${describe()}, but its commit index is ${commit}, and ${cluster.commitIndex} entries are applied`,
   );
   assertInvariant(

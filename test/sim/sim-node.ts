@@ -86,6 +86,7 @@ const smallLimits = {
   logVerifyBytes: verifiedTailBytes,
   scrubRestMs: 5_000,
   clockToleranceMs,
+  transferTimeoutMs: 1_500,
   trimEveryMs: 1_500,
   retentionWindowBytesMin: 500,
 };
@@ -104,6 +105,7 @@ function drawPacking(random: SimRandom): Partial<Tuning> & { readonly packAfterM
     packPollMs: 250,
     // The simulated codec does not compress, so a pack can be larger than its entries.
     packSavingsPercentMin: random.pick([-1_000, -1_000, 25, 40]),
+    transferChunkBytes: random.pick([4_096, 16_384, 65_536]),
   };
 }
 

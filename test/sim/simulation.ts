@@ -8,7 +8,7 @@ import type { Logger } from '../../src/common/logger.ts';
 import type { FormatRange } from '../../src/raft/format-level.ts';
 import { asIndex, asNodeId, type Mode, modes, type NodeId, toNodeId, toReplicaId } from '../../src/raft/types.ts';
 import { parseEntryKey } from '../../src/store/log/log-keys.ts';
-import type { PeerMessage } from '../../src/replication/transport/transport.ts';
+import type { PeerMessage, TransferRequest } from '../../src/replication/transport/transport.ts';
 import { checkHistory, HistoryRecorder } from '../support/history.ts';
 import { ConfigurationTracker } from './configuration-tracker.ts';
 import { ApChecker } from './ap-checker.ts';
@@ -42,6 +42,7 @@ import {
   type SimRetention,
   SimNode,
 } from './sim-node.ts';
+import { isTransferring, TransferChecker } from './transfer-checker.ts';
 import { TcpLinks } from './tcp-links.ts';
 import { Violation, createViolation, InvariantChecker } from './invariant-checker.ts';
 import { SimWorkload } from './workload.ts';
@@ -134,6 +135,9 @@ export const coverageMarks = [
   'pack restored to catalog',
   'new member catch-up from packs',
   'pack transferred',
+  'state transfer',
+  'interrupted state transfer',
+  'expiry markers fetched',
   ...segmentEvents,
 ] as const;
 export type CoverageMark = (typeof coverageMarks)[number];
@@ -227,6 +231,9 @@ class Simulation {
   readonly #nodes: SimNode[] = [];
   readonly #checker: InvariantChecker;
   readonly #purgeChecker: PurgeChecker;
+  readonly #transferChecker: TransferChecker;
+  /** The last request of each boot that is in a state transfer. */
+  readonly #transferPhases = new Map<string, string>();
   readonly #nemesis: Nemesis;
   readonly #history: HistoryRecorder;
   readonly #workload: SimWorkload;
@@ -291,6 +298,7 @@ class Simulation {
     this.#atlas = new FaultAtlas(this.#nodes, this.#configurations);
     const disks = new Map(this.#nodes.map((node) => [node.id, node.view]));
     this.#purgeChecker = new PurgeChecker(disks, this.#atlas.everDamaged);
+    this.#transferChecker = new TransferChecker(this.#configurations, this.#atlas.everDamaged);
     this.#apChecker = changesMode
       ? new ApChecker({
           disks,
@@ -313,6 +321,7 @@ class Simulation {
         this.#archive.onCommitted(entry);
         this.#policy?.onCommitted(entry);
         this.#purgeChecker.onCommitted(entry);
+        this.#transferChecker.onCommitted(entry);
         if (this.#purgeChecker.containsDeletedTraces(entry)) this.#nemesis.onDeletedTracesCommitted();
       },
       damaged: this.#atlas.damaged,
@@ -432,12 +441,14 @@ class Simulation {
         onSend: (from, _to, message) =>
           this.#captureViolation(() => {
             this.#checker.onMessageSent(from, message);
+            this.#transferChecker.onMessageSent(this.#getNode(id), message);
             if (message.kind === 'forward' && this.#apChecker === null) this.#policy?.onForwarded(id);
             this.#purgeChecker.onMessageSent(from, message, this.#getNode(id).boot?.segments);
           }),
         onDeliver: (from, to, message, sentMs) => {
           this.#recordCounter(from, to, message);
           if (this.#isUpgrading) this.#captureViolation(() => checkReceivedFormat(this.#getNode(to), message));
+          if (message.kind === 'transfer-request') this.#onTransferRequest(from, to, message.request);
           if (message.kind === 'packed-append') this.#marks.add('pack transferred');
           if (this.#isCatchUpFromPacks(from, to, message)) this.#marks.add('new member catch-up from packs');
           this.#journal.add({ kind: 'message', from, to, name: getMessageName(message), sentMs });
@@ -468,6 +479,8 @@ class Simulation {
     for (const record of records) {
       const { state, first, last } = record;
       this.#journal.add({ kind: 'note', text: `${node.id} marks entries ${first} to ${last} as ${state}` });
+      if (state === 'packed' && isTransferring(node))
+        for (const entry of view.packs.find(first)?.entries ?? []) this.#purgeChecker.onWritten(node.id, entry);
       if (state === 'skipped') this.#marks.add('skipped range');
       else if (state === 'packed' && deletedIndexes.size === 0) this.#marks.add('pack restored to catalog');
       else if (state === 'packed') {
@@ -480,8 +493,18 @@ class Simulation {
     }
   }
 
+  #onTransferRequest(from: NodeId, to: NodeId, { what: phase }: TransferRequest): void {
+    const [receiver, donor] = [this.#getNode(from), this.#getNode(to)];
+    if (phase === 'plan' && isTransferring(receiver)) this.#marks.add('interrupted state transfer');
+    const boot = receiver.boot?.name ?? '';
+    if ((phase !== 'windows' && phase !== 'log') || this.#transferPhases.get(boot) === phase) return;
+    this.#transferPhases.set(boot, phase);
+    this.#nemesis.onTransferPhase({ receiver, donor, phase }, this.#workload.deletions);
+  }
+
   /** Returns whether the message carries entries from a pack to a node that is not a voter yet. */
   #isCatchUpFromPacks(from: NodeId, to: NodeId, peerMessage: PeerMessage): boolean {
+    if (peerMessage.kind === 'transfer-response') return isTransferring(this.#getNode(to));
     if (peerMessage.kind === 'packed-append') return !this.#voters.includes(this.#getNode(to));
     if (peerMessage.kind !== 'raft' || peerMessage.message.type !== 'append') return false;
     const [entry] = peerMessage.message.entries;
@@ -880,6 +903,7 @@ class Simulation {
       this.#states.set(id, state);
       this.#journal.add({ kind: 'state', node: id, state, term: status?.term ?? 0 });
     }
+    if (status == null) this.#transferChecker.checkDisk(node);
     if (boot == null || status == null) return;
     const incarnation = node.view.hardState()?.incarnation ?? '';
     if (this.#atlas.retiredIncarnations.has(incarnation))
@@ -940,6 +964,8 @@ class Simulation {
       if (message.startsWith('rebuilding the index')) this.#marks.add('index rebuild');
       if (message === 'transferred leadership') this.#onLeadershipTransferred(id, fields);
       if (message === 'repaired a corrupt log entry') this.#marks.add('repaired entry');
+      if (message === 'state transfer completed') this.#marks.add('state transfer');
+      if (message.startsWith('fetched the markers')) this.#marks.add('expiry markers fetched');
       if (message === 'deleting traces') this.#archive.onTombstoneAppended();
       if (message.startsWith('log scrub found a corrupt entry')) this.#marks.add('corruption found by scrub');
       if (message.startsWith('a pack failed verification')) this.#onVerificationFailed(id, fields);

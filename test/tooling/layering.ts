@@ -26,7 +26,7 @@ export const modules = [
  * The layers within `replication`, each of which may import only the layers before it. The files directly in that
  * directory assemble the layers.
  */
-const replicationLayers = ['transport', 'replica', 'maintenance', 'membership', 'ap', 'policy'].map(
+const replicationLayers = ['transport', 'replica', 'maintenance', 'membership', 'transfer', 'ap', 'policy'].map(
   (name) => `src/replication/${name}`,
 );
 

@@ -11,7 +11,7 @@ import {
 } from '../../raft/types.ts';
 import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import type { RetentionStatus } from '../maintenance/expiry.ts';
-import type { UnreplicatedSpans, NodeStats } from '../transport/transport.ts';
+import type { UnreplicatedSpans, NodeStats, TransferProgress } from '../transport/transport.ts';
 import type { SpaceStatus } from '../maintenance/disk-space-monitor.ts';
 import { type AckSummary, summarizeAcks } from './ack-times.ts';
 import type { LeadershipTransfer, Peer, PeerRegistry } from './peers.ts';
@@ -37,6 +37,8 @@ export interface MemberStatus {
   readonly appliedIndex: LogIndex | null;
   readonly ready: boolean | null;
   readonly recovering: boolean | null;
+  /** Present while the member copies its data from a donor. */
+  readonly stateTransfer?: TransferProgress;
   /** The mode epoch in which the member acknowledges, or null if unknown. */
   readonly modeEpoch: number | null;
   /** The member's `--mode` flag, or null if it is unset or unknown. */
@@ -141,6 +143,7 @@ export function buildMemberStatuses(inputs: MemberStatusInputs): MemberStatus[] 
       appliedIndex: report?.applied ?? null,
       ready: connected ? (report?.ready ?? null) : false,
       recovering: report?.recovering ?? null,
+      ...(connected && report?.stateTransfer !== undefined && { stateTransfer: report.stateTransfer }),
       modeEpoch: report?.modeEpoch ?? null,
       askedMode: peer?.hello.mode ?? null,
       uncopied: report?.uncopied ?? null,

@@ -20,6 +20,7 @@ import { maxLongStringLength, type PeerMessage, peerMessage } from './transport.
 export function getPayloadBytes(message: PeerMessage): number {
   if (message.kind === 'forward' || message.kind === 'early' || message.kind === 'packed-append')
     return message.payload.length;
+  if (message.kind === 'transfer-response') return message.payload.length;
   if (message.kind === 'fetched') return message.entry.payload.length;
   if (message.kind !== 'raft' || message.message.type !== 'append') return 0;
   return message.message.entries.reduce((sum, entry) => sum + entry.payload.length, 0);
@@ -104,6 +105,7 @@ function attachBody(message: HeaderFields, tag: 'kind' | 'type', body: Uint8Arra
       message.set('base', decodeVerifiedBase(body, parseChecksumHeader(message).crc));
       return true;
     case 'packed-append':
+    case 'transfer-response':
     case 'forward':
     case 'early':
     case 'archive-written':

@@ -6,6 +6,7 @@
 import {
   minFormatLevelForPackTransfer,
   minFormatLevelForPolicy,
+  minFormatLevelForStateTransfer,
   minFormatLevelForTakeOver,
   supportedFormatLevels,
   getRequiredFormatLevel,
@@ -29,6 +30,8 @@ const levelsByKind: Partial<Record<PeerMessage['kind'], number>> = {
   'traces-erased': 5,
   'packed-append': minFormatLevelForPackTransfer,
   'pack-rejected': minFormatLevelForPackTransfer,
+  'transfer-request': minFormatLevelForStateTransfer,
+  'transfer-response': minFormatLevelForStateTransfer,
 };
 
 export function getMessageFormatLevel(message: PeerMessage): number {

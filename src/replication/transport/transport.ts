@@ -218,6 +218,34 @@ const policyReport = shape({
   hasPreUpgradeBlocks: boolean,
 });
 
+/** A position in a donor's index. See `WindowCursor` in src/store/index/window-copy.ts. */
+export type IndexCursor = Read<typeof indexCursor>;
+export const indexCursor = shape({
+  generation: shortString,
+  nextWindow: wholeNumber,
+  firstUnsignedWindow: wholeNumber,
+});
+
+/** What a node requests from a donor. src/replication/transfer/chunk.ts defines the responses. */
+export type TransferRequest = Read<typeof transferRequest>;
+const transferRequest = variants('what', {
+  plan: { after: logIndex },
+  windows: { cursor: nullable(indexCursor) },
+  /** A prefix of the entries [first, last], without the traces that were deleted up to `tombstoneIndex` (rule P13). */
+  log: { first: logIndex, last: logIndex, tombstoneIndex: logIndex },
+  /** The expiry markers for an index that starts after entry `through` (rule P14). */
+  markers: { through: logIndex, firstBucket: wholeNumber },
+});
+
+/** The progress of a state transfer. `totalBytes` and `remainingMs` are estimates. */
+export type TransferProgress = Read<typeof transferProgress>;
+const transferProgress = shape({
+  donor: nodeId,
+  copiedBytes: wholeNumber,
+  totalBytes: wholeNumber,
+  remainingMs: nullable(wholeNumber),
+});
+
 /** A reading of a node's monotonic clock, which is meaningful only within one boot. */
 const timestamp = shape({ boot: bootId, monotonicMs: wholeNumber });
 
@@ -280,6 +308,9 @@ export const peerMessage = variants('kind', {
   },
   /** The sender could not read the pack with this entry, and needs the pack's entries in ordinary appends. */
   'pack-rejected': { index: logIndex },
+  /** One step of a state transfer (rule P10). `digest` is the truncated SHA-256 of `payload`. */
+  'transfer-request': { requestId: shortString, request: transferRequest },
+  'transfer-response': { requestId: shortString, digest: shortString, payload },
   /** A block that is forwarded to the leader of `term` (rule C1). */
   forward: { term, payload },
   /**
@@ -374,6 +405,8 @@ export const peerMessage = variants('kind', {
     committed: withDefault(logIndex, emptyLog.index),
     /** The object keys of the newest archive files that the node has found to be faulty. Older nodes ignore them. */
     faultyFiles: optional(list(string)),
+    /** Present while the node copies its data from a donor. */
+    stateTransfer: optional(transferProgress),
     /** When the report was created. */
     timestamp: optional(timestamp),
     /**

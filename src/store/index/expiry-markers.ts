@@ -4,7 +4,7 @@
  * and each trace that is in both gets a marker. It is a hash join, partitioned by posting bucket.
  *
  * The markers are stored under the number of the first window, in the batch that drops the earlier ones. They are
- * therefore garbage-collected with that window, and no key is overwritten.
+ * therefore garbage-collected with that window. Only markers from another node (rule P14) overwrite these keys.
  */
 import { limits } from '../../common/limits.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
@@ -20,6 +20,7 @@ import type { WindowList } from './window-list.ts';
 const recordsPerRead = 128;
 /** A partition of a small index has several buckets, so that its reads are still full batches. */
 const recordsPerPartition = 512;
+const recordsPerExport = 8_192;
 /** Markers are encoded like the postings of a window that starts at the first entry. */
 const firstEntry = asIndex(1);
 
@@ -30,13 +31,41 @@ export class ExpiryMarkers {
   /** Rejects with `CorruptionError`. */
   static async load(store: IndexStore, firstWindow: number): Promise<ExpiryMarkers> {
     const markers = new ExpiryMarkers();
-    if (firstWindow === 0) return markers;
     const keys = Array.from({ length: postingBucketCount }, (_, bucket) => expiryMarkersKey(firstWindow, bucket));
     const records = await store.getMany(keys);
     for (const [bucket, key] of keys.entries())
       if (records[bucket] !== undefined)
         markers.#postingsByBucket.set(bucket, verifyRecord(key, records[bucket], 'expiry markers'));
     return markers;
+  }
+
+  /** `buckets` holds the result of `getEncodedBucket` for every bucket. */
+  static fromBuckets(buckets: readonly Uint8Array[]): ExpiryMarkers {
+    const markers = new ExpiryMarkers();
+    for (const [bucket, bytes] of buckets.entries()) if (bytes.length > 0) markers.#postingsByBucket.set(bucket, bytes);
+    return markers;
+  }
+
+  getEncodedBucket(bucket: number): Uint8Array {
+    return this.#postingsByBucket.get(bucket) ?? new Uint8Array(0);
+  }
+
+  /** Returns the markers of both sets. Throws `CorruptionError`. */
+  union(other: ExpiryMarkers): ExpiryMarkers {
+    const result = new ExpiryMarkers();
+    for (let bucket = 0; bucket < postingBucketCount; bucket += 1) {
+      const byTrace = Map.groupBy(
+        [...this.readBucket(bucket), ...other.readBucket(bucket)],
+        (posting) => posting.fingerprint,
+      );
+      result.addBuckets(
+        Array.from(byTrace, ([fingerprint, postings]) => {
+          const blocks = new Set(postings.flatMap(({ indices }) => indices));
+          return { fingerprint, indices: keepEnds([...blocks].toSorted((a, b) => a - b)) };
+        }),
+      );
+    }
+    return result;
   }
 
   find(fingerprint: Fingerprint): readonly LogIndex[] {
@@ -95,38 +124,95 @@ export class ExpiryMarkerJoin {
     const { stored, inMemory } = this.#windows;
     const markers = buckets.flatMap((bucket) => currentMarkers.readBucket(bucket));
     const droppedBlocks = new Map(markers.map(({ fingerprint, indices }) => [fingerprint, indices]));
-    await this.#visitPostings(listRecords(stored.slice(0, this.windowCount), buckets), ({ fingerprint, indices }) => {
-      const blocks = [...(droppedBlocks.get(fingerprint) ?? []), ...indices];
-      droppedBlocks.set(fingerprint, blocks.toSpliced(1, blocks.length - 2));
-    });
-    const traces = [...droppedBlocks.keys()];
-    const survivors = new Set(traces.filter((trace) => inMemory.some((window) => window.find(trace).length > 0)));
-    const tracesByBucket = Map.groupBy(traces, getPostingBucket);
-    const mayMatch = ({ window, bucket }: BucketRecord): boolean =>
-      tracesByBucket.get(bucket)?.some((trace) => window.mayContain(trace)) === true;
-    await this.#visitPostings(
-      listRecords(stored.slice(this.windowCount), [...tracesByBucket.keys()]),
-      ({ fingerprint }) => {
-        if (droppedBlocks.has(fingerprint)) survivors.add(fingerprint);
+    await visitPostings(
+      this.#store,
+      listRecords(stored.slice(0, this.windowCount), buckets),
+      ({ fingerprint, indices }) => {
+        const blocks = [...(droppedBlocks.get(fingerprint) ?? []), ...indices];
+        droppedBlocks.set(fingerprint, keepEnds(blocks));
       },
-      mayMatch,
     );
+    const survivors = await findListedTraces(this.#store, [...droppedBlocks.keys()], {
+      stored: stored.slice(this.windowCount),
+      inMemory,
+    });
     return Array.from(survivors, (fingerprint) => ({ fingerprint, indices: droppedBlocks.get(fingerprint) ?? [] }));
   }
+}
 
-  /** `isNeeded` is evaluated one batch at a time, so that it does not block the event loop. */
-  async #visitPostings(
-    records: readonly BucketRecord[],
-    visit: (posting: Posting) => void,
-    isNeeded: (record: BucketRecord) => boolean = () => true,
-  ): Promise<void> {
-    for (let start = 0; start < records.length; start += recordsPerRead) {
-      const batch = records.slice(start, start + recordsPerRead).filter(isNeeded);
-      if (batch.length === 0) continue;
-      const values = await this.#store.getMany(batch.map(({ window, bucket }) => bucketKey(window.number, bucket)));
-      for (const [i, { window, bucket }] of batch.entries())
-        for (const posting of window.decodeBucket(bucket, values[i])) visit(posting);
-    }
+/**
+ * Returns the markers that an index needs if it starts after entry `through`, for a bounded number of buckets from
+ * `firstBucket` on (rule P14). They also stand in for the expired windows that such an index would have
+ * kept, whose traces may yet receive more spans. Rejects with `CorruptionError`.
+ */
+export async function exportMarkers(
+  {
+    store,
+    windows,
+    markers,
+  }: { readonly store: IndexStore; readonly windows: WindowList; readonly markers: ExpiryMarkers },
+  through: LogIndex,
+  firstBucket: number,
+): Promise<Uint8Array[]> {
+  const { stored, inMemory } = windows;
+  const bucketCount = Math.min(postingBucketCount - firstBucket, Math.ceil(recordsPerExport / stored.length));
+  const buckets = Array.from({ length: bucketCount }, (_, i) => firstBucket + i);
+  const expiredBlocks = new Map<Fingerprint, readonly LogIndex[]>();
+  const olderWindows = stored.filter(({ first }) => first <= through);
+  const recentFrom = olderWindows.at(-1 - limits.indexExpiredWindows)?.first ?? 0;
+  const marked = new Set<Fingerprint>();
+  const add = ({ fingerprint, indices }: Posting): void => {
+    const blocks = [...(expiredBlocks.get(fingerprint) ?? []), ...indices.filter((index) => index <= through)];
+    if (blocks.length === 0) return;
+    expiredBlocks.set(fingerprint, keepEnds(blocks));
+    if ((indices.at(-1) ?? 0) >= recentFrom) marked.add(fingerprint);
+  };
+  for (const posting of buckets.flatMap((bucket) => markers.readBucket(bucket))) add(posting);
+  await visitPostings(store, listRecords(olderWindows, buckets), add);
+  for (const window of inMemory.filter(({ first }) => first <= through))
+    for (const posting of window.postings()) if (buckets.includes(getPostingBucket(posting.fingerprint))) add(posting);
+  const candidates = [...expiredBlocks.keys()].filter((trace) => !marked.has(trace));
+  const survivors = await findListedTraces(store, candidates, { stored: stored.slice(olderWindows.length), inMemory });
+  const result = new ExpiryMarkers();
+  result.addBuckets(
+    [...marked, ...survivors].map((fingerprint) => ({ fingerprint, indices: expiredBlocks.get(fingerprint) ?? [] })),
+  );
+  return buckets.map((bucket) => result.getEncodedBucket(bucket));
+}
+
+const keepEnds = (blocks: readonly LogIndex[]): LogIndex[] => blocks.toSpliced(1, blocks.length - 2);
+
+/** Returns those of `traces` that any of the windows lists. */
+async function findListedTraces(
+  store: IndexStore,
+  traces: readonly Fingerprint[],
+  { stored, inMemory }: Pick<WindowList, 'stored' | 'inMemory'>,
+): Promise<Set<Fingerprint>> {
+  const wanted = new Set(traces);
+  const listed = new Set(traces.filter((trace) => inMemory.some((window) => window.find(trace).length > 0)));
+  const tracesByBucket = Map.groupBy(traces, getPostingBucket);
+  const mayMatch = ({ window, bucket }: BucketRecord): boolean =>
+    tracesByBucket.get(bucket)?.some((trace) => window.mayContain(trace)) === true;
+  const visit = ({ fingerprint }: Posting): void => {
+    if (wanted.has(fingerprint)) listed.add(fingerprint);
+  };
+  await visitPostings(store, listRecords(stored, [...tracesByBucket.keys()]), visit, mayMatch);
+  return listed;
+}
+
+/** `isNeeded` is evaluated one batch at a time, so that it does not block the event loop. */
+async function visitPostings(
+  store: IndexStore,
+  records: readonly BucketRecord[],
+  visit: (posting: Posting) => void,
+  isNeeded: (record: BucketRecord) => boolean = () => true,
+): Promise<void> {
+  for (let start = 0; start < records.length; start += recordsPerRead) {
+    const batch = records.slice(start, start + recordsPerRead).filter(isNeeded);
+    if (batch.length === 0) continue;
+    const values = await store.getMany(batch.map(({ window, bucket }) => bucketKey(window.number, bucket)));
+    for (const [i, { window, bucket }] of batch.entries())
+      for (const posting of window.decodeBucket(bucket, values[i])) visit(posting);
   }
 }
 

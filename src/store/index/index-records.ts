@@ -36,7 +36,17 @@ import {
   type SpanTimes,
 } from '../blocks/block-summary.ts';
 import { VarintReader } from '../varint.ts';
-import { logIndex, optional, type Reader, type ReadersOf, shape, storedHash, string, wholeNumber } from '../shape.ts';
+import {
+  literal,
+  logIndex,
+  optional,
+  type Reader,
+  type ReadersOf,
+  shape,
+  storedHash,
+  string,
+  wholeNumber,
+} from '../shape.ts';
 import { storedMetadata } from '../log/log-metadata.ts';
 
 const formatVersion = 1;
@@ -99,6 +109,8 @@ export interface FlushRecord {
   readonly firstWindow: number;
   /** The log metadata as of `applied` or later, under its serialized name. Absent if it is empty (rule H3). */
   readonly facts?: LogMetadata | undefined;
+  /** Set if the index was built from a trimmed log, and has not received expiry markers since (rule P14). */
+  readonly lacksMarkers?: true | undefined;
 }
 
 const flushRecordReader: Reader<FlushRecord> = shape({
@@ -108,6 +120,7 @@ const flushRecordReader: Reader<FlushRecord> = shape({
   hash: storedHash,
   firstWindow: wholeNumber,
   facts: optional(storedMetadata),
+  lacksMarkers: optional(literal(true)),
 } satisfies ReadersOf<FlushRecord>);
 
 export function encodeFlushRecord(key: Uint8Array, flushRecord: FlushRecord): Uint8Array {

@@ -19,7 +19,7 @@ import { emptyLog, type EntryHash, type LogMetadata, type LogIndex } from '../..
 import { CorruptionError } from '../storage-errors.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { ExpiryMarkerJoin, ExpiryMarkers } from './expiry-markers.ts';
+import { ExpiryMarkerJoin, ExpiryMarkers, exportMarkers } from './expiry-markers.ts';
 import {
   bucketKey,
   decodeFlushRecord,
@@ -29,6 +29,7 @@ import {
   encodeFlushRecord,
   firstKey,
   flushKey,
+  type FlushRecord,
   endKey,
   StoredWindow,
   windowKey,
@@ -55,6 +56,8 @@ import type { EntryStats } from '../log/entry.ts';
 import { decodeMarksRecord, loadWindows } from './index-loader.ts';
 import { IndexScanner } from './index-scanner.ts';
 import { IndexStore, type IndexStoreOptions } from './index-store.ts';
+import { isUnsignedGroupStart } from './trace-signatures.ts';
+import { type IndexRecord, readWindowBatch, type WindowBatch, type WindowCursor } from './window-copy.ts';
 import { WindowList, type WindowInfo } from './window-list.ts';
 import { WindowUpdater } from './window-updater.ts';
 
@@ -104,6 +107,9 @@ export class TraceIndex {
   readonly #searchableWindowCaches = new WeakMap<ReadGuard, SearchableWindowCache>();
   #firstWindow = 0;
   #expiryMarkers = new ExpiryMarkers();
+  /** The markers that the newest flush record refers to. */
+  #durableMarkers = this.#expiryMarkers;
+  #lacksMarkers = false;
   /** Null unless windows are about to be dropped. */
   #markerJoin: ExpiryMarkerJoin | null = null;
   /** The first window according to the newest flush record. */
@@ -111,7 +117,7 @@ export class TraceIndex {
   /** All entries up to this log index are trimmed. */
   #trimmedThroughIndex: LogIndex = emptyPosition.applied;
   #flushedPosition: AppliedPosition | null = null;
-  #storedMetadata: LogMetadata | undefined;
+  #flushRecord: FlushRecord | null = null;
   #activeFlush: Promise<void> | null = null;
   #lastFlushAttemptMs: number;
   #hasCompactedDroppedWindows = false;
@@ -164,13 +170,15 @@ export class TraceIndex {
       throw new CorruptionError('index', 'written by another cluster or data directory');
     }
     this.#windows.stored = await loadWindows(this.#store, flushRecord.firstWindow, lastWindow);
-    this.#expiryMarkers = await ExpiryMarkers.load(this.#store, flushRecord.firstWindow);
+    if (this.first > 1) this.#expiryMarkers = await ExpiryMarkers.load(this.#store, flushRecord.firstWindow);
+    this.#durableMarkers = this.#expiryMarkers;
+    this.#lacksMarkers = flushRecord.lacksMarkers === true;
     this.#firstWindow = flushRecord.firstWindow;
     this.#durableFirstWindow = flushRecord.firstWindow;
     if (this.#windows.stored.at(-1)?.last !== flushRecord.applied)
       throw new CorruptionError('index', 'last window does not end at the applied index');
     this.#flushedPosition = { applied: flushRecord.applied, hash: flushRecord.hash };
-    this.#storedMetadata = flushRecord.facts;
+    this.#flushRecord = flushRecord;
     this.#windows.open = new IndexWindow(flushRecord.applied, flushRecord.hash);
     for (const windows of groupClosedHours(this.#windows.stored)) {
       const hour = getHourlyRollupRef(windows);
@@ -182,9 +190,13 @@ export class TraceIndex {
   get flushed(): AppliedPosition | null {
     return this.#flushedPosition;
   }
-  /** The log metadata from the flush record that was loaded at startup. */
+  /** The log metadata from the newest flush record that was loaded or written. */
   get storedMetadata(): LogMetadata | undefined {
-    return this.#storedMetadata;
+    return this.#flushRecord?.facts;
+  }
+  /** Whether traces may have blocks before `first` that no expiry marker records (rule P14). */
+  get lacksMarkers(): boolean {
+    return this.#lacksMarkers;
   }
   /** The reason why the index must be rebuilt from the log, or null. */
   get corruption(): string | null {
@@ -235,13 +247,16 @@ export class TraceIndex {
    */
   async reset(position: AppliedPosition = emptyPosition): Promise<void> {
     invariant(this.#activeFlush === null, 'cannot reset the index during a flush');
+    // The markers cannot be derived from the log, so they are kept unless the new index covers their blocks.
+    if (position.applied + 1 < this.first) this.#expiryMarkers = new ExpiryMarkers();
+    this.#durableMarkers = new ExpiryMarkers();
+    this.#lacksMarkers = position.applied > emptyLog.index && this.#options.expiredWindows > 0;
     this.#windows.stored = [];
     this.#firstWindow = 0;
     this.#durableFirstWindow = 0;
     this.#windows.full = [];
     this.#windows.open = new IndexWindow(position.applied, position.hash);
     this.#flushedPosition = null;
-    this.#expiryMarkers = new ExpiryMarkers();
     this.#markerJoin = null;
     await this.#store.reset();
   }
@@ -288,10 +303,49 @@ export class TraceIndex {
     if (!this.#isDropDue) return;
     const join = (this.#markerJoin ??= new ExpiryMarkerJoin(this.#store, this.#windows, this.#expiredWindowCount));
     const markers = await join.advance(this.#expiryMarkers);
-    if (markers === null) return;
+    if (markers === null || join !== this.#markerJoin) return;
     this.#markerJoin = null;
     this.#expiryMarkers = markers;
     this.#dropWindows(join.windowCount);
+  }
+
+  /** Returns encoded buckets of markers for another node's index. See `exportMarkers`. */
+  exportMarkers(through: LogIndex, firstBucket: number): Promise<Uint8Array[]> {
+    const source = { store: this.#store, windows: this.#windows, markers: this.#expiryMarkers };
+    return this.#store.protect(() => exportMarkers(source, through, firstBucket));
+  }
+
+  /** Adds markers from another node, whose blocks must all precede `first`. The next flush writes them. */
+  importMarkers(markers: ExpiryMarkers, { isComplete }: { readonly isComplete: boolean }): void {
+    this.#expiryMarkers = this.#expiryMarkers.union(markers);
+    this.#lacksMarkers = !isComplete;
+    this.#markerJoin = null;
+  }
+
+  /**
+   * Reads the next windows on disk for another node (rule P12). A null cursor starts the copy. `getMetadata` is called
+   * after the last window has been read, and returns the metadata for the copy's flush record.
+   */
+  async exportWindows(
+    cursor: WindowCursor | null,
+    maxBytes: number,
+    getMetadata: (flushed: LogMetadata | undefined) => Promise<LogMetadata | undefined>,
+  ): Promise<WindowBatch> {
+    const [windows, markers, flushRecord] = [[...this.#windows.stored], this.#expiryMarkers, this.#flushRecord];
+    if (flushRecord === null || windows.length === 0) throw new Error('the index has no windows on disk');
+    const [firstWindow, endWindow] = [this.#firstWindow, this.#firstWindow + windows.length];
+    const start = cursor ?? {
+      nextWindow: 0,
+      firstUnsignedWindow: windows.find(isUnsignedGroupStart)?.number ?? endWindow,
+    };
+    const batch = await this.#store.protect(() => readWindowBatch(this.#store, windows, start, maxBytes));
+    if (batch.remainingWindowCount > 0) return batch;
+    const key = flushKey(endWindow - 1);
+    const record = encodeFlushRecord(key, { ...flushRecord, firstWindow, facts: await getMetadata(flushRecord.facts) });
+    const markerRecords = markers
+      .toOperations(firstWindow)
+      .flatMap((put): IndexRecord[] => (put.type === 'put' ? [[put.key, put.value]] : []));
+    return { ...batch, records: [...batch.records, ...markerRecords, [key, record]] };
   }
 
   #dropWindows(count: number): void {
@@ -372,16 +426,18 @@ export class TraceIndex {
       (isFlushDue && this.#windows.full.length > 0) ||
       // Even with nothing to write, a flush reopens the store and resumes garbage collection.
       this.#store.hasWriteFailed ||
-      this.#shouldDropWindows
+      this.#isDropDue ||
+      this.#isFlushRecordStale
     )
       await this.#flushFullWindows();
     else return false;
     return true;
   }
 
-  /** Whether windows must be dropped, or have been dropped in memory but not yet in a flush record. */
-  get #shouldDropWindows(): boolean {
-    return this.#isDropDue || this.#durableFirstWindow < this.#firstWindow;
+  /** Whether windows have been dropped, or markers imported, since the last flush. */
+  get #isFlushRecordStale(): boolean {
+    const hasNewMarkers = this.#windows.stored.length > 0 && this.#durableMarkers !== this.#expiryMarkers;
+    return hasNewMarkers || this.#durableFirstWindow < this.#firstWindow;
   }
 
   /** Writes all windows that are in memory. Rejects if the write fails, but no data is lost. */
@@ -412,7 +468,7 @@ export class TraceIndex {
     for (let remaining = this.#windows.full.length; remaining > 0; remaining -= this.#options.flushWindows) {
       await this.#writeWindows(this.#windows.full.slice(0, Math.min(remaining, this.#options.flushWindows)));
     }
-    if (this.#durableFirstWindow < this.#firstWindow) await this.#writeWindows([]);
+    if (this.#isFlushRecordStale) await this.#writeWindows([]);
     await this.#store.startGc(this.#durableFirstWindow);
   }
 
@@ -425,7 +481,9 @@ export class TraceIndex {
     const firstWindow = this.#firstWindow;
     const storedWindows: StoredWindow[] = [];
     const markedWindows: StoredWindow[] = [];
-    const operations = firstWindow > this.#durableFirstWindow ? this.#expiryMarkers.toOperations(firstWindow) : [];
+    const markers = this.#expiryMarkers;
+    const lacksMarkers = this.#lacksMarkers || undefined;
+    const operations = markers === this.#durableMarkers ? [] : markers.toOperations(firstWindow);
     const addPut = (key: Uint8Array, value: Uint8Array): number => operations.push({ type: 'put', key, value });
     for (const window of windows) {
       const number = firstWindow + this.#windows.stored.length + storedWindows.length;
@@ -454,7 +512,8 @@ export class TraceIndex {
     const key = flushKey(firstWindow + this.#windows.stored.length + storedWindows.length - 1);
     const { clusterId, incarnation } = this.#options;
     const metadata = this.#options.metadata(flushed.applied);
-    addPut(key, encodeFlushRecord(key, { clusterId, incarnation, ...flushed, firstWindow, facts: metadata }));
+    const flushRecord: FlushRecord = { clusterId, incarnation, ...flushed, firstWindow, facts: metadata, lacksMarkers };
+    addPut(key, encodeFlushRecord(key, flushRecord));
     try {
       await (await this.#store.kvStore).batch(operations, { sync: true });
     } catch (error) {
@@ -465,6 +524,8 @@ export class TraceIndex {
     this.#windows.stored.push(...storedWindows);
     this.#windows.full = this.#windows.full.slice(windows.length);
     this.#flushedPosition = flushed;
+    this.#flushRecord = flushRecord;
+    this.#durableMarkers = markers;
     this.#durableFirstWindow = firstWindow;
   }
 

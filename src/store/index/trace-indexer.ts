@@ -33,6 +33,10 @@ import type { ReadGuard, SearchableWindow } from './searchable-window.ts';
 import type { WindowRollups } from './window-rollups.ts';
 import { TraceIndex, type TraceIndexOptions } from './trace-index.ts';
 import type { WindowInfo } from './window-list.ts';
+import type { ExpiryMarkers } from './expiry-markers.ts';
+import type { WindowBatch, WindowCursor } from './window-copy.ts';
+
+export const indexStoreName = 'index';
 
 export interface TraceIndexerOptions extends Partial<
   Pick<
@@ -91,7 +95,7 @@ export class TraceIndexer {
    * after `applied`.
    */
   static async open(options: TraceIndexerOptions): Promise<TraceIndexer> {
-    const { platform, log, logger, store = 'index', metadata } = options;
+    const { platform, log, logger, store = indexStoreName, metadata } = options;
     if (log.base === null) throw new Error('cannot open the index before the log is initialized');
     const { position } = log.base;
     const index = await TraceIndex.open({
@@ -154,6 +158,45 @@ export class TraceIndexer {
   /** The last entry that the index covers on disk. */
   get flushedIndex(): LogIndex {
     return this.#traceIndex.flushed?.applied ?? emptyLog.index;
+  }
+
+  /** Changes whenever the index is emptied. */
+  get generation(): number {
+    return this.#resetCount;
+  }
+
+  /** Whether the index was built from a trimmed log, and needs the expiry markers of another node (rule P14). */
+  get lacksMarkers(): boolean {
+    return this.#traceIndex.lacksMarkers;
+  }
+
+  /** See `TraceIndex.importMarkers`. */
+  importMarkers(markers: ExpiryMarkers, options: { readonly isComplete: boolean }): void {
+    this.#traceIndex.importMarkers(markers, options);
+  }
+
+  /** Like `TraceIndex.exportMarkers`. Rejects with `not-ready` during a rebuild. */
+  exportMarkers(through: LogIndex, firstBucket: number): Promise<Uint8Array[]> {
+    return this.#runGuarded(() => this.#traceIndex.exportMarkers(through, firstBucket));
+  }
+
+  /**
+   * Like `TraceIndex.exportWindows`. The copy's flush record names the newest deletion that may have been purged from
+   * its windows (rule P13). Rejects with `not-ready` during a rebuild.
+   */
+  exportWindows(
+    cursor: WindowCursor | null,
+    maxBytes: number,
+    linearize: () => Promise<unknown>,
+  ): Promise<WindowBatch> {
+    return this.#runGuarded(() =>
+      this.#traceIndex.exportWindows(cursor, maxBytes, async (flushed) => {
+        // The leader may have sent blocks that are purged of a deletion which this node has not applied yet.
+        await linearize();
+        const { metadata } = this.#options;
+        return metadata && toStoredMetadata({ ...metadata.current, early: flushed?.early ?? {} });
+      }),
+    );
   }
 
   /** Records that the log was trimmed up to `base`, which this node has already applied. */

@@ -23,6 +23,9 @@ const windowsPerGroup = 64;
 export const getLastWindowInGroup = (windowNumber: number): number =>
   windowNumber - (windowNumber % windowsPerGroup) + windowsPerGroup - 1;
 
+export const isUnsignedGroupStart = ({ number, hasSignatures }: StoredWindow): boolean =>
+  number % windowsPerGroup === 0 && !hasSignatures;
+
 const getSignature = (fingerprint: Fingerprint): number => Math.floor(fingerprint / postingBucketCount) & 0xffff;
 
 /**
@@ -36,7 +39,7 @@ export function findNextSignatureGroup(
   if (windows.reduce((sum, { filterBytes }) => sum + filterBytes, 0) <= maxBytes) return null;
   // A window that a purge replaces while its group's signatures are being written keeps its filter, so the other
   // windows of the group may already have signatures.
-  const groupStart = windows.findIndex(({ number, hasSignatures }) => number % windowsPerGroup === 0 && !hasSignatures);
+  const groupStart = windows.findIndex(isUnsignedGroupStart);
   const group = groupStart < 0 ? [] : windows.slice(groupStart, groupStart + windowsPerGroup);
   // A window's record includes its Bloom filter, so the filter can be dropped only if no backfill will rewrite the
   // record.

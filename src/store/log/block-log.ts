@@ -47,7 +47,7 @@ import { JournalStore } from './journal-store.ts';
 import { assertBatchExtendsChain, encodeBatch, createBatchReplacedMarkers } from './log-batch.ts';
 import { LogCompactor } from './log-compactor.ts';
 import { decodeStoredEntry, LogStorage } from './log-storage.ts';
-import type { PackedEntries } from './packed-entries.ts';
+import type { PackedEntries, PackOutline } from './packed-entries.ts';
 
 /** Keeps the entries above `base` readable, even if the log is trimmed while the pin is held (rule D3). */
 export interface LogPin {
@@ -217,6 +217,17 @@ export class BlockLog {
     this.stage({ sequence: 1, base, replacesLog });
     await this.flush();
     await this.#open();
+  }
+
+  /** Moves the end of the log past a pack that was installed directly after it, before the log is used (rule P11). */
+  extendOverPack({ previousHash, end, timeMs }: PackOutline & { readonly timeMs: number }): void {
+    invariant(!this.#isFlushing && this.#stagedWrites.isEmpty, 'a pack must be appended before the log is used');
+    invariant(previousHash === this.#lastPosition.hash, 'an appended pack must chain to the last entry');
+    this.#lastPosition = end;
+    this.#durablePosition = end;
+    this.#writtenIndex = end.index;
+    this.#lastTimeMs = timeMs;
+    this.#cache = new EntryCache(end.index, this.#options.maxCacheBytes);
   }
 
   /** Deletes all entries from `index` on, syncs, and reopens the log. Must be called before anything is staged. */

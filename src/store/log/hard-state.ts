@@ -12,6 +12,7 @@ import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { decodeJsonRecord, encodeJsonRecord, validateFields, toDataView } from '../record.ts';
 import {
+  literal,
   logIndex,
   storedPosition,
   nullable,
@@ -58,6 +59,8 @@ const hardState = shape({
   formatLevelWritten: withDefault(wholeNumber, 1),
   /** The newest applied `policy` entry at or below `commit`, if there is one (rule SP3). */
   policy: optional(storedEntryRef),
+  /** Set while the log is being copied from a donor. The replica has not started yet (rule P10). */
+  isTransferring: optional(literal(true)),
 });
 const counterField = shape({ counter: wholeNumber });
 

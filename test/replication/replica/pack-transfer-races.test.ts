@@ -5,7 +5,12 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Pack } from '../../../src/store/packs/pack.ts';
 import { PackStore, packStoreName } from '../../../src/store/packs/pack-store.ts';
-import { startPackingCluster, verifyNode, waitUntilPacked } from '../../service/packing-cluster.ts';
+import {
+  disableStateTransfer,
+  startPackingCluster,
+  verifyNode,
+  waitUntilPacked,
+} from '../../service/packing-cluster.ts';
 import type { ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 
@@ -23,7 +28,10 @@ interface PausedTransfer {
 /** Replaces a follower's disk, and pauses the rebuild of the first pack that it receives. */
 async function pauseTransfer(): Promise<PausedTransfer> {
   // Allow only one trim. A trim entry is larger than these blocks, so each trim would exceed the size limit again.
-  const cluster = await startPackingCluster({ tuning: { retentionWindowBytesMin: 100, trimEveryMs: 60_000 } });
+  const cluster = await startPackingCluster(
+    { tuning: { retentionWindowBytesMin: 100, trimEveryMs: 60_000 } },
+    disableStateTransfer,
+  );
   await cluster.write(cluster.nodes[0], traces);
   await waitUntilPacked(cluster, ...cluster.nodes);
   const leader = cluster.leader as ClusterNode;

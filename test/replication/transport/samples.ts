@@ -223,6 +223,20 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('pack-rejected' as const), index }),
   fc.record({
+    kind: fc.constant('transfer-request' as const),
+    requestId: anyString,
+    request: fc.oneof(
+      fc.record({ what: fc.constant('plan' as const), after: index }),
+      fc.record({
+        what: fc.constant('windows' as const),
+        cursor: fc.option(fc.record({ generation: anyString, nextWindow: anyNumber, firstUnsignedWindow: anyNumber })),
+      }),
+      fc.record({ what: fc.constant('log' as const), first: index, last: index, tombstoneIndex: index }),
+      fc.record({ what: fc.constant('markers' as const), through: index, firstBucket: anyNumber }),
+    ),
+  }),
+  fc.record({ kind: fc.constant('transfer-response' as const), requestId: anyString, digest: anyString, payload }),
+  fc.record({
     kind: fc.constant('early' as const),
     term,
     payload,

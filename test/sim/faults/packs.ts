@@ -7,7 +7,7 @@ import type { DeletionClients } from '../deletion-clients.ts';
 import { catalogKeyRange, type PackOnDisk } from '../pack-view.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { Fault, FaultContext } from './context.ts';
-import { corruptPack, damageIfAllowed } from './damage.ts';
+import { corruptPack, damageIfAllowed, replaceDisk } from './damage.ts';
 import { crash } from './process.ts';
 
 /** The crash points before and after each write that packs, unpacks or erases entries. */
@@ -18,6 +18,7 @@ export const createPackFaults = (deletions: DeletionClients): readonly Fault[] =
   { name: 'crash while packing', weight: 8, inject: crashWhilePacking },
   { name: 'write error while packing', weight: 3, inject: failWritesWhilePacking },
   { name: 'damaged pack catalog', weight: 3, inject: damageCatalog },
+  { name: 'disk with packs replaced', weight: 4, inject: replaceDisk },
   { name: 'pack store lost', weight: 1, inject: losePackStore },
   { name: 'pack altered before verification', weight: 1, inject: alterNewPack },
   { name: 'slow packing', weight: deletions.isEnabled ? 8 : 3, inject: (ctx) => delayNewPacks(ctx, deletions) },

@@ -42,6 +42,18 @@ export const member = schemaFor<Cluster['status']['members'][number]>()(
     appliedIndex: [integer.nullable(), 'The last entry that it has applied.'],
     ready: [boolean.nullable(), 'Whether it can serve requests.'],
     recovering: [boolean.nullable(), 'Whether it is fetching entries that it has lost.'],
+    stateTransfer: [
+      object({
+        donor: [string, 'The member that it copies from.'],
+        copiedBytes: [integer, 'The size of the data copied so far.'],
+        totalBytes: [integer, 'The estimated size of all data to copy.'],
+        remainingMs: [
+          integer.nullable(),
+          'The estimated remaining time in milliseconds, or null if it is not known yet.',
+        ],
+      }).optional(),
+      'Present while a new member copies its data from another.',
+    ],
     modeEpoch: [integer.nullable(), 'The epoch of the mode in which it acknowledges exports.'],
     askedMode: [mode.nullable(), 'Its `--mode` flag, or null if that is unset or unknown.'],
     uncopied: [

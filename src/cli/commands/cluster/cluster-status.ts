@@ -1,4 +1,5 @@
 /** `quorate cluster status`: shows the nodes, the leader, and each node's replication progress and health. */
+import { formatTransferProgress } from '../../../common/format.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { formatDurationFlag, formatStorageSize } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
@@ -99,17 +100,21 @@ function withLeaderProgress(status: ClusterStatus, reports: ReadonlyMap<string, 
   return { ...status, members };
 }
 
-function formatState({ connected, ready, recovering }: MemberStatus): string {
+function formatState({ connected, ready, recovering, stateTransfer }: MemberStatus): string {
   if (!connected) return 'not connected';
+  if (stateTransfer !== undefined) return formatTransferProgress(stateTransfer);
   if (recovering === true) return 'recovering';
   return ready === true ? 'ready' : 'not ready';
 }
 
-function formatVoterRole({ voter, learner, replaces, matchIndex }: MemberStatus, commitIndex: number): string {
+function formatVoterRole(member: MemberStatus, commitIndex: number): string {
+  const { voter, learner, replaces, matchIndex, stateTransfer } = member;
   if (voter) return 'yes';
   if (!learner) return 'no';
   const progress =
-    matchIndex === null || commitIndex === 0 ? '' : `, ${Math.min(100, Math.floor((100 * matchIndex) / commitIndex))}%`;
+    matchIndex === null || commitIndex === 0 || stateTransfer !== undefined
+      ? ''
+      : `, ${Math.min(100, Math.floor((100 * matchIndex) / commitIndex))}%`;
   return `${replaces === null ? 'learner' : `learner for ${replaces}`}${progress}`;
 }
 

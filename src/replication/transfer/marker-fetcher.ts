@@ -1,0 +1,106 @@
+/**
+ * Fetches expiry markers from the other voters (rule P14 in docs/protocol.md). An index that was built from a trimmed
+ * log cannot derive them, and would present a partly expired trace as whole.
+ */
+import { QuorateError, toError } from '../../common/errors.ts';
+import type { Logger } from '../../common/logger.ts';
+import type { Platform } from '../../platform/platform.ts';
+import { waitUntil } from '../../platform/timers.ts';
+import { asIndex, type NodeId, type ReplicaId, toNodeId } from '../../raft/types.ts';
+import { ExpiryMarkers } from '../../store/index/expiry-markers.ts';
+import { postingBucketCount } from '../../store/index/postings.ts';
+import type { TraceIndexer } from '../../store/index/trace-indexer.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { TransferClient } from './transfer-client.ts';
+
+export interface MarkerFetcherOptions {
+  readonly platform: Pick<Platform, 'clock'>;
+  readonly logger: Logger;
+  readonly self: ReplicaId;
+  readonly replica: Pick<Replica, 'configuration'>;
+  readonly index: Pick<TraceIndexer, 'first' | 'generation' | 'lacksMarkers' | 'importMarkers'>;
+  readonly transferClient: TransferClient;
+}
+
+const retryDelayMs = 1_000;
+const maxLookupWaitMs = 1_000;
+const pollIntervalMs = 10;
+
+export class MarkerFetcher {
+  readonly #options: MarkerFetcherOptions;
+  /** When each donor that was tried may be tried again. Infinity once its markers are imported. */
+  readonly #retryAtMs = new Map<NodeId, number>();
+  /** The generation of the index to which `#retryAtMs` applies. */
+  #generation = 0;
+  #activeFetch: Promise<void> | null = null;
+  #isStopped = false;
+
+  constructor(options: MarkerFetcherOptions) {
+    this.#options = options;
+  }
+
+  /** Called several times per second. */
+  poll(): void {
+    const { index, transferClient, platform, logger } = this.#options;
+    if (this.#isStopped || this.#activeFetch !== null || !index.lacksMarkers) return;
+    if (this.#generation !== index.generation) this.#retryAtMs.clear();
+    this.#generation = index.generation;
+    const getRetryAtMs = (node: NodeId): number => this.#retryAtMs.get(node) ?? 0;
+    const [donor] = transferClient.donors
+      .filter((node) => getRetryAtMs(node) <= platform.clock.monotonicMs())
+      .toSorted((a, b) => getRetryAtMs(a) - getRetryAtMs(b));
+    if (donor === undefined) return;
+    this.#activeFetch = this.#fetch(donor)
+      .catch((error: unknown) => {
+        this.#retryAtMs.set(donor, platform.clock.monotonicMs() + retryDelayMs);
+        logger.debug({ donor, error: toError(error).message }, 'failed to fetch expiry markers; will retry');
+      })
+      .finally(() => (this.#activeFetch = null));
+  }
+
+  async #fetch(donor: NodeId): Promise<void> {
+    const { index, transferClient, replica, self, logger } = this.#options;
+    const through = asIndex(index.first - 1);
+    const buckets: Uint8Array[] = [];
+    let isComplete = true;
+    while (buckets.length < postingBucketCount) {
+      const chunk = await transferClient.request(donor, { what: 'markers', through, firstBucket: buckets.length });
+      if (chunk.parts.length === 0) throw new Error('the response has no buckets');
+      buckets.push(...chunk.parts);
+      isComplete &&= chunk.header.isComplete;
+    }
+    if (this.#generation !== index.generation) return;
+    this.#retryAtMs.set(donor, Infinity);
+    const { voters } = replica.configuration.configuration;
+    const hasAskedAll = voters
+      .map(toNodeId)
+      .every((node) => node === toNodeId(self) || this.#retryAtMs.get(node) === Infinity);
+    index.importMarkers(ExpiryMarkers.fromBuckets(buckets), { isComplete: isComplete || hasAskedAll });
+    logger.info({ donor, through }, 'fetched the markers of partly expired traces');
+  }
+
+  /**
+   * Resolves once the index has its markers, or every connected peer has been tried. A node without peers must still
+   * serve reads in AP mode. Rejects with `not-ready` if the fetch takes long.
+   */
+  async waitForMarkers(): Promise<void> {
+    const { index, transferClient, platform } = this.#options;
+    if (!index.lacksMarkers) return;
+    const isSettled = (): boolean => {
+      this.poll();
+      const isTried = (node: NodeId): boolean => this.#generation === index.generation && this.#retryAtMs.has(node);
+      return !index.lacksMarkers || transferClient.donors.every(isTried);
+    };
+    const deadlineMs = platform.clock.monotonicMs() + maxLookupWaitMs;
+    if (await waitUntil(platform.clock, isSettled, { deadlineMs, pollIntervalMs })) return;
+    throw new QuorateError(
+      'not-ready',
+      'this node is fetching the list of partly expired traces: retry later or try another node',
+    );
+  }
+
+  /** The caller must also stop the client. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+}
