@@ -22,6 +22,7 @@ const config: KnipConfig = {
     'bench/hidden-faults/detect-in-ui.ts',
     'bench/hidden-faults/detect-in-api.ts',
     'bench/profiling/profile.ts',
+    'bench/scale/large-store.ts',
     'bench/scale/main.ts',
     'bench/starts.ts',
     'packaging/manifest.ts',

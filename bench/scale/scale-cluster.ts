@@ -1,6 +1,7 @@
 /** The three nodes of a scale run, whose data outlives the process. */
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { HttpClient } from '../../test/support/http.ts';
@@ -30,8 +31,8 @@ export class ScaleCluster {
    * Starts the nodes and waits until they are ready, which includes finishing any reindex or node replacement from an
    * interrupted benchmark run.
    */
-  static async start(directory: string): Promise<ScaleCluster> {
-    const local = await LocalCluster.start({
+  static async start(directory: string, program = currentProgramPath): Promise<ScaleCluster> {
+    const local = await LocalCluster.prepare({
       data: directory,
       environment: { QUORATE_PACK_AFTER: `${packAfterMs}ms` },
       readyTimeoutMs: longWait.timeoutMs,
@@ -40,6 +41,8 @@ export class ScaleCluster {
         process.exit(1);
       },
     });
+    for (const node of local.nodes) node.program = program;
+    await local.startAll();
     return new ScaleCluster(local);
   }
 
