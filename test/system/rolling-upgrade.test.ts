@@ -3,13 +3,17 @@
  * acknowledged span is lost in any mix of versions. test/replication/membership/format-upgrade.test.ts covers how an
  * old binary reports a newer format level.
  */
+import { rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgramPath } from '../../cluster/local-process.ts';
 import { tenantHeader } from '../../src/common/tenants.ts';
+import { hourMs } from '../../src/common/units.ts';
 import { minFormatLevelForTenants, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { useProductionDeadlines } from '../support/fixtures.ts';
 import { deriveTraceId, postSpans, toNs } from '../support/json-spans.ts';
+import { packLog } from '../support/node-packing.ts';
+import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
@@ -31,6 +35,15 @@ async function expectSharedPageTokens(oldUrl: string, newUrl: string): Promise<v
     expect(page).toMatchObject({ traces: [{ traceId: deriveTraceId(trace) }] });
     parameters.set('after', page.next ?? '');
   }
+}
+
+async function waitForNewestFormatLevel(cluster: TestCluster): Promise<void> {
+  await eventually(`format level ${supportedFormatLevels.newest} on every node`, async () => {
+    const states = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));
+    return states.every(
+      (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
+    );
+  });
 }
 
 const releases: readonly Release[] = [
@@ -108,12 +121,7 @@ test.each(releases)(
     for (const id of [second, first]) await restartAs(id, oldProgram);
     await traffic.waitForAcks(100);
     for (const id of await listLeaderLast()) await restartAs(id, currentProgramPath);
-    await eventually(`format level ${supportedFormatLevels.newest} on every node`, async () => {
-      const states = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));
-      return states.every(
-        (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
-      );
-    });
+    await waitForNewestFormatLevel(cluster);
     if (hasTenants) {
       await eventually('an export to a tenant', async () => (await exportToProd(second)).status === 200);
       const url = `${cluster.node(first).http}/api/v1/traces/${deriveTraceId('prod')}`;
@@ -133,5 +141,76 @@ test.each(releases)(
     expect(counts.acked).toBeGreaterThan(400);
     expect(counts.linearizableReads).toBeGreaterThan(100);
     expect((await switchToAp(second)).status).toBe(200);
+  },
+);
+
+test(
+  'queries return the same results while 5dcdaf9c is upgraded under load, and on a node that then copies its data',
+  { timeout: 600_000 },
+  async () => {
+    const { program, remove } = unpackRelease('5dcdaf9c');
+    onTestFinished(remove);
+    const cluster = await TestCluster.start({ program });
+    onTestFinished(() => cluster.stop());
+    // The queries cover only these spans, which are older than those of the load.
+    const startMs = hourMs * (Math.floor(Date.now() / hourMs) - 3);
+    const workload = new OtlpWorkload({ seed: 92, batches: 8, spansPerBatch: 512, startMs });
+    for (let index = 0; index < 8; index += 1)
+      await eventually(
+        'an ack',
+        async () => (await cluster.client('n1').export(workload.body(index))).outcome === 'ok',
+      );
+    // n1 keeps its entries unpacked.
+    for (const id of ['n2', 'n3']) await packLog(cluster.node(id));
+
+    const range = `from=${startMs}&to=${startMs + hourMs}`;
+    const queries = [
+      ...[0, 7].map((index) => ['resourceSpans', `traces/${workload.ids(index, 0).traceId}`] as const),
+      ...['status=error', 'duration>50ms', 'service:frontend'].flatMap((query) => [
+        ['traces', `traces?q=${encodeURIComponent(query)}&${range}`] as const,
+        ['groups', `groups?by=name&q=${encodeURIComponent(query)}&${range}`] as const,
+      ]),
+      ['groups', `groups?by=service&${range}`] as const,
+    ];
+    const runQueries = async (id: string): Promise<Record<string, unknown>> => {
+      const results: Record<string, unknown> = {};
+      for (const [field, path] of queries) {
+        const response = await eventually(path, async () => {
+          const attempt = await fetch(`${cluster.node(id).http}/api/v1/${path}`);
+          return attempt.status !== 503 && attempt;
+        });
+        const body = (await response.json()) as Record<string, unknown>;
+        expect(body, path).toHaveProperty([field, 0]);
+        results[path] = body[field];
+      }
+      return results;
+    };
+    const ids = ['n1', 'n2', 'n3'];
+    const expected = await runQueries('n1');
+    // A later release may add fields.
+    const expectSameResults = async (): Promise<void> => {
+      for (const id of ids) expect(await runQueries(id), id).toMatchObject(expected);
+    };
+
+    const traffic = new TrafficGenerator(cluster, 92);
+    traffic.start();
+    for (const id of ids) {
+      const node = cluster.node(id);
+      expect(await node.stop()).toBe('exit code 0');
+      node.program = currentProgramPath;
+      await node.start();
+      await traffic.waitForAcks(20, [id]);
+      await expectSameResults();
+    }
+    await waitForNewestFormatLevel(cluster);
+
+    const replaced = cluster.node('n3');
+    await replaced.stop();
+    rmSync(replaced.data, { recursive: true });
+    replaced.spawn();
+    await Promise.all([replaced.waitForLine('state transfer completed'), replaced.waitUntilReady()]);
+    await traffic.waitForAcks(20, ['n3']);
+    await expectSameResults();
+    await traffic.finish();
   },
 );
