@@ -1,11 +1,13 @@
 /** Implements `quorate dev`: runs a cluster of local processes, optionally with sample traces. */
-import { accessSync, constants, mkdirSync } from 'node:fs';
+import { accessSync, constants, mkdirSync, writeFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { CommandError } from '../src/cli/command.ts';
 import { toError } from '../src/common/errors.ts';
 import type { DevConfig } from '../src/config/dev-flags.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import { resolveClusterLayout, runNodes, readSharedSettings } from './run-nodes.ts';
 import { SampleScenario } from './sample/sample-scenario.ts';
+import { samplePrices } from './sample/support-agent.ts';
 import { formatQuickStart } from './startup-messages.ts';
 
 const nodeCountPhrases: Readonly<Record<number, string>> = {
@@ -22,6 +24,13 @@ async function startSample({ nodes }: LocalCluster): Promise<void> {
     process.stderr.write(`Could not load the sample history: ${toError(error).message}\n`);
   });
   void scenario.sendLiveTraces(urls);
+}
+
+/** Returns the path of the file. */
+function writeSamplePrices(directory: string): string {
+  const path = resolve(directory, 'sample-prices.json');
+  writeFileSync(path, JSON.stringify(samplePrices));
+  return path;
 }
 
 /** Runs the nodes until Ctrl-C, and then exits the process. */
@@ -42,7 +51,10 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
     environment: {
       QUORATE_RETENTION_BYTES: '1GB',
       // A variable would override the choice in a configuration file.
-      ...(!process.env['QUORATE_CONFIG'] && { QUORATE_LOGS: 'all' }),
+      ...(!process.env['QUORATE_CONFIG'] && {
+        QUORATE_LOGS: 'all',
+        ...(sample && { QUORATE_PRICES: writeSamplePrices(data) }),
+      }),
       ...readSharedSettings(),
       ...(mode !== null && { QUORATE_MODE: mode }),
     },

@@ -1,6 +1,7 @@
 /** The traffic of `quorate dev --sample`: an hour of history that leads into an incident, followed by live traces. */
 import type { RankedTrace } from '../../src/common/api-types.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../src/common/units.ts';
+import { addCustomer } from './customers.ts';
 import { createScenarioCheckout } from './payment-incident.ts';
 import { createTraceMix, runSteadyLoad, sendSpans } from './sample-load.ts';
 import { createSampleShop, type SampleCall, type SampleShop, type SampleSpans } from './sample-traces.ts';
@@ -30,7 +31,7 @@ export class SampleScenario {
     this.#historyEndMs = nowMs;
     this.#agent = new SupportAgent(shop, random);
     const createCheckoutTrace = (): SampleCall =>
-      createScenarioCheckout(shop, random, this.#traceTimeMs >= nowMs - incidentAgeMs);
+      addCustomer(createScenarioCheckout(shop, random, this.#traceTimeMs >= nowMs - incidentAgeMs));
     this.#shop = { ...shop, createCheckoutTrace };
   }
 

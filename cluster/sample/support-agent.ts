@@ -9,6 +9,10 @@ import { spanKindCodes } from './span-fields.ts';
 
 const service = 'support';
 const model = 'opal-4';
+/** A `--prices` file for the fictional model. */
+export const samplePrices = {
+  [model]: { input_cost_per_token: 3e-6, cache_read_input_token_cost: 3e-7, output_cost_per_token: 1.5e-5 },
+};
 const instructions =
   'You are the support assistant of an online shop.\nLook up the order first, and never order anything that the customer did not ask for.';
 const products = ['espresso machine', 'milk jug', 'grinder', 'scale'];
