@@ -17,6 +17,7 @@ import { createNodeDeletionBackend } from '../service/deletion/node-deletion-bac
 import { jaegerV1Routes } from './jaeger/v1-routes.ts';
 import { jaegerV3Routes } from './jaeger/v3-routes.ts';
 import { mcpRoutes } from './mcp/mcp-routes.ts';
+import { aggregateRoutes } from './query/aggregate-routes.ts';
 import { changeRoutes } from './query/change-routes.ts';
 import { differenceRoutes } from './query/difference-routes.ts';
 import { eventRoutes } from './query/event-routes.ts';
@@ -76,6 +77,7 @@ export async function registerReadRoutes(
   const readerFactory = new SpanReaderFactory(options);
   await server.register(traceRoutes, options);
   await server.register(searchRoutes, options);
+  await server.register(aggregateRoutes, options);
   await server.register(statisticsRoutes, options);
   await server.register(differenceRoutes, options);
   await server.register(baselineRoutes, options);

@@ -35,6 +35,7 @@ import { traceDelete } from './commands/trace/trace-delete.ts';
 import { traceGet } from './commands/trace/trace-get.ts';
 import { traceHold, traceHolds, traceRelease } from './commands/trace/trace-hold.ts';
 import { traceProve } from './commands/trace/trace-prove.ts';
+import { traceAggregate } from './commands/trace/trace-aggregate.ts';
 import { traceSearch } from './commands/trace/trace-search.ts';
 import { traceTail } from './commands/trace/trace-tail.ts';
 import { verifyCommand } from './commands/data/verify.ts';
@@ -52,7 +53,17 @@ declare module 'yargs' {
 
 const toPluralForms = (message: string) => ({ one: message, other: message });
 
-const traceCommands = [traceSearch, traceTail, traceGet, traceDelete, traceHold, traceRelease, traceHolds, traceProve];
+const traceCommands = [
+  traceSearch,
+  traceAggregate,
+  traceTail,
+  traceGet,
+  traceDelete,
+  traceHold,
+  traceRelease,
+  traceHolds,
+  traceProve,
+];
 const clusterCommands = [
   clusterStatusCommand,
   clusterMode,

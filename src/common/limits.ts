@@ -123,6 +123,22 @@ export const limits = {
   listedSeriesMax: 10_000,
   /** Maximum number of data points (series multiplied by steps) in one statistics response. */
   statisticsPointsMax: 100_000,
+  /** Maximum number of grouping keys in an aggregation. */
+  aggregateKeysMax: 3,
+  /** Maximum number of measures in an aggregation. */
+  aggregateMeasuresMax: 8,
+  /** Maximum number of groups that an aggregation ranks. A query with more is rejected. */
+  aggregateGroupsMax: 100_000,
+  /** Approximate memory budget of an aggregation. A query that needs more is rejected. */
+  aggregateBytesMax: 128 * MiB,
+  /** Number of non-empty steps, over all groups, beyond which an aggregation computes its series in a second pass. */
+  aggregateTalliesMax: 20_000,
+  /** Size of the blocks in the time range beyond which an aggregation uses rollups, if they have its measures. */
+  aggregateScanBytesMax: 128 * MiB,
+  /** Number of values up to which a percentile in an aggregation is exact. */
+  exactPercentileValuesMax: 1_000,
+  /** Number of distinct values up to which their count is exact. Cells and gateways must agree on it. */
+  exactDistinctValuesMax: 10_000,
   /** Size of the unpacked blocks up to which a count scans newest first. Spans in segments count as a sixteenth. A larger scan is ordered so that it yields an even sample if it times out. */
   orderedScanBytesMax: 16 * MiB,
   /** Maximum memory used to hold log records while joining them to their spans for a count, chart or trace lookup. A query that needs more is rejected. */
@@ -626,6 +642,10 @@ export const documentedLimits = [
   'patternSizeMax',
   'patternTextBytesMax',
   'statisticsSeriesMax',
+  'aggregateKeysMax',
+  'aggregateMeasuresMax',
+  'aggregateGroupsMax',
+  'aggregateBytesMax',
 
   'tempoTraceBytesMax',
   'countedBytesMax',

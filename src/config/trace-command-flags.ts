@@ -1,6 +1,8 @@
 /** The flags of `quorate trace`, `deletions` and `services`. */
+import { aggregateFormats } from '../common/aggregate-table.ts';
 import { groupOrderNames } from '../common/group-orders.ts';
 import { limits } from '../common/limits.ts';
+import { measureSyntax } from '../common/measures.ts';
 import {
   parseDurationMs,
   parseCount,
@@ -76,6 +78,66 @@ export const searchSettings = defineSettings({
     default: '<no upper bound>',
   },
   json: createBooleanSetting('Prints each trace as a JSON object on its own line.'),
+  ...connectionSettings,
+  consistency: traceGetSettings.consistency,
+});
+
+/** Splits at the commas outside double quotes. */
+function parseExpressions(text: string): string[] | InvalidValue {
+  const items = text.match(/(?:"(?:[^"\\]|\\.)*"|[^,])+/g) ?? [];
+  const expressions = items.map((item) => item.trim()).filter((item) => item !== '');
+  return expressions.length > 0 ? expressions : new InvalidValue('is empty');
+}
+
+/** Settings of `quorate trace aggregate`. */
+export const aggregateSettings = defineSettings({
+  measure: {
+    kind: 'list',
+    placeholder: 'MEASURE,...',
+    onRepeat: 'combine',
+    description: `What to compute: ${measureSyntax}.`,
+    parse: parseExpressions,
+    default: 'count',
+  },
+  by: {
+    kind: 'list',
+    placeholder: 'KEY,...',
+    onRepeat: 'combine',
+    description:
+      'Groups the spans by up to three keys: attributes, or `service`, `version`, `operation`, `to`, `kind` and `status`.',
+    parse: parseExpressions,
+    default: '<none>',
+  },
+  sort: {
+    kind: 'scalar',
+    placeholder: 'MEASURE',
+    description: 'Ranks the groups by this one of the measures.',
+    parse: (text) => text,
+    default: '<the first measure>',
+  },
+  order: createChoiceSetting(['desc', 'asc'], 'desc', 'Shows the groups with the highest or with the lowest values.'),
+  limit: {
+    kind: 'scalar',
+    placeholder: 'NUMBER',
+    description: 'Maximum number of groups to show. The remaining ones are combined into one row.',
+    parse: (text) => parseCount(text, { min: 1, max: limits.statisticsSeriesMax }),
+    default: '20',
+  },
+  step: {
+    kind: 'scalar',
+    placeholder: 'STEP',
+    description: 'Prints a row for each time step of this length, such as 5m, 1d or `auto`.',
+    parse: (text) => text,
+    default: '<none>',
+  },
+  from: { ...searchSettings.from, default: '<one hour before --to>' },
+  to: { ...searchSettings.to, default: '<now>' },
+  format: createChoiceSetting(
+    aggregateFormats,
+    'table',
+    'Output format. `csv` and `json` have unrounded values, with durations in nanoseconds.',
+  ),
+  json: traceGetSettings.json,
   ...connectionSettings,
   consistency: traceGetSettings.consistency,
 });

@@ -27,6 +27,17 @@ import type { Consistency, Freshness, AggregationResult } from './consistency.ts
 import type { ReadViewFactory } from './read-views.ts';
 import type { SearchService } from './searches.ts';
 import { readServiceMap } from './service-map.ts';
+import type { Gap } from '../common/gaps.ts';
+import { limits } from '../common/limits.ts';
+import { nsPerMs } from '../common/units.ts';
+import type { MeasureQuery } from '../query/measure/measure-plan.ts';
+import { tabulateSpans, type Tabulation } from '../query/measure/tabulate-spans.ts';
+import { emptyLog } from '../raft/types.ts';
+
+export interface RetainedTabulation extends Tabulation {
+  /** Spans that start before this time may have expired from the log. 0 if none has. */
+  readonly retainedFromMs: number;
+}
 
 interface OperationList extends RollupCoverage {
   readonly operations: readonly { readonly name: string; readonly kind: string | undefined }[];
@@ -170,6 +181,24 @@ export class StatisticsService {
       const { groups, others, without, counted, uncountedWindows, hasMore } = result;
       return { groups, others, without, counted, ...describeCoverage(uncountedWindows, hasMore) };
     });
+  }
+
+  /** Returns the mergeable state of an aggregation. `measureSpans` turns it into a result. */
+  tabulateSpans(consistency: Consistency | null, query: MeasureQuery): Promise<AggregationResult<RetainedTabulation>> {
+    return this.#searchService.withSearchView(limits.searchStreamMs, consistency, async (view) => ({
+      result: { ...(await tabulateSpans(view, query)), retainedFromMs: this.#retainedFromMs },
+      gaps: this.#findExpiryGaps(query.time),
+    }));
+  }
+
+  get #retainedFromMs(): number {
+    const { base } = this.#views.node.context.log;
+    return base !== null && base.position.index > emptyLog.index ? base.timeMs : 0;
+  }
+
+  /** Aggregations never read the archive. Call this after the read, which can miss entries that expire meanwhile. */
+  #findExpiryGaps({ fromNs }: TimeRangeNs): Gap[] {
+    return this.#retainedFromMs > Number(fromNs / nsPerMs) ? [{ kind: 'expired' }] : [];
   }
 
   /** Runs `read` on a view that is meant for rollups: it needs no permit, and is not throttled. */

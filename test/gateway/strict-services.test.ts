@@ -92,6 +92,7 @@ describe.each([
       '/api/v1/traces',
       '/api/v1/services',
       '/api/v1/groups?by=service',
+      '/api/v1/aggregate?by=service',
       '/api/v1/map',
       '/api/v1/events?after=0',
       `/jaeger/api/traces/${traceId}`,

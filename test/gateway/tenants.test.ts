@@ -144,6 +144,7 @@ describe.each(setups)('$cellCount cells with $nodeFlag, --auth on the gateway: $
       '/api/v1/services',
       '/api/v1/attributes',
       '/api/v1/groups?by=service',
+      '/api/v1/aggregate?by=service',
       '/api/v1/map',
       '/api/v1/events?after=0',
       `/jaeger/api/traces/${traceId}`,

@@ -44,6 +44,10 @@ export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
     `by=operation&q=service:payment&limit=1&over=1&upTo=99999999999&${rangeParams}`,
     'by=exception.type&q=service:payment',
   ],
+  '/api/v1/aggregate': [
+    `q=root&by=operation&measure=count&measure=p99&sort=p99&order=asc&limit=1&heatmap=duration&over=1&upTo=99999999999&${rangeParams}`,
+    'by=exception.type&q=service:payment&mergeable=false&selectedGroups=1',
+  ],
   '/api/v1/turns': [`q=agent:*&over=1&upTo=99999999999&${rangeParams}`, 'after=1'],
   '/api/v1/usage': [`by=agent&q=&${rangeParams}`],
   '/api/v1/prices': ['model=opal-4'],

@@ -35,6 +35,7 @@ import type { TraceSpanReader } from '../query/span-reader.ts';
 import { parseRange } from '../query/time-range.ts';
 import { FullTraceReader } from '../query/full-trace-reader.ts';
 import { addAgentTools } from './agent-tools.ts';
+import { addAggregateTool } from './aggregate-tool.ts';
 import { formatTraceDiff } from './compare-traces.ts';
 import { formatStepDiff } from './step-diff.ts';
 import { describeLookback, explainUnknownName, explainEmptyResult } from './empty-result.ts';
@@ -319,6 +320,8 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       return [formatList(title, lines, maxSeries), ...ungroupedLines].join('\n');
     },
   );
+
+  addAggregateTool(addTool, reads, clock);
 
   const loadTrace = async (id: string, reader: TraceSpanReader): Promise<LoadedTrace> => {
     const traceId = parseTraceId(id);

@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.ts';
 import { toMoreFlag } from '../../query/aggregate/merge.ts';
 import { computeMaxSeries } from '../../query/counts.ts';
 import { hasOnlySpanConditions, narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
-import { formatQuery } from '../../query/language/format-query.ts';
+import { formatGroupQuery } from '../../query/language/group-query.ts';
 import {
   parseGroupKey,
   buildMissingKeyCondition,
@@ -21,7 +21,7 @@ import {
   type SpanGroupsResult,
   type SpanSeries,
 } from '../../query/aggregate/grouped-spans.ts';
-import { type SpanCondition, type TraceCondition, listConjuncts } from '../../query/language/query.ts';
+import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { AggregatorSink } from '../../query/aggregate/aggregator-sink.ts';
 import { TraceSpanFeeder } from '../../query/aggregate/trace-span-feeder.ts';
 import { toStepGrid } from '../../query/scan/step-grid.ts';
@@ -94,17 +94,4 @@ async function groupSampledTraces(
     : await computeSampleAccuracy(statistics, { traces, steps, spanCount: aggregator.spanCount }, consistency);
   const { hasMore, ...groups } = aggregator.result(1);
   return { result: { ...groups, counted, summarisedFrom: null, ...toMoreFlag(hasMore) }, ...freshness };
-}
-
-/**
- * Returns the query narrowed to one group, or null if it is too long. Users read it, so redundant parentheses are
- * avoided.
- */
-function formatGroupQuery(traces: TraceCondition, spanCondition: SpanCondition): string | null {
-  const narrowedCondition: TraceCondition =
-    traces.kind === 'some'
-      ? { kind: 'some', spans: { kind: 'and', operands: [traces.spans, spanCondition].flatMap(listConjuncts) } }
-      : narrowQuery(traces, spanCondition);
-  const text = formatQuery({ traces: narrowedCondition, lastMs: null });
-  return text.length > limits.queryCharactersMax ? null : text;
 }

@@ -40,6 +40,7 @@ import {
   validate,
 } from './fields.ts';
 import type { Route } from './route.ts';
+import { aggregateRoute } from './aggregate-route.ts';
 
 const defaultSearchLimit = 20;
 const maxColumns = 8;
@@ -215,6 +216,7 @@ export const readRoutes = {
     },
     response: { description: 'A time series for each group.', json: 'spanGroups', headers: readHeaders },
   },
+  aggregateSpans: aggregateRoute,
   listTurns: {
     ...readDefaults,
     path: '/api/v1/turns',

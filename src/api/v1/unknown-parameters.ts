@@ -22,6 +22,8 @@ const aliases: Readonly<Record<string, readonly string[]>> = {
   upTo: ['maxduration', 'shorterthan', 'maxdur'],
   step: ['interval', 'resolution', 'bucket'],
   by: ['key', 'groupby', 'group', 'attribute', 'field'],
+  measure: ['metric', 'metrics', 'agg', 'aggregate'],
+  sort: ['sortby', 'orderby'],
   timeout: ['wait'],
 };
 /** Parameters of other tools that correspond to a condition in `q`. */

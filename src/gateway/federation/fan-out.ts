@@ -10,7 +10,7 @@ import { buffer } from 'node:stream/consumers';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
 import { parseGapHeaders } from '../../common/gap-encoding.ts';
-import { type Gap, mergeGaps, selectGaps } from '../../common/gaps.ts';
+import { type Gap, isPermanentGap, mergeGaps, selectGaps } from '../../common/gaps.ts';
 import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -94,6 +94,7 @@ export class CellFanOut {
   readonly #consistencies = new Set<Consistency>();
   /** The members that may hold acknowledged spans that are not yet in the Raft log (AP mode). */
   #gaps: readonly Gap[] = [];
+  #permanentGaps: readonly Gap[] = [];
   /** The permit of `largeLookupSemaphore`, or null if there has been no large response yet. */
   #permit: Promise<() => void> | null = null;
   /** Number of requests whose response has not been read yet. */
@@ -149,6 +150,12 @@ export class CellFanOut {
         ...Array.from(this.#client.missingCells, (cell): Gap => ({ kind: 'cell-unreachable', cell })),
       ],
     };
+  }
+
+  /** Like `freshness`, for requests that cover one time range: includes the parts of it that any cell has lost. */
+  get rangeFreshness(): Freshness {
+    const { freshness } = this;
+    return { ...freshness, gaps: [...this.#permanentGaps, ...freshness.gaps] };
   }
 
   /** Fetches from all cells. Rejects as `fetchFromCell` does. */
@@ -270,7 +277,9 @@ export class CellFanOut {
     const consistency = headers['quorate-consistency'];
     if (mode === 'ap' || mode === 'cp') this.#modes.add(mode);
     if (consistency === 'stale' || consistency === 'linearizable') this.#consistencies.add(consistency);
-    this.#gaps = mergeGaps(this.#gaps, selectGaps(parseGapHeaders(headers), 'unreplicated'));
+    const gaps = parseGapHeaders(headers);
+    this.#gaps = mergeGaps(this.#gaps, selectGaps(gaps, 'unreplicated'));
+    this.#permanentGaps = mergeGaps(this.#permanentGaps, gaps.filter(isPermanentGap));
   }
 }
 

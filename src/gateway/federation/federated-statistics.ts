@@ -39,13 +39,13 @@ import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import {
   CellFanOut,
-  type FanOutOptions,
   formatNsParameter,
   formatRangeParameters,
   getClientCacheKey,
   type CellParameters,
 } from './fan-out.ts';
 import type { FederatedSearchService } from './federated-searches.ts';
+import { type MeasureOptions, tabulateCells } from './federated-measures.ts';
 
 /** Up to these sizes, the service map is built from complete traces, so it includes the calls that cross cells. */
 const maxExactMapSpans = 5_000;
@@ -56,7 +56,7 @@ const calleeCachePeriodMs = 5 * minuteMs;
 type NodeStatistics = TraceReadApi['statistics'];
 
 export function createFederatedStatistics(
-  options: FanOutOptions & { readonly calleeResolver: CalleeResolver; readonly visibility: Visibility },
+  options: MeasureOptions & { readonly calleeResolver: CalleeResolver; readonly visibility: Visibility },
   searches: FederatedSearchService,
 ): NodeStatistics {
   const runAggregation = <Result extends object>(
@@ -115,6 +115,7 @@ export function createFederatedStatistics(
         const results = await fetchForSteps<SpanGroupsResult>(fanOut, '/api/v1/groups', steps, parameters);
         return groupAggregation.merge(results, request);
       }),
+    tabulateSpans: (consistency, query) => tabulateCells(options, searches, consistency, query),
     findUnaddressedCalls: (consistency, time) =>
       runAggregation(consistency, (fanOut) => fetchCallGraph(fanOut, consistency, time)),
     readServiceMap: (consistency, time, focus) => {

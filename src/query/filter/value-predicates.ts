@@ -81,7 +81,7 @@ export function parseDecimal(text: string): number {
 }
 
 /** Like `parseDecimal`, but returns a bigint for an integer that a double would round. */
-function parseExactNumber(text: string): number | bigint {
+export function parseExactNumber(text: string): number | bigint {
   const number = parseDecimal(text);
   return Number.isInteger(number) && !Number.isSafeInteger(number) ? (parseCanonicalInteger(text) ?? number) : number;
 }

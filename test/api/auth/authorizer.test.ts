@@ -115,6 +115,7 @@ test('every route and gRPC method declares the expected role', () => {
     'GET /api/v1/attributes/values': 'read',
     'GET /api/v1/attributes/:key/values': 'read',
     'GET /api/v1/groups': 'read',
+    'GET /api/v1/aggregate': 'read',
     'GET /api/v1/map': 'read',
     'GET /api/v1/changes': 'read',
     'GET /api/v1/openapi.json': 'read',

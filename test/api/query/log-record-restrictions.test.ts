@@ -48,6 +48,7 @@ test.each([
   [`/tempo/api/v2/traces/${traceId}`, {}],
   [`/zipkin/api/v2/trace/${traceId}`, {}],
   ['/api/v1/groups?by=note', {}],
+  ['/api/v1/aggregate?by=note', {}],
   ['/tempo/api/v2/search/tag/event.note/values', {}],
 ])('%s returns only the visible record', async (path, headers) => {
   const text = await fetchText(path, headers);

@@ -63,6 +63,7 @@ const extraQueries = [
 const extraRequests: Readonly<Record<string, readonly string[]>> = {
   'GET /api/v1/traces': extraQueries,
   'GET /api/v1/traces/histogram': extraQueries,
+  'GET /api/v1/aggregate': [`by=note&measure=distinct(note)&${timeRangeParams}`, ...extraQueries],
   'GET /api/v1/groups': [`by=note&${timeRangeParams}`, ...extraQueries.map((query) => `by=service&${query}`)],
   'GET /api/v1/traces/:traceId/logs': allTraces.map(toHexTraceId),
   'GET /api/v1/services/red': longServices.map((name) => `service=${name}&${timeRangeParams}`),

@@ -3,6 +3,7 @@
  * responses, and load this module only to build that document. Import it with `import type` elsewhere.
  */
 export * from './agents.ts';
+export * from './aggregate.ts';
 export * from './archive.ts';
 export * from './cells.ts';
 export * from './cluster.ts';

@@ -1,0 +1,69 @@
+/** Presents the result of an aggregation as a table or as CSV, with notes on its accuracy. */
+import type { AggregateResponse, AggregateRow, MeasureSummary, MeasureValue } from './aggregate-response.ts';
+import { type CsvCell, formatCsv } from './csv.ts';
+import { formatCount, formatCountAccuracy, formatDuration, pluralize } from './format.ts';
+
+export const aggregateFormats = ['table', 'csv', 'json'] as const;
+
+type TimeFormatter = (ms: number) => string;
+
+/** Returns a header, and a row for each group or, if the result has series, for each group and step. */
+function listRows<Cell>(
+  { by, measures, groups, others, total, fromMs, stepMs }: AggregateResponse,
+  formatTime: TimeFormatter,
+  formatValue: (value: MeasureValue, measure: MeasureSummary) => Cell,
+  includesTotal: boolean,
+): (string | Cell)[][] {
+  const toRows = (labels: readonly string[], { values, series = [] }: AggregateRow): (string | Cell)[][] => {
+    if (stepMs === null) return [[...labels, ...measures.map((measure, i) => formatValue(values[i] ?? null, measure))]];
+    return (series[0] ?? []).map((_, step) => [
+      formatTime(fromMs + step * stepMs),
+      ...labels,
+      ...measures.map((measure, i) => formatValue(series[i]?.[step] ?? null, measure)),
+    ]);
+  };
+  const toLabels = (label: string): string[] => by.map((_, position) => (position === 0 ? label : ''));
+  return [
+    [...(stepMs === null ? [] : ['time']), ...[...by, ...measures].map(({ name }) => name)],
+    ...groups.flatMap((group) => toRows(group.key.map(toKeyLabel), group)),
+    ...(others === null ? [] : toRows(toLabels('(others)'), others)),
+    ...(by.length === 0 || includesTotal ? toRows(toLabels('(total)'), total) : []),
+  ];
+}
+
+const toKeyLabel = (value: string | null): string => (value === '' ? '(empty)' : (value ?? '(not set)'));
+
+/** The first row is the header. */
+export const formatAggregateRows = (response: AggregateResponse, formatTime: TimeFormatter): string[][] =>
+  listRows(response, formatTime, formatTableValue, response.stepMs === null);
+
+function formatTableValue(value: MeasureValue, { unit }: MeasureSummary): string {
+  if (value === null) return '-';
+  if (unit === 'nanoseconds') return formatDuration(BigInt(Math.round(Number(value))));
+  if (typeof value === 'string') return value;
+  if (unit === 'ratio') return value > 0 && value < 0.001 ? '<0.1%' : `${(100 * value).toFixed(1)}%`;
+  return String(Number(Math.abs(value) >= 1 ? value.toFixed(3) : value.toPrecision(3)));
+}
+
+/** Values are not rounded. A grouped result has no total, so that its columns can be summed. */
+export const formatAggregateCsv = (response: AggregateResponse, formatTime: TimeFormatter): string =>
+  formatCsv(listRows(response, formatTime, toCsvCell, false));
+
+const toCsvCell = (value: MeasureValue): CsvCell =>
+  typeof value === 'string' && /^-?\d+$/.test(value) ? BigInt(value) : value;
+
+/** Returns what a reader must know to interpret the values: omitted groups, missing attributes, estimates and gaps. */
+export function listAggregateNotes(response: AggregateResponse, formatTime: TimeFormatter): string[] {
+  const { groups, groupCount, measures, total, counted, warnings, notSearched } = response;
+  const approximateNames = measures.filter(({ isApproximate }) => isApproximate).map(({ name }) => name);
+  return [
+    ...(groups.length < groupCount ? [`Showing ${groups.length} of ${pluralize(groupCount, 'group')}.`] : []),
+    ...measures
+      .filter(({ missing }) => missing > 0)
+      .map(({ name, missing }) => `${name}: no value in ${formatCount(missing)} of ${pluralize(total.spans, 'span')}.`),
+    ...(approximateNames.length > 0 ? [`Approximate: ${approximateNames.join(', ')}.`] : []),
+    ...(counted === 'all' ? [] : [`Resent spans may be counted twice: ${formatCountAccuracy(counted)} match.`]),
+    ...warnings,
+    ...notSearched.map(({ fromMs, toMs }) => `Incomplete from ${formatTime(fromMs)} to ${formatTime(toMs)}.`),
+  ];
+}
