@@ -139,6 +139,8 @@ export const limits = {
   exactPercentileValuesMax: 1_000,
   /** Number of distinct values up to which their count is exact. Cells and gateways must agree on it. */
   exactDistinctValuesMax: 10_000,
+  /** Time budget for the exemplars of a TraceQL metric, unless the request asks for a number of them. */
+  exemplarSearchMs: 100,
   /** Size of the unpacked blocks up to which a count scans newest first. Spans in segments count as a sixteenth. A larger scan is ordered so that it yields an even sample if it times out. */
   orderedScanBytesMax: 16 * MiB,
   /** Maximum memory used to hold log records while joining them to their spans for a count, chart or trace lookup. A query that needs more is rejected. */

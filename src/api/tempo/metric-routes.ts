@@ -18,6 +18,7 @@ import { markNotSearched } from '../query/gap-responses.ts';
 import { type CompatibilityRequest, type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { toAnyValue, toJsonDouble } from './any-value.ts';
 import { computeCellCounts, parseCellCountsRequest, cellCountsContentType, encodeCellCounts } from './cell-counts.ts';
+import { formatExemplar, readExemplars } from './exemplars.ts';
 import {
   type TempoTimeRange,
   parseTempoDurationNs,
@@ -50,12 +51,14 @@ export async function tempoMetricRoutes(
     query: RawParameters,
     buildGrid: (time: TempoTimeRange, isByMinute: boolean) => SampleGrid,
   ): MetricRequest => {
-    const { spans, metric } = parseTraceqlParameter(
-      getStringParameter(query, 'q') ?? getStringParameter(query, 'query') ?? '',
-    );
+    const {
+      spans,
+      metric,
+      exemplarCount = parseExemplarCount(query),
+    } = parseTraceqlParameter(getStringParameter(query, 'q') ?? getStringParameter(query, 'query') ?? '');
     if (metric === null) throw badRequest('not a metrics query: end it with a metric such as | rate()');
     const time = parseMetricTimeRange(query, clock.nowMs());
-    return { spans, metric, time, getGrid: (isByMinute) => buildGrid(time, isByMinute) };
+    return { spans, metric, time, exemplarCount, getGrid: (isByMinute) => buildGrid(time, isByMinute) };
   };
   /** Filters and arithmetic take time for every series and step, and a query can chain hundreds of them. */
   const runJob: RunJob = (job) => {
@@ -82,7 +85,7 @@ export async function tempoMetricRoutes(
           compareSpans(spans, metric, getGrid(false), view),
         );
       if (result.isSample && result.series.length === 0) throw createSearchTimeoutError();
-      return { ...result, searchedToNs: null, warnings: hasMore ? ['dropped-values'] : [] };
+      return { ...result, searchedToNs: null, isByMinute: false, warnings: hasMore ? ['dropped-values'] : [] };
     }
     const { table, ...result } = await evaluateMetric({ countSpans, runJob }, { spans, metric }, getGrid);
     const { series, isTruncated } = await runJob(collectSeries(table));
@@ -106,8 +109,17 @@ export async function tempoMetricRoutes(
       return encodeCellCounts(counts, executor);
     }
     const result = await computeResult(request, metricRequest, countSpans);
+    const { searches } = store.getScopedReadApi(request.principal);
+    const chart = { query: metricRequest, series: result.series, grid: metricRequest.getGrid(result.isByMinute) };
+    const exemplars = Map.groupBy(
+      await readExemplars(searches, chart, metricRequest.exemplarCount),
+      ({ series }) => series,
+    );
     return {
-      series: result.series.map(formatSeries),
+      series: result.series.map((series) => ({
+        ...formatSeries(series),
+        exemplars: exemplars.get(series)?.map(formatExemplar),
+      })),
       ...reportCompleteness(reply, store.id, result, metricRequest.time),
     };
   };
@@ -130,7 +142,7 @@ export async function tempoMetricRoutes(
       const firstNs = roundUp(endNs, unitNs);
       return { firstNs, stepNs: firstNs - afterNs, count: 1, afterNs };
     });
-    return respond(request, reply, metricRequest, formatInstantSeries);
+    return respond(request, reply, { ...metricRequest, exemplarCount: 0 }, formatInstantSeries);
   });
 }
 
@@ -141,7 +153,7 @@ interface Completeness extends Freshness, SearchProgress, Pick<SpanCounts, 'isSa
   readonly warnings: readonly MetricWarning[];
 }
 
-interface MetricResult extends Completeness {
+interface MetricResult extends Completeness, Pick<SpanCounts, 'isByMinute'> {
   readonly series: readonly TimeSeries[];
 }
 
@@ -210,6 +222,10 @@ function parseStepNs(query: RawParameters, { startNs, endNs }: TempoTimeRange): 
   if (stepNs * BigInt(maxSamples) >= rangeNs && stepNs > 0n) return stepNs;
   throw badRequest(`step ${text} is too small: a series can have at most ${maxSamples} samples`);
 }
+
+/** Earlier releases ignored this parameter, so an invalid value selects the default. */
+const parseExemplarCount = ({ exemplars }: RawParameters): number | null =>
+  typeof exemplars === 'string' && /^\d+$/.test(exemplars) ? Number(exemplars) : null;
 
 const formatLabels = ({ labels }: TimeSeries): object[] =>
   labels.map((label) => ({ key: label.name, value: toAnyValue(label) }));

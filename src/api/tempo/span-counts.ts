@@ -24,6 +24,8 @@ export interface MetricRequest {
   readonly spans: Stage;
   readonly metric: Metric | CompareMetric | Calculation;
   readonly time: TempoTimeRange;
+  /** Null selects the default. */
+  readonly exemplarCount: number | null;
   readonly getGrid: (isByMinute: boolean) => SampleGrid;
 }
 

@@ -163,6 +163,8 @@ export interface TraceqlQuery {
   readonly metric: Metric | CompareMetric | Calculation | null;
   /** `with(most_recent=true)` */
   readonly isMostRecent: boolean;
+  /** `with(exemplars=N)`. `false` is 0. */
+  readonly exemplarCount?: number;
 }
 
 /** The type of each intrinsic field. */

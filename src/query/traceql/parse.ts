@@ -58,6 +58,7 @@ class TraceqlParser extends ExpressionParser {
     const { spans } = parsed;
     let { metric } = parsed;
     let isMostRecent = false;
+    let exemplarCount: number | undefined;
     if (this.accept('with')) {
       this.parseParenthesized(() =>
         this.parseList(() => {
@@ -68,13 +69,15 @@ class TraceqlParser extends ExpressionParser {
           const isTrue = value.kind === 'constant' && value.value === true;
           // Other hints only tune Tempo's execution, and are ignored.
           if (hint === 'most_recent') isMostRecent = isTrue;
+          if (hint === 'exemplars' && value.kind === 'constant' && (value.type === 'int' || value.value === false))
+            exemplarCount = Number(value.value);
           if (hint === 'extrapolate' && isTrue && metric !== null)
             metric = withExtrapolation(metric) ?? this.fail('extrapolate cannot be used with compare()', token);
         }),
       );
     }
     this.expectEnd();
-    return { spans, metric, isMostRecent };
+    return { spans, metric, isMostRecent, ...(exemplarCount !== undefined && { exemplarCount }) };
   }
 
   #parsePipeline(): { readonly spans: Stage; readonly metric: Metric | CompareMetric | null } {

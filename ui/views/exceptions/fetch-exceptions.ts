@@ -71,7 +71,7 @@ export async function fetchExceptions(
     return { series, isComplete: !response.headers.has('quorate-partial') && !response.headers.has('quorate-more') };
   };
   const [counts, messages] = await Promise.all([
-    fetchMetric('query_range', { q: queries.counts, step: `${stepMs / 1_000}s` }),
+    fetchMetric('query_range', { q: queries.counts, exemplars: '0', step: `${stepMs / 1_000}s` }),
     fetchMetric('query', { q: queries.messages }),
   ]);
   // The steps of a range query extend beyond the period, so the totals come from an instant query if possible.
