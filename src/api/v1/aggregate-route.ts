@@ -76,6 +76,7 @@ export const aggregateRoute = {
   response: {
     description: 'The top groups, the remainder and the total.',
     json: 'aggregateResult',
+    binary: 'application/msgpack',
     headers: readHeaders,
   },
 } as const satisfies Route;
