@@ -3,7 +3,7 @@
  * Gateways download the tombstones of one tenant.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { type DeletionList, encodeDeletions } from '../../store/log/deletion-list.ts';
+import { type DeletionList, encodeDeletions, selectDeletionsAfter } from '../../store/log/deletion-list.ts';
 import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { sendStream } from '../http/streaming.ts';
@@ -25,14 +25,14 @@ export async function backupRoutes(server: FastifyInstance, { clock, cluster }: 
 
   serve(routes.downloadTombstones, async ({ query }, reply) => {
     if (query.consistency === 'linearizable') await cluster.linearize();
-    return sendDeletions(reply, await cluster.copyDeletions());
+    return sendDeletions(reply, query.after, await cluster.copyDeletions());
   });
 
   serve(routes.downloadTenantTombstones, async ({ query, principal }, reply) => {
     if (query.consistency === 'linearizable') await cluster.linearize();
     const tenant = requireOneTenant(principal);
     const { parts, ...header } = await cluster.copyDeletions();
-    return sendDeletions(reply, {
+    return sendDeletions(reply, query.after, {
       ...header,
       tenant,
       parts: parts.filter((part) => getDeletionTenant(part) === tenant),
@@ -40,7 +40,7 @@ export async function backupRoutes(server: FastifyInstance, { clock, cluster }: 
   });
 }
 
-function sendDeletions(reply: FastifyReply, list: DeletionList): FastifyReply {
-  const encoded = encodeDeletions(list);
+function sendDeletions(reply: FastifyReply, cursor: string | null, list: DeletionList): FastifyReply {
+  const encoded = encodeDeletions(selectDeletionsAfter(list, cursor));
   return reply.type('application/octet-stream').send(Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length));
 }

@@ -59,6 +59,16 @@ const holdDefaults = {
   tenantScope: 'one',
   requiresAllServices: allServicesReasons.wholeTraces,
 } as const;
+const tombstoneCursor = {
+  schema: z
+    .string()
+    .optional()
+    .describe(
+      'Returns only the deletions after this cursor, or none for `latest`. An unknown cursor returns all deletions.',
+    ),
+  parse: getRawParameter,
+};
+
 const backupDefaults = { ...adminReadDefaults, requiresAllServices: allServicesReasons.log } as const;
 const deletionDefaults = {
   role: 'admin',
@@ -328,7 +338,7 @@ export const adminRoutes = {
     ...backupDefaults,
     path: '/api/v1/deletions/traces',
     summary: 'Download the IDs of all deleted traces for a backup',
-    query: { consistency, cell },
+    query: { after: tombstoneCursor, consistency, cell },
     response: {
       description: 'The deleted traces, in the format of `quorate backup`.',
       binary: octetStream,
@@ -340,7 +350,7 @@ export const adminRoutes = {
     ...adminReadDefaults,
     path: '/api/v1/deletions/tombstones',
     summary: "Download the IDs of one tenant's deleted traces",
-    query: { consistency, cell },
+    query: { after: tombstoneCursor, consistency, cell },
     response: { description: 'The deleted traces, which a gateway compares between its cells.', binary: octetStream },
   },
   previewDeletion: {

@@ -3,20 +3,19 @@
  * contains a trace that is under legal hold in any cell. A deletion is unfinished if some cells have recorded it and
  * others have not.
  */
-import { buffer } from 'node:stream/consumers';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { createGap } from '../../service/deletion/gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletionPreview, DeletionGap, DeletionResult } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import { defaultTenant } from '../../common/tenants.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import { isPermanent } from '../upstream-errors.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { hasTrace, toTraceSet } from '../../store/tombstone-set.ts';
-import { decodeDeletions, type DeletionList } from '../../store/log/deletion-list.ts';
+import type { DeletionList } from '../../store/log/deletion-list.ts';
 import { type CellAdmin, formatCells } from './cell-admin.ts';
+import { advanceCursors, type DeletionCursorCache, fetchDeletions, getListTenant } from './cell-tombstones.ts';
 import { fetchHolds, type FederatedHold, mergeHolds } from './federated-holds.ts';
 import { findUnfinishedDeletions, formatTraceIds, type UnfinishedDeletion } from './unfinished-deletions.ts';
 import type { CellClient } from './cell-client.ts';
@@ -43,22 +42,35 @@ export class DeletionPlan {
     this.#unfinishedDeletions = unfinishedDeletions;
   }
 
-  /** Rejects if any cell fails, because that cell could have a hold on any trace. */
+  /**
+   * Rejects if any cell fails, because that cell could have a hold on any trace. With `cursorCache`, only the deletions
+   * since the cells last agreed are downloaded, as long as the cells agree on those too.
+   */
   static async load(
     admin: CellAdmin,
     client: Pick<Principal, 'tenants'>,
     executor: Pick<Executor, 'run'>,
+    cursorCache?: DeletionCursorCache,
   ): Promise<DeletionPlan> {
-    const states = await admin.runOnAllOrThrow(
-      'nothing was deleted, because not every cell could be checked for legal holds',
-      async (cell) => {
-        const { holds } = await fetchHolds(cell);
-        return { holds, deletions: await fetchDeletions(cell) };
-      },
-    );
-    const deletionsByCell = new Map(states.map(({ cell, value }) => [cell.name, value.deletions]));
-    requireSameTenant(deletionsByCell, client);
-    return new DeletionPlan(mergeHolds(states), await executor.run(findUnfinishedDeletions(deletionsByCell)));
+    const cacheKey = JSON.stringify([admin.cells.map(({ name }) => name), [...(client.tenants ?? [])]]);
+    for (let cursors = cursorCache?.get(cacheKey); ; cursors = undefined) {
+      const states = await admin.runOnAllOrThrow(
+        'nothing was deleted, because not every cell could be checked for legal holds',
+        async (cell) => {
+          const { holds } = await fetchHolds(cell);
+          return { holds, deletions: await fetchDeletions(cell, cursors?.get(cell.name)) };
+        },
+      );
+      const deletionsByCell = new Map(states.map(({ cell, value }) => [cell.name, value.deletions]));
+      requireSameTenant(deletionsByCell, client);
+      const unfinishedDeletions = await executor.run(findUnfinishedDeletions(deletionsByCell));
+      const incrementCount = states.filter(({ value }) => value.deletions.isIncrement === true).length;
+      const doCellsAgree = unfinishedDeletions.length === 0 && [0, states.length].includes(incrementCount);
+      if (doCellsAgree) cursorCache?.set(cacheKey, advanceCursors(cursors, deletionsByCell));
+      // A trace that one increment lacks can be in an earlier deletion, so only whole lists show what is missing.
+      if (doCellsAgree || incrementCount === 0 || cursors === undefined)
+        return new DeletionPlan(mergeHolds(states), unfinishedDeletions);
+    }
   }
 
   /**
@@ -189,27 +201,6 @@ export async function deleteInCell(
     }
   }
 }
-
-/** Returns the deletions of the tenant that the cell selects for this client. */
-async function fetchDeletions(cell: CellClient): Promise<DeletionList> {
-  const download = (name: string): Promise<Buffer> =>
-    cell
-      .requestStream({ path: `/api/v1/deletions/${name}?consistency=linearizable`, accept: 'application/octet-stream' })
-      .then(buffer);
-  const encodedList = await download('tombstones').catch((error: unknown) => {
-    // Releases before 0.10.0 have only the `traces` route. All their deletions belong to the default tenant.
-    if (error instanceof QuorateError && error.code === 'not-found') return download('traces');
-    throw error;
-  });
-  const deletions = decodeDeletions(encodedList, 'the list of deletions');
-  // The fallback request may have reached an upgraded node, whose list can include other tenants.
-  return {
-    ...deletions,
-    parts: deletions.parts.filter(({ tenant = defaultTenant }) => tenant === getListTenant(deletions)),
-  };
-}
-
-const getListTenant = ({ tenant = defaultTenant }: DeletionList): string => tenant;
 
 /** A cell without tenants ignores the client's choice, and would delete the default tenant's traces instead. */
 function requireSameTenant(

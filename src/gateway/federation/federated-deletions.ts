@@ -52,6 +52,7 @@ import { sumCounts } from '../../query/counts.ts';
 import { toRecordTimeRange, maxTimestampNs } from '../../query/time-range.ts';
 import { getUpstreamCredentials } from '../credentials.ts';
 import { CellAdmin, type CellDirectory, createCellsError, formatCells, toCellFailure } from './cell-admin.ts';
+import { createDeletionCursorCache } from './cell-tombstones.ts';
 import { deleteInCell, DeletionPlan } from './deletion-plan.ts';
 import { canDuplicatesChangeMatches, findDisputedTraces } from './duplicate-spans.ts';
 import { createStrictClient, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
@@ -85,6 +86,7 @@ const inexactEvaluationReasons = new Set<DeletionGapReason>([
 
 export function createFederatedDeletions(options: FederatedDeletionOptions): DeletionBackend<Principal> {
   const { cells, clock, executor, token, reads } = options;
+  const cursorCache = createDeletionCursorCache();
   const createAdmin = (client: Principal): CellAdmin => new CellAdmin(cells, getUpstreamCredentials(client, token));
 
   /** Returns the traces that have a relevant log record in a cell that lacks its span. */
@@ -144,7 +146,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const admin = createAdmin(client);
       // A skipped cell may have the log record that excludes a trace.
       assertGapsCannotChangeMatches(query.traces, listSkippedCellGaps(admin));
-      const plan = await DeletionPlan.load(admin, client, executor);
+      const plan = await DeletionPlan.load(admin, client, executor, cursorCache);
       const unreplicatedNodes = new Set<string>();
       // Gaps in the search for log records are reported too, because they may hide a match that no cell finds alone.
       const recordSearchGaps: DeletionGap[] = [];
@@ -246,7 +248,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
 
     async deleteTraces(clientRequest, client) {
       const admin = createAdmin(client);
-      const plan = await DeletionPlan.load(admin, client, executor);
+      const plan = await DeletionPlan.load(admin, client, executor, cursorCache);
       const request = plan.resolveRequest(clientRequest);
       const results: DeletionResult[] = [];
       // Delete in one cell at a time, so that a hold that was placed after the check protects the remaining cells.

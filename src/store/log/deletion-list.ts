@@ -25,6 +25,8 @@ export interface DeletionList {
   readonly atMs: number;
   /** Set if the list covers only this tenant. Such a list is for gateways, and is not sufficient for a restore. */
   readonly tenant?: string | undefined;
+  /** Set if the list omits the parts up to a cursor. Such a list is not sufficient for a restore either. */
+  readonly isIncrement?: boolean | undefined;
   /** Oldest first. */
   readonly parts: readonly ListedPart[];
 }
@@ -42,14 +44,16 @@ interface Header extends Omit<DeletionList, 'parts'> {
 
 /**
  * Version 2 adds tenants. It is used only if necessary, so that older releases can read all other lists. They must
- * reject this one, because they would apply every deletion to the default tenant.
+ * reject this one, because they would apply every deletion to the default tenant. Version 3 is an increment, which
+ * is sent only to a client that requests one, and is never stored.
  */
-const formatVersions = { withoutTenants: 1, newest: 2 };
+const formatVersions = { withoutTenants: 1, withTenants: 2, increment: 3 };
 const headerReader = shape({
   format: wholeNumber,
   clusterId: string,
   atMs: wholeNumber,
   tenant: optional(string),
+  isIncrement: optional(boolean),
   indexes: list(logIndex),
   isClean: boolean,
 } satisfies ReadersOf<Header>);
@@ -57,7 +61,8 @@ const lengthBytes = 4;
 
 export function encodeDeletions({ parts, ...fields }: DeletionList, isClean = false): Uint8Array {
   const hasTenants = fields.tenant !== undefined || parts.some((part) => getDeletionTenant(part) !== defaultTenant);
-  const format = hasTenants ? formatVersions.newest : formatVersions.withoutTenants;
+  const listFormat = hasTenants ? formatVersions.withTenants : formatVersions.withoutTenants;
+  const format = fields.isIncrement === true ? formatVersions.increment : listFormat;
   const headerFields = { ...fields, format, isClean, indexes: parts.map(({ index }) => index) };
   const chunks = [Buffer.from(JSON.stringify(headerFields)), ...parts.map(encodeTombstoneRecord)].flatMap((bytes) => {
     const length = Buffer.alloc(lengthBytes);
@@ -71,6 +76,13 @@ export function encodeDeletions({ parts, ...fields }: DeletionList, isClean = fa
 
 /** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote the list. */
 export function decodeDeletions(record: Uint8Array, location: string): DeletionList & Pick<Header, 'isClean'> {
+  const deletions = decodeDeletionUpdate(record, location);
+  if (deletions.isIncrement === true) throw new CorruptionError(location, 'it lists only the deletions after a cursor');
+  return deletions;
+}
+
+/** Like `decodeDeletions`, but also accepts an increment. */
+export function decodeDeletionUpdate(record: Uint8Array, location: string): DeletionList & Pick<Header, 'isClean'> {
   const chunks: Uint8Array[] = [];
   const body = verifyChecksum(record, location);
   for (let offset = 0; offset < body.length;) {
@@ -82,11 +94,26 @@ export function decodeDeletions(record: Uint8Array, location: string): DeletionL
   }
   const [headerChunk = new Uint8Array(0), ...payloads] = chunks;
   const fields = parseJson(headerChunk, location) as { readonly format?: unknown };
-  if (typeof fields.format === 'number' && fields.format > formatVersions.newest)
+  if (typeof fields.format === 'number' && fields.format > formatVersions.increment)
     throw new UnsupportedFormatError(location, `format ${fields.format}`);
-  const { indexes, clusterId, atMs, isClean, tenant } = validateFields(headerReader, fields, location);
+  const { indexes, format: _format, ...header } = validateFields(headerReader, fields, location);
   const parts = payloads.map((payload, i) => ({ ...decodeTombstoneRecord(payload), index: indexes[i] ?? asIndex(0) }));
-  return { clusterId, atMs, isClean, ...(tenant !== undefined && { tenant }), parts };
+  return { ...header, parts };
+}
+
+/** A part includes the hash of its predecessor, so the cursor also identifies all earlier parts. */
+export const formatDeletionCursor = (part: ListedPart): string =>
+  `${part.index}-${hashPayload(encodeTombstoneRecord(part))}`;
+
+/**
+ * Returns the increment after a cursor, which is empty for `latest`. Returns the whole list if the cursor is not in it,
+ * for example after a restore.
+ */
+export function selectDeletionsAfter(deletions: DeletionList, cursor: string | null): DeletionList {
+  if (cursor === 'latest') return { ...deletions, isIncrement: true, parts: [] };
+  const [{ parts }, index] = [deletions, Number.parseInt(cursor ?? '', 10)];
+  const position = parts.findLastIndex((part) => part.index === index && formatDeletionCursor(part) === cursor);
+  return position < 0 ? deletions : { ...deletions, isIncrement: true, parts: parts.slice(position + 1) };
 }
 
 const getPartKey = (part: TombstoneRecord): string =>

@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { decodeDeletions, decodeDeletionUpdate, formatDeletionCursor } from '../../../src/store/log/deletion-list.ts';
 import { runCli } from '../../cli/run-quorate.ts';
 import {
   requestJson,
@@ -73,6 +74,41 @@ test('a hold in the last cell prevents the deletion in all cells, by condition a
     body: { complete: true },
   });
   expect(await locate(traceIds)).toEqual(['', '']);
+});
+
+test.each([
+  ['only new tombstones', false, [true]],
+  ['all tombstones if another cell rejects the cursor', true, [true, false]],
+])('a gateway downloads %s', async (_, isOldCell, expected) => {
+  const deleteOneTrace = async (): Promise<void> => {
+    const { traceIds } = await storeTraces(a);
+    expect((await requestJson(url, 'POST', deletionsPath, { traceId: traceIds[0] })).status).toBe(200);
+    expect(await locate(traceIds)).toEqual(['']);
+  };
+  for (let count = 0; count < 2; count += 1) await deleteOneTrace();
+  const hasCursor = new Set<boolean>();
+  a.fault = ({ url: target = '' }) => {
+    if (target.includes('/tombstones')) hasCursor.add(target.includes('after='));
+    return null;
+  };
+  const rejection = { status: 400, body: { error: { code: 'bad-request', message: 'unknown parameter' } } };
+  if (isOldCell) b.fault = ({ url: target = '' }) => (/tombstones.*after=/.test(target) ? rejection : null);
+  await deleteOneTrace();
+  expect([...hasCursor]).toEqual(expected);
+});
+
+test('a node returns the deletions after a known cursor, and all of them after any other', async () => {
+  for (const traceId of (await storeTraces(a, a)).traceIds) await requestJson(url, 'POST', deletionsPath, { traceId });
+  const download = async (after: string): Promise<Uint8Array> =>
+    (await fetch(`${url}${deletionsPath}/traces?cell=a&after=${after}`)).bytes();
+  const listParts = async (after: string) => decodeDeletionUpdate(await download(after), 'the list').parts;
+  const parts = await listParts('unknown');
+  const cursor = formatDeletionCursor(parts.at(-2) ?? expect.fail('too few deletions'));
+  expect(await listParts(cursor)).toEqual(parts.slice(-1));
+  expect(await listParts(`${cursor}0`)).toEqual(parts);
+  expect(await listParts('latest')).toEqual([]);
+  const increment = await download(cursor);
+  expect(() => decodeDeletions(increment, 'a file to restore')).toThrow('cursor');
 });
 
 test.each<[string, FaultInjector, number]>([
