@@ -11,6 +11,7 @@ import { Backoff } from '../platform/backoff.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { ArchiveReader, StoredContents } from './archive-reader.ts';
+import { ArchiveScrubber } from './archive-scrubber.ts';
 import type { IntegrityStatus } from './archive-status.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { FileAcceptor } from './file-acceptor.ts';
@@ -30,7 +31,7 @@ export interface IntegrityOptions {
    */
   readonly archive: { readonly files: readonly ArchivedFile[]; loadFiles(): Promise<readonly ArchivedFile[]> };
   /** `reader` and `worker` are null without --archive. */
-  readonly reader: Pick<ArchiveReader, 'verify' | 'inspect' | 'watch'> | null;
+  readonly reader: Pick<ArchiveReader, 'verify' | 'inspect' | 'listSizes' | 'watch'> | null;
   readonly worker: Pick<ArchiveWorker, 'watch'> | null;
 }
 
@@ -79,6 +80,7 @@ export class ArchiveIntegrity {
   #versionsWarning: string | null = null;
   /** Null while no recheck is scheduled or running. */
   #cancelRecheck: (() => void) | null = null;
+  #scrubber: ArchiveScrubber | null = null;
   #isClosed = false;
 
   constructor(node: RaftNode, options: IntegrityOptions) {
@@ -88,6 +90,24 @@ export class ArchiveIntegrity {
     options.reader?.watch((event) => this.#handleEvent(event));
     options.worker?.watch?.((event) => this.#handleEvent(event));
     if (options.reader !== null) for (const fault of node.context.knownFaults.archiveFaults) this.#track(fault);
+  }
+
+  /** Call this once the node is running. */
+  startScrub(): void {
+    const { limits, logger, platform } = this.#node.context;
+    const { archive, reader } = this.#options;
+    if (reader === null || limits.scrubBytesPerSecond === 0 || this.#isClosed) return;
+    this.#scrubber = new ArchiveScrubber({
+      clock: platform.clock,
+      logger,
+      reader,
+      loadFiles: () => archive.loadFiles(),
+      hasFault: (key) => this.#faults.has(key),
+    });
+  }
+
+  get scrubLagMs(): number {
+    return this.#scrubber?.lagMs ?? 0;
   }
 
   get faults(): readonly FileFault[] {
@@ -166,6 +186,7 @@ export class ArchiveIntegrity {
   close(): void {
     this.#isClosed = true;
     this.#cancelRecheck?.();
+    this.#scrubber?.stop();
     this.fileAcceptor.close();
   }
 

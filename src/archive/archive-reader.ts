@@ -93,6 +93,8 @@ export interface ArchiveReader {
   verify(file: ArchivedFile): Promise<readonly FileFault[]>;
   /** Returns null if the Parquet file does not exist. */
   inspect(file: ArchivedFile): Promise<StoredContents | null>;
+  /** Lists the object store, and returns the size of each Parquet file and filter by its key. */
+  listSizes(): Promise<ReadonlyMap<string, number>>;
   /** Sets the listener that receives the outcome of every file verification, including those that reads trigger. */
   watch(listener: ArchiveListener): void;
   close(): Promise<void>;

@@ -35,6 +35,7 @@ import {
 import type { ArchiveReader } from './archive-reader.ts';
 import { findCompleteFromMs } from './coverage.ts';
 import { HoldGuard } from './hold-guard.ts';
+import { memoizeByJournal } from './journal-memo.ts';
 import { findFileWithTrace } from './unarchived-blocks.ts';
 import { type ArchivePurgeProgress, computePurgeProgress, listLiveFiles } from './live-files.ts';
 import { encodeFileRecords } from './write-delegator.ts';
@@ -61,6 +62,15 @@ const unadoptedFilesMessage =
   'files that were not adopted may contain the traces: repair or remove them, and repeat `quorate archive take-over`';
 const readOnlyConsequences =
   "Until then, nothing is archived, unarchived spans do not expire, and deleted traces stay in the archive's files";
+
+const computeFileTotals = memoizeByJournal((files: readonly ArchivedFile[]) => ({
+  files: files.length,
+  bytes: files.reduce((total, { bytes, filterBytes }) => total + bytes + filterBytes, 0),
+  spans: countRows(files, 'spans'),
+  logRecords: countRows(files, 'records'),
+  sinceMs: files.length === 0 ? null : files.reduce((earliest, { firstMs }) => Math.min(earliest, firstMs), Infinity),
+  archivedToMs: files.length === 0 ? null : files.reduce((latest, { lastMs }) => Math.max(latest, lastMs), 0),
+}));
 
 export class Archive {
   readonly integrity: ArchiveIntegrity;
@@ -171,7 +181,6 @@ export class Archive {
     const { group, context } = this.#node;
     const archive = getAppliedArchiveState(this.#node);
     if (group === null || (archive === null && this.#location === null)) return null;
-    const { files } = this;
     const { failure, ...counters } = this.#getProgress(group, archive);
     const holdDelay = this.#holdGuard.delay;
     // Any client with read access can see the status, and a failure can name the copy of a held trace.
@@ -187,14 +196,8 @@ export class Archive {
       place: this.#location,
       settings: this.#settings,
       holdsBack: archive?.holdsBack ?? false,
-      files: files.length,
-      bytes: files.reduce((total, { bytes, filterBytes }) => total + bytes + filterBytes, 0),
-      spans: countRows(files, 'spans'),
-      logRecords: countRows(files, 'records'),
-      sinceMs:
-        files.length === 0 ? null : files.reduce((earliest, { firstMs }) => Math.min(earliest, firstMs), Infinity),
+      ...computeFileTotals(this.files),
       archivedTo: archive?.to ?? emptyLog.index,
-      archivedToMs: files.length === 0 ? null : files.reduce((latest, { lastMs }) => Math.max(latest, lastMs), 0),
       ...progress,
       ...this.integrity.status,
       ...(isAwaitingTakeOver ? { failure: this.#readOnlyReason } : {}),
@@ -213,7 +216,7 @@ export class Archive {
    */
   getPurgeProgress(deletionIndex: LogIndex): (ArchivePurgeProgress & { readonly failure: string | null }) | null {
     const { entries } = this.#node.context.archiveJournal;
-    // This runs for every listed deletion, so it avoids `status`, which visits every file.
+    // This runs for every listed deletion, so it avoids `status`, which visits every index window.
     const archive = getAppliedArchiveState(this.#node);
     // While archiving is active, the object store may contain a file that the log does not list yet.
     const pendingSweep = archive?.holdsBack === true ? { files: 0, left: 0, sinceMs: null } : null;
@@ -285,6 +288,7 @@ export class Archive {
   /** Starts the background work. Call this once the node is running. */
   start(): void {
     this.#archiver?.start();
+    this.integrity.startScrub();
     void this.#logAlarms();
   }
 

@@ -107,7 +107,7 @@ export const limitSettings = {
   'scrub-bytes-per-second': createSizeLimitSetting(
     'scrubBytesPerSecond',
     { min: 0, max: 1024 * MiB },
-    'Rate, in bytes per second, at which the background scrub reads the log to detect and repair corruption. 0 disables the scrub.',
+    'Minimum rate, in bytes per second, at which the background scrub reads the log to detect and repair corruption. It reads faster if needed to keep up with ingest. 0 disables the scrub of the log and the archive.',
   ),
 } as const satisfies Settings;
 

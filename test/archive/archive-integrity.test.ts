@@ -30,7 +30,12 @@ function setUp(names: readonly string[], verify: (file: ArchivedFile) => readonl
   const listeners: ArchiveListener[] = [];
   const integrity = new ArchiveIntegrity(node as unknown as RaftNode, {
     archive,
-    reader: { verify: async (file) => verify(file), inspect: async () => null, watch: () => undefined },
+    reader: {
+      verify: async (file) => verify(file),
+      inspect: async () => null,
+      listSizes: async () => new Map(),
+      watch: () => undefined,
+    },
     worker: { watch: (listener) => void listeners.push(listener) },
   });
   const report: ArchiveListener = (event) => listeners[0]?.(event);

@@ -73,6 +73,8 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
 
   readonly verify = async (file: ArchivedFile): Promise<readonly FileFault[]> => this.#getFaults(file);
 
+  readonly listSizes = async (): Promise<ReadonlyMap<string, number>> => new Map();
+
   watch(): void {}
 
   #getFaults({ name }: ArchivedFile): readonly FileFault[] {

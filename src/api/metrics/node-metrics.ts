@@ -136,6 +136,10 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
       'Number of archive files and filters that this node found to be corrupt, truncated, missing, unreadable or in cold storage. Run `quorate archive` to list them.',
       () => archive.status?.faultyFiles ?? 0,
     ],
+    quorate_archive_scrub_lag_seconds: [
+      'Time since this node last checked the existence and size of all archive files, or since startup, in seconds. 0 without --archive, or if the scrub is disabled.',
+      () => archive.integrity.scrubLagMs / 1_000,
+    ],
     quorate_archive_versions_remain: [
       '1 if the bucket may still contain old versions of the archive files that this node most recently deleted. Run `quorate archive` for details.',
       () => (archive.status?.versionsWarning == null ? 0 : 1),
@@ -219,6 +223,14 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
     quorate_scrub_findings_total: [
       'Total number of corrupt log entries and unindexed blocks found by the scrub. Both are repaired automatically.',
       () => cluster.scrubStatus?.findings ?? 0,
+    ],
+    quorate_scrub_lag_seconds: [
+      'Time since the start of the last complete scrub of the log, or since startup, in seconds. 0 if the scrub is disabled.',
+      () => (cluster.scrubStatus?.lagMs ?? 0) / 1_000,
+    ],
+    quorate_scrub_missed_entries_total: [
+      'Total number of log entries that expired without being checked, because the scrub was too slow.',
+      () => cluster.scrubStatus?.missedEntries ?? 0,
     ],
     quorate_scrub_last_pass_timestamp_seconds: [
       'Unix time at which the scrub last completed a pass over the log. 0 if no pass has completed since startup.',

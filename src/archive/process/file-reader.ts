@@ -13,8 +13,9 @@ import type { HeldTrace } from '../../store/log/hold-list.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { CandidateResult, CandidateQuery, StoredContents, TraceLocation } from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
-import { getContentKind } from '../file-name.ts';
+import { getContentKind, parquetPrefixes } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
+import { parseObjectKey } from '../sweep.ts';
 import { readMerkleLeaves } from './merkle-leaves.ts';
 import { runDuckDbQuery, findDuckDb } from './duckdb.ts';
 import { defaultProvenanceSql, findProvenanceMismatch, hasProvenanceColumns } from './parquet/provenance-columns.ts';
@@ -127,6 +128,14 @@ export class FileReader {
     const bytes = openUnverified(verifyingReader.store, key, checksum.bytes);
     const metadata = await parquetMetadataAsync(bytes).catch(() => null);
     return { ...checksum, spans: metadata && Number(metadata.num_rows) };
+  }
+
+  async listSizes(): Promise<ReadonlyMap<string, number>> {
+    const sizes = new Map<string, number>();
+    for (const prefix of [...parquetPrefixes, 'filters/'])
+      for await (const { key, bytes } of this.#options.verifyingReader.store.list(prefix))
+        if (parseObjectKey(key) !== null) sizes.set(key, bytes);
+    return sizes;
   }
 
   /**

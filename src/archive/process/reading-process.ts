@@ -19,6 +19,7 @@ import { WorkerClient, type WorkerClientOptions } from './worker-rpc.ts';
 
 export type ReaderRequest =
   | { readonly kind: 'filter' | 'leaves' | 'verify' | 'inspect'; readonly file: ArchivedFile }
+  | { readonly kind: 'sizes' }
   | { readonly kind: 'trace'; readonly traceId: Uint8Array; readonly locations: readonly TraceLocation[] }
   | ({ readonly kind: 'candidates' } & Omit<CandidateQuery, 'signal'>);
 
@@ -78,6 +79,10 @@ export class ReadingProcess implements ArchiveReader {
 
   inspect(file: ArchivedFile): Promise<StoredContents | null> {
     return this.#request({ kind: 'inspect', file });
+  }
+
+  listSizes(): Promise<ReadonlyMap<string, number>> {
+    return this.#request({ kind: 'sizes' });
   }
 
   watch(listener: ArchiveListener): void {

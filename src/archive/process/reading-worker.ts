@@ -38,6 +38,8 @@ function handleRequest(request: ReaderRequest, { signal }: RequestContext): Prom
       return reader.verify(request.file);
     case 'inspect':
       return reader.inspect(request.file);
+    case 'sizes':
+      return reader.listSizes();
     case 'trace':
       return reader.readTrace(request.traceId, request.locations);
     default:
