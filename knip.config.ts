@@ -18,6 +18,7 @@ const config: KnipConfig = {
     'cluster/*.ts!',
     'bench/main.ts',
     'bench/failover.ts',
+    'bench/journal-age.ts',
     'bench/log-records.ts',
     'bench/hidden-faults/detect-in-ui.ts',
     'bench/hidden-faults/detect-in-api.ts',

@@ -45,6 +45,7 @@ import { type ArchiveStep, getAppliedArchiveState } from './archive-state.ts';
 import { divergedMessage, DivergenceGuard } from './divergence-guard.ts';
 import { FileExpirer } from './file-expirer.ts';
 import { countRows } from './file-name.ts';
+import { JournalCompactor } from './journal-compactor.ts';
 import type { LocationControl } from './location-control.ts';
 import { RangeReader } from './range-reader.ts';
 import { type ArchiveRange, RangeSplitter } from './range-splitter.ts';
@@ -87,6 +88,7 @@ export class Archiver {
   /** The write in progress, for this node or for the leader. Writes run one at a time to bound the worker's memory. */
   #activeWrite: Promise<void> | null = null;
   readonly #expirer: FileExpirer;
+  readonly #compactor: JournalCompactor;
   /** Null unless this node is the leader. */
   #purger: ArchivePurger | null = null;
   /** Null unless this node is the leader. */
@@ -112,6 +114,7 @@ export class Archiver {
     this.#pollSleeper = new Sleeper(node.context.platform.clock);
     this.#delegator = new WriteDelegator({ node, worker: options.worker, onWritten: this.#recordWritten.bind(this) });
     this.#expirer = new FileExpirer(node, this.#worker, options.settings, () => this.#isStopped);
+    this.#compactor = new JournalCompactor(node);
     this.#rangeReader = new RangeReader(node);
     const { archiveJournal, log } = node.context;
     options.worker.control?.enforceOwnership(() => buildClaim(archiveJournal.entries, log.clusterId ?? ''));
@@ -257,6 +260,7 @@ export class Archiver {
       this.#writtenRanges.clear();
       this.#delegator.reset();
       this.#expirer.reset();
+      this.#compactor.reset();
       this.#purger = null;
       this.#publisher = null;
       return;
@@ -294,6 +298,9 @@ export class Archiver {
     if (range === undefined) {
       this.#advanceLogTimeIfIdle(group, splitter);
       await this.#expirer.expireFiles(group, archive, (step) => this.#propose(group, archive, step));
+      const isPublished = (index: LogIndex): boolean =>
+        this.#options.worker.control === undefined || this.#publisher?.hasPublishedFiles(index) === true;
+      await this.#compactor.runStep(group, archive, isPublished);
       return;
     }
     for (const first of this.#writtenRanges.keys()) if (first < range.first) this.#writtenRanges.delete(first);

@@ -118,7 +118,11 @@ export class FileExpirer {
     if (retainedTraces.length > 0) {
       // A pending purge would write different contents under the same name (rule J4).
       const unpurgedFiles = listUnpurgedFiles(node.context.archiveJournal.entries, tombstones.newestIndex);
-      if (hasOlderMembers || tombstoneTracker.isRebuilding || unpurgedFiles.some((item) => item.file === file))
+      if (
+        hasOlderMembers ||
+        tombstoneTracker.isRebuilding ||
+        unpurgedFiles.some((item) => item.file.name === file.name)
+      )
         return null;
       const task = { file: { ...file, keepUntilMs }, deletedTraces: [], retainedTraces, cleanTo: applied };
       replacements.push(...(await worker.purge(task)));

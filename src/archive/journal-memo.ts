@@ -1,5 +1,5 @@
 /**
- * Memoizes values that are derived from a journal, whose replay takes time proportional to its whole history. A journal
+ * Memoizes values that are derived from a journal, whose replay takes time proportional to its size. A journal
  * replaces its `entries` array on every change, so that array, or one memoized from it, identifies a version.
  */
 import type { JournalEntry } from '../store/log/archive-journal.ts';

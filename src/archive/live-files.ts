@@ -77,10 +77,10 @@ const buildPurgeHistory = memoizeByJournal((entries) => {
   const completedThrough: LogIndex[] = [];
   /** Element `n` is the number of files that the first `n` purge entries removed. */
   const purgedFileTotals = [0];
-  for (const { index, cleanTo, names } of purgeEntries) {
+  for (const { index, cleanTo, names, omittedNames = 0 } of purgeEntries) {
     // An entry completes only the deletions that precede it.
     completedThrough.push(asIndex(Math.max(completedThrough.at(-1) ?? 0, Math.min(cleanTo, index - 1))));
-    purgedFileTotals.push((purgedFileTotals.at(-1) ?? 0) + names.length);
+    purgedFileTotals.push((purgedFileTotals.at(-1) ?? 0) + names.length + omittedNames);
   }
   return {
     purgeEntries,
@@ -144,7 +144,7 @@ export const listHeldCopies = ({ entries, holdsEntries }: ArchiveJournal): strin
  * The files of a skipped range are deleted again and again until this many newer journal entries exist, because an
  * upload may finish late.
  */
-const skipLookbackEntries = 32;
+export const skipLookbackEntries = 32;
 
 /**
  * Returns the ranges that operators skipped recently. A writer may have stored some of their files, which no entry will
@@ -165,6 +165,9 @@ export function listSkippedRanges(entries: readonly JournalEntry[]): readonly Fi
  */
 const removalLookbackEntries = 32;
 
+export const listRecentRemovals = (entries: readonly JournalEntry[]): readonly JournalEntry[] =>
+  entries.filter((entry) => getRemovedNames(entry).length > 0).slice(-removalLookbackEntries);
+
 /**
  * Returns the files that were removed from the journal after the entry at `afterIndex`. If that is null, returns the
  * files that a previous leader may have left behind.
@@ -174,9 +177,7 @@ export function listFilesToDelete(
   afterIndex: LogIndex | null,
 ): readonly ArchivedFile[] {
   const names = new Set(
-    entries
-      .filter((entry) => getRemovedNames(entry).length > 0)
-      .slice(-removalLookbackEntries)
+    listRecentRemovals(entries)
       .filter(({ index }) => index > (afterIndex ?? 0))
       .flatMap(getRemovedNames),
   );

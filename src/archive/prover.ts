@@ -9,9 +9,10 @@ import { getClusterEpoch } from '../store/epoch.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
-import { initialChainHash, extendChainHash, formatCheckpoint } from './proofs/checkpoint.ts';
-import { buildProof, type ProofResult, type ProofReader } from './proofs/build-proof.ts';
-import { computeEntryDigest, hasTree } from './proofs/entry-digest.ts';
+import { formatCheckpoint } from './proofs/checkpoint.ts';
+import { buildProof, type DigestedJournal, type ProofResult, type ProofReader } from './proofs/build-proof.ts';
+import { computeChainHash, DigestChain } from './proofs/digest-chain.ts';
+import { hasTree } from './proofs/entry-digest.ts';
 
 const noProof: ProofResult = {
   proof: null,
@@ -25,6 +26,7 @@ export class Prover {
   readonly #node: RaftNode;
   readonly #loadFiles: () => Promise<readonly ArchivedFile[]>;
   readonly #reader: ProofReader | null;
+  readonly #digests = new DigestChain();
 
   /** `reader` is null without --archive. */
   constructor(node: RaftNode, loadFiles: () => Promise<readonly ArchivedFile[]>, reader: ProofReader | null) {
@@ -41,13 +43,12 @@ export class Prover {
         'not-found',
         'no archive file has proofs yet: start all nodes with --archive and --archive-proofs, then wait for the next file',
       );
-    const { archiveJournal, log, platform } = this.#node.context;
-    const payloads = await archiveJournal.readPayloads();
-    const hash = payloads.map((payload) => computeEntryDigest(payload)).reduce(extendChainHash, initialChainHash);
+    const { log, platform } = this.#node.context;
+    const { history, runs } = await this.#loadJournal();
     return formatCheckpoint({
       epoch: getClusterEpoch(log.clusterId ?? ''),
-      entries: payloads.length,
-      hash: hash.toString('hex'),
+      entries: history.length,
+      hash: computeChainHash(runs, history.length).toString('hex'),
       timeMs: platform.clock.nowMs(),
     });
   }
@@ -55,10 +56,16 @@ export class Prover {
   /** The caller must ensure that the trace has not been deleted. */
   async prove(traceId: Uint8Array, tenant: string): Promise<ProofResult & { readonly provableFromMs: number | null }> {
     const files = await this.#loadFiles();
-    const payloads = await this.#node.context.archiveJournal.readPayloads();
+    const journal = await this.#loadJournal();
     const result =
-      this.#reader === null ? noProof : await buildProof(traceId, { files, payloads, reader: this.#reader }, tenant);
+      this.#reader === null ? noProof : await buildProof(traceId, { files, journal, reader: this.#reader }, tenant);
     return { ...result, provableFromMs: this.#provableFromMs };
+  }
+
+  async #loadJournal(): Promise<DigestedJournal> {
+    const { archiveJournal } = this.#node.context;
+    const [{ history }, readPayload] = [archiveJournal, archiveJournal.createPayloadReader()];
+    return { history, readPayload, runs: await this.#digests.load(history, readPayload) };
   }
 
   /**

@@ -39,6 +39,11 @@ export class StatePublisher {
     return this.#failureMessage;
   }
 
+  /** Whether the location lists the live files as of the journal entry at `index`. */
+  hasPublishedFiles(index: number): boolean {
+    return this.#publishedIndexes.get('files') === index;
+  }
+
   /** Call this only while the cluster owns the archive, and after the journal is loaded. Never rejects. */
   async publish(group: LogGroup): Promise<void> {
     const { logger, platform } = this.#node.context;

@@ -31,7 +31,7 @@ export class TakeOverService {
   async copyJournal(): Promise<Uint8Array> {
     const { archiveJournal, log } = this.#node.context;
     const archive = getArchiveState(this.#node.requireGroup().metadata.current, log.clusterId);
-    return encodeJournal(archive && (await archiveJournal.readChain(archive)));
+    return encodeJournal(archive === null ? [] : await archiveJournal.readStoredEntries(archive));
   }
 
   /** Rejects with `conflict` without --archive, and with `unavailable` if the location cannot be read. */

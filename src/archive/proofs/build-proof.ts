@@ -4,14 +4,17 @@ import { limits } from '../../common/limits.ts';
 import { defaultTenant } from '../../common/tenants.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { walkExportSync } from '../../otlp/walk.ts';
-import { type ArchivedFile, type ArchiveRecord, decodeArchiveRecord } from '../../store/log/archive-record.ts';
+import { invariant } from '../../raft/invariant.ts';
+import { type ArchivedFile, decodeArchiveRecord, type DigestRun } from '../../store/log/archive-record.ts';
+import type { EntrySource, JournalHistory, PayloadReader } from '../../store/log/journal-snapshot.ts';
 import type { FileFault } from '../../common/archive-faults.ts';
 import { type ArchiveReader, type TraceLocation, UnindexedFilesError } from '../archive-reader.ts';
 import { isHeldByOtherTenant, toParquetKey } from '../file-name.ts';
+import { getAddedFiles } from '../live-files.ts';
 import { parseObjectKey } from '../sweep.ts';
 import { selectTenantSpans } from '../tenant-spans.ts';
-import { initialChainHash, extendChainHash } from './checkpoint.ts';
-import { computeEntryDigest, type FileWithTree, hasTree, proveSummary, summarizeFiles } from './entry-digest.ts';
+import { computeChainHash, listDigestsFrom } from './digest-chain.ts';
+import { type FileWithTree, hasTree, proveSummary, summarizeFiles } from './entry-digest.ts';
 import { type LeafInclusion, readLeafOrigin } from './leaf-origin.ts';
 import { buildInclusionPath, findLeafIndex } from './merkle-tree.ts';
 import { collectIdentities, type TraceIdentities } from './proof-coverage.ts';
@@ -22,10 +25,16 @@ export type ProofReader = Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'rea
 type ProofPart = TraceProof['parts'][number];
 type LocatedPart = LeafInclusion & Pick<ProofPart, 'scopes'>;
 
+/** One version of the journal, with its digests. */
+export interface DigestedJournal {
+  readonly history: JournalHistory;
+  readonly runs: readonly DigestRun[];
+  readonly readPayload: PayloadReader;
+}
+
 export interface ProofSources {
   readonly files: readonly ArchivedFile[];
-  /** The payloads of all `archive` entries, oldest first. */
-  readonly payloads: readonly Uint8Array[];
+  readonly journal: DigestedJournal;
   readonly reader: ProofReader;
 }
 
@@ -42,10 +51,9 @@ export interface ProofResult extends TraceIdentities {
 /** Builds the proof of one tenant's trace. Ignores other tenants' spans with the same trace ID. */
 export async function buildProof(
   traceId: Uint8Array,
-  { files, payloads, reader }: ProofSources,
+  { files, journal, reader }: ProofSources,
   tenant = defaultTenant,
 ): Promise<ProofResult> {
-  const archiveRecords = payloads.map(decodeArchiveRecord);
   const locatedParts: LocatedPart[] = [];
   const provenMessages: Uint8Array[] = [];
   let [totalBytes, hasSpansWithoutTree] = [0, false];
@@ -61,15 +69,13 @@ export async function buildProof(
     totalBytes += messages.reduce((sum, { length }) => sum + length, 0);
     if (totalBytes > limits.lookupBytesMax) throw new QuorateError('too-large', 'this trace is too large for a proof');
     const scopes = messages.flatMap(groupSpansByScope);
-    const part = { ...(await findLeaf(reader, { file, traceId, scopes }, archiveRecords)), scopes };
+    const part = { ...(await findLeaf(reader, { file, traceId, scopes }, journal.history)), scopes };
     // Two files with the same spans, for example after a retried export, have the same tree.
     if (!locatedParts.some(({ root }) => root === part.root)) locatedParts.push(part);
     provenMessages.push(...messages);
   }
   const proof =
-    locatedParts.length === 0
-      ? null
-      : { traceId: Buffer.from(traceId), ...buildChain(payloads, archiveRecords, locatedParts) };
+    locatedParts.length === 0 ? null : { traceId: Buffer.from(traceId), ...(await buildChain(journal, locatedParts)) };
   return {
     proof: proof && encodeProof(proof),
     ...collectIdentities(provenMessages),
@@ -126,14 +132,14 @@ export function groupSpansByScope(message: Uint8Array): ProofScope[] {
 async function findLeaf(
   reader: ProofReader,
   { file, traceId, scopes }: { readonly file: FileWithTree; readonly traceId: Uint8Array } & Pick<ProofPart, 'scopes'>,
-  archiveRecords: readonly ArchiveRecord[],
+  history: JournalHistory,
 ): Promise<LeafInclusion> {
   const expectedLeaf = computeTraceLeaf(traceId, scopes.flatMap(hashScopeSpans));
   const leaves = Buffer.from((await reader.readLeaves(file)) ?? []);
   const leaf = findLeafIndex(leaves, expectedLeaf);
   const origin = leaf === 0 ? readLeafOrigin(leaves) : null;
   // A restored cluster can adopt the copy of a held trace without ever having listed the original file.
-  if (origin && archiveRecords.flatMap(summarizeFiles).some(({ root }) => root === origin.root)) return origin;
+  if (origin && findFirstListing(history, origin.root) !== null) return origin;
   if (leaf >= 0)
     return { root: file.tree.root, leaf, path: buildInclusionPath(leaves, leaf).map((hash) => Buffer.from(hash)) };
   throw new QuorateError(
@@ -146,32 +152,32 @@ async function findLeaf(
  * Builds the hash chain from the first entry that lists one of these trees. A rewritten file has the same tree as its
  * original.
  */
-function buildChain(
-  payloads: readonly Uint8Array[],
-  archiveRecords: readonly ArchiveRecord[],
+async function buildChain(
+  { history, runs, readPayload }: DigestedJournal,
   locatedParts: readonly LocatedPart[],
-): Omit<TraceProof, 'traceId'> {
-  const parts = locatedParts.map(({ root, ...part }) => {
-    const findFileIndex = (record: ArchiveRecord): number =>
-      summarizeFiles(record).findIndex((file) => file.root === root);
-    const entryPosition = archiveRecords.findIndex((record) => findFileIndex(record) >= 0);
-    const fileIndex = findFileIndex(archiveRecords[entryPosition] as ArchiveRecord);
-    const summary = proveSummary(payloads[entryPosition] as Uint8Array, fileIndex);
-    return { ...part, entry: entryPosition, file: fileIndex, ...(summary && { summary }) };
-  });
-  const firstEntryPosition = Math.min(...parts.map(({ entry: entryPosition }) => entryPosition));
-  const disclosedPositions = new Set(parts.flatMap(({ entry, summary }) => (summary === undefined ? [entry] : [])));
-  const entryDigests = payloads.map((payload, index) => computeEntryDigest(payload, archiveRecords[index]));
+): Promise<Omit<TraceProof, 'traceId'>> {
+  const parts: ProofPart[] = [];
+  const disclosedPayloads = new Map<number, string>();
+  for (const { root, ...part } of locatedParts) {
+    const source = findFirstListing(history, root);
+    invariant(source !== null, 'the journal must list the tree of every live file');
+    const payload = await readPayload(source);
+    const fileIndex = summarizeFiles(decodeArchiveRecord(payload)).findIndex((file) => file.root === root);
+    const summary = proveSummary(payload, fileIndex);
+    if (summary === null) disclosedPayloads.set(source.position, Buffer.from(payload).toString());
+    parts.push({ ...part, entry: source.position, file: fileIndex, ...(summary && { summary }) });
+  }
+  const start = Math.min(...parts.map(({ entry }) => entry));
   return {
-    before: {
-      entries: firstEntryPosition,
-      hash: entryDigests.slice(0, firstEntryPosition).reduce(extendChainHash, initialChainHash),
-    },
-    chain: payloads.flatMap((payload, index) =>
-      index < firstEntryPosition
-        ? []
-        : [disclosedPositions.has(index) ? Buffer.from(payload).toString() : (entryDigests[index] as Buffer)],
-    ),
-    parts: parts.map((part) => ({ ...part, entry: part.entry - firstEntryPosition })),
+    before: { entries: start, hash: computeChainHash(runs, start) },
+    chain: listDigestsFrom(runs, start).map((digest, offset) => disclosedPayloads.get(start + offset) ?? digest),
+    parts: parts.map((part) => ({ ...part, entry: part.entry - start })),
   };
+}
+
+function findFirstListing({ entries, sources }: JournalHistory, root: string): EntrySource | null {
+  const offset = entries.findIndex(
+    (entry, n) => sources[n] !== null && getAddedFiles(entry).some(({ tree }) => tree?.root === root),
+  );
+  return sources[offset] ?? null;
 }

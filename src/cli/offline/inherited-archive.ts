@@ -19,6 +19,7 @@ import {
 import type { TombstoneRecord } from '../../store/log/tombstone-record.ts';
 import { findMissingHolds } from '../../store/log/hold-list.ts';
 import { type EntryFinder, type JournalChain, readJournalChain } from '../../store/log/journal-chain.ts';
+import { decodeChainLink, emptyHistory, extendHistory } from '../../store/log/journal-snapshot.ts';
 import type { RecoveryEntryBuilder } from './recovery-entry-builder.ts';
 
 /** `to` is the last archived log index, and `holdsBack` is whether unarchived entries are kept from expiring. */
@@ -79,8 +80,8 @@ export function dropHoldsOnDeletedTraces(
   return findMissingHolds([], holds).filter((hold) => !hasTrace(deletedTraces, hold));
 }
 
-export const decodeInheritedJournal = (archive: InheritedArchive | null): JournalEntry[] =>
-  (archive?.chain?.entries ?? []).map(({ index, payload }) => ({ ...decodeArchiveRecord(payload), index }));
+export const decodeInheritedJournal = (archive: InheritedArchive | null): readonly JournalEntry[] =>
+  extendHistory(emptyHistory, (archive?.chain?.entries ?? []).map(decodeChainLink)).entries;
 
 export const listInheritedFiles = (archive: InheritedArchive): readonly ArchivedFile[] =>
   listLiveFiles(decodeInheritedJournal(archive));

@@ -1,7 +1,8 @@
 /**
  * The payload of an `archive` entry. The newest entry records how far the log is archived. Each entry links to its
  * predecessor, so together they form the archive's journal, which lists every file. Legal holds have a separate chain
- * whose old entries are discarded; otherwise holds and releases would grow the journal without bound.
+ * whose old entries are discarded; otherwise holds and releases would grow the journal without bound. The
+ * main chain is compacted by `snapshot` entries (journal-snapshot.ts).
  */
 import type { ArchiveState, Entry, LogIndex } from '../../raft/types.ts';
 import { parseJson, validateFields } from '../record.ts';
@@ -162,6 +163,28 @@ export interface SkippedFile {
   readonly reason: string;
 }
 
+/** The digests of consecutive journal entries, from which checkpoints and proofs are computed. */
+const digestRun = shape({
+  /** The number of earlier entries, and the checkpoint hash after them in hex. */
+  position: wholeNumber,
+  hash: string,
+  /** The concatenated digests in base64. */
+  digests: string,
+});
+export type DigestRun = Read<typeof digestRun>;
+
+/** A journal entry that a snapshot preserves. */
+const retainedEntry = shape({
+  index: logIndex,
+  /** The encoded record, without the files that are no longer needed. */
+  record: string,
+  /** The entry's position in the checkpoint hash chain. Absent if no proof needs the entry. */
+  position: optional(wholeNumber),
+  /** The original payload, if a proof needs it and it differs from `record`. */
+  payload: optional(string),
+});
+export type RetainedEntry = Read<typeof retainedEntry>;
+
 const commonFields = {
   /** The cluster epoch (see `getClusterEpoch`). */
   epoch: string,
@@ -195,6 +218,8 @@ const archiveRecord = variants(
       atMs: wholeNumber,
       /** Present if an operator accepted that spans of `names` are gone (format level 11). */
       isLoss: optional(boolean),
+      /** Only within a snapshot: the number of purged files that `names` omits. */
+      omittedNames: optional(wholeNumber),
     },
     /**
      * The files in `names` have reached the end of their retention. They are no longer read, and the leader deletes
@@ -249,6 +274,17 @@ const archiveRecord = variants(
     'taken-over': {
       skipped: list(shape({ name: string, reason: string } satisfies ReadersOf<SkippedFile>)),
       warnings: list(string),
+    },
+    /**
+     * One part of a snapshot that replaces the chain up to the entry `through` (format level 11). It takes effect with
+     * its last part. `previousSnapshot` is the last part of the snapshot before it.
+     */
+    snapshot: {
+      through: logIndex,
+      isLast: boolean,
+      previousSnapshot: optional(storedEntryRef),
+      retained: list(retainedEntry),
+      runs: list(digestRun),
     },
   },
   commonFields,

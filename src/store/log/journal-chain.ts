@@ -7,12 +7,13 @@ import type { Entry, EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { decodeArchiveRecord, type Hold } from './archive-record.ts';
 import { decodeVerifiedEntry, encodeEntry, entryPrefixBytes, readEntryLength, findHashError } from './entry.ts';
-import { walkHashChain } from './hash-chain.ts';
+import { type ChainWalk, walkHashChain } from './hash-chain.ts';
 import { replayHolds } from './hold-list.ts';
+import { isLastSnapshotPart, walkMainChain } from './journal-snapshot.ts';
 
 export interface JournalChain {
   readonly newest: Entry;
-  /** All entries other than `holds` entries, in log order. */
+  /** The main chain in log order, without the entries that its newest snapshot replaces. */
   readonly entries: readonly Entry[];
   /** False if older entries are missing. */
   readonly isComplete: boolean;
@@ -32,10 +33,7 @@ export async function readJournalChain(newest: Entry, findEntry: EntryFinder): P
     return entry?.hash === ref.hash && findHashError(entry) === null ? entry : null;
   };
   const record = decodeArchiveRecord(newest.payload);
-  const fileChain = await walkHashChain(record.what === 'holds' ? record.previous : newest, {
-    read: readVerifiedEntry,
-    getPrevious: ({ payload }) => decodeArchiveRecord(payload).previous,
-  });
+  const fileChain = await readMainChain(record.what === 'holds' ? record.previous : newest, readVerifiedEntry);
   const holdsChain = await walkHashChain(record.what === 'holds' ? newest : record.holds, {
     read: readVerifiedEntry,
     getPrevious: ({ payload }) => decodeArchiveRecord(payload).holds,
@@ -53,8 +51,42 @@ export async function readJournalChain(newest: Entry, findEntry: EntryFinder): P
   };
 }
 
-export const encodeJournal = (chain: JournalChain | null): Uint8Array =>
-  Buffer.concat([...(chain?.entries ?? []), ...(chain?.holdsEntries ?? [])].map((entry) => encodeEntry(entry)));
+/** Reads back to the newest snapshot that was complete at `asOfIndex`. */
+export async function readMainChain(
+  head: EntryRef,
+  read: EntryFinder,
+  asOfIndex = Infinity,
+): Promise<ChainWalk<Entry>> {
+  const { links, stoppedAt } = await walkMainChain(head, {
+    asOfIndex,
+    read: async (ref) => {
+      const entry = await read(ref);
+      return entry && { entry, record: { ...decodeArchiveRecord(entry.payload), index: ref.index } };
+    },
+  });
+  return { links: links.map(({ entry }) => entry), stoppedAt };
+}
+
+export const encodeJournal = (entries: readonly Entry[]): Uint8Array =>
+  Buffer.concat(entries.map((entry) => encodeEntry(entry)));
+
+/**
+ * Encodes the new journal of a backup whose log starts after `baseIndex`. A backup can reach further back than the
+ * node's log, so it keeps the stored entries that a restore to any of its points needs (rule J13 in docs/protocol.md).
+ */
+export function mergeJournals(stored: readonly Entry[], downloaded: readonly Entry[], baseIndex: number): Uint8Array {
+  const downloadedIndexes = new Set(downloaded.map(({ index }) => index));
+  const olderEntries = stored.filter(
+    ({ index, payload }) => !downloadedIndexes.has(index) && decodeArchiveRecord(payload).what !== 'holds',
+  );
+  if (olderEntries.length === 0) return encodeJournal(downloaded);
+  let replacedThrough = 0;
+  for (const { index, payload } of [...olderEntries, ...downloaded]) {
+    const record = index <= baseIndex ? decodeArchiveRecord(payload) : null;
+    if (record !== null && isLastSnapshotPart(record)) replacedThrough = Math.max(replacedThrough, record.through);
+  }
+  return encodeJournal([...olderEntries.filter(({ index }) => index > replacedThrough), ...downloaded]);
+}
 
 /** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote an entry. */
 export function decodeJournal(bytes: Uint8Array, location: string): readonly Entry[] {

@@ -7,6 +7,8 @@ import { decodeEntry, encodeEntry } from './entry.ts';
 import { parseJournalKey, type JournalKind, journalKey, getJournalKind } from './log-keys.ts';
 import type { LogStorage } from './log-storage.ts';
 
+const maxKeysPerBatch = 4_096;
+
 export class JournalStore {
   readonly #storage: LogStorage;
 
@@ -57,8 +59,10 @@ export class JournalStore {
   /** Deletes the copies of `archive` entries in [first, end), except those in `retainedIndexes`. */
   async deleteArchiveRange(first: LogIndex, end: LogIndex, retainedIndexes: ReadonlySet<number>): Promise<void> {
     this.#storage.assertUsable();
+    if (first >= end) return;
     const keys = await this.#storage.kvStore.keys({ gte: journalKey(first), lt: journalKey(end) });
     const obsoleteKeys = keys.filter((key) => !retainedIndexes.has(parseJournalKey(key)));
-    if (obsoleteKeys.length > 0) await this.#storage.write(obsoleteKeys.map((key) => ({ type: 'del', key })));
+    while (obsoleteKeys.length > 0)
+      await this.#storage.write(obsoleteKeys.splice(0, maxKeysPerBatch).map((key) => ({ type: 'del', key })));
   }
 }

@@ -25,6 +25,7 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { buildBlock, toAsyncIterable } from '../process/block-fixtures.ts';
+import { digestPayloads } from '../synthetic-journal.ts';
 
 const store = openObjectStore(createTestDirectory('tenant-proofs', afterAll));
 const verifyingReader = new VerifyingReader(store);
@@ -83,8 +84,16 @@ let file: ArchivedFile;
 let copies: readonly ArchivedFile[];
 let payloads: Uint8Array[];
 
-const prove = (tenant: string, files: readonly ArchivedFile[], sources = {}): Promise<ProofResult> =>
-  buildProof(traceIdBytes, { files, payloads, reader, ...sources }, tenant);
+const prove = async (
+  tenant: string,
+  files: readonly ArchivedFile[],
+  sources: { readonly payloads?: readonly Uint8Array[]; readonly reader?: typeof reader } = {},
+): Promise<ProofResult> =>
+  buildProof(
+    traceIdBytes,
+    { files, reader, ...sources, journal: await digestPayloads(sources.payloads ?? payloads) },
+    tenant,
+  );
 const decode = ({ proof }: ProofResult): TraceProof => decodeProof(proof ?? '');
 
 function verify(...proofs: readonly TraceProof[]): ReturnType<typeof verifyProofs> {

@@ -27,6 +27,7 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { buildBlock, toAsyncIterable } from '../process/block-fixtures.ts';
+import { digestPayloads } from '../synthetic-journal.ts';
 
 const store = openObjectStore(createTestDirectory('trace-proofs', afterAll));
 const files = new FileReader({ verifyingReader: new VerifyingReader(store), duckdb: null, scratchDirectory: '' });
@@ -84,7 +85,10 @@ const createCheckpoint = (entries: number): string =>
   });
 const prove = async (trace: number): Promise<string> => {
   const archivedFiles = [early, later] as ArchivedFile[];
-  return (await buildProof(getTraceId(trace), { files: archivedFiles, payloads, reader })).proof ?? '';
+  return (
+    (await buildProof(getTraceId(trace), { files: archivedFiles, journal: await digestPayloads(payloads), reader }))
+      .proof ?? ''
+  );
 };
 /** For each part of the proof, returns the entry count of the checkpoint that proves it, or undefined if none does. */
 const findProvingCheckpoints = (proof: string, ...lines: readonly string[]): (number | undefined)[] =>
@@ -210,7 +214,10 @@ async function proveWithFiles(
   const ownPayloads = [
     encodePayload({ what: 'files', epoch: clusterEpoch, first: asIndex(1), to: asIndex(99), files: archivedFiles }),
   ];
-  return (await buildProof(getTraceId(trace), { files: archivedFiles, payloads: ownPayloads, reader })).proof ?? '';
+  return (
+    (await buildProof(getTraceId(trace), { files: archivedFiles, journal: await digestPayloads(ownPayloads), reader }))
+      .proof ?? ''
+  );
 }
 
 test('an export that was stored several times is proven, and its spans count once', async () => {
@@ -246,7 +253,7 @@ test('reports a file that could not be indexed, and still builds the proof', asy
   };
   const result = await buildProof(getTraceId(2), {
     files: archivedFiles,
-    payloads,
+    journal: await digestPayloads(payloads),
     reader: { ...reader, locateTrace },
   });
   expect(result).toMatchObject({ proof: await prove(2), skippedFiles: faults });

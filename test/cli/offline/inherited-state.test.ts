@@ -5,6 +5,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { unknownHoldTicket } from '../../../src/archive/compliance-plan.ts';
 import { parseHeldTraceId, toParquetKey } from '../../../src/archive/file-name.ts';
+import { minFormatLevelForJournalSnapshots } from '../../../src/archive/journal-compactor.ts';
 import { planCarryOver } from '../../../src/cli/offline/compliance-state.ts';
 import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts';
 import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
@@ -14,8 +15,10 @@ import { listFaults } from '../../../src/common/gaps.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
 import { allTime } from '../../../src/query/time-range.ts';
 import { minFormatLevelForTenants, supportedFormatLevels } from '../../../src/raft/format-level.ts';
+import type { Tuning } from '../../../src/common/limits.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
-import { decodeJournal } from '../../../src/store/log/journal-chain.ts';
+import { decodeArchiveRecord } from '../../../src/store/log/archive-record.ts';
+import { decodeJournal, mergeJournals } from '../../../src/store/log/journal-chain.ts';
 import { journalKey } from '../../../src/store/log/log-keys.ts';
 import { FakeArchive } from '../../archive/fake-archive.ts';
 import { MemoryLocation } from '../../archive/memory-location.ts';
@@ -37,7 +40,7 @@ class RecoveryCluster extends StoreCluster {
   /** Why the last recovery required --accept-loss, or null. */
   holdConflict: string | null = null;
 
-  constructor(location = new MemoryLocation()) {
+  constructor(location = new MemoryLocation(), tuning: Partial<Tuning> = {}) {
     super({
       logVerifyBytes: 1e6,
       archive: {
@@ -46,7 +49,13 @@ class RecoveryCluster extends StoreCluster {
         worker: location,
       },
       retention: { ageMs: 2_000, bytes: null },
-      tuning: { archiveMarginMs: 200, archiveExpireEveryMs: 1_000, trimEveryMs: 1_000, retentionWindowBytesMin: 100 },
+      tuning: {
+        archiveMarginMs: 200,
+        archiveExpireEveryMs: 1_000,
+        trimEveryMs: 1_000,
+        retentionWindowBytesMin: 100,
+        ...tuning,
+      },
     });
     this.location = location;
   }
@@ -55,8 +64,10 @@ class RecoveryCluster extends StoreCluster {
    * Starts a cluster in which trace 1 is held, trace 2 is deleted, and traces 1 and 3 are archived. `earlyBackup` was
    * taken before those entries expired from the log, and has no copy of the archive journal.
    */
-  static async prepare(): Promise<readonly [cluster: RecoveryCluster, earlyBackup: Backup]> {
-    const cluster = new RecoveryCluster();
+  static async prepare(
+    tuning: Partial<Tuning> = {},
+  ): Promise<readonly [cluster: RecoveryCluster, earlyBackup: Backup]> {
+    const cluster = new RecoveryCluster(new MemoryLocation(), tuning);
     await cluster.start(...cluster.nodes);
     await cluster.waitUntilCaughtUp();
     // Archiving is active once it holds back retention.
@@ -660,4 +671,72 @@ test.each([false, true])('a new revision without a filter is not adopted (old re
   await cluster.runFor(5_000);
   expect(node.runningStore.archive.status?.unadoptedFiles).toBe(0);
   expect(cluster.filterArchived([20, 21])).toEqual([]);
+});
+
+describe('with snapshots of the archive journal (rules J12 and J13 in docs/protocol.md)', () => {
+  const tuning = { archiveSnapshotEntriesMin: 1, archiveSnapshotPartBytes: 2_000, archivePollMs: 100 };
+  const listKinds = ({ journal = [] }: Backup): string[] =>
+    journal.map(({ payload }) => decodeArchiveRecord(payload).what);
+  const scenarios: Record<string, (cluster: RecoveryCluster, backup: Backup) => Promise<ClusterNode>> = {
+    recover: (cluster) => cluster.recover(),
+    restore: (cluster, backup) => cluster.restore(backup),
+    'restore to a point before the newest snapshots': async (cluster, backup) => {
+      for (const trace of [13, 14]) await cluster.archiveAndTrim(cluster.first, trace);
+      const { journal = [] } = await cluster.backUp();
+      const merged = mergeJournals(backup.journal ?? [], journal, (backup.files[0]?.first ?? 1) - 1);
+      return cluster.restore({ ...backup, journal: decodeJournal(merged, 'the journal') });
+    },
+    'a new node': async (cluster) => {
+      const node = cluster.createJoiningNode('n4');
+      await cluster.start(node);
+      await cluster.runUntil(() => cluster.leader?.runningStore.cluster.status.applicants.length === 1);
+      const change = { kind: 'add', node: node.id, replaces: null, expected: null } as const;
+      await cluster.scheduler.complete(cluster.first.runningStore.cluster.changeMembers(change));
+      await cluster.runFor(5_000);
+      return node;
+    },
+  };
+
+  test.each(Object.entries(scenarios))('%s has all files and holds', async (_, runScenario) => {
+    const [cluster] = await RecoveryCluster.prepare(tuning);
+    const [backup, names] = [await cluster.backUp(), listFileNames(cluster.first)];
+    expect(listKinds(backup)).toContain('snapshot');
+    expect(listKinds(backup)).not.toContain('begin');
+    const node = await runScenario(cluster, backup);
+    expect(cluster.losses).toEqual([]);
+    expect(await cluster.listHeldTraces(node)).toEqual([toHexTraceId(1)]);
+    expect(listFileNames(node)).toEqual(names);
+  });
+
+  test('a backup whose log contains a snapshot can be restored to a point before it', async () => {
+    const [cluster] = await RecoveryCluster.prepare(tuning);
+    const fileCount = listFileNames(cluster.first).length;
+    const index = (await cluster.write(cluster.first, [13])).get(13) ?? 0;
+    await cluster.runFor(1_900);
+    const backup = await cluster.backUp();
+    const records = (backup.journal ?? [])
+      .filter((entry) => entry.index > index)
+      .map(({ payload }) => decodeArchiveRecord(payload));
+    expect(records).toContainEqual(expect.objectContaining({ what: 'snapshot', isLast: true }));
+    const node = await cluster.restore({ ...backup, until: { index } });
+    expect(cluster.losses).toEqual([]);
+    expect(await cluster.scheduler.complete(node.runningStore.archive.loadFiles())).toHaveLength(fileCount);
+  });
+
+  test('an existing journal is compacted only once every member has been upgraded', async () => {
+    const cluster = new RecoveryCluster(new MemoryLocation(), tuning);
+    const oldNode = cluster.nodes[2];
+    const { formats } = oldNode;
+    oldNode.formats = { ...formats, newest: minFormatLevelForJournalSnapshots - 1 };
+    await cluster.start(...cluster.nodes);
+    await cluster.waitUntilCaughtUp();
+    await cluster.archiveAndTrim(cluster.first, 1);
+    expect(listKinds(await cluster.backUp())).toEqual(['begin', 'files']);
+    oldNode.crash();
+    oldNode.formats = formats;
+    await cluster.start(oldNode);
+    await cluster.runFor(8_000);
+    expect(listKinds(await cluster.backUp())).toContain('snapshot');
+    expect(listFileNames(oldNode)).toEqual([...cluster.location.files.keys()]);
+  });
 });
