@@ -9,7 +9,7 @@ import {
   mergeProjections,
   type SpanProjection,
 } from '../../store/segments/class-column.ts';
-import { scopeColumn, startColumn } from '../../store/segments/columns.ts';
+import { scopeColumn } from '../../store/segments/columns.ts';
 import type { ColumnSpec } from '../../store/segments/segment.ts';
 import type { Group } from '../aggregate/aggregator.ts';
 import { CellSummarizer } from '../aggregate/cell-summarizer.ts';
@@ -19,7 +19,7 @@ import type { SlotVerdicts } from '../filter/slot-verdicts.ts';
 import { restrictToBlocks, type Selection } from '../scan/segment-scan.ts';
 import type { SpanSink } from '../scan/span-scan.ts';
 import type { SpanVisitor } from '../scan/span-slice.ts';
-import { findGridStep, findSegmentSteps, type SegmentSteps, type StepGrid } from '../scan/step-grid.ts';
+import { findGridStep, readSegmentSteps, type SegmentSteps, type StepGrid } from '../scan/step-grid.ts';
 import { type ColumnKernel, createMeasureInputs, type MeasureInput } from './measure-inputs.ts';
 import type { MeasureTable, Tally } from './measure-table.ts';
 
@@ -83,7 +83,7 @@ export class MeasureSink implements SpanSink {
 
   *#readColumns(selection: Selection): WaitingJob<Iterable<void>> {
     const { reader } = selection;
-    const steps = this.#table.hasOverflowed ? null : findSegmentSteps(this.#grid, yield* reader.read(startColumn));
+    const steps = this.#table.hasOverflowed ? null : yield* readSegmentSteps(this.#grid, reader);
     if (steps === null) return [];
     const kernels: ColumnKernel[] = [];
     for (const input of this.#inputs) kernels.push(yield* input.readColumn(reader));
