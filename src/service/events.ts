@@ -30,6 +30,7 @@ import {
   type SpansEvent,
   type VisibleEventFilter,
 } from './block-event.ts';
+import { createAlertEvent } from './alerts/alert-event.ts';
 import { createChangeEvent, decodeChange } from './changes/change-event.ts';
 
 export interface EventPage {
@@ -115,9 +116,13 @@ export class EventReader {
     const runner = isRecent ? executor : this.#throttle;
     const isUnfiltered = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries
-      .filter(({ kind }) => kind === 'block' || (kind === 'notice' && filter.withChanges))
+      .filter(({ kind }) => kind === 'block' || (kind === 'notice' && filter.withChanges) || kind === 'alert')
       .map(async (entry) => {
         const { index } = entry;
+        if (entry.kind === 'alert')
+          return filter.onlyErrors
+            ? null
+            : createAlertEvent(entry, filter.visibility, filteredLog.tombstones, getIdentity(index));
         // A `notice` entry holds a change event.
         if (entry.kind === 'notice') {
           const change = decodeChange(entry);

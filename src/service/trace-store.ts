@@ -30,6 +30,7 @@ import {
   type ArchiveLookupDeps,
   missingArchiveReader,
 } from './archive-lookup.ts';
+import { AlertService } from './alerts/alert-service.ts';
 import { ChangeService } from './changes/change-service.ts';
 import { ChangePublisher } from './changes/change-publisher.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
@@ -98,6 +99,7 @@ export type TraceService = Pick<
   | 'getDeletionSearches'
   | 'requireArchiveAccess'
   | 'changes'
+  | 'alerts'
 >;
 
 /** The dependencies of the read-only routes. */
@@ -120,6 +122,7 @@ export class TraceStore {
   /** Detects recent changes in errors, latency and call volume. */
   readonly changes: ChangeService;
   readonly changePublisher: ChangePublisher;
+  readonly alerts: AlertService;
   readonly archive: Archive;
   readonly deletions: DeletionService;
   /** Stores an ExportLogsServiceRequest (see `IngestBatcher.writeLogs`). Null if this node accepts no log records. */
@@ -196,6 +199,12 @@ export class TraceStore {
       createReadApi: (visibility) => this.#createReadApi(visibility),
     });
     this.changePublisher = new ChangePublisher(node, this.events, this.changes);
+    this.alerts = new AlertService({
+      node,
+      resources: this.#resources,
+      events,
+      getReads: (tenant) => this.#createReadApi(Visibility.all.narrowToTenant(tenant)),
+    });
     this.cluster = new ClusterAdmin(node, this.#ingest);
   }
 
@@ -401,6 +410,7 @@ export class TraceStore {
   async close(): Promise<void> {
     await Promise.all([
       this.changes.close(),
+      this.alerts.close(),
       this.archive.close(),
       this.#readableArchive?.reader.close(),
       this.#node.close(),

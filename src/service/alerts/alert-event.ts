@@ -1,0 +1,90 @@
+/**
+ * Alert events. An `alert` entry with transitions holds everything that its event needs, so all nodes serve the same
+ * event, whatever rules they have.
+ */
+import type { AlertTransition } from '../../common/alert-types.ts';
+import { defaultTenant } from '../../common/tenants.ts';
+import type { Visibility } from '../../query/visibility.ts';
+import type { Entry } from '../../raft/types.ts';
+import { splitAlertRecord } from '../../store/log/alert-record.ts';
+import { parseJson } from '../../store/record.ts';
+import type { TombstoneSet } from '../../store/tombstone-set.ts';
+import type { BlockEvent, EventIdentity } from '../block-event.ts';
+import { getRuleKey, type RuleDescription, type RuleSet } from './alert-rule.ts';
+
+interface StoredAlertEvent {
+  /** The previous entry that has an event, or 0. The webhook follows this chain instead of reading every block. */
+  readonly previousIndex: number;
+  readonly url: string | null;
+  readonly rules: readonly RuleDescription[];
+  readonly transitions: readonly AlertTransition[];
+}
+
+const maxTextLines = 10;
+
+function selectRules(rules: readonly RuleDescription[], transitions: readonly AlertTransition[]): RuleDescription[] {
+  const keys = new Set(transitions.map(getRuleKey));
+  return rules
+    .filter((rule) => keys.has(getRuleKey(rule)))
+    .map(({ alert, tenant, labels, annotations }) => ({ alert, tenant, labels, annotations }));
+}
+
+export const createStoredEvent = (
+  transitions: readonly AlertTransition[],
+  { url, rules }: RuleSet,
+  previousIndex: number,
+): StoredAlertEvent => ({ previousIndex, url, rules: selectRules(rules, transitions), transitions });
+
+/** Returns null if the entry has no transitions. */
+export function decodeStoredEvent(entry: Entry): StoredAlertEvent | null {
+  const { event } = splitAlertRecord(entry);
+  return event.length === 0 ? null : (parseJson(event, `alert entry ${entry.index}`) as StoredAlertEvent);
+}
+
+/** Returns the page of the web UI that shows the trace or, without one, the rules. */
+export const formatAlertLink = (url: string, tenant: string, traceId?: string): string =>
+  `${url}/ui/${traceId === undefined ? 'alerts' : `trace/${traceId}`}${tenant === defaultTenant ? '' : `?tenant=${tenant}`}`;
+
+function formatTransition(transition: AlertTransition, url: string | null): string {
+  const { alert, tenant, state, traceId, unconfirmed, unreplicated } = transition;
+  return [
+    `[${state}] ${tenant === defaultTenant ? alert : getRuleKey(transition)}`,
+    url === null ? traceId : formatAlertLink(url, tenant, traceId),
+    unconfirmed && '(unconfirmed)',
+    unreplicated && `(${unreplicated.join(', ')} may have unreplicated spans)`,
+  ]
+    .filter((part) => part !== undefined)
+    .join(' ');
+}
+
+/** Returns null if no transition is visible. Those of deleted traces are not. */
+export function createAlertEvent(
+  entry: Entry,
+  visibility: Visibility,
+  tombstones: TombstoneSet | null,
+  { id, source }: EventIdentity,
+): BlockEvent | null {
+  const stored = visibility.includesAllServices ? decodeStoredEvent(entry) : null;
+  if (stored === null) return null;
+  const transitions = stored.transitions.filter(
+    ({ tenant, traceId }) =>
+      visibility.allowsTenant(tenant) &&
+      (traceId === undefined || tombstones?.has(Buffer.from(traceId, 'hex'), 0, tenant) !== true),
+  );
+  if (transitions.length === 0) return null;
+  const lines = transitions.slice(0, maxTextLines).map((transition) => formatTransition(transition, stored.url));
+  if (transitions.length > maxTextLines) lines.push(`and ${transitions.length - maxTextLines} more`);
+  const event = {
+    specversion: '1.0',
+    id,
+    source,
+    type: 'io.quorate.alerts.changed',
+    // oxlint-disable-next-line no-restricted-globals -- It formats a time, and does not read the clock.
+    time: new Date(entry.timeMs).toISOString(),
+    datacontenttype: 'application/json',
+    // Chat webhooks display this field.
+    text: lines.join('\n'),
+    data: { index: entry.index, transitions, rules: selectRules(stored.rules, transitions) },
+  };
+  return { id, json: JSON.stringify(event) };
+}

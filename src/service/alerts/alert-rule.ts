@@ -1,0 +1,59 @@
+/** Alert rules in their parsed form (docs/alerts.md). src/api/alerts/rules-file.ts reads them from YAML. */
+import type { SpanMeasure } from '../../common/measures.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+
+export interface RuleIdentity {
+  readonly alert: string;
+  readonly tenant: string;
+}
+
+export interface RuleDescription extends RuleIdentity {
+  readonly labels: Readonly<Record<string, string>>;
+  readonly annotations: Readonly<Record<string, string>>;
+}
+
+interface BaseRule extends RuleDescription {
+  /** The source of `traces`. It may contain personal data, so it is never stored or delivered. */
+  readonly query: string;
+  readonly traces: TraceCondition;
+  readonly afterMs: number;
+}
+
+/** Its query is a conjunction with at least one positive group. */
+export interface TraceRule extends BaseRule {
+  readonly kind: 'trace';
+  readonly expireAfterMs: number;
+}
+
+export interface Threshold {
+  /** The source of the other fields. */
+  readonly condition: string;
+  readonly measure: SpanMeasure | { readonly kind: 'cost' };
+  readonly operator: '<' | '<=' | '>' | '>=';
+  /** A bigint if a number would lose precision. */
+  readonly bound: number | bigint;
+}
+
+export interface ThresholdRule extends BaseRule, Threshold {
+  readonly kind: 'threshold';
+  /** A whole number of minutes. */
+  readonly windowMs: number;
+  readonly forMs: number;
+  readonly minCount: number;
+}
+
+export type AlertRule = TraceRule | ThresholdRule;
+
+export interface RuleSet {
+  /** The base URL of the web UI, for links. */
+  readonly url: string | null;
+  readonly rules: readonly AlertRule[];
+  /** Equal for files that differ only in comments and formatting. */
+  readonly digest: string;
+}
+
+/** Tenant names cannot contain a slash, so keys are unique. */
+export const getRuleKey = ({ tenant, alert }: RuleIdentity): string => `${tenant}/${alert}`;
+
+export const listTraceConjuncts = (traces: TraceCondition): readonly TraceCondition[] =>
+  traces.kind === 'and' ? traces.operands.flatMap(listTraceConjuncts) : [traces];

@@ -1,0 +1,165 @@
+/** The alert rules of one node: it runs the evaluator, reports the committed state, and serves backtests. */
+import type { AlertBacktest, AlertRuleStatus, AlertTestResponse } from '../../common/alert-types.ts';
+import { describeGaps } from '../../common/gaps.ts';
+import type { ReadAccess } from '../../otlp/services.ts';
+import type { TimeRangeMs } from '../../query/time-range.ts';
+import { Visibility } from '../../query/visibility.ts';
+import type { AlertSnapshot } from '../../raft/types.ts';
+import type { RaftNode } from '../../replication/raft-node.ts';
+import { type Consistency, readWithConsistency } from '../consistency.ts';
+import type { EventFeed } from '../events.ts';
+import { type ReadResources, ReadViewFactory } from '../read-views.ts';
+import { AlertEvaluator, type AlertEvaluatorOptions, checkpointIntervalMs } from './alert-evaluator.ts';
+import { AlertOutbox } from './alert-outbox.ts';
+import type { AlertRule, RuleSet } from './alert-rule.ts';
+import { type AlertState, decodeAlertState, findRuleState, isOpen } from './alert-state.ts';
+import { backtestRule } from './backtest.ts';
+import { formatMeasuredValue, type ThresholdSource } from './threshold-evaluation.ts';
+
+interface AlertServiceDeps extends Pick<ThresholdSource, 'getReads'> {
+  readonly node: RaftNode;
+  readonly resources: ReadResources;
+  readonly events: EventFeed;
+}
+
+export interface AlertingOptions extends Pick<AlertEvaluatorOptions, 'getRuleSet' | 'estimateCost' | 'checkCells'> {
+  readonly hasWebhook: boolean;
+}
+
+export interface BacktestRequest extends TimeRangeMs, Pick<ThresholdSource, 'estimateCost'> {
+  readonly rules: readonly AlertRule[];
+  readonly consistency: Consistency | null;
+  readonly isCanceled?: () => boolean;
+}
+
+const noRules: RuleSet = { url: null, rules: [], digest: '' };
+
+export class AlertService {
+  readonly outbox: AlertOutbox;
+  readonly #deps: AlertServiceDeps;
+  /** When each rule without a state was first listed. Its lag counts from then. */
+  readonly #waitingSinceMs = new WeakMap<AlertRule, number>();
+  #getRuleSet = (): RuleSet => noRules;
+  #evaluator: AlertEvaluator | null = null;
+  #decoded: { readonly snapshot: AlertSnapshot | undefined; readonly state: AlertState } | null = null;
+
+  constructor(deps: AlertServiceDeps) {
+    this.#deps = deps;
+    this.outbox = new AlertOutbox(deps.node.context, deps.events);
+  }
+
+  /** From now on, this node evaluates the rules whenever it is the leader. */
+  start(options: AlertingOptions): void {
+    const { node, resources, getReads } = this.#deps;
+    this.#getRuleSet = options.getRuleSet;
+    this.#evaluator = new AlertEvaluator({
+      ...options,
+      getReads,
+      views: new ReadViewFactory(node, resources, Visibility.all),
+      getDeliveredIndex: () => (options.hasWebhook ? this.outbox.deliveredIndex : null),
+    });
+  }
+
+  async close(): Promise<void> {
+    await this.#evaluator?.close();
+  }
+
+  get ruleSet(): RuleSet {
+    return this.#getRuleSet();
+  }
+
+  /** Lets operators compare the rules of the nodes, and gateways detect that they must keep traces whole. */
+  get summary(): { readonly digest: string; readonly hasTraceRules: boolean } | null {
+    const { rules, digest } = this.ruleSet;
+    return this.#evaluator && { digest, hasTraceRules: rules.some(({ kind }) => kind === 'trace') };
+  }
+
+  /** The committed state. It is the same object until the next `alert` entry, and must not be modified. */
+  get state(): AlertState {
+    const snapshot = this.#deps.node.group?.metadata.current.alerts;
+    if (this.#decoded === null || this.#decoded.snapshot !== snapshot)
+      this.#decoded = { snapshot, state: decodeAlertState(snapshot) };
+    return this.#decoded.state;
+  }
+
+  /** Describes this node's rules for a client, or all of them if `access` is null. It needs no quorum. */
+  list(access: ReadAccess | null): AlertRuleStatus[] {
+    const visibility = access === null ? Visibility.all : Visibility.forClient(access);
+    return this.ruleSet.rules
+      .filter(({ tenant }) => visibility.allowsTenant(tenant))
+      .map((rule) => this.#describe(rule));
+  }
+
+  #describe(rule: AlertRule): AlertRuleStatus {
+    const { alert, tenant, kind, query, afterMs, labels, annotations } = rule;
+    const state = findRuleState(this.state, rule);
+    const { traces = [], overflow = null, gapAtMs = null } = state?.kind === 'trace' ? state : {};
+    const { alert: thresholdAlert = null, exceededSinceMs = null, details } = state?.kind === 'threshold' ? state : {};
+    const { filteredLog } = this.#deps.node.context;
+    const openTraces = traces.filter(
+      (trace) => isOpen(trace) && !filteredLog.listDeletingTenants(Buffer.from(trace.traceId, 'hex')).includes(tenant),
+    );
+    const firedAtMs = [...openTraces, overflow, thresholdAlert].find(isOpen)?.firedAtMs ?? null;
+    const hasResult = state?.kind === 'threshold' ? state.windowEndMs > 0 : state?.evaluatedAtMs != null;
+    const value = details?.value ?? null;
+    return {
+      alert,
+      tenant,
+      kind,
+      query,
+      afterMs,
+      labels,
+      annotations,
+      state: firedAtMs !== null ? 'firing' : exceededSinceMs !== null ? 'pending' : hasResult ? 'ok' : 'waiting',
+      sinceMs: firedAtMs ?? exceededSinceMs,
+      lagMs: this.computeLagMs(rule),
+      error: state?.error ?? null,
+      gapAtMs,
+      openTraces,
+      hasOverflow: isOpen(overflow),
+      threshold:
+        rule.kind === 'trace'
+          ? null
+          : {
+              condition: rule.condition,
+              windowMs: rule.windowMs,
+              forMs: rule.forMs,
+              value,
+              formattedValue: value === null ? null : formatMeasuredValue(rule, value),
+            },
+    };
+  }
+
+  /** A follower knows only the last checkpoint, so it notices a stalled evaluation a minute later than the leader. */
+  computeLagMs(rule: AlertRule): number {
+    const { node, events } = this.#deps;
+    const { limits, platform } = node.context;
+    const nowMs = node.group === null || node.stoppingError !== null ? platform.clock.nowMs() : events.logTimeMs;
+    const draftState = this.#evaluator?.draftState ?? null;
+    if (!this.#waitingSinceMs.has(rule)) this.#waitingSinceMs.set(rule, nowMs);
+    const caughtUpAtMs = findRuleState(draftState ?? this.state, rule)?.caughtUpAtMs ?? this.#waitingSinceMs.get(rule);
+    const expectedAgeMs = limits.alertRoundMs + (draftState === null ? checkpointIntervalMs : 0);
+    return Math.max(0, Math.round(nowMs - (caughtUpAtMs ?? nowMs) - expectedAgeMs));
+  }
+
+  /** Reports what the rules would have done. Rejects with the errors of `readWithConsistency`. */
+  async backtest(request: BacktestRequest, access: ReadAccess): Promise<AlertTestResponse> {
+    const { node, resources, events, getReads } = this.#deps;
+    const { clock } = node.context.platform;
+    const { rules, fromMs, isCanceled } = request;
+    const nowMs = Math.floor(events.logTimeMs);
+    const toMs = Math.min(request.toMs, nowMs);
+    const endMs = clock.monotonicMs() + node.context.limits.alertTestMs;
+    const { gaps } = await readWithConsistency(node, request.consistency, async () => ({}));
+    const views = new ReadViewFactory(node, resources, Visibility.forClient(access));
+    const results: AlertBacktest[] = [];
+    for (const rule of rules) {
+      // Each rule gets an equal share of the remaining time.
+      const stopAtMs = clock.monotonicMs() + (endMs - clock.monotonicMs()) / (rules.length - results.length);
+      const getRemainingMs = (): number => (isCanceled?.() === true ? 0 : stopAtMs - clock.monotonicMs());
+      const result = await backtestRule(rule, { ...request, views, getReads, toMs, nowMs, getRemainingMs });
+      results.push({ ...result, skipped: [...result.skipped, ...describeGaps(gaps, 'time range')] });
+    }
+    return { fromMs, toMs, rules: results };
+  }
+}
