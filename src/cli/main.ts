@@ -16,6 +16,7 @@ import { clusterMode } from './commands/cluster/cluster-mode.ts';
 import { clusterOkToStop } from './commands/cluster/cluster-ok-to-stop.ts';
 import { clusterSyncCells } from './commands/cluster/cluster-sync-cells.ts';
 import { clusterTransfer } from './commands/cluster/cluster-transfer.ts';
+import { alertList, alertTest } from './commands/trace/alert.ts';
 import { deletionsCommand } from './commands/trace/deletions.ts';
 import { devCommand } from './commands/server/dev.ts';
 import { exportCommand } from './commands/data/export.ts';
@@ -128,6 +129,14 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
       'Search, show and delete traces, and manage legal holds and proofs',
       traceCommands,
       'run `quorate trace search` to find traces, or `quorate trace get TRACE_ID` to show one',
+    ),
+  )
+  .command(
+    defineGroup(
+      'alert',
+      'List and test alert rules',
+      [alertList, alertTest],
+      'run `quorate alert list`, or `quorate alert test FILE`',
     ),
   )
   .command(deletionsCommand)

@@ -37,9 +37,14 @@ import {
 } from './settings.ts';
 import { type ClientTlsConfig, resolveClientTls, type PeerTlsConfig, resolvePeerTls } from './tls-flags.ts';
 import { getManualPagePath } from '../common/program-files.ts';
+import { alertSettings } from './alert-flags.ts';
 
 /** The validated settings of `quorate start`. */
-export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelCaseValues<typeof telemetrySettings> {
+export interface NodeConfig
+  extends
+    CamelCaseValues<typeof authSettings>,
+    CamelCaseValues<typeof telemetrySettings>,
+    CamelCaseValues<typeof alertSettings> {
   readonly id: string;
   /** Absolute path of the data directory. */
   readonly data: string;
@@ -98,6 +103,9 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
 export function readNodeConfig(sources: SettingSources): { config: NodeConfig; warnings: string[] } {
   const { values, origins: valueOrigins } = readSettings(nodeSettings, sources, configFileSetting);
   rejectOidcWithoutAuth(values);
+  if (values['alert-rules'] === undefined)
+    rejectOrphanFlags(values, ['alertmanager', 'alert-webhook', 'alert-gateway'], 'alert-rules', 'FILE');
+  if (values['alert-gateway'] === undefined) rejectOrphanFlags(values, ['alert-gateway-token'], 'alert-gateway', 'URL');
   if (values['tenant-header'] === true && values.auth !== undefined)
     throw new ConfigError(
       '--tenant-header and --auth are mutually exclusive. To let a client select any tenant, set "tenants": ["*"] in its entry in the --auth file.',
@@ -184,6 +192,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
   const config = {
     ...toCamelCaseValues(authSettings, values),
     ...toCamelCaseValues(telemetrySettings, values),
+    ...toCamelCaseValues(alertSettings, values),
     id,
     data,
     cluster: cluster ?? new Map<string, Address>(),

@@ -34,6 +34,7 @@ import { limitSettings } from './limit-flags.ts';
 import { InvalidValue, type Settings } from './settings.ts';
 import { tlsSettings } from './tls-flags.ts';
 import { policySettings } from '../common/safety-policy.ts';
+import { alertSettings } from './alert-flags.ts';
 
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
@@ -366,6 +367,7 @@ export const nodeSettings = {
   ...redactionSettings,
   ...storageSettings,
   ...telemetrySettings,
+  ...alertSettings,
   ...toolPortSettings,
   ...loggingSettings,
   ...limitSettings,
@@ -386,6 +388,7 @@ export const flagGroups: Readonly<Record<string, readonly string[]>> = {
   Storage: listFlagNames(storageSettings),
   Security: listFlagNames(tlsSettings, authSettings),
   'Sensitive data': listFlagNames(redactionSettings),
+  'Alert rules': listFlagNames(alertSettings),
   'Logs and metrics': listFlagNames(loggingSettings, telemetrySettings),
   Integrations: listFlagNames(toolPortSettings, natsSettings),
   'Limits (the defaults rarely need changing)': listFlagNames(limitSettings),

@@ -93,7 +93,7 @@ export class Cell {
   /** The members that have reported this cell's cluster ID at some time. */
   readonly #verifiedMembers = new WeakSet<Member>();
   #clusterIds: ReadonlySet<string> = new Set();
-  #mayHaveServiceRetention = true;
+  #mayNeedWholeTraces = true;
 
   constructor(options: CellOptions) {
     this.#options = options;
@@ -151,9 +151,9 @@ export class Cell {
     );
   }
 
-  /** Whether any member has per-service `--archive-keep` rules. True until a member has reported its settings. */
-  get mayHaveServiceRetention(): boolean {
-    return this.#mayHaveServiceRetention;
+  /** Whether any member has trace alert rules or per-service `--archive-keep` rules. True until one has reported. */
+  get mayNeedWholeTraces(): boolean {
+    return this.#mayNeedWholeTraces;
   }
 
   /**
@@ -301,7 +301,7 @@ export class Cell {
           this.#verifiedMembers.add(updatedMember);
           this.#syncMembership(updatedMember);
         }
-        this.#updateMayHaveServiceRetention();
+        this.#updateMayNeedWholeTraces();
       },
     });
     this.#members.set(url, member);
@@ -363,16 +363,16 @@ export class Cell {
   }
 
   /** Keeps the previous value if no member reports its `--archive-keep` rules, as during a full restart. */
-  #updateMayHaveServiceRetention(): void {
+  #updateMayNeedWholeTraces(): void {
     const reportedFlags = this.members.flatMap(({ status }) => {
-      if (status?.archive?.hasHiddenServiceRules === true) return [true];
+      if (status?.alertRules?.hasTraceRules === true || status?.archive?.hasHiddenServiceRules === true) return [true];
       const rules = status?.archive?.settings?.keep;
       if (rules !== undefined) return [rules.some(({ service }) => service !== '*')];
       // This member has no archive settings. If retention waits for an archive (`holdsBack`), other members write one,
       // and its rules are unknown.
       return status?.ready === true && status.archive?.holdsBack !== true ? [false] : [];
     });
-    if (reportedFlags.length > 0) this.#mayHaveServiceRetention = reportedFlags.includes(true);
+    if (reportedFlags.length > 0) this.#mayNeedWholeTraces = reportedFlags.includes(true);
   }
 }
 

@@ -31,7 +31,7 @@ export interface LogSenderOptions {
   readonly defaultDestination: Destination;
   readonly sender: Pick<ExportSender, 'sendLogs'>;
   /** Routes by trace ID across cells. Null if the gateway serves a single cluster (`--members`). */
-  readonly router: Pick<TraceRouter, 'isRequired' | 'hasServiceRetention' | 'route'> | null;
+  readonly router: Pick<TraceRouter, 'isRequired' | 'needsWholeTraces' | 'route'> | null;
   /** Sends the whole export to `--logs-to`. Null if there is no log backend. */
   readonly forward: ((logs: Uint8Array) => Promise<Omit<Acknowledgement, 'mode'>>) | null;
 }
@@ -62,7 +62,7 @@ export class LogSender {
     const { request, walked, unselected } = await this.#locate(logs, client);
     const { count: invalidCount, firstMessage, countsByReason } = walked.rejected;
     // The nodes may have a higher limit, but a record outside its trace's cell could expire before that trace.
-    if (selectsAll && countsByReason.has('spans-per-request') && router?.hasServiceRetention !== true)
+    if (selectsAll && countsByReason.has('spans-per-request') && router?.needsWholeTraces !== true)
       return sender.sendLogs(defaultDestination, logs, client);
     const omittedCount = invalidCount + unselected.count;
     if (omittedCount === 0 && (router === null || walked.spanCount === 0))

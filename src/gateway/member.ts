@@ -57,6 +57,7 @@ export interface MemberStatus {
   readonly policy?: {
     readonly conflicts: readonly { readonly node: string; readonly settings: readonly ConflictSetting[] }[];
   } | null;
+  readonly alertRules?: { readonly hasTraceRules: boolean } | null;
   /** Absent before 0.5.0. Null without an archive, and while the node has not joined its cluster. */
   readonly archive?: {
     /** Whether the cluster is archiving: retention then waits until spans are archived. */

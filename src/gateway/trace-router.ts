@@ -28,7 +28,7 @@ import { awaitAllParts, isRetryable } from './upstream-errors.ts';
 
 export type RoutedCell = Pick<
   Cell,
-  'name' | 'weight' | 'canAcceptSpans' | 'inFlightCount' | 'mayHaveServiceRetention' | 'request'
+  'name' | 'weight' | 'canAcceptSpans' | 'inFlightCount' | 'mayNeedWholeTraces' | 'request'
 >;
 
 /** Sends an export to one cell. `isFailover` is true if another cell may have stored these spans. */
@@ -87,13 +87,13 @@ export class TraceRouter {
   /** Whether exports must be routed by trace ID. */
   get isRequired(): boolean {
     const { cells, policy } = this.#options;
-    return cells.writable.length > 1 && (policy === 'trace' || this.hasServiceRetention);
+    return cells.writable.length > 1 && (policy === 'trace' || this.needsWholeTraces);
   }
 
-  /** A cell applies per-service --archive-keep rules only to its own spans, so these rules require whole traces. */
-  get hasServiceRetention(): boolean {
+  /** A cell applies trace alert rules and per-service --archive-keep rules only to its own spans. */
+  get needsWholeTraces(): boolean {
     const { writable } = this.#options.cells;
-    return writable.length > 1 && writable.some((cell) => cell.mayHaveServiceRetention);
+    return writable.length > 1 && writable.some((cell) => cell.mayNeedWholeTraces);
   }
 
   get #routesByLoad(): boolean {
@@ -149,7 +149,7 @@ export class TraceRouter {
     if (walkedExport === null || walkedExport.spanCount === 0) return null;
     const { count, firstMessage, countsByReason } = walkedExport.rejected;
     // The nodes may have a higher limit than the gateway.
-    if (countsByReason.has('spans-per-request') && !this.hasServiceRetention) return null;
+    if (countsByReason.has('spans-per-request') && !this.needsWholeTraces) return null;
     const { startTimeHigh, traceIdOffset } = walkedExport.spans;
     const hasMoved: Delivery['hasMoved'] = (home, rows) =>
       otherLayouts.some(([layout, usedMs]) => {

@@ -48,6 +48,10 @@ export class TestNode {
       maxConnectionAgeMs = 300_000,
       nats = null,
       prices = null,
+      alertRules = null,
+      alertmanager = null,
+      alertWebhook = null,
+      alertGateway = null,
       archive = null,
       packAfterMs = limits.packAfterMs,
       ...clientLimits
@@ -55,6 +59,10 @@ export class TestNode {
       ClientLimits &
         Pick<
           NodeConfig,
+          | 'alertRules'
+          | 'alertmanager'
+          | 'alertWebhook'
+          | 'alertGateway'
           | 'archive'
           | 'auth'
           | 'http'
@@ -104,6 +112,10 @@ export class TestNode {
         packAfterMs,
         nats,
         prices,
+        alertRules,
+        alertmanager,
+        alertWebhook,
+        alertGateway,
         redaction,
         policyConfirmations,
         logs,

@@ -64,7 +64,7 @@ function createRouter(
     weight: 1,
     canAcceptSpans: name !== down,
     inFlightCount: 0,
-    mayHaveServiceRetention: false,
+    mayNeedWholeTraces: false,
     request: () => expect.unreachable(),
   }));
   const routingHistory = new RoutingHistory();
@@ -223,7 +223,7 @@ test.each([true, false])(
   'too many log records bypass routing unless cells have per-service retention (%s)',
   async (hasRules) => {
     const { clock, router, writable } = createRouter();
-    for (const cell of writable) cell.mayHaveServiceRetention = hasRules;
+    for (const cell of writable) cell.mayNeedWholeTraces = hasRules;
     const defaultDestination = { request: () => expect.unreachable() };
     const destinations: unknown[] = [];
     const sender = new LogSender({

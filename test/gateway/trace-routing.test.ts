@@ -135,7 +135,7 @@ test.each<[string, object | null, boolean]>([
     await cell.close();
     await member.stop();
   });
-  expect(cell.mayHaveServiceRetention).toBe(true);
+  expect(cell.mayNeedWholeTraces).toBe(true);
   await eventually('the status', async () => cell.isReachable);
-  expect(cell.mayHaveServiceRetention).toBe(expected);
+  expect(cell.mayNeedWholeTraces).toBe(expected);
 });

@@ -15,7 +15,7 @@ import { routes } from '../v1/routes.ts';
 
 export async function clusterRoutes(
   server: FastifyInstance,
-  { archive, cluster, clock, ingestPipeline, loopDelay }: StatusOptions,
+  { archive, cluster, clock, ingestPipeline, loopDelay, store }: StatusOptions,
 ): Promise<void> {
   const serve = createRouter(server, clock);
 
@@ -70,6 +70,7 @@ export async function clusterRoutes(
       retention,
       packing: cluster.packingStatus,
       clockAlarm,
+      alertRules: store.alerts.summary,
       policy: cluster.policy?.status ?? null,
       archive: archiveStatus && hideOtherTenantsRules(archiveStatus, principal.grantedTenants),
     };

@@ -4,6 +4,7 @@
  * cluster.
  */
 import type { ServerOptions } from '../api-options.ts';
+import type { Alerting } from '../alerts/alerting.ts';
 import { ClientWarnings } from '../http/client-warnings.ts';
 import { ServerMetrics } from '../metrics/server-metrics.ts';
 import { openWebhook, type Webhook } from '../changes/webhook.ts';
@@ -23,6 +24,7 @@ export interface ApiResources extends Pick<ServerOptions, 'audit' | 'metrics' | 
   readonly auditFile: AuditFile | null;
   readonly peerTls: PeerTls | null;
   readonly webhook: Webhook | null;
+  readonly alerting: Alerting | null;
   readonly prices: PriceList | undefined;
   /** Files that are reloaded while the node runs. The caller starts and stops watching them. */
   readonly watchedFiles: readonly Pick<WatchedFile, 'startWatching' | 'reload' | 'close'>[];
@@ -40,8 +42,14 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
   const { tls, peerTls, files: certificateFiles } = await openCertificates(config, deps);
   const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, deps);
   const prices = config.prices === null ? null : await FilePriceList.open(config.prices, deps);
+  // Loaded on demand, because the YAML parser would slow the start of every node.
+  const alerting =
+    config.alertRules === null
+      ? null
+      : await (await import('../alerts/alerting.ts')).openAlerting(config.alertRules, config, deps);
   return {
     metrics,
+    alerting,
     warnings,
     auth,
     audit,
@@ -50,7 +58,7 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
     peerTls,
     webhook: webhook?.webhook ?? null,
     prices: prices?.prices,
-    watchedFiles: [...certificateFiles, prices?.file, ...auth.files, webhook?.file].filter(
+    watchedFiles: [...certificateFiles, prices?.file, ...auth.files, webhook?.file, ...(alerting?.files ?? [])].filter(
       (file) => file !== undefined,
     ),
   };

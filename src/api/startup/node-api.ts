@@ -1,4 +1,4 @@
-/** Assembles a node's API on top of an open store: the HTTP and gRPC servers, NATS, change alerts and self-tracing. */
+/** Assembles a node's API on top of an open store: the HTTP and gRPC servers, NATS, alerts and self-tracing. */
 import type { ApiOptions } from '../api-options.ts';
 import { createGrpcServer } from '../otlp/grpc-server.ts';
 import { IngestPipeline } from '../otlp/ingest-pipeline.ts';
@@ -42,13 +42,15 @@ export async function startNodeApi(config: NodeConfig, deps: NodeApiDeps): Promi
   const options = createApiOptions(config, deps);
   const { audit, clock, cluster, json, selfTraces } = options;
   const { store } = deps;
-  const { auditFile, webhook } = deps.resources;
+  const { alerting, auditFile, webhook } = deps.resources;
   const nats = config.nats === null ? null : await startNats(config.nats, options, store.events);
   const alertOptions = { ...options, changes: store.changes, publisher: store.changePublisher, webhook };
   const alerts = config.watchChanges || webhook !== null ? new ChangeAlerts(alertOptions) : null;
   const servers = { http: await createServer(options), grpc: createGrpcServer(options) };
+  alerting?.start(store, options.prices);
   const closeServers = (): Promise<unknown> => {
     alerts?.close();
+    alerting?.close();
     return Promise.all([servers.http.close(), servers.grpc.close(), nats?.close(), webhook?.close()]);
   };
   const addresses = await bindServers(servers, config, options).catch(async (error: unknown) => {

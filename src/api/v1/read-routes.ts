@@ -424,7 +424,7 @@ export const readRoutes = {
       description:
         'A batch of events. With `Accept: text/event-stream` or a WebSocket upgrade, an endless stream of events.',
       eventBatch: 'blockEventBatch',
-      events: 'blockEvent',
+      events: 'streamEvent',
       headers: { ...nodeHeader, Link: 'The URL of the next batch, with `rel="next"`.' },
     },
   },

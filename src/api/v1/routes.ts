@@ -1,10 +1,12 @@
 /** Every route of /api/v1, by operation ID. */
 import { adminRoutes } from './admin-routes.ts';
+import { alertRuleRoutes } from './alert-routes.ts';
 import { readRoutes } from './read-routes.ts';
 import type { Route } from './route.ts';
 
 export const routes = {
   ...readRoutes,
+  ...alertRuleRoutes,
   ...adminRoutes,
   getOpenApiDocument: {
     method: 'GET',

@@ -39,6 +39,7 @@ export interface ClusterStatus extends Partial<Pick<HealthStatus, 'disk' | 'logW
   readonly packing?: PackingStatus | null;
   /** A description of a clock problem and its remedy, or null if there is none. */
   readonly clockAlarm?: string | null;
+  readonly alertRules?: { readonly digest: string } | null;
   readonly policy?: PolicyStatus | null;
   readonly archive?: ArchiveStatus | null;
 }

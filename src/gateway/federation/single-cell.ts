@@ -7,9 +7,14 @@ import type { MemberResponse } from '../member.ts';
 
 /** The routes whose response lists the other cells, so that a client does not mistake one cell for all of them. */
 const pathsReportingSkippedCells: ReadonlySet<string> = new Set(
-  [routes.getClusterStatus, routes.downloadLog, routes.downloadTombstones, routes.previewArchiveTakeOver].map(
-    ({ path }) => path,
-  ),
+  [
+    routes.getClusterStatus,
+    routes.downloadLog,
+    routes.downloadTombstones,
+    routes.previewArchiveTakeOver,
+    routes.listAlerts,
+    routes.testAlerts,
+  ].map(({ path }) => path),
 );
 
 /** Without `?cell=`, reads go to the first cell, and writes are rejected if there are several cells. */

@@ -102,6 +102,9 @@ const archiveVerificationRoute = 'GET /api/v1/cluster/archive/verification';
 /** The test data contains no changes to detect. See test/service/changes/change-service.test.ts. */
 const changeRoutes = ['GET /api/v1/changes'];
 
+/** Restricted clients are rejected. See test/api/alerts/alerting.test.ts. */
+const alertRoutes = ['GET /api/v1/alerts', 'POST /api/v1/alerts/test'];
+
 /** The test data contains no log records. See log-record-restrictions.test.ts. */
 const logRoutes = ['GET /api/v1/traces/:traceId/logs'];
 
@@ -128,6 +131,7 @@ test('this file covers every route that requires the read role', () => {
     ...allSpansRoutes,
     archiveVerificationRoute,
     ...changeRoutes,
+    ...alertRoutes,
     ...logRoutes,
     ...priceRoutes,
     ...archiveSizeRoutes,

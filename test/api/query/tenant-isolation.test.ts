@@ -99,6 +99,8 @@ const separatelyTestedRoutes = [
   ...['GET /api/v1/tail', 'GET,POST,DELETE /mcp', 'GET,POST,DELETE /tempo/api/mcp'],
   // The test data has no changes to detect. See test/service/changes/tenant-changes.test.ts.
   'GET /api/v1/changes',
+  // See test/api/alerts/alerting.test.ts.
+  ...['GET /api/v1/alerts', 'POST /api/v1/alerts/test'],
   // These nodes have no archive.
   'GET /api/v1/traces/archived',
 ];

@@ -220,6 +220,13 @@ export const clusterStatus = modeStatus.extend(
       ).nullable(),
       'The progress of packing on this node, or null until it has joined a cluster.',
     ],
+    alertRules: [
+      object({
+        digest: [string, 'Equal on nodes that have the same rules.'],
+        hasTraceRules: [boolean, 'Whether any rule needs whole traces.'],
+      }).nullable(),
+      'The alert rules of this node, or null if it runs without `--alert-rules`.',
+    ],
     clockAlarm: [string.nullable(), 'A problem with the clocks and its remedy, or null.'],
     policy: [policyStatus.nullable(), 'The safety policy, or null until this node has joined a cluster.'],
     archive: [optionalArchiveStatus, 'The status of the archive, or null if there is none.'],

@@ -4,6 +4,7 @@
  */
 export * from './agents.ts';
 export * from './aggregate.ts';
+export * from './alerts.ts';
 export * from './archive.ts';
 export * from './cells.ts';
 export * from './cluster.ts';

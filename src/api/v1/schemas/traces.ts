@@ -158,8 +158,6 @@ export const blockEvent = object({
   ],
 });
 
-export const blockEventBatch = z.array(blockEvent);
-
 export const tailMessage = object({
   traces: [z.array(traceSummary), 'Matching traces that have received new spans.'],
   skipped: [integer, 'The number of further matching traces that were left out.'],

@@ -177,7 +177,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const packing = formatPacking(status.members.map(({ id }) => ({ id, packing: reports.get(id)?.packing ?? null })));
   const packingSection = packing === null ? '' : `\n\n${packing}`;
   const unreplicated = renderUnreplicated(status);
-  const retention = renderRetention(status.id, reports);
+  const retention = renderRetention(status.id, reports) + renderAlertRules(reports);
   const archive = mergeArchiveStatus(status, [...reports.values()]);
   const archiveSection =
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
@@ -246,6 +246,12 @@ function renderRetention(queriedId: string, reports: ReadonlyMap<string, Cluster
   }
   for (const [id, { clockAlarm }] of reports) if (clockAlarm != null) lines.push(`clock alarm on ${id}: ${clockAlarm}`);
   return lines.map((line) => `\n\n${line}`).join('');
+}
+
+function renderAlertRules(reports: ReadonlyMap<string, ClusterStatus>): string {
+  const digests = [...reports].map(([id, { alertRules }]) => [id, alertRules?.digest ?? 'none'] as const);
+  if (new Set(digests.map(([, digest]) => digest)).size <= 1) return '';
+  return `\n\nalert rules differ: ${digests.map((pair) => pair.join(' ')).join('; ')} (the leader's rules apply; use the same --alert-rules file on all nodes)`;
 }
 
 const unlimitedRetention = 'unlimited';

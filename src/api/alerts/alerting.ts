@@ -1,0 +1,130 @@
+/** Assembles alerting from a node's flags: the watched files, evaluation, delivery and metrics. */
+import type { NodeConfig } from '../../config/node-config.ts';
+import type { Warn } from '../../config/settings.ts';
+import { getRuleKey, type AlertRule } from '../../service/alerts/alert-rule.ts';
+import type { AlertService } from '../../service/alerts/alert-service.ts';
+import { findRuleState, type RuleState } from '../../service/alerts/alert-state.ts';
+import type { ServerMetrics } from '../metrics/server-metrics.ts';
+import { noPrices, type PriceList } from '../prices/prices.ts';
+import { WatchedFile } from '../watched-file.ts';
+import { parseSignedTarget, startWebhookDelivery } from './alert-webhook.ts';
+import { parseAlertmanagerTargets, startAlertmanagerDelivery } from './alertmanager.ts';
+import { createCellCheck } from './cell-check.ts';
+import type { DeliveryDeps, DeliveryLoop } from './delivery-loop.ts';
+import { parseRulesFile } from './rules-file.ts';
+
+interface AlertingDeps extends Omit<DeliveryDeps, 'store'> {
+  readonly metrics: ServerMetrics;
+}
+
+export interface Alerting {
+  readonly files: readonly WatchedFile[];
+  readonly start: (store: DeliveryDeps['store'], prices: PriceList | undefined) => void;
+  /** Stops delivery. Evaluation stops with the store. */
+  readonly close: () => void;
+}
+
+/** Rejects with a one-line error if a file is invalid. */
+export async function openAlerting(rulesPath: string, config: NodeConfig, deps: AlertingDeps): Promise<Alerting> {
+  const { alertmanager, alertWebhook, alertGateway, alertGatewayToken } = config;
+  const files: WatchedFile[] = [];
+  let deliveryDeps: DeliveryDeps | null = null;
+  let loops: Readonly<Record<'alertmanager' | 'webhook', readonly DeliveryLoop[]>> = { alertmanager: [], webhook: [] };
+  const watch = async <Value>(flag: string, path: string, parse: (content: string, warn: Warn) => Value) => {
+    let value: Value;
+    const load = (content: string, warn: Warn): void => {
+      value = parse(content, warn);
+      // A corrected URL takes effect without waiting for the backoff.
+      if (deliveryDeps !== null && flag !== 'alert-rules') restartDelivery();
+    };
+    files.push(await WatchedFile.open(path, { ...deps, flag, load }));
+    return (): Value => value;
+  };
+  const getRuleSet = await watch('alert-rules', rulesPath, (content) => parseRulesFile(content));
+  const getTargets =
+    alertmanager === null ? () => [] : await watch('alertmanager', alertmanager, parseAlertmanagerTargets);
+  const getWebhook = alertWebhook === null ? null : await watch('alert-webhook', alertWebhook, parseSignedTarget);
+  const getToken =
+    alertGatewayToken === null ? () => null : await watch('alert-gateway-token', alertGatewayToken, parseToken);
+
+  function restartDelivery(): void {
+    const current = deliveryDeps;
+    for (const loop of Object.values(loops).flat()) loop.close();
+    if (current === null) return;
+    loops = {
+      alertmanager: getTargets().map((target, position) => startAlertmanagerDelivery(target, position, current)),
+      webhook: getWebhook === null ? [] : [startWebhookDelivery(getWebhook, current)],
+    };
+  }
+
+  return {
+    files,
+    start: (store, prices = noPrices) => {
+      store.alerts.start({
+        getRuleSet,
+        estimateCost: prices.computeCost.bind(prices),
+        checkCells: alertGateway === null ? null : createCellCheck({ ...deps, url: alertGateway, getToken }),
+        hasWebhook: getWebhook !== null,
+      });
+      deliveryDeps = { ...deps, store };
+      restartDelivery();
+      registerMetrics(
+        deps.metrics,
+        store.alerts,
+        (target) => loops[target].filter(({ isFailing }) => isFailing).length,
+      );
+    },
+    close: () => {
+      deliveryDeps = null;
+      restartDelivery();
+    },
+  };
+}
+
+function parseToken(content: string): string {
+  if (/^[!-~]+$/.test(content.trim())) return content.trim();
+  throw new Error('the file must contain only a token');
+}
+
+function registerMetrics(
+  metrics: ServerMetrics,
+  alerts: AlertService,
+  countFailing: (target: 'alertmanager' | 'webhook') => number,
+): void {
+  const registerByRule = (
+    name: string,
+    help: string,
+    read: (state: RuleState | null, rule: AlertRule) => number,
+  ): void =>
+    metrics.registerLabeledGauge('rule', name, help, () =>
+      Object.fromEntries(
+        alerts.ruleSet.rules.map((rule) => [getRuleKey(rule), read(findRuleState(alerts.state, rule), rule)]),
+      ),
+    );
+  registerByRule(
+    'quorate_alert_rule_lag_seconds',
+    'How far the evaluation of an alert rule is behind schedule. The label is TENANT/NAME.',
+    (_, rule) => alerts.computeLagMs(rule) / 1_000,
+  );
+  registerByRule(
+    'quorate_alert_rule_failing',
+    '1 if the latest evaluation of an alert rule failed. `quorate alert list` shows the error.',
+    (state) => Number(state?.error != null),
+  );
+  registerByRule(
+    'quorate_alert_rule_gap_timestamp_seconds',
+    'The Unix time at which an alert rule last skipped spans that it could not evaluate, or 0 if it never has.',
+    (state) => (state?.kind === 'trace' ? (state.gapAtMs ?? 0) / 1_000 : 0),
+  );
+  metrics.registerLabeledGauge(
+    'target',
+    'quorate_alert_delivery_failing',
+    'The number of URLs to which the latest delivery of alerts failed, by target. Only the leader delivers alerts.',
+    () => ({ alertmanager: countFailing('alertmanager'), webhook: countFailing('webhook') }),
+  );
+  metrics.registerCounter(
+    'quorate_alert_webhook_losses_total',
+    'How often retention removed alert events before --alert-webhook had accepted them.',
+    () => alerts.outbox.lossCount,
+  );
+}

@@ -1,0 +1,229 @@
+/**
+ * Parses a file of alert rules (docs/alerts.md). Anything that would be ignored is an error, because a rule that
+ * silently differs from its author's intent fails only when it is needed.
+ */
+import { type Document, isMap, isNode, isScalar, LineCounter, parseDocument } from 'yaml';
+import { toError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { findNearestName } from '../../common/nearest-name.ts';
+import { defaultTenant, invalidTenantNameMessage, isTenantName } from '../../common/tenants.ts';
+import { dayMs, minuteMs } from '../../common/units.ts';
+import { parseCount, parseDurationMs, parseUrl } from '../../config/flag-values.ts';
+import { InvalidValue } from '../../config/settings.ts';
+import { sha256Hex } from '../../platform/digest.ts';
+import { toCallSelection } from '../../query/analysis/agent-usage.ts';
+import { parseQuery } from '../../query/language/parse-query.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import {
+  type AlertRule,
+  getRuleKey,
+  listTraceConjuncts,
+  type RuleSet,
+  type Threshold,
+} from '../../service/alerts/alert-rule.ts';
+import { needsMinCount } from '../../service/alerts/threshold-evaluation.ts';
+import { isObject } from '../json/json-fields.ts';
+import { parseThreshold } from './parse-threshold.ts';
+
+type Path = readonly (string | number)[];
+
+const commonKeys = ['alert', 'tenant', 'query', 'after', 'labels', 'annotations'];
+const traceKeys = ['expire_after'];
+const thresholdKeys = ['threshold', 'window', 'for', 'min_count'];
+const reservedLabels = ['alertname', 'tenant', 'cluster', 'trace_id', 'overflow'];
+/** Each event repeats the labels and annotations of its rules, and should fit in a NATS message. */
+const maxMapBytes = 2_048;
+
+class FieldError extends Error {
+  readonly path: Path;
+
+  constructor(path: Path, message: string) {
+    super(message);
+    this.path = path;
+  }
+}
+
+/** A YAML mapping whose errors carry their location. */
+class Mapping {
+  readonly values: Readonly<Record<string, unknown>>;
+  readonly path: Path;
+
+  constructor(value: unknown, path: Path, expectation: string) {
+    if (!isObject(value)) throw new FieldError(path, expectation);
+    this.values = value;
+    this.path = path;
+  }
+
+  createError(key: string, message: string): FieldError {
+    return new FieldError([...this.path, key], message);
+  }
+
+  requireKnownKeys(knownKeys: readonly string[]): void {
+    const key = Object.keys(this.values).find((name) => !knownKeys.includes(name));
+    if (key === undefined) return;
+    const nearest = findNearestName(key, knownKeys);
+    const advice = nearest === undefined ? `use ${knownKeys.join(', ')}` : `did you mean ${nearest}?`;
+    throw this.createError(key, `unknown key ${JSON.stringify(key.slice(0, 64))}: ${advice}`);
+  }
+
+  rejectKeys(keys: readonly string[], reason: string): void {
+    const key = keys.find((name) => name in this.values);
+    if (key !== undefined) throw this.createError(key, `${key} ${reason}`);
+  }
+
+  /** Without `defaultText`, the key is required. */
+  read<Value>(key: string, parse: (text: string) => Value | InvalidValue, defaultText?: string): Value {
+    const { [key]: text = defaultText } = this.values;
+    if (text === undefined) throw this.createError(key, `${key} is required`);
+    if (typeof text !== 'string') throw this.createError(key, `${key} must be a string: put it in single quotes`);
+    try {
+      const value = parse(text.trim());
+      if (value instanceof InvalidValue) throw new Error(`${JSON.stringify(text.slice(0, 64))} ${value.reason}`);
+      return value;
+    } catch (error) {
+      throw this.createError(key, `${key}: ${toError(error).message}`);
+    }
+  }
+}
+
+/** Rules without a tenant get `implicitTenant`. Throws an error whose message starts with the line number. */
+export function parseRulesFile(content: string, implicitTenant = defaultTenant): RuleSet {
+  const lineCounter = new LineCounter();
+  // In the failsafe schema every scalar is a string, so a label such as `1.10` or `no` keeps its spelling.
+  const options = { lineCounter, schema: 'failsafe', merge: true, prettyErrors: false, logLevel: 'error' } as const;
+  const document = parseDocument(content.replaceAll(/\r\n?/g, '\n'), options);
+  const createError = (offset: number, message: string): Error =>
+    new Error(`line ${Math.max(1, lineCounter.linePos(offset).line)}: ${message}`);
+  const [problem] = [...document.errors, ...document.warnings];
+  if (problem?.code === 'MULTIPLE_DOCS') throw createError(problem.pos[0], 'the file must be a single YAML document');
+  if (problem !== undefined)
+    throw createError(
+      problem.pos[0],
+      `invalid YAML: ${problem.message}. Check the indentation, and put queries in single quotes`,
+    );
+  try {
+    return readRuleSet(document.toJS(), implicitTenant);
+  } catch (error) {
+    throw createError(error instanceof FieldError ? findOffset(document, error.path) : 0, toError(error).message);
+  }
+}
+
+/** Returns the position of a key or list item or, if it is missing, of its nearest ancestor. */
+function findOffset(document: Document, path: Path): number {
+  if (path.length === 0) return 0;
+  const parent = document.getIn(path.slice(0, -1), true);
+  const node = isMap(parent)
+    ? parent.items.find(({ key }) => isScalar(key) && key.value === path.at(-1))?.key
+    : document.getIn(path, true);
+  return (isNode(node) ? node.range?.[0] : undefined) ?? findOffset(document, path.slice(0, -1));
+}
+
+function readRuleSet(value: unknown, implicitTenant: string): RuleSet {
+  const file = new Mapping(value, [], 'the file must have a `rules` key: use `rules: []` for no rules');
+  file.requireKnownKeys(['url', 'rules']);
+  const { rules: items } = file.values;
+  if (!Array.isArray(items)) throw file.createError('rules', 'rules must be a list: use `rules: []` for no rules');
+  if (items.length > limits.alertRulesMax)
+    throw new FieldError(['rules', limits.alertRulesMax], `a file can have at most ${limits.alertRulesMax} rules`);
+  const rules = new Map<string, AlertRule>();
+  for (const [index, item] of items.entries()) {
+    const fields = new Mapping(item, ['rules', index], 'a rule must have keys such as `alert` and `query`');
+    const rule = readRule(fields, implicitTenant);
+    if (rules.has(getRuleKey(rule))) throw fields.createError('alert', `another rule is already named ${rule.alert}`);
+    rules.set(getRuleKey(rule), rule);
+  }
+  const digest = sha256Hex(Buffer.from(JSON.stringify(value))).slice(0, 8);
+  return { url: 'url' in file.values ? file.read('url', parseUrl) : null, rules: [...rules.values()], digest };
+}
+
+function readRule(fields: Mapping, implicitTenant: string): AlertRule {
+  fields.requireKnownKeys([...commonKeys, ...traceKeys, ...thresholdKeys]);
+  const common = {
+    alert: fields.read('alert', parseRuleName),
+    tenant: fields.read('tenant', parseTenant, implicitTenant),
+    query: fields.read('query', String, ''),
+    afterMs: fields.read('after', parseDelayMs, '1m'),
+    labels: readStringMap(fields, 'labels'),
+    annotations: readStringMap(fields, 'annotations'),
+  };
+  if (!('threshold' in fields.values)) {
+    fields.rejectKeys(thresholdKeys, 'requires a threshold. To delay a trace rule, use `after`');
+    const expireAfterMs = fields.read('expire_after', parseDurationMs, '24h');
+    return { kind: 'trace', ...common, traces: fields.read('query', parseTraceQuery), expireAfterMs };
+  }
+  fields.rejectKeys(traceKeys, 'applies only to rules without a threshold');
+  const threshold = fields.read('threshold', parseThreshold);
+  if (!needsMinCount(threshold.measure))
+    fields.rejectKeys(['min_count'], 'applies only to error_rate, avg, min, max and percentiles');
+  return {
+    kind: 'threshold',
+    ...common,
+    ...threshold,
+    traces: fields.read('query', (text) => parseThresholdQuery(text, threshold), ''),
+    windowMs: fields.read('window', parseWindowMs, '5m'),
+    forMs: fields.read('for', parseDelayMs, '0s'),
+    minCount: fields.read('min_count', (text) => parseCount(text, { min: 1, max: 1e9 }), '1'),
+  };
+}
+
+function readStringMap(rule: Mapping, key: 'labels' | 'annotations'): Record<string, string> {
+  const map = new Mapping(
+    rule.values[key] || {},
+    [...rule.path, key],
+    `${key} must be a mapping, such as { team: payments }`,
+  );
+  if (key === 'labels') map.rejectKeys(reservedLabels, 'is a label that Quorate sets');
+  const entries = Object.keys(map.values).map((name) => {
+    if (/^(?!__)[a-z_]\w*$/i.test(name)) return [name, map.read(name, String)] as const;
+    throw map.createError(
+      name,
+      `${JSON.stringify(name.slice(0, 64))} is not a valid name: use a letter, followed by letters, digits or underscores`,
+    );
+  });
+  if (Buffer.byteLength(JSON.stringify(entries)) > maxMapBytes)
+    throw rule.createError(key, `${key} must not exceed ${maxMapBytes} bytes`);
+  return Object.fromEntries(entries);
+}
+
+const parseRuleName = (text: string): string | InvalidValue =>
+  /^\P{C}{1,100}$/u.test(text) ? text : new InvalidValue('must be 1 to 100 printable characters');
+
+const parseTenant = (text: string): string | InvalidValue =>
+  isTenantName(text) ? text : new InvalidValue(invalidTenantNameMessage);
+
+const parseDelayMs = (text: string): number | InvalidValue => (/^0[smh]?$/.test(text) ? 0 : parseDurationMs(text));
+
+function parseWindowMs(text: string): number | InvalidValue {
+  const windowMs = parseDurationMs(text);
+  const isValid = typeof windowMs === 'number' && windowMs % minuteMs === 0 && windowMs <= 31 * dayMs;
+  return isValid ? windowMs : new InvalidValue('must be a whole number of minutes from 1m to 31d');
+}
+
+function parseRuleQuery(text: string): TraceCondition {
+  // YAML keeps these quotes, so the rule would search for its own text.
+  if (/^[\u2018\u201C].*[\u2019\u201D]$/s.test(text))
+    throw new Error('replace the typographic quotes with single quotes');
+  const { traces, lastMs, patternBytes } = parseQuery(text);
+  if (lastMs !== null) throw new Error('a rule cannot use `last:`. Use `after` or `window` instead');
+  if (patternBytes !== undefined)
+    throw new Error(
+      `a pattern is so complex that only ${patternBytes} bytes of each value would be tested: simplify it, and avoid counts such as {3}`,
+    );
+  return traces;
+}
+
+function parseTraceQuery(text: string): TraceCondition {
+  const traces = parseRuleQuery(text);
+  const kinds = listTraceConjuncts(traces).map(({ kind }) => kind);
+  if (kinds.includes('or')) throw new Error('`or` cannot join groups: move it inside the braces, or write two rules');
+  if (text === '' || !kinds.includes('some'))
+    throw new Error('a rule needs a span to trigger it: add a positive group, such as {service:payment}');
+  return traces;
+}
+
+function parseThresholdQuery(text: string, { measure }: Threshold): TraceCondition {
+  const traces = parseRuleQuery(text);
+  if (measure.kind === 'cost' && toCallSelection(traces) === null)
+    throw new Error('cost is counted per call: remove braces and trace-level conditions');
+  return traces;
+}

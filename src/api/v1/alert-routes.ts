@@ -1,0 +1,47 @@
+/** The routes for alert rules. Each cell evaluates its own rules. */
+import { z } from 'zod';
+import { KiB } from '../../common/units.ts';
+import { consistency, nodeHeader, timeRange, validate } from './fields.ts';
+import type { Route } from './route.ts';
+
+const alertDefaults = {
+  role: 'read',
+  gateway: 'forward',
+  requiresAllServices: 'alert rules would treat hidden spans as missing',
+} as const;
+
+const headers = {
+  ...nodeHeader,
+  'Quorate-Skipped-Cells': 'The other cells of a gateway. Request each of them with the `cell` parameter.',
+};
+
+const testBody = z.strictObject({ rules: z.string().describe('The text of a rules file, in YAML.') });
+
+export const alertRuleRoutes = {
+  listAlerts: {
+    ...alertDefaults,
+    method: 'GET',
+    path: '/api/v1/alerts',
+    summary: 'List the alert rules, with their state and open traces',
+    response: { description: 'The rules of the selected tenants.', json: 'alertList', headers },
+  },
+  testAlerts: {
+    ...alertDefaults,
+    method: 'POST',
+    path: '/api/v1/alerts/test',
+    summary: 'Show what alert rules would have done in a past time range',
+    query: { from: timeRange.from, to: timeRange.to, consistency },
+    body: {
+      schema: testBody,
+      parse: (body: unknown) =>
+        validate(testBody, body, 'the body must be {"rules": "the text of a rules file"}').rules,
+    },
+    // YAML is parsed on the main thread.
+    maxBodyBytes: 128 * KiB,
+    response: {
+      description: 'The result of each rule. Nothing is stored or delivered.',
+      json: 'alertTest',
+      headers,
+    },
+  },
+} as const satisfies Record<string, Route>;

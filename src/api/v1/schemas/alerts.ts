@@ -1,0 +1,112 @@
+/** The schemas of alert rules, backtests and alert events. */
+import { z } from 'zod';
+import {
+  alertRuleStates,
+  type AlertsResponse,
+  type AlertTestResponse,
+  alertTransitionStates,
+} from '../../../common/alert-types.ts';
+import { boolean, hexId, integer, marker, number, object, schemaFor, string, strings } from './object.ts';
+import { blockEvent } from './traces.ts';
+
+const identity = {
+  alert: [string, 'The name of the rule.'],
+  tenant: [string, 'The tenant that the rule reads.'],
+} as const;
+const kind = [z.enum(['trace', 'threshold']), 'The kind of rule.'] as const;
+const description = {
+  ...identity,
+  labels: [z.record(string, string), 'The labels of the rule.'],
+  annotations: [z.record(string, string), 'The annotations of the rule.'],
+} as const;
+const caveats = {
+  unconfirmed: [marker, 'Present if the other cells could not be read. They may hold more spans of the trace.'],
+  unreplicated: [strings.optional(), 'The nodes that may have had unreplicated spans.'],
+} as const;
+const value = [
+  number.nullable(),
+  'The measure, in the unit of the aggregation API. Null if there are too few spans.',
+] as const;
+
+const transition = object({
+  ...identity,
+  state: [z.enum(alertTransitionStates), 'The new state. `gap` means that some spans could not be evaluated.'],
+  timeMs: [integer, 'When the state changed, in Unix milliseconds. For a trace that fires, its deadline.'],
+  traceId: [hexId.optional(), 'The trace, if the transition concerns one.'],
+  value: [number.optional(), 'The measure of a threshold rule.'],
+  unpricedCalls: [integer.optional(), 'The model calls that a cost omits because they have no price.'],
+  ...caveats,
+});
+
+const openTrace = object({
+  traceId: [hexId, 'The ID of the trace.'],
+  firedAtMs: [integer, 'When it fired, in Unix milliseconds.'],
+  ...caveats,
+});
+
+const threshold = object({
+  condition: [string, 'The `threshold` of the rule.'],
+  windowMs: [integer, 'The length of the window.'],
+  forMs: [integer, 'How long the condition must hold before the rule fires.'],
+  value,
+  formattedValue: [string.nullable(), 'The value with its unit, for display.'],
+});
+
+const ruleStatus = object({
+  ...description,
+  kind,
+  query: [string, 'The query of the rule.'],
+  afterMs: [integer, 'How long the rule waits for late spans.'],
+  state: [z.enum(alertRuleStates), 'A rule is `waiting` until its first evaluation, and `pending` during `for`.'],
+  sinceMs: [integer.nullable(), 'When the rule started to fire or became pending, in Unix milliseconds.'],
+  lagMs: [integer, 'How far evaluation is behind schedule.'],
+  error: [string.nullable(), 'Why the latest evaluation failed, or null.'],
+  gapAtMs: [integer.nullable(), 'When the rule last reported a gap, in Unix milliseconds.'],
+  openTraces: [z.array(openTrace), 'The traces that have fired and still match.'],
+  hasOverflow: [boolean, 'Whether more traces have fired than the rule can track.'],
+  threshold: [threshold.nullable(), 'Null for a trace rule.'],
+});
+
+export const alertList = schemaFor<AlertsResponse>()(
+  object({ rules: [z.array(ruleStatus), 'In the order of the file.'] }),
+);
+
+const backtest = object({
+  ...identity,
+  kind,
+  fired: [integer, 'How often the rule would have fired.'],
+  transitions: [z.array(transition), 'The first 1,000 transitions. For a trace rule, only the firings.'],
+  values: [
+    z.array(object({ timeMs: [integer, 'The time of the evaluation, in Unix milliseconds.'], value })),
+    'The evaluations of a threshold rule.',
+  ],
+  skipped: [strings, 'What could not be evaluated. The result is complete only if this is empty.'],
+});
+
+export const alertTest = schemaFor<AlertTestResponse>()(
+  object({
+    fromMs: [integer, 'The start of the time range, in Unix milliseconds.'],
+    toMs: [integer, 'The end of the time range.'],
+    rules: [z.array(backtest), 'In the order of the file.'],
+  }),
+);
+
+export const alertEvent = blockEvent.extend(
+  object({
+    type: [z.literal('io.quorate.alerts.changed'), 'The event type.'],
+    time: [string, 'When the transitions were stored, in RFC 3339.'],
+    text: [string, 'A summary for chat systems.'],
+    data: [
+      object({
+        index: [integer, 'The log index of the event.'],
+        transitions: [z.array(transition), 'The transitions, in order.'],
+        rules: [z.array(object(description)), 'The rules of those transitions.'],
+      }),
+      'The changes to the alerts of the selected tenants.',
+    ],
+  }).shape,
+);
+
+export const streamEvent = z.union([blockEvent, alertEvent]);
+
+export const blockEventBatch = z.array(streamEvent);

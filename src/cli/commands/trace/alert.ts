@@ -1,0 +1,134 @@
+/** `quorate alert list` and `quorate alert test`. Both exit with code 1 if their result is incomplete. */
+import { readFile } from 'node:fs/promises';
+import type { AlertBacktest, AlertRuleStatus, AlertsResponse, AlertTestResponse } from '../../../common/alert-types.ts';
+import { formatCount, pluralize } from '../../../common/format.ts';
+import { limits } from '../../../common/limits.ts';
+import { defaultTenant } from '../../../common/tenants.ts';
+import { alertListSettings, alertTestSettings } from '../../../config/alert-flags.ts';
+import { describeFileError } from '../../../config/settings.ts';
+import { decodeTextFile } from '../../../platform/text-file.ts';
+import { type AlertRule, getRuleKey, type RuleIdentity } from '../../../service/alerts/alert-rule.ts';
+import { clientTimeoutMs, type FetchOptions, fetchResponse, parseJsonBody } from '../../client/fetch-json.ts';
+import { CommandError, defineCommand } from '../../command.ts';
+import { formatLocalTime } from '../../output/local-time.ts';
+import { formatTable } from '../../output/table.ts';
+import { formatJsonLine, sanitizeForTerminal } from '../../output/terminal-text.ts';
+
+const maxPrintedTransitions = 20;
+
+const formatName = (rule: RuleIdentity): string => (rule.tenant === defaultTenant ? rule.alert : getRuleKey(rule));
+const formatTime = (timeMs: number): string => formatLocalTime(timeMs).slice(0, -4);
+
+/** Prints a response, and then fails if it came from a gateway with further cells. */
+async function printResponse<Body>(
+  { url, json }: { readonly url: string; readonly json: boolean | null },
+  path: string,
+  render: (body: Body) => readonly string[],
+  options?: FetchOptions,
+): Promise<Body> {
+  const response = await fetchResponse(url, path, options);
+  const body = parseJsonBody(url, new TextDecoder().decode(response.body)) as Body;
+  process.stdout.write(
+    json
+      ? formatJsonLine(body as object)
+      : render(body)
+          .map((line) => `${sanitizeForTerminal(line)}\n`)
+          .join(''),
+  );
+  const skippedCells = response.headers.get('quorate-skipped-cells');
+  if (skippedCells === null) return body;
+  throw new CommandError(
+    `the result covers only the first cell, not ${sanitizeForTerminal(skippedCells)}: set --url to a node of each cell`,
+  );
+}
+
+export const alertList = defineCommand({
+  command: 'list',
+  describe: 'List the alert rules, with their state and open traces',
+  settings: alertListSettings,
+  run: async (settings) => void (await printResponse(settings, '/api/v1/alerts', renderRules)),
+});
+
+function renderRules({ rules }: AlertsResponse): string[] {
+  if (rules.length === 0) return ['No alert rules. To add some, start the nodes with --alert-rules FILE.'];
+  const rows = rules.map((rule) => [
+    formatName(rule),
+    rule.state,
+    rule.sinceMs === null ? '-' : formatTime(rule.sinceMs),
+    `${Math.round(rule.lagMs / 1_000)} s`,
+    rule.threshold === null
+      ? `${pluralize(rule.openTraces.length, 'open trace')}${rule.hasOverflow ? ', and more' : ''}`
+      : `${rule.threshold.formattedValue ?? 'no value'} (${rule.threshold.condition})`,
+  ]);
+  return [
+    ...formatTable(['RULE', 'STATE', 'SINCE', 'LAG', 'VALUE'], rows).split('\n'),
+    ...rules.flatMap(renderDetails),
+  ];
+}
+
+function renderDetails(rule: AlertRuleStatus): string[] {
+  const lines = rule.openTraces.map(
+    ({ traceId, firedAtMs, unconfirmed, unreplicated }) =>
+      `  ${formatTime(firedAtMs)}  ${traceId}${unconfirmed ? '  unconfirmed' : ''}${unreplicated ? `  unreplicated: ${unreplicated.join(', ')}` : ''}`,
+  );
+  if (rule.gapAtMs !== null) lines.unshift(`  gap: some spans could not be evaluated at ${formatTime(rule.gapAtMs)}`);
+  if (rule.error !== null) lines.unshift(`  error: ${rule.error}`);
+  return lines.length === 0 ? [] : ['', formatName(rule), ...lines];
+}
+
+export const alertTest = defineCommand({
+  command: 'test <file>',
+  describe: 'Check a rules file, and show what it would have done in the past',
+  args: { file: 'A YAML file of alert rules' },
+  settings: alertTestSettings,
+  examples: { '$0 alert test rules.yaml --from 24h': '' },
+  run: async (settings, argv) => {
+    const { from, to } = settings;
+    const { content, rules } = await readRules(String(argv['file']));
+    const { formatMeasuredValue } = await import('../../../service/alerts/threshold-evaluation.ts');
+    const render = (response: AlertTestResponse): string[] => [
+      `Tested ${pluralize(rules.length, 'rule')} from ${formatTime(response.fromMs)} to ${formatTime(response.toMs)}.`,
+      ...response.rules.flatMap((result, index) => {
+        const rule = rules[index];
+        return renderBacktest(result, (value) => (rule?.kind === 'threshold' ? formatMeasuredValue(rule, value) : ''));
+      }),
+    ];
+    const query = new URLSearchParams({ ...(from && { from }), ...(to && { to }) });
+    const response = await printResponse(settings, `/api/v1/alerts/test?${String(query)}`, render, {
+      body: { rules: content },
+      idleTimeoutMs: clientTimeoutMs + limits.alertTestMs,
+    });
+    const incompleteCount = response.rules.filter(({ skipped }) => skipped.length > 0).length;
+    if (incompleteCount > 0) throw new CommandError(`the test is incomplete for ${pluralize(incompleteCount, 'rule')}`);
+  },
+});
+
+async function readRules(path: string): Promise<{ readonly content: string; readonly rules: readonly AlertRule[] }> {
+  const { parseRulesFile } = await import('../../../api/alerts/rules-file.ts');
+  try {
+    const content = decodeTextFile(await readFile(path));
+    return { content, rules: parseRulesFile(content).rules };
+  } catch (error) {
+    throw new CommandError(`${path} ${describeFileError(error)}`, { cause: error });
+  }
+}
+
+function renderBacktest(result: AlertBacktest, formatValue: (value: number) => string): string[] {
+  const { fired, transitions, skipped } = result;
+  const values = result.values.flatMap(({ value }) => value ?? []);
+  const shown = transitions.slice(0, maxPrintedTransitions);
+  const omittedCount = fired - shown.filter(({ state }) => state === 'firing').length;
+  return [
+    '',
+    `${formatName(result)} would have fired ${pluralize(fired, 'time')}${skipped.length > 0 ? ' in the part that was tested' : ''}`,
+    ...shown.map(
+      ({ timeMs, state, traceId, value }) =>
+        `  ${formatTime(timeMs)}  ${traceId ?? (value === undefined ? state : `${state} at ${formatValue(value)}`)}`,
+    ),
+    ...(omittedCount > 0 ? [`  and ${formatCount(omittedCount)} more`] : []),
+    ...(values.length > 0
+      ? [`  values from ${formatValue(Math.min(...values))} to ${formatValue(Math.max(...values))}`]
+      : []),
+    ...skipped.map((reason) => `  skipped: ${reason}`),
+  ];
+}
