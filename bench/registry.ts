@@ -10,6 +10,7 @@ import { measurePacks, type PacksSettings, renderPacks } from './packs/packs.ts'
 import { measurePeers, type PeersSettings, renderPeers } from './peers/peers.ts';
 import { spansPerBlock } from './search/search-store.ts';
 import { measureSearches, renderSearches } from './search/searches.ts';
+import { measureAlerts, renderAlerts } from './sections/alerts.ts';
 import { measureArchive, renderArchive } from './sections/archive.ts';
 import { measureAuthorization, renderAuthorization } from './sections/authorization.ts';
 import { measureBadSearch, renderBadSearch } from './sections/bad-search.ts';
@@ -111,6 +112,7 @@ export const standaloneSections = {
     measure: measureBesideArchive,
     render: renderBesideArchive,
   }),
+  alerts: defineStandalone({ name: 'alerts', measure: measureAlerts, render: renderAlerts }),
   deletion: defineStandalone({ name: 'deletion', measure: measureDeletion, render: renderDeletion }),
 };
 

@@ -6,6 +6,7 @@ import { toError } from '../src/common/errors.ts';
 import type { DevConfig } from '../src/config/dev-flags.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import { resolveClusterLayout, runNodes, readSharedSettings } from './run-nodes.ts';
+import { sampleAlertRules } from './sample/payment-incident.ts';
 import { SampleScenario } from './sample/sample-scenario.ts';
 import { samplePrices } from './sample/support-agent.ts';
 import { formatQuickStart } from './startup-messages.ts';
@@ -33,6 +34,13 @@ function writeSamplePrices(directory: string): string {
   return path;
 }
 
+/** Returns the path of the file. */
+function writeSampleRules(dataDir: string): string {
+  const path = resolve(dataDir, 'sample-rules.yaml');
+  writeFileSync(path, sampleAlertRules);
+  return path;
+}
+
 /** Runs the nodes until Ctrl-C, and then exits the process. */
 export async function runDev({ sample, nodes, mode, data, basePort, host }: DevConfig): Promise<never> {
   try {
@@ -55,6 +63,7 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
         QUORATE_LOGS: 'all',
         ...(sample && { QUORATE_PRICES: writeSamplePrices(data) }),
       }),
+      ...(!process.env['QUORATE_CONFIG'] && sample && { QUORATE_ALERT_RULES: writeSampleRules(data) }),
       ...readSharedSettings(),
       ...(mode !== null && { QUORATE_MODE: mode }),
     },

@@ -19,6 +19,10 @@ settings:
 # The name of a Secret with files for the settings, such as `auth: /secret/auth.json`.
 secret: ''
 
+# The content of an alert rules file (docs/alerts.md), as YAML or as text from `--set-file`. Members reload it without a restart.
+# To deliver alerts, add a setting such as `alertmanager: /secret/alertmanager.txt`.
+alertRules: null
+
 # Additional environment variables for members and gateways, in the format of a container's `env` and `envFrom`. Use them for bucket credentials and proxies.
 env: []
 envFrom: []

@@ -379,6 +379,82 @@ tests:
           - labels: ALERTS{alertname="QuorateSpansRejected", alertstate="firing", severity="warning", job="quorate", reason="trace-id"}
             value: 1
 
+  - name: QuorateAlertRuleLags
+    interval: 1m
+    input_series:
+      - *up
+      - *ready
+      - {
+          series: 'quorate_alert_rule_lag_seconds{job="quorate", instance="n1", rule="default/A"}',
+          values: '0x9 300x9',
+        }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateAlertRuleLags", alertstate="firing", severity="warning", job="quorate", rule="default/A"}
+            value: 1
+
+  - name: QuorateAlertRuleFails
+    interval: 1m
+    input_series:
+      - *up
+      - *ready
+      - { series: 'quorate_alert_rule_failing{job="quorate", instance="n1", rule="default/A"}', values: '0x9 1x9' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateAlertRuleFails", alertstate="firing", severity="warning", job="quorate", rule="default/A"}
+            value: 1
+
+  - name: QuorateAlertRuleGap
+    interval: 1m
+    input_series:
+      - *up
+      - *ready
+      - {
+          series: 'quorate_alert_rule_gap_timestamp_seconds{job="quorate", instance="n1", rule="default/A"}',
+          values: '0x9 600x9',
+        }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 9m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateAlertRuleGap", alertstate="firing", severity="critical", job="quorate", rule="default/A"}
+            value: 1
+
+  - name: QuorateAlertDeliveryFails
+    interval: 1m
+    input_series:
+      - *up
+      - *ready
+      - { series: 'quorate_alert_delivery_failing{job="quorate", instance="n1", target="webhook"}', values: '0x9 1x9' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateAlertDeliveryFails", alertstate="firing", severity="critical", job="quorate", instance="n1", target="webhook"}
+            value: 1
+
+  - name: QuorateAlertFileRefused
+    interval: 1m
+    input_series:
+      - *up
+      - *ready
+      - { series: 'quorate_alert_rules_file_refused{job="quorate", instance="n1"}', values: '0x9 1x9' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 9m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateAlertFileRefused", alertstate="firing", severity="warning", job="quorate", instance="n1"}
+            value: 1
+
   - name: QuorateCertificateExpires
     interval: 1m
     input_series:

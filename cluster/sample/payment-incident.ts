@@ -8,6 +8,17 @@ const timeoutMs = 5_000;
 /** Few cards are declined, so that the incident stands out. */
 const declinePercent = 1;
 
+/** The incident makes this rule fire. */
+export const sampleAlertRules = `# quorate dev --sample overwrites this file. To use your own, set QUORATE_ALERT_RULES.
+rules:
+  - alert: LargePaymentWithoutReceipt
+    query: '{service:payment payment.cents>80000} !{service:email}'
+    after: 2s
+    expire_after: 15m
+    labels: { severity: page }
+    annotations: { summary: A large payment was attempted and no receipt was sent. }
+`;
+
 /** Generates an order that is placed before or during the incident. */
 export function createScenarioCheckout(
   shop: Pick<SampleShop, 'createCheckoutTrace'>,

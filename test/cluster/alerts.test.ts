@@ -11,6 +11,7 @@ import { createTestDirectory } from '../support/fixtures.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
 import { writeAuthFile } from '../support/secrets.ts';
 import { writeOidcFiles } from '../support/oidc-files.ts';
+import { paymentRules, startReceiver, writeTestFile } from '../support/alerts.ts';
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '../..', path), 'utf8');
 const rules = read('cluster/prometheus/alerts.yaml');
@@ -33,7 +34,9 @@ test('a node or a backup exports every metric that the alerts and the dashboard 
   const provider = await IdentityProvider.start();
   onTestFinished(() => provider.stop());
   const { oidc } = writeOidcFiles(provider.url, provider.url);
-  const node = await TestNode.start({ auth, oidc, audit: join(directory, 'audit.log') });
+  const target = writeTestFile((await startReceiver()).url);
+  const alertFiles = { alertRules: writeTestFile(paymentRules), alertmanager: target, alertWebhook: target };
+  const node = await TestNode.start({ ...alertFiles, auth, oidc, audit: join(directory, 'audit.log') });
   onTestFinished(async () => node.stop());
   const page = await (await fetch(`${node.url}/metrics`)).text();
   const metrics = new Set(findMatches(page + (await createBackupMetrics().registry.metrics()), /^# TYPE (\w+)/gm));

@@ -12,6 +12,7 @@ import type { Manifest } from '../cluster/manifest-schema.ts';
 import { derivePod, type StatefulSet } from '../cluster/pod.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { installKubernetes, startKubernetes } from './kubernetes-api.ts';
+import { parseRulesFile } from '../../src/api/alerts/rules-file.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'quorate-chart-'));
 execFileSync(join(manifestDirectory, '../../packaging/chart.sh'), [directory]);
@@ -41,6 +42,19 @@ function renderChart(helm: string, ...args: readonly string[]): string {
   if (status !== 0) throw new Error(stderr);
   return stdout;
 }
+
+test.for(['YAML', 'text'])('members get the alert rules that the values give as %s', async (form, { skip }) => {
+  const rules = JSON.stringify({ rules: [{ alert: 'A', query: '{error}', threshold: 'p99 > 1s', min_count: 1e6 }] });
+  const values = join(directory, 'alert-values.yaml');
+  writeFileSync(values, `alertRules: ${form === 'text' ? JSON.stringify(rules) : rules}`);
+  const helm = join(await installKubernetes(skip), 'helm');
+  const manifests = normalize(parseManifests(renderChart(helm, 'quorate', chart, `--values=${values}`)));
+  const { data } = manifests['ConfigMap quorate-alert-rules'] as unknown as { data: { 'rules.yaml': string } };
+  expect(parseRulesFile(data['rules.yaml']).rules).toEqual(parseRulesFile(rules).rules);
+  expect(JSON.stringify(manifests['StatefulSet quorate'])).toMatch(
+    /QUORATE_ALERT_RULES","value":"\/alert-rules\/rules.yaml".*"mountPath":"\/alert-rules".*"quorate-alert-rules"/,
+  );
+});
 
 test('the chart renders the same objects as cluster/k8s', async ({ skip }) => {
   const programs = await installKubernetes(skip);

@@ -85,6 +85,9 @@ export async function listHttpContract(
   // The cluster history records the mode change at the node's next poll.
   await waitForText('"from":"cp"', `${statusUrl}/history`);
   await send('/api/v1/cluster/mode', { mode: 'cp' });
+  await send('/api/v1/alerts/test', {
+    rules: 'rules: [{ alert: Always, threshold: cost >= 0, query: service:none, window: 1d }]',
+  });
   for (const route of ['/api/v1/cluster/archive', '/api/v1/cluster/holds'])
     await record(route, firstUrl + route, {
       ...{ method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' },

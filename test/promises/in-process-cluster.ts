@@ -28,7 +28,13 @@ export class InProcessCluster {
     const files = { data: join(this.#directory, id), audit: join(this.#directory, `${id}.audit`), auth };
     const archive = join(this.#directory, 'archive');
     const switches = { 'redact-cards': '', 'service-graph': '', 'watch-changes': '' };
-    const featureFlags = { ...switches, 'self-traces': unreachableUrl, nats: 'nats://127.0.0.1:1' };
+    const rules = this.writeJsonFile('rules.json', { rules: [{ alert: 'Never', query: 'service:none' }] });
+    const featureFlags = {
+      ...switches,
+      'alert-rules': rules,
+      'self-traces': unreachableUrl,
+      nats: 'nats://127.0.0.1:1',
+    };
     const { config } = readNodeConfig(createConfigSources({ id, ...extraFlags, ...files, ...featureFlags, archive }));
     return this.#register(await startNode(config, this.#logger));
   }

@@ -10,6 +10,12 @@
 {{- $ofCommands := dict "url" "https://localhost:4318" "ca-file" "/tls/ca.crt" "certificate" "/tls" }}
 {{- $settings = merge dict $settings (dict "tls" "/tls" "peer-tls" "/tls" "client-certificates" "optional") $ofCommands }}
 {{- end }}
+{{- if .Values.alertRules }}
+{{- if get ($settings | default dict) "alert-rules" }}
+{{- fail "alertRules and settings.alert-rules are mutually exclusive" }}
+{{- end }}
+{{- $settings = merge dict $settings (dict "alert-rules" "/alert-rules/rules.yaml") }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -85,9 +91,15 @@ spec:
           volumeMounts:
             {{- include "quorate.volumeMounts" . | indent 12 }}
             - { name: data, mountPath: /data }
-      {{- if or .Values.tls .Values.secret .Values.volumes }}
+            {{- if .Values.alertRules }}
+            - { name: alert-rules, mountPath: /alert-rules, readOnly: true }
+            {{- end }}
+      {{- if or .Values.tls .Values.secret .Values.volumes .Values.alertRules }}
       volumes:
         {{- include "quorate.volumes" . | indent 8 }}
+        {{- if .Values.alertRules }}
+        - { name: alert-rules, configMap: { name: {{ $name }}-alert-rules } }
+        {{- end }}
         {{- if .Values.tls }}
         {{- $service := printf "%s.${POD_NAMESPACE}" $name }}
         {{- $ofPod := list "${POD_NAME}" (printf "${POD_NAME}.%s-peers" $name) }}
