@@ -1,8 +1,22 @@
 /** The tasks that a node runs on its worker threads. Each thread loads everything that this file imports. */
 import type { AnyTask } from './platform/compute.ts';
+import { summarizeTask } from './query/aggregate/summary-task.ts';
+import { callGraphTask } from './query/analysis/call-graph-task.ts';
+import { measureTask } from './query/measure/measure-sink.ts';
+import { assembleSpansTask, findBlocksTask } from './query/tasks/scan-tasks.ts';
 import { verifyPackTask, writePackTask } from './store/packs/pack-tasks.ts';
 import { buildScanIndexTask, verifyScanIndexTask } from './store/segments/scan-index-builder.ts';
 
-const tasks: readonly AnyTask[] = [buildScanIndexTask, verifyScanIndexTask, writePackTask, verifyPackTask];
+const tasks: readonly AnyTask[] = [
+  writePackTask,
+  verifyPackTask,
+  buildScanIndexTask,
+  verifyScanIndexTask,
+  findBlocksTask,
+  assembleSpansTask,
+  summarizeTask,
+  measureTask,
+  callGraphTask,
+];
 
 export const findWorkerTask = (name: string): AnyTask | undefined => tasks.find((task) => task.name === name);

@@ -56,8 +56,8 @@ export interface Compute {
     input: NoInfer<Input>,
     options?: TaskOptions<NoInfer<Host>>,
   ): Promise<Output>;
-  /** Waits for the tasks that have been submitted, and then discards the caches of all workers. */
-  clearCaches(): Promise<void>;
+  /** Waits for the tasks that have been submitted, and then ends all workers, so that none of their data remains. */
+  reset(): Promise<void>;
 }
 
 /** The task's worker crashed repeatedly. This implies nothing about the task's input, and a retry may succeed. */
@@ -76,7 +76,7 @@ export function createInlineCompute(codec: Codec, executor: Pick<Executor, 'run'
     workerCount: 1,
     run: async (task, input, { host } = {}) =>
       runWaitingJob(executor, task.run(input, { codec, host: host as NonNullable<typeof host>, caches })),
-    clearCaches: async () => void (caches = new WorkerCaches()),
+    reset: async () => void (caches = new WorkerCaches()),
   };
 }
 
@@ -84,5 +84,5 @@ export function createInlineCompute(codec: Codec, executor: Pick<Executor, 'run'
 export const withAccount = (compute: Compute, account: string): Compute => ({
   workerCount: compute.workerCount,
   run: (task, input, options) => compute.run(task, input, { ...options, account }),
-  clearCaches: () => compute.clearCaches(),
+  reset: () => compute.reset(),
 });

@@ -21,8 +21,7 @@ export interface RunRequest {
 export type RunnerRequest =
   | RunRequest
   | { readonly kind: 'return'; readonly id: number; readonly callId: number; readonly value: unknown }
-  | { readonly kind: 'cancel'; readonly id: number }
-  | { readonly kind: 'clear'; readonly id: number };
+  | { readonly kind: 'cancel'; readonly id: number };
 
 export interface HostCall {
   readonly kind: 'call';
@@ -64,7 +63,7 @@ interface Account {
 const quantumMs = 1;
 
 export class TaskRunner {
-  caches = new WorkerCaches();
+  readonly caches = new WorkerCaches();
   readonly #options: TaskRunnerOptions;
   readonly #tasks = new Map<number, RunningTask>();
   /** The accounts that have ready tasks, or are ahead of `#virtualTimeMs`. An idle account saves up no time. */
@@ -95,10 +94,6 @@ export class TaskRunner {
       }
       case 'cancel':
         this.#tasks.delete(id);
-        break;
-      case 'clear':
-        this.caches = new WorkerCaches();
-        this.#options.send({ kind: 'done', id, output: null });
     }
   }
 

@@ -28,7 +28,7 @@ import {
 export interface WorkerHandle {
   /** Throws if the request cannot be cloned. */
   send(request: RunnerRequest): void;
-  terminate(): void;
+  terminate(): Promise<unknown>;
 }
 
 /** Neither function is called before `startWorker` has returned. */
@@ -97,19 +97,24 @@ export class WorkerPool implements Compute {
     }
   }
 
-  async clearCaches(): Promise<void> {
+  /** Clearing the caches would not suffice, because scratch buffers and WebAssembly memories also hold spans. */
+  async reset(): Promise<void> {
     await Promise.allSettled(Array.from(this.#tasks.values(), ({ result }) => result.promise));
-    const slots = this.#inlineWorker === null ? [...this.#workers.keys()] : [0];
-    // A request fails only if its worker has ended, and the caches with it.
-    await Promise.allSettled(slots.map((slot) => this.#submit({ kind: 'clear', id: this.#nextId() }, slot)));
+    await this.#replaceWorkers();
   }
 
   /** Ends all workers. Pending and later tasks fail with a `WorkerCrashError`. */
   close(): void {
     this.#isClosed = true;
-    for (const worker of [this.#inlineWorker, ...this.#workers.values()]) worker?.terminate();
+    void this.#replaceWorkers();
+  }
+
+  async #replaceWorkers(): Promise<void> {
+    const exits = [this.#inlineWorker ?? [], ...this.#workers.values()].flat().map((worker) => worker.terminate());
     this.#workers.clear();
+    this.#inlineWorker &&= this.#createInlineWorker();
     for (const task of this.#tasks.values()) this.#dispatch(task);
+    await Promise.all(exits);
   }
 
   #nextId(): number {
@@ -178,14 +183,14 @@ export class WorkerPool implements Compute {
         if (wasWithinBudget && window.usedMs > inlineBudgetMs && !this.#isClosed) this.#getWorker(0);
       },
     });
-    return { send: (request) => runner.receive(request), terminate: () => runner.stop() };
+    return { send: (request) => runner.receive(request), terminate: async () => runner.stop() };
   }
 
   #receive(response: RunnerResponse): void {
     switch (response.kind) {
       case 'ready':
         if (this.#inlineWorker === null) break;
-        this.#inlineWorker.terminate();
+        void this.#inlineWorker.terminate();
         this.#inlineWorker = null;
         for (const task of this.#tasks.values()) this.#dispatch(task);
         break;
@@ -216,7 +221,7 @@ export class WorkerPool implements Compute {
   /** A crash outside any task, such as a failure to start, counts against all tasks of the worker. */
   #handleCrash(slot: number, cause: Error, taskId: number | null): void {
     const worker = this.#workers.get(slot);
-    worker?.terminate();
+    void worker?.terminate();
     this.#workers.delete(slot);
     this.#options.onCrash?.(cause);
     for (const [id, task] of this.#tasks) {

@@ -5,14 +5,15 @@
  * Tombstones: blocks are read without deleted traces, and scans hide them in segments. The index still describes those
  * traces until their blocks are purged, so `windows` is only for pruning, and `rollupWindows` flags the affected ones.
  *
- * Permissions: windows and blocks hold the spans of all clients. Only the functions in scan/ read their contents, and
- * they apply `visibility`.
+ * Permissions: windows and blocks hold the spans of all clients. Only the functions in scan/ and tasks/ read their
+ * contents, and they apply `visibility`.
  */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { BoundedCache } from '../platform/bounded-cache.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
+import { type Compute, createInlineCompute } from '../platform/compute.ts';
 import type { Executor } from '../platform/executor.ts';
 import { type Limiter, unlimited } from '../platform/semaphore.ts';
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
@@ -27,7 +28,6 @@ import { RollupAccumulator } from '../store/index/rollup-accumulator.ts';
 import type { SearchableWindow } from '../store/index/searchable-window.ts';
 import type { WindowRollups } from '../store/index/window-rollups.ts';
 import { WindowSummary } from '../store/index/window-summary.ts';
-import type { Arena } from '../store/packs/arena.ts';
 import type { EntryRange } from '../store/packs/pack-format.ts';
 import type { Pack } from '../store/packs/pack.ts';
 import { SegmentCache } from '../store/segments/segment-cache.ts';
@@ -44,6 +44,7 @@ export interface ScanPlatform {
 
 export interface ReadView extends ScanPlatform {
   readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly compute: Compute;
   readonly visibility: Visibility;
   /** The monotonic time at which the read stops and returns its partial result. */
   readonly deadlineMs: number;
@@ -102,11 +103,11 @@ export interface PackSource {
   readonly find: (index: LogIndex) => EntryRange | null;
   /**
    * Resolves with null if the caller must use `LogBlockSource.read` instead, for example because the pack has deleted
-   * traces. Pass `arena` if the pack is needed only once: an uncached pack is then decoded into it.
+   * traces.
    */
-  readonly open: (index: LogIndex, arena?: Arena) => Promise<Pack | null>;
-  /** Opens the pack of a result of `find`, including any deleted traces. Null if it is gone or unreadable. */
-  readonly openWithDeleted: (range: EntryRange, arena?: Arena) => Promise<Pack | null>;
+  readonly open: (index: LogIndex) => Promise<Pack | null>;
+  /** Reads the unverified pack of a result of `find`, including any deleted traces. Null if it is gone or unreadable. */
+  readonly readWithDeleted: (range: EntryRange) => Promise<Uint8Array | null>;
   /**
    * Reads the same parts of the scan indexes of several results of `find`, ordered by pack and then by part. A part is
    * null if it is unavailable. The index includes deleted traces.
@@ -215,6 +216,8 @@ export interface PinnedLog {
 export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'executor' | 'deadlineMs' | 'remote'> {
   readonly visibility: Visibility;
   readonly logs: readonly PinnedLog[];
+  /** By default, scans run on the executor. */
+  readonly compute?: Compute;
   /** Limits concurrent index reads. */
   readonly limiter?: Limiter;
   readonly rebuiltWindows?: RebuiltWindowCache;
@@ -223,16 +226,26 @@ export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'exe
 }
 
 export function createReadView(options: ReadViewOptions): ReadView {
-  const { clock, codec, executor, deadlineMs, visibility, remote } = options;
+  const {
+    clock,
+    codec,
+    executor,
+    deadlineMs,
+    visibility,
+    remote,
+    compute = createInlineCompute(codec, executor),
+  } = options;
   const { limiter = unlimited, isDeleted = () => false, getTombstones = () => null } = options;
   const logs = options.logs.map((log): ViewLog => ({
     ...log,
-    segments: log.segments ?? new SegmentCache(limits.columnCacheBytesMin),
+    // A purge does not reach a view's own cache, so workers must keep nothing of its segments.
+    segments: log.segments ?? new SegmentCache(limits.columnCacheBytesMin, { cachesColumns: false }),
   }));
   return {
     clock,
     codec,
     executor,
+    compute,
     deadlineMs,
     visibility,
     ...(remote && { remote }),

@@ -37,6 +37,9 @@ export type TraceContents = 'spans' | 'records' | 'both';
  */
 type TenantScope = ReadonlySet<string> | 'unconfigured' | 'all';
 
+/** A visibility as plain data, for a worker. */
+export type PortableVisibility = readonly [TenantScope, ServiceSet, TraceContents, hiddenTenants: readonly string[]];
+
 export class Visibility {
   static readonly all = new Visibility('all', null, 'spans');
 
@@ -63,6 +66,14 @@ export class Visibility {
     return contents === this.contents
       ? this
       : new Visibility(this.#tenants, this.#services, contents, this.#hiddenTenants);
+  }
+
+  toPortable(): PortableVisibility {
+    return [this.#tenants, this.#services, this.contents, this.#hiddenTenants];
+  }
+
+  static fromPortable(fields: PortableVisibility): Visibility {
+    return new Visibility(...fields);
   }
 
   static forClient({ tenants, services }: ReadAccess): Visibility {

@@ -20,7 +20,7 @@ import type { Platform } from '../platform/platform.ts';
 export interface FilteredLogOptions {
   readonly platform: Pick<Platform, 'codec' | 'executor'>;
   readonly logReader: Pick<LogReader, 'read' | 'readRange'>;
-  readonly packs: Pick<PackedLogStore, 'catalog' | 'openPack'>;
+  readonly packs: Pick<PackedLogStore, 'catalog' | 'openPack' | 'readPackRecord'>;
   /** Returns the deleted traces, or null if this node has no log yet. */
   readonly getTombstones: () => TombstoneSet | null;
 }
@@ -63,15 +63,15 @@ export class FilteredLog {
   }
 
   /**
-   * Opens a pack from the catalog for a scan, which must hide the traces in `tombstones`. Resolves with null if the
+   * Reads a pack from the catalog for a scan, which must hide the traces in `tombstones`. Resolves with null if the
    * pack has been dropped or is unreadable.
    */
-  async openPackWithDeleted(range: EntryRange, options?: OpenPackOptions): Promise<Pack | null> {
+  async readPackWithDeleted(range: EntryRange): Promise<Uint8Array | null> {
     const { packs } = this.#options;
     const isListed = (): boolean => packs.catalog.find(range.first) === range;
-    const pack = isListed() ? await packs.openPack(range.first, options) : null;
+    const record = isListed() ? await packs.readPackRecord(range) : null;
     // A pack that replaces it can have the same key.
-    return isListed() ? pack : null;
+    return isListed() ? record : null;
   }
 
   /** Removes deleted traces from an entry of the Raft log or a local log. */

@@ -3,6 +3,8 @@
  */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
+import { formatTenantHeader } from '../common/tenants.ts';
+import { withAccount } from '../platform/compute.ts';
 import { type Limiter, Semaphore } from '../platform/semaphore.ts';
 import { waitUntil } from '../platform/timers.ts';
 import { CalleeResolver } from '../query/analysis/callee-resolver.ts';
@@ -157,6 +159,7 @@ export class ReadViewFactory {
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
+        compute: withAccount(platform.compute, formatTenantHeader(visibility.tenants ?? new Set())),
         executor: isAggregation ? resources.throttle.exempt : resources.throttle.forClient(visibility),
         deadlineMs: Math.min(platform.clock.monotonicMs() + timeBudgetMs, context.deadlineMs),
         visibility,
@@ -310,8 +313,8 @@ function pinRaftLog(
     },
     packs: {
       find: (index) => packs.catalog.find(index),
-      open: (index, arena) => filteredLog.openPack(index, { limiter, arena }),
-      openWithDeleted: (range, arena) => filteredLog.openPackWithDeleted(range, { limiter, arena }),
+      open: (index) => filteredLog.openPack(index, { limiter }),
+      readWithDeleted: (range) => limiter(() => filteredLog.readPackWithDeleted(range)),
       readIndexParts: (ranges, parts) => packs.readIndexParts(ranges, parts, limiter),
     },
     lookup: (fingerprint, ranges) => group.index.lookup(fingerprint, limiter, ranges),

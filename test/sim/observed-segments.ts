@@ -1,8 +1,11 @@
 /** The production segment cache, extended to report what it does and to list the packs that it holds in memory. */
+import { ScanCaches } from '../../src/query/tasks/scan-session.ts';
 import type { EntryRange } from '../../src/store/packs/pack-format.ts';
+import type { ColumnCache } from '../../src/store/segments/column-cache.ts';
 import { type BuiltSegment, raftLogName, SegmentCache } from '../../src/store/segments/segment-cache.ts';
-import type { ScanColumnCache, Segment } from '../../src/store/segments/segment.ts';
+import type { Segment } from '../../src/store/segments/segment.ts';
 import { type PackOnDisk, unpack } from './pack-view.ts';
+import type { SimCompute } from './platform/compute.ts';
 
 /** Each event is a coverage mark. */
 export const segmentEvents = [
@@ -52,17 +55,7 @@ export class ObservedSegmentCache extends SegmentCache {
     if (this.findNextInMemory(raftLogName, range.first)?.source === record) this.#onEvent('prepared pack installed');
     super.onPackInstalled(range, record);
   }
-
-  override beginScan(): ScanColumnCache {
-    const columns = super.beginScan();
-    return {
-      ...columns,
-      add: (segment, key, value) => {
-        const bytesBefore = this.usedBytes;
-        const isAdded = columns.add(segment, key, value);
-        if (this.usedBytes < bytesBefore + (isAdded ? value.memoryBytes : 0)) this.#onEvent('evicted column');
-        return isAdded;
-      },
-    };
-  }
 }
+
+export const listColumnCaches = ({ threads }: SimCompute): ColumnCache[] =>
+  [...threads.runners].flatMap(({ caches }) => caches.get(ScanCaches).columns ?? []);

@@ -36,7 +36,7 @@ const replica = 'src/replication/replica/replica.ts';
 const packedLog = 'src/store/packs/packed-log-store.ts';
 const packRound = 'src/replication/maintenance/pack-round.ts';
 const packer = 'src/replication/maintenance/packer.ts';
-const segmentScan = 'src/query/scan/segment-scan.ts';
+const scanSession = 'src/query/tasks/scan-session.ts';
 const inbox = 'src/replication/replica/inbox.ts';
 
 export const plantedBugs: readonly PlantedBug[] = [
@@ -1072,9 +1072,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'marks-ignored',
     name: 'a scan ignores duplicate marks',
     from: 'rule S7',
-    file: segmentScan,
-    find: 'const copies = duplicates === null ? [] :',
-    replace: 'const copies = duplicates === null || !selectsCopies ? [] :',
+    file: scanSession,
+    find: 'findCopies(reader, segment.markedBlocks,',
+    replace: 'findCopies(reader, selectsCopies ? segment.markedBlocks : [],',
     caughtBy: ['Q8'],
   },
   {
@@ -1090,8 +1090,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'copy-of-expired-hidden',
     name: 'a resent span stays hidden after its original has expired',
     from: 'rule S7',
-    file: 'src/query/scan/duplicate-filter.ts',
-    find: '(originals[mark] as number) > state.expiredThrough',
+    file: 'src/query/tasks/hidden-slots.ts',
+    find: '(originals[mark] as number) > expiredThrough',
     replace: '(originals[mark] as number) > 0',
     caughtBy: ['Q6'],
   },
@@ -1099,7 +1099,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'deleted-slots-counted',
     name: 'a scan does not hide the deleted spans of a segment',
     from: 'invariant Y1',
-    file: segmentScan,
+    file: scanSession,
     find: 'for (const slot of deleted) selected[slot] = no;',
     replace: '',
     caughtBy: ['Y1'],

@@ -27,7 +27,7 @@ import { Journal, type TimedEvent } from './journal.ts';
 import type { SimLinks } from './links.ts';
 import { MessageLinks } from './message-links.ts';
 import { Nemesis } from './nemesis.ts';
-import { segmentEvents } from './observed-segments.ts';
+import { listColumnCaches, segmentEvents } from './observed-segments.ts';
 import { checkEntriesPreserved, checkPackAllowed } from './pack-checker.ts';
 import { listIndexes } from './pack-view.ts';
 import { fromByteKey } from './platform/sorted-byte-map.ts';
@@ -893,9 +893,12 @@ class Simulation {
     const activityCount = boot?.process.activityCount ?? 0;
     if (previous !== undefined && previous.boot === boot && previous.activityCount === activityCount) return;
     this.#lastInspected.set(id, { boot, activityCount });
-    if (boot !== null && boot.segments.usedBytes > boot.segments.capacityBytes)
+    const columnCaches = boot === null ? [] : listColumnCaches(boot.compute);
+    if (columnCaches.some(({ evictionCount }) => evictionCount > 0)) this.#marks.add('evicted column');
+    const cachedBytes = columnCaches.reduce((sum, { usedBytes }) => sum + usedBytes, boot?.segments.usedBytes ?? 0);
+    if (boot !== null && cachedBytes > boot.segments.capacityBytes)
       throw createViolation(
-        `Q9: the column cache of ${id} holds ${boot.segments.usedBytes} bytes, but its capacity is ${boot.segments.capacityBytes}`,
+        `Q9: the column cache of ${id} holds ${cachedBytes} bytes, but its capacity is ${boot.segments.capacityBytes}`,
       );
     const status = boot?.store?.cluster.replicaStatus;
     const state = boot === null ? 'down' : boot.process.paused ? 'paused' : (status?.role ?? 'starting');

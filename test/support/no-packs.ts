@@ -6,6 +6,7 @@ export const noPacks = {
   packs: {
     catalog: new PackCatalog(),
     openPack: async (): Promise<null> => null,
+    readPackRecord: async (): Promise<null> => null,
     unpack: async (): Promise<void> => undefined,
     collectGarbage: async (): Promise<void> => undefined,
     eraseDroppedPacks: async (): Promise<void> => undefined,

@@ -28,7 +28,7 @@ export function startWorkerThread(url: URL, { onMessage, onCrash }: WorkerListen
   } catch (error) {
     setImmediate(reportCrash, error);
   }
-  return { send: (request) => worker?.postMessage(request, []), terminate: () => void worker?.terminate() };
+  return { send: (request) => worker?.postMessage(request, []), terminate: async () => worker?.terminate() };
 }
 
 export function serveTasks(findTask: TaskRunnerOptions['findTask']): void {

@@ -45,6 +45,7 @@ export interface Coverage {
 export type Aggregated<Result> = Result & Coverage;
 
 type BlockGroup = readonly CandidateBlock[];
+type GroupListener = (scannedCount: number) => boolean | void;
 
 // How many times faster a segment is scanned than converted, if its columns suffice, and if its spans are assembled.
 const columnSpeedup = 16;
@@ -117,28 +118,31 @@ export class AggregateScan<Result> {
 
   /**
    * Scans groups in the given order, at least one of them, until the deadline or until `onGroup` returns true. Resolves
-   * with their number.
+   * with their number. `onGroup` is called between waves, which are sized to end by `targetMs`.
    */
-  scanGroups(groups: readonly BlockGroup[], onGroup?: (scannedCount: number) => boolean | void): Promise<number> {
-    return runWaitingJob(this.#view.executor, this.#scanGroups(groups, onGroup));
+  scanGroups(groups: readonly BlockGroup[], onGroup?: GroupListener, targetMs = this.#deadlineMs): Promise<number> {
+    return runWaitingJob(this.#view.executor, this.#scanGroups(groups, onGroup, targetMs));
   }
 
-  *#scanGroups(groups: readonly BlockGroup[], onGroup?: (scannedCount: number) => boolean | void): WaitingJob<number> {
-    for (const [position, group] of groups.entries()) {
-      yield* this.#scanGroup(group);
-      if (position + 1 < groups.length && (this.#isPastDeadline || onGroup?.(position + 1) === true))
-        return position + 1;
+  *#scanGroups(
+    groups: readonly BlockGroup[],
+    onGroup: GroupListener | undefined,
+    targetMs: number,
+  ): WaitingJob<number> {
+    const { duplicates, spanScan } = this;
+    for (let count = 0; count < groups.length;) {
+      const wave = groups.slice(count, count + spanScan.waveSize);
+      const end = wave.findIndex((group) => group.some((block) => duplicates.countUncertain(block) > 0));
+      if (end === 0) yield* this.#scanUncertain(wave[0] as BlockGroup);
+      count += end === 0 ? 1 : yield* spanScan.visitWave(end < 0 ? wave : wave.slice(0, end), this.#sink, targetMs);
+      if (count < groups.length && (this.#isPastDeadline || onGroup?.(count) === true)) return count;
     }
     return groups.length;
   }
 
   /** Blocks that may have unmarked duplicates are scanned separately, to learn how many of their spans count. */
-  *#scanGroup(group: BlockGroup): WaitingJob<void> {
+  *#scanUncertain(group: BlockGroup): WaitingJob<void> {
     const { duplicates, spanScan } = this;
-    if (group.every((block) => duplicates.countUncertain(block) === 0)) {
-      yield* spanScan.visitGroup(group, this.#sink);
-      return;
-    }
     const parts = Map.groupBy(group, (block) => {
       const uncertainCount = duplicates.countUncertain(block);
       return uncertainCount === 0 || uncertainCount === Infinity ? uncertainCount : block;
@@ -156,12 +160,19 @@ export class AggregateScan<Result> {
     return runWaitingJob(this.#view.executor, this.spanScan.visitAll(blocks, this.#sink, true));
   }
 
-  /** Scans the windows one after another, until the deadline. Resolves with those that it did not finish. */
+  /** Scans the windows in order, until the deadline. Resolves with those that it did not finish. */
   async scanWindows(windows: readonly ViewWindow[]): Promise<readonly ViewWindow[]> {
+    let groups: BlockGroup[] = [];
+    // The first window whose groups are waiting to fill a wave.
+    let start = 0;
     for (const [position, window] of windows.entries()) {
-      if (position > 0 && this.#isPastDeadline) return windows.slice(position);
-      const groups = groupBlocks(await this.spanScan.findCandidates(window), 'convert');
-      if ((await this.scanGroups(groups)) < groups.length) return windows.slice(position);
+      if (position > 0 && this.#isPastDeadline) return windows.slice(start);
+      groups.push(...groupBlocks(await this.spanScan.findCandidates(window), 'convert'));
+      const isWaveFull = Math.max(groups.length, position + 1 - start) >= this.spanScan.waveSize;
+      if (groups.length > 0 && !isWaveFull && position + 1 < windows.length) continue;
+      const unscanned = groups[await this.scanGroups(groups)]?.[0];
+      if (unscanned !== undefined) return windows.slice(windows.indexOf(unscanned.window));
+      [groups, start] = [[], position + 1];
     }
     return [];
   }

@@ -41,6 +41,11 @@ export type Measure = 'count' | 'durations' | 'entry-times';
 export interface Aggregator<Result, SpanGroup extends Group = Group> {
   /** The fields that `classify` reads. If it is null, each span is assembled and classified, which is much slower. */
   readonly projection: SpanProjection | null;
+  /**
+   * With a projection, these are the attributes of the resource and scope that `classify` reads. It may also read the
+   * tenant. Spans whose resources differ only in other respects, such as the pod, form one class.
+   */
+  readonly scopeKeys: readonly string[];
   readonly measure: Measure;
   /** The number of spans counted so far. */
   readonly spanCount: number;

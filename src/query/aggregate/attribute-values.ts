@@ -111,6 +111,7 @@ export async function listAttributeValues(
       ((!isQuick || aggregator.isFull) &&
         clock.monotonicMs() >= startMs + limits.sampleWorkMs &&
         countBlocks(groupCount) >= minSampledBlocks),
+    startMs + (isQuick ? limits.sampleMs : limits.sampleWorkMs),
   );
   return { ...aggregator.result(), sample: { blocks: countBlocks(scannedCount), of: blocks.length } };
 }
@@ -128,6 +129,7 @@ type FoundValues = { readonly values: string[]; hasUnlistedValues: boolean };
 
 class AttributeValueAggregator implements Aggregator<TopValues, ValueGroup> {
   readonly projection;
+  readonly scopeKeys;
   readonly measure = 'entry-times';
   spanCount = 0;
   readonly #request: AttributeValueRequest;
@@ -140,6 +142,7 @@ class AttributeValueAggregator implements Aggregator<TopValues, ValueGroup> {
 
   constructor(request: AttributeValueRequest) {
     this.projection = { attributeKeys: [request.key] };
+    this.scopeKeys = [request.key];
     this.#derivedValues = createGroupValueReader({ attribute: request.key });
     this.#request = request;
     this.#key = Buffer.from(request.key);

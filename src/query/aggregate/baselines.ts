@@ -26,7 +26,7 @@ import { aggregate } from './aggregate.ts';
 import type { Aggregation, Aggregator, Group, SpanClass, SpanSummary } from './aggregator.ts';
 import { mergeByKey, mergeMoreFlags, mergeSummarisedFrom, toMoreFlag, type RollupCoverage } from './merge.ts';
 import { toCountBounds, getMaxDuplicates } from './count-bounds.ts';
-import { getClassLabels, labelProjection, roundLikeRollups } from './span-labels.ts';
+import { getClassLabels, labelProjection, labelScopeKeys, roundLikeRollups } from './span-labels.ts';
 
 const maxListedOperations = 200;
 
@@ -100,6 +100,7 @@ interface OperationGroup extends Group {
 
 class BaselineAggregator implements Aggregator<Baselines, OperationGroup> {
   readonly projection = labelProjection;
+  readonly scopeKeys = labelScopeKeys;
   readonly measure = 'durations';
   spanCount = 0;
   readonly #pruner: Pruner;

@@ -39,7 +39,7 @@ import {
   type RollupCoverage,
 } from './merge.ts';
 import { toCountBounds, getMaxDuplicates } from './count-bounds.ts';
-import { getClassLabels, labelProjection, roundLikeRollups } from './span-labels.ts';
+import { getClassLabels, labelProjection, labelScopeKeys, roundLikeRollups } from './span-labels.ts';
 
 const formatKind = (kind: number): string => spanKinds[kind] ?? 'unknown';
 
@@ -178,6 +178,7 @@ export function countCalls(view: ReadView, steps: TimeSteps, grouping: Grouping)
 
 class CallRateAggregator implements Aggregator<CallSeriesList, SeriesGroup> {
   readonly projection = labelProjection;
+  readonly scopeKeys = labelScopeKeys;
   readonly measure = 'durations';
   spanCount = 0;
   readonly #steps: TimeSteps;

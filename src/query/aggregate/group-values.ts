@@ -21,6 +21,7 @@ import { replacementCharacter } from '../filter/summary-predicates.ts';
 import { decodeServiceName, decodeSpanName, decodeUtf8, decodeUtf8Range } from '../filter/string-predicates.ts';
 import { joinInt64 } from '../filter/value-predicates.ts';
 import { getJoinedRecords } from '../joined-records.ts';
+import { labelScopeKeys } from './span-labels.ts';
 
 /**
  * The distinct values that a span has for the key. Empty if none of them can form a group, and null if the span lacks
@@ -41,6 +42,10 @@ const fieldsLostInOverflow: ReadonlySet<GroupField> = new Set(['operation', 'ver
 
 export const createGroupValueReader = (key: GroupKey): GroupValueReader =>
   'field' in key ? createFieldReader(key.field) : new AttributeValueReader(key.attribute);
+
+/** Returns the attributes of a resource or scope on which the key's values can depend. */
+export const listGroupScopeKeys = (key: GroupKey): readonly string[] =>
+  'field' in key ? labelScopeKeys : [key.attribute];
 
 /** Whether the labels lack the field, or hold only the start of it. */
 export const isLabelIncomplete = (field: GroupField, { isOverflow, isTruncated }: RollupLabels): boolean =>

@@ -35,6 +35,7 @@ import {
   type GroupValueReader,
   getLabelValue,
   isLabelIncomplete,
+  listGroupScopeKeys,
 } from './group-values.ts';
 import {
   addCounts,
@@ -172,6 +173,7 @@ function selectLargest(counts: ReadonlyMap<string, number>, limit: number): [str
 
 class GroupAggregator implements Aggregator<SpanGroups, ValueGroup> {
   readonly projection;
+  readonly scopeKeys;
   readonly measure = 'durations';
   spanCount = 0;
   readonly #request: GroupRequest;
@@ -191,6 +193,7 @@ class GroupAggregator implements Aggregator<SpanGroups, ValueGroup> {
     this.#request = request;
     this.#listed = listed;
     this.#reader = createGroupValueReader(request.key);
+    this.scopeKeys = listGroupScopeKeys(request.key);
     this.projection = mergeProjections([this.#reader.projection, { fieldTags: [statusTag] }]);
   }
 

@@ -36,6 +36,7 @@ const [failedSpans, otherSpans]: [Group, Group] = [{ key: 'failed' }, { key: 'ot
 
 class HistogramAggregator implements Aggregator<HistogramCounts> {
   readonly projection = { fieldTags: [statusTag] };
+  readonly scopeKeys = [];
   readonly measure = 'durations';
   spanCount = 0;
   readonly #durations: readonly number[][];

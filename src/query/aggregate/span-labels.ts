@@ -28,6 +28,8 @@ export const labelProjection: SpanProjection = {
   readsRoot: true,
 };
 
+export const labelScopeKeys = ['service.name', 'service.version'];
+
 /** The version is null if it is too long for a label. */
 type ScopeLabels = Pick<RollupLabels, 'tenant' | 'service'> & { readonly version: string | null };
 

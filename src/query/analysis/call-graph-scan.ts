@@ -1,38 +1,22 @@
-/**
- * Computes the exact call graph of a time range, in two passes over the segments that hold visible spans. The first
- * pass reads only trace fingerprints, and finds the last segment of each trace. The second joins the spans of each
- * trace to their parents once the trace is complete. Memory therefore holds only the incomplete traces, however far
- * apart their spans are stored.
- */
+/** Plans the scan for the exact call graph of a time range, and gives up early if it cannot finish. */
 import { limits } from '../../common/limits.ts';
 import { nsPerMinute } from '../../common/units.ts';
-import { runWaitingJob, type WaitingJob } from '../../platform/waiting-job.ts';
-import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerprint.ts';
-import { traceColumn } from '../../store/segments/columns.ts';
 import { sumCounts } from '../counts.ts';
 import { everySpan } from '../language/query.ts';
 import type { ReadView, ScanWindow } from '../read-view.ts';
 import { type CandidateBlock, estimateBlockBytes, findSegment, groupBlocks } from '../scan/candidate-blocks.ts';
-import type { SelectionVisitor } from '../scan/segment-scan.ts';
+import type { ScanUnit } from '../scan/scan-dispatcher.ts';
 import { SpanScan } from '../scan/span-scan.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { SampledCallGraph } from './call-graph-sampler.ts';
-import { CallGraphBuilder } from './call-graph.ts';
+import { callGraphTask } from './call-graph-task.ts';
 
 type BlockGroup = readonly CandidateBlock[];
 
 /** The other side of a call is found if it starts at most this long before or after the time range. */
 const marginNs = nsPerMinute;
-// These three limits bound the memory of a scan.
-const maxTraces = 2_000_000;
-const maxWaitingSpans = 1_200_000;
-const maxCounters = 20_000;
-/** Each join also visits the spans of incomplete traces. A minimum batch size amortizes that cost. */
-const minSpansPerJoin = 16_384;
-/** The speed of a pass is not extrapolated before it has used this fraction of its time. */
+/** The speed of a phase is not extrapolated before it has used this fraction of its time. */
 const warmUpFraction = 1 / 4;
-/** How many times longer the first pass takes for blocks that it must convert to a segment. */
-const conversionCost = 32;
 
 export class CallGraphScanner {
   #runningCount = 0;
@@ -48,7 +32,7 @@ export class CallGraphScanner {
       const range = { fromNs: time.fromNs - marginNs, toNs: time.toNs + marginNs };
       const scan = new SpanScan(view, everySpan, range, { contents: 'spans' });
       const groups = await planScan(view, scan, range);
-      return groups && (await runWaitingJob(view.executor, joinSegments(view, time, scan, groups)));
+      return groups && (await joinSegments(view, time, scan, groups));
     } finally {
       this.#runningCount -= 1;
     }
@@ -86,54 +70,28 @@ function createScheduleCheck({ clock, deadlineMs }: ReadView): (fraction: number
   return (fraction) => clock.monotonicMs() - startMs > Math.max(warmUpFraction, fraction) * (deadlineMs - startMs);
 }
 
-/** Returns the fraction of the work that is done after each group. */
-function computeProgress(groups: readonly BlockGroup[], getCost: (block: CandidateBlock) => number): number[] {
-  let total = 0;
-  const sums = groups.map((group) => (total += group.length * getCost(group[0] as CandidateBlock)));
-  return sums.map((sum) => sum / total);
-}
-
-function* joinSegments(
+async function joinSegments(
   view: ReadView,
   time: TimeRangeNs,
-  scan: SpanScan,
+  { dispatcher }: SpanScan,
   groups: readonly BlockGroup[],
-): WaitingJob<SampledCallGraph | null> {
-  const traces = new FingerprintTable();
-  // A fingerprint collision is harmless: it only delays a trace's join until the other trace's last segment.
-  const lastSegments: number[] = [];
-  const firstProgress = computeProgress(
-    groups,
-    (block) => estimateBlockBytes(block) * (findSegment(block) === null ? conversionCost : 1),
+): Promise<SampledCallGraph | null> {
+  const conversionBytes = groups.map((group) =>
+    findSegment(group[0] as CandidateBlock) === null ? sumCounts(group.map(estimateBlockBytes)) : 0,
   );
-  let isBehind = createScheduleCheck(view);
+  const [totalBytes, isBehind] = [Math.max(1, sumCounts(conversionBytes)), createScheduleCheck(view)];
+  const units: ScanUnit[] = [];
+  let convertedBytes = 0;
   for (const [position, group] of groups.entries()) {
-    yield* scan.visitSelections(group, function* ({ reader }) {
-      const { fingerprints } = yield* reader.read(traceColumn);
-      for (const trace of fingerprints) lastSegments[traces.add(trace as Fingerprint)] = position;
-    });
-    if (traces.size > maxTraces || isBehind(firstProgress[position] as number)) return null;
+    units.push(...(await dispatcher.findUnits(group)));
+    convertedBytes += conversionBytes[position] as number;
+    if (isBehind(convertedBytes / totalBytes)) return null;
   }
-
-  const builder = new CallGraphBuilder(view.visibility, time, {
-    getLastSegment: (trace) => lastSegments[traces.find(trace)] ?? groups.length,
-  });
-  const addSelection: SelectionVisitor = (selection) => builder.addSelection(selection);
-  const secondProgress = computeProgress(groups, estimateBlockBytes);
-  let nextJoinSpanCount = minSpansPerJoin;
-  isBehind = createScheduleCheck(view);
-  for (const [position, group] of groups.entries()) {
-    yield* scan.visitSelections(group, addSelection);
-    if (isBehind(secondProgress[position] as number)) return null;
-    if (builder.waitingSpanCount >= nextJoinSpanCount) {
-      yield* builder.join(position);
-      if (builder.waitingSpanCount > maxWaitingSpans) return null;
-      nextJoinSpanCount = Math.max(minSpansPerJoin, 2 * builder.waitingSpanCount);
-    }
-    if (builder.counterCount > maxCounters) return null;
-  }
-  yield* builder.join();
-  const { spanCount, firstMs } = builder;
-  // An exact scan is reported as a sample of all spans.
-  return { ...builder.result(), sample: { spans: spanCount, of: spanCount }, firstMs };
+  const request = {
+    task: callGraphTask,
+    params: time,
+    deadlineMs: view.deadlineMs,
+    isBehind: createScheduleCheck(view),
+  };
+  return (await dispatcher.run(request, units))?.output ?? null;
 }

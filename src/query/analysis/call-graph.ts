@@ -36,7 +36,7 @@ import { spanKinds } from '../language/keywords.ts';
 import type { OpenBlock } from '../scan/block-cache.ts';
 import type { BlockRole } from '../scan/block-runs.ts';
 import { type StoredSpan, visitSelectedTraces } from '../scan/block-spans.ts';
-import type { Selection } from '../scan/segment-scan.ts';
+import type { Selection } from '../tasks/selection.ts';
 import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
@@ -209,7 +209,7 @@ export class CallGraphBuilder {
     const [{ scopes }, classes] = [yield* reader.read(scopeColumn), yield* reader.read(roleColumn)];
     const addRows = this.#createRowAdder(pack, { scopes, classes, verdicts });
     let rowCount = 0;
-    for (const { index } of blocks) {
+    for (const index of blocks) {
       const block = PackedBlock.open(pack, index);
       if (block === null) continue;
       const rows = block.getRows();

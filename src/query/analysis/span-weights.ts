@@ -7,7 +7,7 @@ import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
 import type { Aggregator, Group, SpanClass, SpanSummary } from '../aggregate/aggregator.ts';
-import { getClassLabels, labelProjection } from '../aggregate/span-labels.ts';
+import { getClassLabels, labelProjection, labelScopeKeys } from '../aggregate/span-labels.ts';
 import { addToCount } from '../counts.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { isLongService } from '../language/long-service.ts';
@@ -70,6 +70,7 @@ interface LabelGroup extends Group {
 
 export class SpanWeights implements Aggregator<SpanWeights, LabelGroup> {
   readonly projection = labelProjection;
+  readonly scopeKeys = labelScopeKeys;
   readonly measure = 'count';
   /** The time range, extended to whole minutes, in steps of a minute. Partial minutes are prorated instead of scanned. */
   readonly grid: StepGrid;

@@ -20,15 +20,6 @@ import {
   yes,
 } from './summary-predicates.ts';
 
-/** The frame mask that selects all frames. */
-export const allFrames = 0xff;
-
-export interface CandidateFrames {
-  readonly block: SummarizedBlock;
-  /** A bitmask. Bit n is set if a frame whose number modulo 8 is n may contain a matching span. */
-  readonly frameMask: number;
-}
-
 /** Inclusive bounds on span durations. */
 export interface DurationBounds {
   readonly shortestNs: number;
@@ -55,7 +46,7 @@ export interface Pruner {
   findCandidates(
     window: WindowSummary,
     filters: ReadonlyMap<number, Uint8Array> | null,
-  ): Generator<void, CandidateFrames[], void>;
+  ): Generator<void, SummarizedBlock[], void>;
 }
 
 /** If `contents` is `'records'`, the candidates are the blocks whose log records may meet the condition. */
@@ -80,7 +71,7 @@ export function compilePruner(condition: SpanCondition, contents: 'spans' | 'rec
       return false;
     },
     *findCandidates(window, filters) {
-      const candidates: CandidateFrames[] = [];
+      const candidates: SummarizedBlock[] = [];
       for (const candidate of scanCandidates(window, bindPredicate(window.names, filters))) {
         if (candidate === null) yield;
         else candidates.push(candidate);
@@ -106,7 +97,7 @@ const unknownSeries: SeriesStats = {
 function* scanSpanCandidates(
   { labels, blocks }: WindowSummary,
   predicate: SeriesPredicate,
-): Generator<CandidateFrames | null, void, void> {
+): Generator<SummarizedBlock | null, void, void> {
   const serviceHashes = getServiceHashes(labels);
   const stats = { ...unknownSeries };
   // A window has a few hundred label sets, which recur in thousands of series, so evaluate each label set first.
@@ -126,18 +117,17 @@ function* scanSpanCandidates(
     stats.labels = null;
     stats.serviceHash = 0;
     stats.longestNs = Infinity;
-    let frameMask = 0;
+    let mayMatch = false;
     if (predicate(stats) !== no)
-      for (let index = 0; index < block.series.length; index += 1) {
+      for (let index = 0; index < block.series.length && !mayMatch; index += 1) {
         const labelSetIndex = block.series[index] as number;
-        const seriesFrameMask = block.frames[index] as number;
-        if (canLabelSetMatch[labelSetIndex] === 0 || (seriesFrameMask & ~frameMask) === 0) continue;
+        if (canLabelSetMatch[labelSetIndex] === 0) continue;
         stats.labels = labels[labelSetIndex] as SeriesLabels | null;
         stats.serviceHash = serviceHashes[labelSetIndex] as number;
         stats.longestNs = getStepLimitNs(block.longest[index] as number);
-        if (predicate(stats) !== no) frameMask |= seriesFrameMask;
+        mayMatch = predicate(stats) !== no;
       }
-    if (frameMask !== 0) yield { block, frameMask };
+    if (mayMatch) yield block;
     stats.filterOffset += block.shardBytes;
   }
 }
@@ -146,12 +136,12 @@ function* scanSpanCandidates(
 function* scanRecordCandidates(
   { blocks }: WindowSummary,
   predicate: SeriesPredicate,
-): Generator<CandidateFrames | null, void, void> {
+): Generator<SummarizedBlock | null, void, void> {
   const stats = { ...unknownSeries };
   for (const [blockIndex, block] of blocks.entries()) {
     if (blockIndex % blocksPerYield === 0) yield null;
     stats.block = block;
-    if (!isEmptyRange(block.records) && predicate(stats) !== no) yield { block, frameMask: allFrames };
+    if (!isEmptyRange(block.records) && predicate(stats) !== no) yield block;
     stats.filterOffset += block.shardBytes;
   }
 }

@@ -39,7 +39,7 @@ export interface ScopeMatcher extends ResidualPredicate {
 
 const maxCachedScopes = 4_096;
 
-export const noMatch: ScopeMatcher = { verdict: 'none', requiredSubstring: null, matches: () => false };
+const noMatch: ScopeMatcher = { verdict: 'none', requiredSubstring: null, matches: () => false };
 
 /** Throws a PatternError if the condition has an invalid or oversized pattern. */
 export function compileSpanCondition(condition: SpanCondition): SpanMatcher {

@@ -5,7 +5,7 @@
 import { addSeverityNames, encodeTaggedBytes, maxSeverityNumber } from '../../otlp/logs/record-event.ts';
 import { bodyKey } from '../../otlp/logs/stored-record.ts';
 import { eventsTag, SpanFields } from '../../otlp/span-fields.ts';
-import { combineOperands, type SpanCondition } from '../language/query.ts';
+import { combineOperands, passesAlways, type SpanCondition } from '../language/query.ts';
 import { everyRecord, isPlaceholderTest, readsRecordScope } from '../language/record-condition.ts';
 import { compileSpanCondition } from './span-matcher.ts';
 
@@ -23,7 +23,7 @@ const severitySpans = Array.from({ length: maxSeverityNumber }, (_, index) => {
 const matchRegardlessOfContent = (operands: SpanCondition): SpanCondition => ({
   kind: 'predicate',
   operands,
-  passes: () => true,
+  passes: passesAlways,
   projection: {},
   records: everyRecord,
 });

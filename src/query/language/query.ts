@@ -141,6 +141,9 @@ export type LeafCondition =
 /** `fields` must already have been read from the span in `bytes`. */
 export type SpanPredicate = (scope: BlockScope, bytes: Uint8Array, fields: SpanFields) => boolean;
 
+/** Unlike an equivalent closure, this predicate can be sent to a worker. */
+export const passesAlways: SpanPredicate = () => true;
+
 export type StringTest =
   | { readonly kind: 'equals'; readonly text: string }
   | { readonly kind: 'prefix'; readonly text: string }

@@ -3,11 +3,11 @@
  * its span, so it can only make a test of attributes, text or the writer true, never false (rule S6 in docs/protocol.md).
  */
 import { placeholderKey, unsampledKey } from '../../otlp/logs/placeholder.ts';
-import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
+import { everySpan, passesAlways, type SpanCondition, type TraceCondition } from './query.ts';
 import { splitByTraceIds } from './trace-id-conditions.ts';
 
 /** Selects every log record. `everySpan` cannot be used for this, because `toRecordCondition` maps it to null. */
-export const everyRecord: SpanCondition = { kind: 'predicate', operands: everySpan, passes: () => true };
+export const everyRecord: SpanCondition = { kind: 'predicate', operands: everySpan, passes: passesAlways };
 
 export const hasAttribute = (key: string): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } });
 
@@ -150,7 +150,7 @@ function extendToPlaceholders(condition: SpanCondition): SpanCondition {
   // Trace IDs must stay outside the `predicate` condition, so that the traces are still found through the index.
   // `everyRecord` is always true, but makes the read load log records.
   if (residual === null) return { kind: 'and', operands: [condition, everyRecord] };
-  return { kind: 'predicate', operands: condition, passes: () => true, projection: {}, includesPlaceholders: true };
+  return { kind: 'predicate', operands: condition, passes: passesAlways, projection: {}, includesPlaceholders: true };
 }
 
 /**

@@ -2,7 +2,7 @@
 import { durationOperand, type SpanMeasure } from '../../common/measures.ts';
 import { minuteMs } from '../../common/units.ts';
 import { type Aggregator, needsSpans, type SpanClass, type SpanSummary } from '../aggregate/aggregator.ts';
-import { getLabelValue, isLabelIncomplete } from '../aggregate/group-values.ts';
+import { getLabelValue, isLabelIncomplete, listGroupScopeKeys } from '../aggregate/group-values.ts';
 import type { MeasurePlan, MeasureQuery } from './measure-plan.ts';
 import { MeasureSink, type RowGroup, toRowGroup } from './measure-sink.ts';
 import { MeasureTable } from './measure-table.ts';
@@ -19,6 +19,7 @@ export const canMeasureRollups = ({ measures, stepMs }: MeasureQuery, { keys, nu
 
 export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTable }, RowGroup> {
   readonly projection;
+  readonly scopeKeys;
   readonly measure = 'durations';
   readonly #table: MeasureTable;
   readonly #sink: MeasureSink;
@@ -26,6 +27,7 @@ export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTa
   constructor(plan: MeasurePlan) {
     this.#table = new MeasureTable(plan);
     this.#sink = new MeasureSink(this.#table);
+    this.scopeKeys = plan.keys.flatMap(listGroupScopeKeys);
     this.projection = this.#sink.projection;
   }
 

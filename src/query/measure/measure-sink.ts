@@ -16,12 +16,14 @@ import { CellSummarizer } from '../aggregate/cell-summarizer.ts';
 import { createGroupValueReader, type SpanGroupValues } from '../aggregate/group-values.ts';
 import { ClassEvaluator, type ClassFunction } from '../filter/class-evaluator.ts';
 import type { SlotVerdicts } from '../filter/slot-verdicts.ts';
-import { restrictToBlocks, type Selection } from '../scan/segment-scan.ts';
-import type { SpanSink } from '../scan/span-scan.ts';
+import type { ColumnSink, SpanSink } from '../scan/span-scan.ts';
 import type { SpanVisitor } from '../scan/span-slice.ts';
 import { findGridStep, readSegmentSteps, type SegmentSteps, type StepGrid } from '../scan/step-grid.ts';
+import { defineColumnTask } from '../tasks/scan-tasks.ts';
+import { restrictToBlocks, type Selection } from '../tasks/selection.ts';
 import { type ColumnKernel, createMeasureInputs, type MeasureInput } from './measure-inputs.ts';
-import type { MeasureTable, Tally } from './measure-table.ts';
+import type { MeasurePlan } from './measure-plan.ts';
+import { type EncodedMeasureTable, MeasureTable, type Tally } from './measure-table.ts';
 
 export interface RowGroup extends Group {
   readonly rowId: string;
@@ -55,8 +57,7 @@ export class MeasureSink implements SpanSink {
   readonly #evaluator: ClassEvaluator<RowGroup>;
   readonly #cells = new CellSummarizer();
 
-  /** `grid` may cover only part of the plan's time range. */
-  constructor(table: MeasureTable, grid = table.plan.grid) {
+  constructor(table: MeasureTable) {
     const readers = table.plan.keys.map(createGroupValueReader);
     this.projection = mergeProjections([...readers.map(({ projection }) => projection), { fieldTags: [statusTag] }]);
     this.classify = (scope, bytes, fields) => {
@@ -64,10 +65,21 @@ export class MeasureSink implements SpanSink {
       return toRowGroup(table, values, fields.statusCode);
     };
     this.#table = table;
-    this.#grid = grid;
+    this.#grid = table.plan.grid;
     this.#inputs = createMeasureInputs(table.plan);
     this.#classColumn = defineClassColumn(this.projection);
     this.#evaluator = new ClassEvaluator(this.classify);
+  }
+
+  get columns(): ColumnSink<MeasurePlan, EncodedMeasureTable> {
+    const table = this.#table;
+    return {
+      task: measureTask,
+      params: table.plan,
+      *merge(outputs) {
+        for (const output of outputs) yield* table.merge(output);
+      },
+    };
   }
 
   /** Ignores a span that starts outside the grid's time range. */
@@ -79,15 +91,13 @@ export class MeasureSink implements SpanSink {
     for (const input of this.#inputs) input.addSpan(tally, scope, bytes, fields);
   };
 
-  readonly readSelection = (selection: Selection): WaitingJob<Iterable<void>> => this.#readColumns(selection);
-
-  *#readColumns(selection: Selection): WaitingJob<Iterable<void>> {
+  *addSelection(selection: Selection): WaitingJob<void> {
     const { reader } = selection;
     const steps = this.#table.hasOverflowed ? null : yield* readSegmentSteps(this.#grid, reader);
-    if (steps === null) return [];
+    if (steps === null) return;
     const kernels: ColumnKernel[] = [];
     for (const input of this.#inputs) kernels.push(yield* input.readColumn(reader));
-    return this.#addColumns({
+    yield* this.#addColumns({
       steps,
       kernels,
       scopes: (yield* reader.read(scopeColumn)).scopes,
@@ -130,6 +140,18 @@ export class MeasureSink implements SpanSink {
     }
   }
 }
+
+export const measureTask = defineColumnTask('measure', (plan: MeasurePlan) => {
+  const table = new MeasureTable(plan);
+  const sink = new MeasureSink(table);
+  return {
+    get memoryBytes() {
+      return table.measureBytes();
+    },
+    add: (selection) => sink.addSelection(selection),
+    finish: () => table.encode(),
+  };
+});
 
 function replaceCells(slotCells: Int32Array, replacements: Int32Array): void {
   for (let slot = 0; slot < slotCells.length; slot += 1) {

@@ -136,9 +136,13 @@ export class MeasureTable {
   #checkMemory(): void {
     // The interval grows, because rollups add many spans at little cost.
     this.#nextMemoryCheck = 1.1 * this.spanCount + spansPerMemoryCheck;
+    this.hasOverflowed ||= this.measureBytes() > limits.aggregateBytesMax;
+  }
+
+  measureBytes(): number {
     let bytes = this.#rowIdBytes;
     for (const row of this.rows.values()) for (const tally of row.values()) bytes += tally.memoryBytes;
-    this.hasOverflowed ||= bytes > limits.aggregateBytesMax;
+    return bytes;
   }
 
   *encode(): Generator<void, EncodedMeasureTable, void> {

@@ -1,6 +1,6 @@
 /**
- * Opens blocks for reading, whether or not they are packed. A search caches its open blocks and their matching frames.
- * Reading a trace that the scan found usually needs the same frames again.
+ * Opens blocks for reading, whether or not they are packed. A search caches its open blocks and their frames, because
+ * consecutive results usually share them.
  */
 import type { Codec } from '../../platform/codec.ts';
 import type { Entry, LogIndex } from '../../raft/types.ts';
@@ -10,22 +10,19 @@ import type { LogBlockSource } from '../read-view.ts';
 
 const maxCachedBytes = 16 * 1024 * 1024;
 
-export type Frame = ReturnType<BlockReader['frame']>;
+type Frame = ReturnType<BlockReader['frame']>;
 
 /** A block that is stored as a log entry. */
-export class EntryBlock extends BlockReader {
+class EntryBlock extends BlockReader {
   /** The timestamp of the entry. */
   readonly timeMs: number;
-  /** Whether deleted traces may have been removed, which renumbers the frames. */
-  readonly isRewritten: boolean;
   /** The size of the entry and of the retained frames. */
   memoryBytes: number;
   readonly #retainedFrames: (Frame | undefined)[] = [];
 
-  constructor({ payload, timeMs, rewritten }: Entry, codec: Codec) {
+  constructor({ payload, timeMs }: Entry, codec: Codec) {
     super(payload, codec);
     this.timeMs = timeMs;
-    this.isRewritten = rewritten !== undefined;
     this.memoryBytes = payload.length;
   }
 
@@ -36,11 +33,6 @@ export class EntryBlock extends BlockReader {
     if (scratch === undefined) return this.#retain(frameNumber, super.frame(frameNumber));
     // The last frame also holds the scopes, so it is decompressed into a buffer of its own anyway.
     return super.frame(frameNumber, frameNumber === this.frameCount - 1 ? undefined : scratch);
-  }
-
-  /** Retains a frame that may be in a scratch buffer. */
-  retainCopy(frameNumber: number, { raw, end }: Frame): void {
-    if (this.#retainedFrames[frameNumber] === undefined) this.#retain(frameNumber, { raw: raw.slice(), end });
   }
 
   #retain(frameNumber: number, frame: Frame): Frame {
@@ -60,15 +52,6 @@ export async function openBlock(
 ): Promise<OpenBlock | null> {
   const pack = packs?.find(index) == null ? null : await packs.open(index);
   if (pack !== null) return PackedBlock.open(pack, index);
-  return openEntryBlock({ read }, index, codec);
-}
-
-/** Like `openBlock`, but rebuilds the entry if it is packed. */
-export async function openEntryBlock(
-  { read }: Pick<LogBlockSource, 'read'>,
-  index: LogIndex,
-  codec: Codec,
-): Promise<EntryBlock | null> {
   const entry = await read(index);
   return entry?.kind === 'block' ? new EntryBlock(entry, codec) : null;
 }
@@ -84,22 +67,9 @@ export class OpenBlockCache {
   }
 
   /** Resolves with null if the entry has expired or is not a block. */
-  open(source: LogBlockSource, index: LogIndex): Promise<OpenBlock | null> {
-    return this.#open(source, index, openBlock);
-  }
-
-  /** Like `open`, but rebuilds the entry if it is packed. */
-  openEntry(source: LogBlockSource, index: LogIndex): Promise<EntryBlock | null> {
-    return this.#open(source, index, openEntryBlock);
-  }
-
-  async #open<Block extends OpenBlock>(
-    source: LogBlockSource,
-    index: LogIndex,
-    open: (source: LogBlockSource, index: LogIndex, codec: Codec) => Promise<Block | null>,
-  ): Promise<Block | EntryBlock | null> {
+  async open(source: LogBlockSource, index: LogIndex): Promise<OpenBlock | null> {
     const key = `${source.log} ${index}`;
-    const block = this.#blocks.get(key) ?? (await open(source, index, this.#codec));
+    const block = this.#blocks.get(key) ?? (await openBlock(source, index, this.#codec));
     if (!(block instanceof EntryBlock)) return block;
     this.#blocks.delete(key);
     this.#blocks.set(key, block);

@@ -15,8 +15,6 @@ import { everySpan } from '../language/query.ts';
 export interface CandidateBlock {
   readonly window: ViewWindow;
   readonly index: LogIndex;
-  /** Bit n is set if a frame whose number modulo 8 is n may contain a match. */
-  readonly frameMask: number;
   /** An upper bound on the start times of the block's spans within the requested range. */
   readonly boundNs: bigint;
 }
@@ -46,13 +44,13 @@ export async function findCandidateBlocks(
   if (shards.includes(null)) return [];
   const filters = new Map(filterShards.map((shard, position) => [shard, shards[position] as Uint8Array]));
   const candidates: CandidateBlock[] = [];
-  const candidateFrames = await executor.run(pruner.findCandidates(summary, skipsFilters ? null : filters));
-  for (const { block, frameMask } of candidateFrames) {
+  const blocks = await executor.run(pruner.findCandidates(summary, skipsFilters ? null : filters));
+  for (const block of blocks) {
     const { index } = block;
     const boundNs = getStartUpperBound(block, time, pruner.contents);
     // The summary of a window in memory keeps growing after the view is opened.
     if (boundNs !== null && index >= (ranges[findFirstEndingAtOrAfter(ranges, index)]?.first ?? Infinity))
-      candidates.push({ window, index, frameMask, boundNs });
+      candidates.push({ window, index, boundNs });
   }
   return candidates;
 }
@@ -103,17 +101,18 @@ export const findHighestBound = (blocks: readonly CandidateBlock[]): bigint =>
 
 /**
  * The size of a group of blocks without a segment that is converted at once. The first is about one pack. A sample uses
- * smaller groups, so that it can spread them more evenly.
+ * smaller groups, so that it can spread them more evenly, and so does a search, which may need only a few spans.
  */
-const convertedBytes = { convert: 512 * KiB, sample: 128 * KiB };
+const convertedBytes = { convert: 512 * KiB, sample: 128 * KiB, read: 128 * KiB };
+const maxBlocksPerRead = 64;
 
 /**
  * Splits blocks into the groups that a scan visits at once: the blocks of one segment, or a run of blocks without one,
- * which the scan will read, convert or sample. Groups are in the order of their first blocks.
+ * which the scan will convert. Groups are in the order of their first blocks.
  */
 export function groupBlocks(
   blocks: readonly CandidateBlock[],
-  purpose: 'read' | keyof typeof convertedBytes,
+  purpose: keyof typeof convertedBytes,
 ): CandidateBlock[][] {
   const groups: CandidateBlock[][] = [];
   const groupsBySource = new Map<object, CandidateBlock[]>();
@@ -125,9 +124,8 @@ export function groupBlocks(
       const canExtend =
         segment === null &&
         isSameLog &&
-        (purpose === 'read'
-          ? group.length < scanConcurrency
-          : group.length * estimateBlockBytes(block) < convertedBytes[purpose]);
+        (purpose !== 'read' || group.length < maxBlocksPerRead) &&
+        group.length * estimateBlockBytes(block) < convertedBytes[purpose];
       segment = findSegment(block);
       if (segment !== null) groupsBySource.set(segment.source, (group = groupsBySource.get(segment.source) ?? []));
       else if (!canExtend) group = [];

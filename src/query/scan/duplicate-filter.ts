@@ -4,30 +4,23 @@ import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
 import { span as spanSchema } from '../../otlp/schema.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import { computeSpanIdentity, sortScopeAttributes } from '../../otlp/trace-merge.ts';
-import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { BlockMarks, DuplicateCounts } from '../../store/index/duplicate-marks.ts';
-import type { Pack } from '../../store/packs/pack.ts';
-import { PackedBlock } from '../../store/packs/packed-block.ts';
-import type { Column, SegmentReader } from '../../store/segments/segment.ts';
-import { readPackedKeys } from '../../store/segments/span-keys.ts';
 import { addToCount } from '../counts.ts';
 import { listConjuncts, type SpanCondition } from '../language/query.ts';
 import type { ViewDuplicates, ViewWindow } from '../read-view.ts';
+import type { MarkedBlock } from '../tasks/scan-protocol.ts';
 import type { CandidateBlock } from './candidate-blocks.ts';
-
-/** The marks of one block, located in a segment. */
-interface MarkColumn extends Column {
-  readonly slots: Uint32Array;
-  readonly originals: Float64Array;
-  readonly originalsOfWriter: Float64Array;
-}
 
 interface WindowState extends Omit<ViewDuplicates, 'counts'> {
   readonly countsByBlock: ReadonlyMap<LogIndex, DuplicateCounts>;
   readonly reroutedByBlock: ReadonlyMap<LogIndex, number>;
 }
+
+/** Each running task needs the marks of one window at a time. */
+const maxWindowsWithMarks = 16;
 
 export class DuplicateFilter {
   /**
@@ -37,7 +30,7 @@ export class DuplicateFilter {
   readonly #writers: 'ignored' | 'one' | 'several';
   readonly #states = new Map<ViewWindow, WindowState>();
   readonly #joinedMatches = new Set<string>();
-  #lastMarks: { readonly state: WindowState; readonly blocks: readonly BlockMarks[] } | null = null;
+  readonly #recentMarks = new BoundedCache<WindowState, ReturnType<WindowState['readMarks']>>(maxWindowsWithMarks);
 
   constructor(condition: SpanCondition) {
     this.#writers = !readsWriter(condition) ? 'ignored' : selectsOneWriter(condition) ? 'one' : 'several';
@@ -101,41 +94,20 @@ export class DuplicateFilter {
     return [...blocks].filter((index) => index >= window.first && index <= window.last);
   }
 
-  /** Returns the slots of the spans in `blocks` that have an earlier copy which has not expired. */
-  *findCopies(reader: SegmentReader, blocks: readonly CandidateBlock[]): WaitingJob<number[]> {
-    const copies: number[] = [];
-    for (const block of blocks) {
-      const markCount = this.countMarks(block);
-      if (markCount === 0) continue;
-      const state = this.#getState(block.window);
-      const column = yield* reader.read({
-        key: `marks ${block.index} ${markCount} ${state.version}`,
-        build: (pack) => this.#locateMarks(pack, block.index, state),
+  listMarkedBlocks(blocks: readonly CandidateBlock[]): MarkedBlock[] {
+    const isPerWriter = this.#writers !== 'ignored';
+    return blocks
+      .filter((block) => this.countMarks(block) > 0)
+      .map((block) => {
+        const { version, expiredThrough } = this.#getState(block.window);
+        return { index: block.index, version: `${this.countMarks(block)} ${version}`, expiredThrough, isPerWriter };
       });
-      const originals = this.#writers === 'ignored' ? column.originals : column.originalsOfWriter;
-      for (let mark = 0; mark < originals.length; mark += 1)
-        if ((originals[mark] as number) > state.expiredThrough) copies.push(column.slots[mark] as number);
-    }
-    return copies;
   }
 
-  /** A mark has no span if its trace has been purged. */
-  *#locateMarks(pack: Pack, index: LogIndex, state: WindowState): WaitingJob<MarkColumn> {
-    if (this.#lastMarks?.state !== state)
-      this.#lastMarks = { state, blocks: (yield* waitFor(state.readMarks())) ?? [] };
-    const { marks = [] } = this.#lastMarks.blocks.find(({ block }) => block === index) ?? {};
-    const block = PackedBlock.open(pack, index);
-    const slotsByKey = new Map(marks.map(({ key }): [number, number[]] => [key, []]));
-    if (block !== null) {
-      const { start } = block.getRows();
-      for (const [position, key] of readPackedKeys(block).keys.entries())
-        slotsByKey.get(key)?.push(pack.rows.rowSlot[start + position] as number);
-    }
-    const located = marks.filter(({ key, ordinal }) => slotsByKey.get(key)?.[ordinal] !== undefined);
-    const slots = Uint32Array.from(located, ({ key, ordinal }) => slotsByKey.get(key)?.[ordinal] as number);
-    const originals = Float64Array.from(located, ({ original }) => original);
-    const originalsOfWriter = Float64Array.from(located, ({ originalOfWriter }) => originalOfWriter);
-    return { slots, originals, originalsOfWriter, memoryBytes: slots.byteLength + 2 * originals.byteLength };
+  async readMarks({ window, index }: CandidateBlock): Promise<BlockMarks['marks']> {
+    const state = this.#getState(window);
+    const blocks = await this.#recentMarks.getOrCreate(state, state.readMarks);
+    return blocks?.find(({ block }) => block === index)?.marks ?? [];
   }
 }
 

@@ -2,38 +2,41 @@
  * Scans blocks for the visible spans that meet a condition and start in a time range. A span includes those of its log
  * records on which the condition or the visitor depends.
  *
- * A *distinct* scan reads only segments, and converts other blocks first. It hides the marked copies of resent spans.
- * Any other scan visits those copies too, and reads an unpacked block row by row unless its segment rules it out.
+ * Workers read the segments. They reduce columns to partial results where the sink allows it, and otherwise return whole
+ * spans. Log records are joined on the main thread. A *distinct* scan hides the marked copies of resent spans.
  */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { sumCounts } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { isDecidedByColumns } from '../filter/segment-selector.ts';
-import { maybe } from '../filter/slot-verdicts.ts';
-import { compileSpanCondition, noMatch, type SpanMatcher } from '../filter/span-matcher.ts';
+import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
 import { toStoredRecordCondition } from '../filter/stored-record-condition.ts';
 import { assertRecordsJoined } from '../joined-records.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { toRecordCondition, withoutRecordTests } from '../language/record-condition.ts';
 import type { ReadView, ScanWindow, ViewWindow } from '../read-view.ts';
+import { toPortableCondition } from '../tasks/portable-condition.ts';
+import type { ScanTask } from '../tasks/scan-protocol.ts';
+import { assembleSpansTask, findBlocksTask } from '../tasks/scan-tasks.ts';
+import { visitSpanBatch } from '../tasks/span-batch.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
-import { AssemblyScan } from './assembly-scan.ts';
 import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
-import { type OpenBlockCache, openEntryBlock } from './block-cache.ts';
-import { BlockScan } from './block-scan.ts';
 import {
   type CandidateBlock,
   findCandidateBlocks,
   findHighestBound,
+  findSegment,
   groupBlocks,
-  scanConcurrency,
 } from './candidate-blocks.ts';
 import { DuplicateFilter } from './duplicate-filter.ts';
 import { loadRecordOverlay, type RecordOverlay } from './record-overlay.ts';
 import { listRecordWindows } from './record-windows.ts';
-import { listSelectedBlocks, SegmentScan, type Selection, type SelectionVisitor } from './segment-scan.ts';
+import { ScanDispatcher } from './scan-dispatcher.ts';
 import type { SpanVisitor } from './span-slice.ts';
 import { joinSpan } from './trace-spans.ts';
+import { computeNextWaveSize } from './wave-size.ts';
 
 export interface SpanScanOptions {
   /**
@@ -44,19 +47,27 @@ export interface SpanScanOptions {
   /** Selects further records that the visitor needs, for example those with the attribute by which it groups. */
   readonly visitedRecords?: SpanCondition | undefined;
   readonly isDistinct?: boolean;
-  /** Retains the unpacked blocks and their frames that have a match, for a later read of the matching traces. */
-  readonly blockCache?: OpenBlockCache;
+}
+
+/** Reduces columns to partial results on workers, and merges those on the main thread. */
+export interface ColumnSink<Params = unknown, Output = unknown> {
+  /** A result of `defineColumnTask`. */
+  readonly task: ScanTask<Params, Output>;
+  readonly params: Params;
+  merge(outputs: readonly Output[]): Iterable<void>;
 }
 
 /** Receives the spans of a scan, as columns where possible. */
 export interface SpanSink {
   readonly addSpan: SpanVisitor;
-  /**
-   * Reads the columns that the sink needs, and returns a job that adds the spans whose verdict is `yes`. Null if the
-   * sink needs whole spans.
-   */
-  readonly readSelection: ((selection: Selection) => WaitingJob<Iterable<void>>) | null;
+  /** Absent if the sink needs whole spans. */
+  readonly columns?: ColumnSink | undefined;
 }
+
+type BlockGroup = readonly CandidateBlock[];
+
+/** Conversions are slow and cannot be abandoned, and a wave holds their results in memory. */
+const maxConversionsPerWave = 8;
 
 /** Scans the blocks that log records affect. */
 interface JoinedScan extends RecordOverlay {
@@ -65,19 +76,20 @@ interface JoinedScan extends RecordOverlay {
   readonly matcher: SpanMatcher;
 }
 
-/** Reuses its buffers, so calls other than `findCandidates` must not overlap. */
+/** Calls other than `findCandidates` must not overlap. */
 export class SpanScan {
   /** Null unless the scan is distinct. */
   readonly duplicates: DuplicateFilter | null;
   /** Whether the condition is decided without assembling spans. */
   readonly isDecidedByColumns: boolean;
+  readonly dispatcher: ScanDispatcher;
+  /** The number of groups that the next `visitWave` accepts. */
+  waveSize = 1;
   readonly #view: ReadView;
   readonly #time: TimeRangeNs;
   readonly #pruner: Pruner;
-  readonly #segmentScan: SegmentScan;
-  readonly #assemblyScan: AssemblyScan;
-  readonly #blockScan: BlockScan;
-  readonly #blockCache: OpenBlockCache | null;
+  /** Null if the workers decide the condition. */
+  readonly #residualMatcher: SpanMatcher | null;
   /** Null if no record can affect the result. The records are loaded on first use. */
   readonly #getJoinedScan: (() => Promise<JoinedScan | null>) | null = null;
 
@@ -89,24 +101,19 @@ export class SpanScan {
     options: SpanScanOptions = {},
     duplicates = options.isDistinct === true ? new DuplicateFilter(requestedCondition) : null,
   ) {
-    const { contents = 'joined', visitedRecords, blockCache = null } = options;
+    const { contents = 'joined', visitedRecords } = options;
     const scannedContents = contents === 'records' ? 'records' : 'spans';
     const condition = contents === 'records' ? toStoredRecordCondition(requestedCondition) : requestedCondition;
-    const { allowsScope } = view.visibility.select(scannedContents);
+    const visibility = view.visibility.select(scannedContents).toPortable();
     const matcher = compileSpanCondition(condition);
-    const visibleMatcher: SpanMatcher = {
-      ...matcher,
-      forScope: (scope) => (allowsScope(scope) ? matcher.forScope(scope) : noMatch),
-    };
+    const portable = toPortableCondition(condition);
+    this.dispatcher = new ScanDispatcher(view, { condition: portable, visibility, time }, duplicates);
     this.duplicates = duplicates;
-    this.isDecidedByColumns = isDecidedByColumns(condition);
+    this.isDecidedByColumns = portable.isExact && isDecidedByColumns(condition);
     this.#view = view;
     this.#time = time;
     this.#pruner = compilePruner(view.visibility.restrictSpans(condition), scannedContents);
-    this.#segmentScan = new SegmentScan(view, condition, allowsScope);
-    this.#assemblyScan = new AssemblyScan(visibleMatcher, time);
-    this.#blockScan = new BlockScan(visibleMatcher, time, { retainsFrames: blockCache !== null });
-    this.#blockCache = blockCache;
+    this.#residualMatcher = portable.isExact ? null : matcher;
     const operands = visitedRecords === undefined ? [condition] : [condition, visitedRecords];
     const recordCondition =
       contents === 'joined' ? toRecordCondition({ kind: 'or', operands }, { includesNegated: true }) : null;
@@ -141,29 +148,54 @@ export class SpanScan {
     );
   }
 
-  /** Returns the blocks of a group (see `groupBlocks`) that their segment does not rule out. Ignores log records. */
-  *filter(group: readonly CandidateBlock[]): WaitingJob<CandidateBlock[]> {
-    const remaining: CandidateBlock[] = [];
-    const visit = function* (selection: Selection): WaitingJob<void> {
-      remaining.push(...(yield* listSelectedBlocks(selection)));
-    };
-    yield* this.#segmentScan.visit(group, visit, {
-      *visitBlocks(blocks) {
-        remaining.push(...blocks);
-        yield;
-      },
+  /** Returns the blocks of groups (see `groupBlocks`) that their segments do not rule out. Ignores log records. */
+  async filter(groups: readonly BlockGroup[]): Promise<CandidateBlock[]> {
+    const results = await this.dispatcher.runAll({ task: findBlocksTask, params: null }, groups);
+    return (results ?? []).flatMap(({ output, units }) => {
+      const indexes = new Set(output);
+      return units.flatMap(({ blocks }) => blocks.filter(({ index }) => indexes.has(index)));
     });
-    return remaining;
   }
 
   /** Visits the spans of candidate blocks, in the order of `groupBlocks`. */
   visit(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor): Promise<void> {
-    return runWaitingJob(this.#view.executor, this.visitAll(blocks, { addSpan: visitSpan, readSelection: null }));
+    return runWaitingJob(this.#view.executor, this.visitAll(blocks, { addSpan: visitSpan }));
   }
 
   *visitAll(blocks: readonly CandidateBlock[], sink: SpanSink, selectsCopies = false): WaitingJob<void> {
     for (const group of groupBlocks(blocks, this.duplicates === null ? 'read' : 'convert'))
       yield* this.visitGroup(group, sink, selectsCopies);
+  }
+
+  /**
+   * Visits a nonempty prefix of the groups in parallel, and returns its length. Only a single group can take longer
+   * than until `deadlineMs`.
+   */
+  *visitWave(groups: readonly BlockGroup[], sink: SpanSink, deadlineMs: number): WaitingJob<number> {
+    const { clock } = this.#view;
+    const { columns } = sink;
+    const joined = this.#getJoinedScan && (yield* waitFor(this.#getJoinedScan()));
+    let conversionCount = 0;
+    const end = groups.findIndex(
+      (group, position) =>
+        position === this.waveSize ||
+        (joined !== null && group.some(joined.affects)) ||
+        (findSegment(group[0] as CandidateBlock) === null && (conversionCount += 1) > maxConversionsPerWave),
+    );
+    const wave = end < 0 ? groups : groups.slice(0, end);
+    if (columns !== undefined && this.#residualMatcher === null && wave.length > 0) {
+      const startMs = clock.monotonicMs();
+      const outputBytes = yield* this.#visitColumns(wave, columns, wave.length > 1 ? { deadlineMs } : {});
+      if (outputBytes !== null) {
+        const endMs = clock.monotonicMs();
+        const cost = { groupCount: wave.length, elapsedMs: endMs - startMs, outputBytes };
+        this.waveSize = computeNextWaveSize(cost, deadlineMs - endMs);
+        return wave.length;
+      }
+    }
+    this.waveSize = 1;
+    yield* this.visitGroup(groups[0] as BlockGroup, sink);
+    return 1;
   }
 
   /** With `selectsCopies`, a distinct scan visits only the copies that it would otherwise hide. */
@@ -174,7 +206,7 @@ export class SpanScan {
       return;
     }
     const visitAffected = (addSpan: SpanVisitor): WaitingJob<void> =>
-      joined.scan.visitGroup(group.filter(joined.affects), { addSpan, readSelection: null }, selectsCopies);
+      joined.scan.visitGroup(group.filter(joined.affects), { addSpan }, selectsCopies);
     const joiner = yield* joined.getJoiner(visitAffected);
     const joinedFields = new SpanFields();
     const addSpan: SpanVisitor = (scope, storedBytes, storedFields, entryTimeMs) => {
@@ -198,46 +230,37 @@ export class SpanScan {
     yield* this.#visitStored(unaffectedBlocks, sink, selectsCopies);
   }
 
-  /** Visits the selections of a group, converting its blocks if necessary. Ignores log records and duplicates. */
-  visitSelections(group: readonly CandidateBlock[], visit: SelectionVisitor): WaitingJob<void> {
-    return this.#segmentScan.visit(group, visit);
+  /** Returns the size of the partial results, or null if nothing was added because a task was abandoned. */
+  *#visitColumns(
+    groups: readonly BlockGroup[],
+    columns: ColumnSink,
+    options: { readonly deadlineMs?: number; readonly selectsCopies?: boolean },
+  ): WaitingJob<number | null> {
+    const results = yield* waitFor(
+      this.dispatcher.runAll({ task: columns.task, params: columns.params, ...options }, groups),
+    );
+    if (results === null) return null;
+    yield* columns.merge(results.map(({ output }) => output));
+    return sumCounts(results.map(({ outputBytes }) => outputBytes));
   }
 
-  #visitStored(blocks: readonly CandidateBlock[], sink: SpanSink, selectsCopies: boolean): WaitingJob<void> {
-    const { duplicates } = this;
-    const visitBlocks = (unpacked: readonly CandidateBlock[]): WaitingJob<void> =>
-      this.#visitEntries(unpacked, sink.addSpan);
-    return this.#segmentScan.visit(blocks, (selection) => this.#visitSelection(selection, sink), {
-      duplicates,
-      selectsCopies,
-      cachesPacks: sink.readSelection === null,
-      ...(duplicates === null && { visitBlocks }),
-    });
-  }
-
-  *#visitSelection(selection: Selection, { addSpan, readSelection }: SpanSink): WaitingJob<void> {
-    const { reader, verdicts } = selection;
-    if (readSelection !== null) {
-      const addColumns = yield* readSelection(selection);
-      if (typeof verdicts === 'number' ? verdicts === maybe : verdicts.includes(maybe))
-        yield* this.#assemblyScan.visit(selection, addSpan, maybe);
-      if (verdicts !== maybe) yield* addColumns;
-    } else if (this.duplicates === null && reader.segment.source instanceof Uint8Array)
-      // Decompressing the entries is cheaper than assembling their spans.
-      yield* this.#visitEntries(yield* listSelectedBlocks(selection), addSpan);
-    else yield* this.#assemblyScan.visit(selection, addSpan);
-  }
-
-  *#visitEntries(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor): WaitingJob<void> {
-    for (let offset = 0; offset < blocks.length; offset += scanConcurrency) {
-      const batch = blocks.slice(offset, offset + scanConcurrency);
-      const reads = batch.map(
-        ({ window, index }) =>
-          this.#blockCache?.openEntry(window, index) ?? openEntryBlock(window, index, this.#view.codec),
-      );
-      for (const [position, block] of (yield* waitFor(Promise.all(reads))).entries())
-        if (block !== null) yield* this.#blockScan.scan(block, batch[position] as CandidateBlock, visitSpan);
+  *#visitStored(group: BlockGroup, { addSpan, columns }: SpanSink, selectsCopies: boolean): WaitingJob<void> {
+    const matcher = this.#residualMatcher;
+    if (group.length === 0) return;
+    if (columns !== undefined && matcher === null) {
+      yield* this.#visitColumns([group], columns, { selectsCopies });
+      return;
     }
+    const results = yield* waitFor(
+      this.dispatcher.runAll({ task: assembleSpansTask, params: null, selectsCopies }, [group]),
+    );
+    const matchers = new Map<BlockScope, ScopeMatcher>();
+    for (const { output } of results ?? [])
+      yield* visitSpanBatch(output.spans, (scope, bytes, fields, span) => {
+        if (matcher !== null && !matchers.has(scope)) matchers.set(scope, matcher.forScope(scope));
+        if (matchers.get(scope)?.matches(bytes, fields) !== false)
+          addSpan(scope, bytes, fields, output.entryTimesMs[span]);
+      });
   }
 }
 
@@ -247,7 +270,8 @@ export interface SpanSelection extends Pick<SpanScanOptions, 'visitedRecords'> {
 }
 
 /** One step of `scanSpans`: a window to expand, or a group of blocks to scan. */
-type ScanItem = BoundedItem & ({ readonly window: ScanWindow } | { readonly blocks: readonly CandidateBlock[] });
+type ScanItem = (BoundedItem & { readonly window: ScanWindow }) | GroupItem;
+type GroupItem = BoundedItem & { readonly blocks: BlockGroup };
 
 export interface ScanEnd {
   /** After a timeout, all spans that start after this time have been visited. Otherwise null. */
@@ -257,8 +281,8 @@ export interface ScanEnd {
 }
 
 /**
- * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called after each group of
- * blocks, returns true. A window's summary is read only when the scan reaches it.
+ * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called once for each group
+ * of blocks, returns true. A window's summary is read only when the scan reaches it.
  */
 export async function scanSpans(
   { condition, time, ...options }: SpanSelection & Pick<SpanScanOptions, 'isDistinct'>,
@@ -268,21 +292,34 @@ export async function scanSpans(
 ): Promise<ScanEnd> {
   const scan = new SpanScan(view, condition, time, options);
   const { duplicates } = scan;
-  const spanSink = typeof sink === 'function' ? { addSpan: sink, readSelection: null } : sink;
+  const spanSink = typeof sink === 'function' ? { addSpan: sink } : sink;
   const queue = new BestFirstQueue<ScanItem>();
   let hasUnresolvedCopies = false;
   for (const window of view.windows(time)) queue.push({ boundNs: window.boundNs, tieBreaker: '', window });
-  for (let top = queue.pop(); top !== undefined; top = queue.pop()) {
+  /** The groups that have left the queue, but have not been scanned. */
+  const pending: GroupItem[] = [];
+  let plannedWindowCount = 0;
+  for (let next = queue.first; next !== undefined; next = pending[0] ?? queue.first) {
     if (view.clock.monotonicMs() >= view.deadlineMs)
-      return { searchedToNs: view.visibility.roundProgress(top.boundNs), hasUnresolvedCopies };
-    if ('window' in top) {
+      return { searchedToNs: view.visibility.roundProgress(next.boundNs), hasUnresolvedCopies };
+    // Windows without candidates must not hold up the groups that have been found.
+    const isWaveFull = pending.length > 0 && Math.max(pending.length, plannedWindowCount) >= scan.waveSize;
+    const top = isWaveFull ? undefined : queue.pop();
+    if (top === undefined) {
+      plannedWindowCount = 0;
+      const groups = pending.map(({ blocks }) => blocks);
+      const scanned = pending.splice(
+        0,
+        await runWaitingJob(view.executor, scan.visitWave(groups, spanSink, view.deadlineMs)),
+      );
+      for (const { blocks } of scanned)
+        hasUnresolvedCopies ||= blocks.some((block) => (duplicates?.countUnresolved(block) ?? 0) > 0);
+      if (scanned.some(() => isDone())) break;
+    } else if ('window' in top) {
+      plannedWindowCount += 1;
       for (const blocks of groupBlocks(await scan.findCandidates(top.window), duplicates === null ? 'read' : 'convert'))
         queue.push({ boundNs: findHighestBound(blocks), tieBreaker: '', blocks });
-      continue;
-    }
-    await runWaitingJob(view.executor, scan.visitGroup(top.blocks, spanSink));
-    hasUnresolvedCopies ||= top.blocks.some((block) => (duplicates?.countUnresolved(block) ?? 0) > 0);
-    if (isDone()) break;
+    } else pending.push(top);
   }
   return { searchedToNs: null, hasUnresolvedCopies };
 }

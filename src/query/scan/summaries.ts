@@ -2,7 +2,6 @@
 import { limits } from '../../common/limits.ts';
 import type { SeriesLabels } from '../../store/blocks/series-labels.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
-import { allFrames } from '../filter/pruning.ts';
 import type { ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import type { CandidateBlock } from './candidate-blocks.ts';
@@ -95,7 +94,7 @@ export async function findListingBlocks(
           block.names.includes(nameId) ||
           hasRecords?.({ window, index }) === true) &&
         block.series.some((series) => isSeriesSelected[series] === true);
-      if (isCandidate) candidates.push({ window, index, boundNs, frameMask: allFrames });
+      if (isCandidate) candidates.push({ window, index, boundNs });
       yield;
     }
   };

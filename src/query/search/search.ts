@@ -23,7 +23,7 @@ import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import { everyRecord, toRecordCondition, withoutRecordTests } from '../language/record-condition.ts';
 import type { TraceIdPage, ReadView, RecordFinder, ScanWindow } from '../read-view.ts';
 import { BestFirstQueue, type BoundedItem } from '../scan/best-first-queue.ts';
-import { type CandidateBlock, findHighestBound, groupBlocks } from '../scan/candidate-blocks.ts';
+import { type CandidateBlock, findHighestBound, findSegment, groupBlocks } from '../scan/candidate-blocks.ts';
 import { OpenBlockCache } from '../scan/block-cache.ts';
 import { listRecordWindows } from '../scan/record-windows.ts';
 import { SpanScan } from '../scan/span-scan.ts';
@@ -137,8 +137,10 @@ type QueueItem = WindowItem | GroupItem | BlockItem | RemoteItem | TraceItem | R
 const kindOrder = { remote: '0', window: '0', group: '0', block: '1', trace: '2', result: '3' } as const;
 /** The number of windows, blocks or traces that are read concurrently. */
 const readConcurrency = 4;
-/** The number of segments that are tested between checks of the deadline. */
-const groupsPerStep = 8;
+/** Bounds the segments that are tested between checks of the deadline. */
+const maxGroupsPerStep = 128;
+/** The number of segments per step doubles while a step takes less time than this and finds few blocks. */
+const targetStepMs = 25;
 /** The number of traces that are fetched from other clusters concurrently. */
 const remoteConcurrency = 16;
 
@@ -184,6 +186,7 @@ class SearchRun {
   /** The highest bound with which each trace ID has been queued. */
   readonly #highestBoundByTrace = new Map<string, bigint>();
   readonly #evaluatedTraceIds = new Set<string>();
+  #groupsPerStep = 1;
 
   constructor(condition: TraceCondition, plan: SearchPlan, request: SearchRequest, options: SearchOptions) {
     const { time, scanTime = time, after } = request;
@@ -233,7 +236,7 @@ class SearchRun {
     if (windows.length === 0 && finders.length === 0) return;
     const { toNs } = this.#scanTime;
     const scan: Scan = {
-      spanScan: new SpanScan(this.#options, condition, localTime, { contents, blockCache: this.#blockCache }),
+      spanScan: new SpanScan(this.#options, condition, localTime, { contents }),
       toBoundNs: (timeNs) =>
         contents === 'spans' ? timeNs : timeNs + recordSkewNs < toNs ? timeNs + recordSkewNs : toNs,
     };
@@ -273,7 +276,7 @@ class SearchRun {
           await Promise.all(this.#popBatch('remote', Infinity).map((item) => this.#fetchRemotePage(item)));
           break;
         case 'group':
-          await runWaitingJob(this.#options.executor, this.#expandGroups());
+          await this.#expandGroups();
           break;
         case 'block':
           await runWaitingJob(this.#options.executor, this.#expandBlocks(this.#popBatch('block', readConcurrency)));
@@ -347,19 +350,29 @@ class SearchRun {
     }
   }
 
-  /** Queues the blocks that the columns do not rule out, from enough groups to fill a batch of reads. */
-  *#expandGroups(): WaitingJob<void> {
-    const blockItems: BlockItem[] = [];
-    for (let count = 0; count < groupsPerStep && blockItems.length < readConcurrency; count += 1) {
-      const [item] = this.#popBatch('group', 1);
-      if (item === undefined) break;
-      const { scan, blocks } = item;
-      for (const block of yield* scan.spanScan.filter(blocks)) {
-        const boundNs = scan.toBoundNs(block.boundNs);
-        blockItems.push({ kind: 'block', tieBreaker: kindOrder.block, boundNs, scan, block });
-      }
+  /** Queues the blocks that the columns do not rule out. A step can span windows, so that it occupies several workers. */
+  async #expandGroups(): Promise<void> {
+    const { clock } = this.#options;
+    const startMs = clock.monotonicMs();
+    const items = this.#popBatch('group', this.#groupsPerStep);
+    for (let count = 1; count < this.#groupsPerStep && items.length < this.#groupsPerStep; count += readConcurrency) {
+      await Promise.all(this.#popBatch('window', readConcurrency).map((window) => this.#expandWindow(window)));
+      items.push(...this.#popBatch('group', this.#groupsPerStep - items.length));
     }
-    for (const item of blockItems) this.#queue.push(item);
+    // Converting a group takes far longer than testing a cached one, so the size of a step does not carry over to it.
+    const deferred = new Set(
+      items.filter(({ blocks }) => findSegment(blocks[0] as CandidateBlock) === null).slice(readConcurrency),
+    );
+    for (const item of deferred) this.#queue.push(item);
+    let blockCount = 0;
+    for (const [scan, scanItems] of Map.groupBy(new Set(items).difference(deferred), (item) => item.scan))
+      for (const block of await scan.spanScan.filter(scanItems.map(({ blocks }) => blocks))) {
+        const boundNs = scan.toBoundNs(block.boundNs);
+        this.#queue.push({ kind: 'block', tieBreaker: kindOrder.block, boundNs, scan, block });
+        blockCount += 1;
+      }
+    const factor = blockCount < readConcurrency && clock.monotonicMs() - startMs < targetStepMs ? 2 : 1 / 2;
+    this.#groupsPerStep = Math.min(maxGroupsPerStep, Math.ceil(factor * items.length));
   }
 
   /** Queues the next page of traces from another cluster. */
@@ -383,7 +396,7 @@ class SearchRun {
         if (startNs > (newestNsByTrace.get(id) ?? -1n)) newestNsByTrace.set(id, startNs);
       };
       const blocks = scanItems.map(({ block }) => block);
-      yield* spanScan.visitAll(blocks, { addSpan, readSelection: null });
+      yield* spanScan.visitAll(blocks, { addSpan });
       for (const [traceId, newestNs] of newestNsByTrace) this.#addTrace(traceId, toBoundNs(newestNs));
     }
   }

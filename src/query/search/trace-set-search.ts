@@ -28,7 +28,7 @@ import type { ReadView } from '../read-view.ts';
 import { OpenBlockCache } from '../scan/block-cache.ts';
 import type { SpanVisitor, SpanSlice } from '../scan/span-slice.ts';
 import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
-import { scanConcurrency } from '../scan/candidate-blocks.ts';
+import { groupBlocks, scanConcurrency } from '../scan/candidate-blocks.ts';
 import { readTraceSpans } from '../scan/trace-spans.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
 import { DuplicateSpanFilter } from './duplicate-span-filter.ts';
@@ -238,8 +238,7 @@ function createScanPhase(
       const blocks = (await scan.findCandidates(window))
         .filter(({ index }) => index < lowestScannedIndex)
         .toSorted((a, b) => b.index - a.index);
-      for (let offset = 0; offset < blocks.length; offset += scanConcurrency) {
-        const batch = blocks.slice(offset, offset + scanConcurrency);
+      for (const batch of groupBlocks(blocks, 'read')) {
         await scan.visit(batch, visitSpan);
         lowestScannedIndex = Math.min(...batch.map(({ index }) => index));
         if (isPastDeadline(view)) return false;

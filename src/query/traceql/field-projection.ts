@@ -29,6 +29,10 @@ export function toProjection(fields: readonly TraceqlField[], { readsTraceState 
   return { fieldTags, attributeKeys };
 }
 
+/** Returns the attributes of a resource or scope that the fields can read. */
+export const listScopeKeys = (fields: readonly TraceqlField[]): string[] =>
+  fields.filter(({ kind }) => kind === 'attribute').map(({ name }) => name);
+
 /** Selects the log records whose events the fields can read, or returns undefined if they read no events. */
 export function buildLogRecordCondition(fields: readonly TraceqlField[]): SpanCondition | undefined {
   const eventFields = fields.filter((field) => getEventOrLinkLevel(field) === 'event');

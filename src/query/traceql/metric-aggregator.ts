@@ -5,7 +5,7 @@ import { type Aggregator, type Group, needsSpans, type SpanClass, type SpanSumma
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { formatField, type Metric, type Stage, type TraceqlField } from './ast.ts';
 import { createContext, type EvalContext, evaluateExpression } from './evaluate.ts';
-import { toProjection } from './field-projection.ts';
+import { listScopeKeys, toProjection } from './field-projection.ts';
 import { compileMatchSelector } from './matched-events.ts';
 import type { TypedAttribute } from './pipeline.ts';
 import { MetricSeries, type SampleGrid, type SeriesKey, toSeriesKey } from './series.ts';
@@ -64,6 +64,7 @@ const ungrouped = toGroup({ value: 0, labels: [], weight: 1 });
 
 export class MetricAggregator implements Aggregator<{ readonly series: MetricSeries }, MetricGroup> {
   readonly projection: SpanProjection | null;
+  readonly scopeKeys: readonly string[];
   readonly measure: 'count' | 'durations';
   spanCount = 0;
   readonly #metric: Metric;
@@ -77,6 +78,7 @@ export class MetricAggregator implements Aggregator<{ readonly series: MetricSer
     const measuredField = isDuration(metric.measuredField) ? null : metric.measuredField;
     const fields = [measuredField ?? [], groupByFields].flat();
     this.projection = toProjection(fields, { readsTraceState: isExtrapolated });
+    this.scopeKeys = listScopeKeys(fields);
     this.measure = isDuration(metric.measuredField) ? 'durations' : 'count';
     this.#metric = metric;
     this.#series = new MetricSeries(metric, grid);

@@ -20,7 +20,7 @@ import {
   toValueKey,
   allSpansStage,
 } from './ast.ts';
-import { buildLogRecordCondition, toProjection } from './field-projection.ts';
+import { buildLogRecordCondition, listScopeKeys, toProjection } from './field-projection.ts';
 import { compileMatchNarrower } from './matched-events.ts';
 import { buildExistenceConditions } from './translate.ts';
 
@@ -113,6 +113,7 @@ async function scanValues(request: TagValuesRequest, options: SearchOptions): Pr
   }
   const aggregator: Aggregator<null, Group & { readonly elements: readonly Scalar[] }> = {
     projection: toProjection([field]),
+    scopeKeys: listScopeKeys([field]),
     measure: 'count',
     spanCount: 0,
     classify(spans) {

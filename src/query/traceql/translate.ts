@@ -86,18 +86,30 @@ export function toExactCondition(expression: Expression): SpanCondition | null {
   return listFields(expression).some(isTraceLevelField) ? null : withResidualPredicate(condition, expression);
 }
 
-/** Matches the spans that meet both `pruningCondition` and the expression. */
-function withResidualPredicate(pruningCondition: SpanCondition, expression: Expression): SpanCondition {
+const residualExpressions = new WeakMap<SpanPredicate, Expression>();
+
+/** Returns the source of a result of `compileResidualPredicate`, and null for any other predicate. */
+export const findResidualExpression = (passes: SpanPredicate): Expression | null =>
+  residualExpressions.get(passes) ?? null;
+
+export function compileResidualPredicate(expression: Expression): SpanPredicate {
   const predicate = compileExpressionPredicate(expression);
   const testDecodedSpan = (scope: BlockScope, bytes: Uint8Array, fields: SpanFields): boolean =>
     predicate(decodeStoredSpan({ scope, bytes, start: fields.start, end: fields.end }), null);
+  const passes = compileSpanAttributePredicate(expression) ?? testDecodedSpan;
+  residualExpressions.set(passes, expression);
+  return passes;
+}
+
+/** Matches the spans that meet both `pruningCondition` and the expression. */
+function withResidualPredicate(pruningCondition: SpanCondition, expression: Expression): SpanCondition {
   const projection = toProjection(listFields(expression));
   return {
     kind: 'predicate',
     ...(projection && { projection }),
     operands: pruningCondition,
     records: buildFilterRecordCondition(expression),
-    passes: compileSpanAttributePredicate(expression) ?? testDecodedSpan,
+    passes: compileResidualPredicate(expression),
     requiredSubstring: findLinkedId(expression) ?? findPatternSubstring(expression),
   };
 }

@@ -37,7 +37,7 @@ import { type PurgeStatus, unknownPurgeStatus } from '../transport/transport.ts'
 import type { Packer } from './packer.ts';
 
 export interface TracePurgerOptions {
-  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
+  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'compute'>;
   readonly logger: Logger;
   readonly log: Pick<BlockLog, 'base'> & {
     readonly compactor: Pick<
@@ -215,6 +215,7 @@ export class TracePurger {
       await packs.eraseDroppedPacks();
       if (!(await localLog.compactTrimmedEntries())) return;
       await platform.executor.run(this.#options.segments.discardDeleted(tombstones));
+      await platform.compute.reset();
       record = await this.#saveRecord({ cleanTo: tombstoneIndex, sinceMs: platform.clock.nowMs(), blocks: [] });
     }
     this.#status = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };

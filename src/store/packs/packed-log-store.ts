@@ -113,6 +113,11 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     return this.packStore.open(info, options).catch(ignoreUnreadable);
   }
 
+  /** Returns the unverified bytes of a pack, or null if they cannot be read. */
+  async readPackRecord(range: EntryRange): Promise<Uint8Array | null> {
+    return this.packStore.readRecord(range).catch(ignoreUnreadable);
+  }
+
   /** Returns the bytes of a pack after verifying their checksum, or null if they cannot be read. */
   async readIntactPack(info: PackInfo): Promise<Uint8Array | null> {
     return this.packStore.readVerifiedRecord(info).catch(ignoreUnreadable);

@@ -220,7 +220,7 @@ export interface TraceColumn extends Column {
   readonly fingerprints: Float64Array;
 }
 
-export const toTraceColumn = (fingerprints: Float64Array): TraceColumn => ({
+const toTraceColumn = (fingerprints: Float64Array): TraceColumn => ({
   fingerprints,
   memoryBytes: fingerprints.byteLength,
 });

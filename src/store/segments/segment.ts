@@ -1,7 +1,7 @@
 /**
  * A segment presents the spans of consecutive log entries as columns. It is backed by a pack, which is either on disk
  * or exists only in memory. Columns are read from the scan index or derived from the pack on first use, list the spans
- * in slot order (see pack-format.ts), and are cached by `SegmentCache`.
+ * in slot order (see pack-format.ts), and are cached by a worker's `ColumnCache`.
  *
  * Committed entries change only when deleted traces are purged, and scans hide those traces anyway. A cached column is
  * therefore never out of date.
@@ -10,9 +10,8 @@ import type { Codec } from '../../platform/codec.ts';
 import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
-import type { Arena } from '../packs/arena.ts';
 import type { EntryRange } from '../packs/pack-format.ts';
-import { Pack } from '../packs/pack.ts';
+import type { Pack } from '../packs/pack.ts';
 import { ignoreCorruption } from '../storage-errors.ts';
 import { readSection, type SectionId } from './scan-index-format.ts';
 
@@ -35,20 +34,19 @@ export interface StoredColumn<Value> {
   readonly decode: (sections: readonly Uint8Array[], reader: SegmentReader) => WaitingJob<Value>;
 }
 
-export interface CachedColumn {
-  readonly segment: Segment;
-  readonly key: string;
-  readonly value: Column;
-  /** The cache's logical time of the last use. */
-  usedAt: number;
+export interface SegmentIdentity extends EntryRange {
+  /** Unique within the process. A pack that replaces another one gets a new ID, even if it has the same range. */
+  readonly id: number;
 }
 
-export class Segment implements EntryRange {
+let lastSegmentId = 0;
+
+export class Segment implements SegmentIdentity {
+  readonly id = (lastSegmentId += 1);
   readonly first: LogIndex;
   readonly last: LogIndex;
   /** The encoded pack if it is only in memory, and otherwise its range in the catalog. */
   source: Uint8Array | EntryRange;
-  readonly columns = new Map<string, CachedColumn>();
 
   constructor({ first, last }: EntryRange, source: Uint8Array | EntryRange) {
     this.first = first;
@@ -57,18 +55,11 @@ export class Segment implements EntryRange {
   }
 }
 
-/** The pack of a segment was dropped or is unreadable, so the caller must read the entries instead. */
-export class PackUnavailableError extends Error {
-  override readonly name = 'PackUnavailableError';
-}
-
-/** The state that the segment readers of one scan share. */
+/** The sources from which a reader gets the columns of its segment. */
 export interface ScanContext {
   readonly codec: Codec;
-  /** If present, packs are decoded into it, so only one reader may be in use at a time. */
-  readonly arena: Arena | undefined;
-  /** Opens a pack on disk, including its deleted traces. Resolves with null if it is gone or unreadable. */
-  readonly openPack: (range: EntryRange, arena: Arena | undefined) => Promise<Pack | null>;
+  /** Opens the segment's pack, including its deleted traces. Throws if it is gone or unreadable. */
+  readonly openPack: () => WaitingJob<Pack>;
   readonly columns: ScanColumnCache;
   readonly scanIndex?: ScanIndexSource | undefined;
 }
@@ -84,35 +75,28 @@ export interface ScanIndexSource {
 export interface ScanColumnCache {
   /** Returns a copy of a scope that equal scopes share, so that a query can evaluate it once. */
   readonly internScope: (scope: BlockScope) => BlockScope;
-  get(segment: Segment, key: string): Column | undefined;
+  get(segment: SegmentIdentity, key: string): Column | undefined;
   /** Returns false if the cache has no room. */
-  add(segment: Segment, key: string, value: Column): boolean;
+  add(segment: SegmentIdentity, key: string, value: Column): boolean;
 }
 
 /** Reads one segment for a scan. It opens the pack only if a column is neither cached nor in the scan index. */
 export class SegmentReader {
-  readonly segment: Segment;
+  readonly segment: SegmentIdentity;
   readonly internScope: ScanColumnCache['internScope'];
   readonly #context: ScanContext;
   #pack: Pack | null = null;
   #uncachedColumns: Map<string, Column> | null = null;
   #indexParts: Map<number, Uint8Array | null> | null = null;
 
-  constructor(segment: Segment, context: ScanContext) {
+  constructor(segment: SegmentIdentity, context: ScanContext) {
     this.segment = segment;
     this.internScope = context.columns.internScope;
     this.#context = context;
   }
 
-  /** Throws `PackUnavailableError`, but never once it has succeeded. */
   *openPack(): WaitingJob<Pack> {
-    if (this.#pack !== null) return this.#pack;
-    const { codec, arena, openPack } = this.#context;
-    const { source } = this.segment;
-    this.#pack =
-      source instanceof Uint8Array ? new Pack(source, codec, arena) : yield* waitFor(openPack(source, arena));
-    if (this.#pack === null) throw new PackUnavailableError();
-    return this.#pack;
+    return (this.#pack ??= yield* this.#context.openPack());
   }
 
   /** Throws like `openPack`, or a `CorruptionError` if the pack is malformed. */

@@ -170,8 +170,8 @@ function createWindows(isPacked: (pack: number) => boolean): RollupWindow[] {
   const toPackNumber = (index: number): number => Math.floor((index - 1) / entriesPerPack);
   const source: PackSource = {
     find: (index) => (isPacked(toPackNumber(index)) ? (packs[toPackNumber(index)] ?? null) : null),
-    open: async (index, arena) => new Pack(records[toPackNumber(index)] as Uint8Array, realCodec, arena),
-    openWithDeleted: ({ first }, arena) => source.open(first, arena),
+    open: async (index) => new Pack(records[toPackNumber(index)] as Uint8Array, realCodec),
+    readWithDeleted: async ({ first }) => records[toPackNumber(first)] ?? null,
   };
   const segments = new SegmentCache(limits.columnCacheBytesMin);
   return indexedRuns
@@ -253,6 +253,7 @@ test.each([
 test('omits deleted traces', async () => {
   const evenTraces = {
     has: (bytes: Uint8Array, offset: number) => (bytes[offset + 15] as number) % 2 === 0,
+    newestIndex: 1,
     hasFingerprint: () => true,
   };
   const view = { ...createTestView(mixed), getTombstones: () => evenTraces as unknown as TombstoneSet };

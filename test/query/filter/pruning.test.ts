@@ -87,7 +87,7 @@ function buildCrowdedWindow(tenants: readonly string[]): WindowSummary {
 test('a window at its series limit is still pruned by tenant and service, and no operation is lost', () => {
   const window = buildCrowdedWindow([...'abcdefghijk', 'default']);
   const findBlocks = (condition: SpanCondition): number[] =>
-    runSync(compilePruner(condition).findCandidates(window, null)).map(({ block }) => block.index);
+    runSync(compilePruner(condition).findCandidates(window, null)).map(({ index }) => index);
   const findTenant = (tenant: string): number[] => findBlocks({ kind: 'tenant-set', tenants: new Set([tenant]) });
   expect(window.isFull).toBe(true);
   expect(['a', 'i', 'k', 'default', 'z'].map(findTenant)).toEqual([[1], [9], [11], [12], []]);

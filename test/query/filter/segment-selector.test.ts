@@ -5,8 +5,10 @@ import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { compileSegmentSelector } from '../../../src/query/filter/segment-selector.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
-import { buildSegment, SegmentCache } from '../../../src/store/segments/segment-cache.ts';
-import { SegmentReader } from '../../../src/store/segments/segment.ts';
+import { writePack } from '../../../src/store/packs/pack-writer.ts';
+import { Pack } from '../../../src/store/packs/pack.ts';
+import { ColumnCache } from '../../../src/store/segments/column-cache.ts';
+import { Segment, SegmentReader } from '../../../src/store/segments/segment.ts';
 import { encodeTestExport, makeTraceId } from '../../store/export-fixtures.ts';
 import { LogBuilder } from '../../store/packs/pack-fixtures.ts';
 
@@ -14,9 +16,13 @@ function createReader(resourceCount: number): SegmentReader {
   const span = { scope: 's', text: 'GET', startNs: 1, endNs: 2 };
   const spans = Array.from({ length: resourceCount }, (_, n) => ({ ...span, trace: n + 1, resource: `pod ${n}` }));
   const { entries } = new LogBuilder().appendBlock([encodeTestExport(spans)]);
-  const { segment } = runSync(buildSegment(entries, realCodec, 0));
-  const columns = new SegmentCache(limits.columnCacheBytesMin).beginScan();
-  return new SegmentReader(segment, { codec: realCodec, arena: undefined, openPack: async () => null, columns });
+  const pack = new Pack(runSync(writePack(entries, realCodec)), realCodec);
+  const columns = new ColumnCache(limits.columnCacheBytesMin).beginScan();
+  const openPack = function* (): Generator<void, Pack, void> {
+    yield;
+    return pack;
+  };
+  return new SegmentReader(new Segment(pack, pack), { codec: realCodec, openPack, columns });
 }
 
 const countYields = (condition: SpanCondition, reader: SegmentReader): number =>

@@ -5,7 +5,6 @@ import { realCodec } from '../../../src/platform/real/codec.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
 import type { LogBlockSource, ReadView, ViewWindow } from '../../../src/query/read-view.ts';
 import { OpenBlockCache } from '../../../src/query/scan/block-cache.ts';
-import { allFrames } from '../../../src/query/filter/pruning.ts';
 import { type CandidateBlock, scanConcurrency } from '../../../src/query/scan/candidate-blocks.ts';
 import { SpanScan } from '../../../src/query/scan/span-scan.ts';
 import { readTraceSpans } from '../../../src/query/scan/trace-spans.ts';
@@ -44,7 +43,7 @@ test('reading a trace that has spans in many packs keeps only a few of them open
     read: async () => null,
     packs: {
       find: (index) => ({ first: index, last: index }),
-      openWithDeleted: async () => null,
+      readWithDeleted: async () => null,
       open: async (index) => {
         const pack = new TrackedPack(packEntries(entries.filter((entry) => entry.index === index)), realCodec);
         maxUnreadPacks = Math.max(maxUnreadPacks, unreadPacks.add(pack).size);
@@ -73,19 +72,17 @@ test('a scan does not read a local block from a pack of the Raft log that appear
   const toBlock = (source: LogBlockSource): CandidateBlock => ({
     window: { ...source, segments: new SegmentCache(0) } as ViewWindow,
     index: pack.first,
-    frameMask: allFrames,
     boundNs: 1n,
   });
   const open = async (): Promise<Pack | null> => (isPacked ? pack : null);
-  const packs = { find: () => (isPacked ? pack : null), open, openWithDeleted: open };
+  const packs = { find: () => (isPacked ? pack : null), open, readWithDeleted: async () => packEntries(raftEntries) };
   const raftBlock = toBlock({ log: '', read: async () => raftEntries[0] ?? null, packs });
   const localBlock = toBlock({ log: 'local', read: async () => localEntries[0] ?? null });
-  // A scan reads `scanConcurrency` blocks at a time. Local blocks fill one batch, so the Raft block starts the next.
-  const blocks = [...Array.from({ length: scanConcurrency }, () => localBlock), raftBlock, localBlock];
+  const blocks = [localBlock, raftBlock, localBlock];
   const names: string[] = [];
   await new SpanScan(createTestView([]), everySpan, allTime).visit(blocks, (_, bytes, fields) => {
     names.push(readName(bytes, fields));
     isPacked = true;
   });
-  expect(names.slice(scanConcurrency)).toEqual(['raft', 'local']);
+  expect(names).toEqual(['local', 'raft', 'local']);
 });

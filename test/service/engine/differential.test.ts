@@ -104,6 +104,7 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   const tuning = { indexFlushEntries: random.pick([3, 5, 8]), ...(random.below(3) > 0 && { recentSpanKeysMin: 64 }) };
   const settings = [openNode, inMemoryNode, packingNode].map((node) => ({
     ...node,
+    crashesWorkers: true,
     tuning: { ...node.tuning, ...tuning },
   }));
   const cluster = await EngineCluster.launch(settings, mode);

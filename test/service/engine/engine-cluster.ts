@@ -8,6 +8,8 @@ import { RaftNode } from '../../../src/replication/raft-node.ts';
 import type { ExportSource } from '../../../src/service/ingest.ts';
 import { raftLogName, type SegmentCache } from '../../../src/store/segments/segment-cache.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
+import type { SimCompute } from '../../sim/platform/compute.ts';
+import type { SimPlatform } from '../../sim/platform/platform.ts';
 import { getAppliedIndex } from '../packing-cluster.ts';
 import { type ClusterNode, StoreCluster } from '../store-cluster.ts';
 
@@ -15,6 +17,7 @@ export interface NodeSettings {
   /** By default, the node does not pack. */
   readonly packAfterMs?: number;
   readonly columnCacheBytes?: number;
+  readonly crashesWorkers?: boolean;
   readonly retention?: RetentionLimits;
   readonly tuning?: Partial<Tuning>;
 }
@@ -65,7 +68,11 @@ export class EngineCluster extends StoreCluster {
     const open = RaftNode.open.bind(RaftNode);
     const spy = vi.spyOn(RaftNode, 'open').mockImplementation(async (options) => {
       const node = nodes.find(({ id }) => id === options.node) as ClusterNode;
-      const { packAfterMs = null, tuning, ...settings } = this.#settings.get(node) ?? {};
+      const { packAfterMs = null, crashesWorkers = false, tuning, ...settings } = this.#settings.get(node) ?? {};
+      // Results must not depend on crashes of workers. A task that crashed twice would fail.
+      const { compute, random } = options.platform as SimPlatform;
+      const crashRandom = random.fork('worker crashes');
+      compute.threads.shouldCrash = ({ hasCrashed }) => crashesWorkers && !hasCrashed && crashRandom.below(20) === 0;
       const raftNode = await open({ ...options, ...settings, packAfterMs, tuning: { ...options.tuning, ...tuning } });
       this.#raftNodes.set(node, raftNode);
       return raftNode;
@@ -88,6 +95,10 @@ export class EngineCluster extends StoreCluster {
 
   getRaftNode(node: ClusterNode): RaftNode {
     return this.#raftNodes.get(node) as RaftNode;
+  }
+
+  getCompute(node: ClusterNode): SimCompute {
+    return this.getRaftNode(node).context.platform.compute as SimCompute;
   }
 
   getSegments(node: ClusterNode): SegmentCache {

@@ -3,9 +3,9 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { Packer } from '../../../src/replication/maintenance/packer.ts';
-import { asIndex } from '../../../src/raft/types.ts';
 import { type PreparedPack, raftLogName } from '../../../src/store/segments/segment-cache.ts';
-import type { Segment } from '../../../src/store/segments/segment.ts';
+import type { Column } from '../../../src/store/segments/segment.ts';
+import { listColumnCaches } from '../../sim/observed-segments.ts';
 import { getPackingStatus } from '../packing-cluster.ts';
 import type { ClusterNode } from '../store-cluster.ts';
 import { EngineCluster, inMemoryNode, openNode, packingNode } from './engine-cluster.ts';
@@ -17,15 +17,16 @@ const states = [
   ['packed', packingNode],
 ] as const;
 
-/** Returns the segments of the node that hold a pack or a column in memory. */
-function listCachedSegments(cluster: EngineCluster, node: ClusterNode): Segment[] {
-  const { packs, segments } = cluster.getRaftNode(node).context;
-  const cached = cluster.listStates(node).flatMap((_, offset) => {
-    const range = packs.catalog.find(asIndex(offset + 1));
-    const packed = range === null ? [] : [segments.getPackedSegment(range)].filter(({ columns }) => columns.size > 0);
-    return [...packed, ...[segments.findNextInMemory(raftLogName, offset + 1) ?? []].flat()];
-  });
-  return [...new Set(cached)];
+/** Returns the packs that the main thread holds, and the columns that the workers hold. */
+function listCachedData(cluster: EngineCluster, node: ClusterNode): { packs: Uint8Array[]; columns: Column[] } {
+  const segments = cluster.getSegments(node);
+  const inMemory = cluster
+    .listStates(node)
+    .flatMap((_, offset) => segments.findNextInMemory(raftLogName, offset + 1) ?? []);
+  return {
+    packs: Array.from(new Set(inMemory), ({ source }) => source as Uint8Array),
+    columns: listColumnCaches(cluster.getCompute(node)).flatMap((cache) => cache.list()),
+  };
 }
 
 test.each(states)(
@@ -43,16 +44,14 @@ test.each(states)(
       if (typeof value !== 'object' || value === null) return false;
       return Object.values(value).some(hasSecret);
     };
-    const holdsSecret = ({ source, columns }: Segment): boolean =>
-      hasSecret(source) || [...columns.values()].some(({ value }) => hasSecret(value));
-    const affected = listCachedSegments(cluster, node).filter(holdsSecret);
-    expect(affected).toHaveLength(1);
+    const { runners } = cluster.getCompute(node).threads;
+    const earlierRunners = new Set(runners);
+    expect(hasSecret(listCachedData(cluster, node).columns)).toBe(true);
 
     const deletion = await cluster.deleteTraces(node, [toTraceId(5)]);
     await cluster.runUntilDone(() => cluster.isPurged(node, deletion));
-    expect(listCachedSegments(cluster, node).filter(holdsSecret)).toEqual([]);
-    // The cache also keeps the columns of a pack that has left the catalog.
-    expect(affected[0]?.columns.size).toBe(0);
+    expect(hasSecret(listCachedData(cluster, node))).toBe(false);
+    expect(runners.isDisjointFrom(earlierRunners)).toBe(true);
     expect(await countGroups(cluster, node, 'user')).toEqual({ counts: { ada: 19 }, counted: 'all' });
   },
 );
@@ -104,7 +103,7 @@ async function startWithPreparedPack(): Promise<[EngineCluster, ClusterNode, Pre
 test('the packer installs a prepared pack, whose columns stay cached', async () => {
   const [cluster, node, prepared] = await startWithPreparedPack();
   const { packStore } = cluster.getRaftNode(node).context.packs;
-  const [write, open] = [vi.spyOn(packStore, 'write'), vi.spyOn(packStore, 'open')];
+  const [write, open] = [vi.spyOn(packStore, 'write'), vi.spyOn(packStore, 'readRecord')];
   await countGroups(cluster, node, 'user');
   await cluster.runUntilDone(() => node.readEntryFromDisk(prepared.last) === undefined);
   expect(write.mock.calls[0]?.[0][0]?.record).toBe(prepared.record);
@@ -149,14 +148,14 @@ test.each(states)('the column cache stays within its budget, and results stay ex
   for (const key of [...keys, ...keys]) {
     expect(await countGroups(cluster, node, key)).toEqual({ counts: { 0: 120, 1: 120 }, counted: 'all' });
     // The cache's own count could omit something.
-    const heldBytes = listCachedSegments(cluster, node).flatMap(({ source, columns }) => [
-      source instanceof Uint8Array ? source.length : 0,
-      ...Array.from(columns.values(), ({ value }) => value.memoryBytes),
-    ]);
-    const { usedBytes } = cluster.getSegments(node);
+    const { packs, columns } = listCachedData(cluster, node);
+    const heldBytes = [...packs.map(({ length }) => length), ...columns.map(({ memoryBytes }) => memoryBytes)];
+    const caches = [cluster.getSegments(node), ...listColumnCaches(cluster.getCompute(node))];
+    const usedBytes = sumCounts(caches.map((cache) => cache.usedBytes));
     expect(sumCounts(heldBytes)).toBeLessThanOrEqual(usedBytes);
     peakBytes = Math.max(peakBytes, usedBytes);
   }
   expect(peakBytes).toBeLessThanOrEqual(columnCacheBytes);
-  if (settings !== openNode) expect(peakBytes).toBeGreaterThan(columnCacheBytes / 2);
+  const evictionCount = sumCounts(listColumnCaches(cluster.getCompute(node)).map((cache) => cache.evictionCount));
+  if (settings !== openNode) expect(evictionCount).toBeGreaterThan(0);
 });

@@ -36,7 +36,7 @@ class SimThreads {
 
   start({ onMessage, onCrash }: WorkerListener): WorkerHandle {
     const quantaUntilCrash = new Map<number, number>();
-    const terminate = (): void => {
+    const terminate = async (): Promise<void> => {
       runner.stop();
       this.runners.delete(runner);
     };

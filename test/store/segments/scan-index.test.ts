@@ -10,7 +10,7 @@ import {
 } from '../../../src/otlp/span-fields.ts';
 import { runSync, synchronousExecutor } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
-import { runWaitingJob } from '../../../src/platform/waiting-job.ts';
+import { runWaitingJob, waitFor } from '../../../src/platform/waiting-job.ts';
 import { AttributeMatcher } from '../../../src/query/filter/attribute-matcher.ts';
 import { compilePackPruner } from '../../../src/query/filter/pack-pruning.ts';
 import { decodeUtf8Range } from '../../../src/query/filter/string-predicates.ts';
@@ -57,8 +57,7 @@ class IndexedPack {
     const readParts = async (parts: readonly number[]) => parts.map((part) => this.parts[part] ?? null);
     return new SegmentReader(new Segment(this.pack, this.pack), {
       codec: realCodec,
-      arena: undefined,
-      openPack: async () => (sources === 'index' ? null : this.pack),
+      openPack: () => waitFor(sources === 'index' ? Promise.reject(new Error('no pack')) : Promise.resolve(this.pack)),
       columns: { internScope: (scope) => scope, get: () => undefined, add: () => false },
       scanIndex: sources === 'pack' ? undefined : { readParts, usedParts: new Set() },
     });

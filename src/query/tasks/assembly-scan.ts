@@ -6,11 +6,11 @@ import { getScope } from '../../store/blocks/scope-table.ts';
 import { FieldBuffer } from '../../store/packs/field-buffer.ts';
 import type { Pack } from '../../store/packs/pack.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
-import { no } from '../filter/slot-verdicts.ts';
+import { maybe, no, toVerdictArray, yes } from '../filter/slot-verdicts.ts';
 import type { ScopeMatcher, SpanMatcher } from '../filter/span-matcher.ts';
+import type { SpanVisitor } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import type { Selection } from './segment-scan.ts';
-import type { SpanVisitor } from './span-slice.ts';
+import type { Selection } from './selection.ts';
 
 const spansPerYield = 32;
 /** Bounds the buffer for assembled spans. */
@@ -18,17 +18,29 @@ const maxBufferBytes = 32 * KiB;
 
 /** Reuses its buffers, so calls must not overlap. */
 export class AssemblyScan {
-  readonly #matcher: SpanMatcher;
+  readonly #matcher: SpanMatcher | null;
   readonly #time: TimeRangeNs;
   readonly #fields = new SpanFields();
   readonly #buffer = new FieldBuffer(maxBufferBytes);
   /** A view of `#buffer`. Decoders cache by identity, so it is replaced whenever the buffer is overwritten. */
   #spanBytes = this.#buffer.bytes;
   #entryTimeMs = 0;
+  #slot = 0;
 
-  constructor(matcher: SpanMatcher, time: TimeRangeNs) {
+  /** Without a matcher, all selected spans match. */
+  constructor(matcher: SpanMatcher | null, time: TimeRangeNs) {
     this.#matcher = matcher;
     this.#time = time;
+  }
+
+  /** Replaces each `maybe` with `yes` or `no`. */
+  *decide(selection: Selection): WaitingJob<Selection> {
+    const { reader, verdicts } = selection;
+    if (typeof verdicts === 'number' ? verdicts !== maybe : !verdicts.includes(maybe)) return selection;
+    const { rowCount } = (yield* reader.openPack()).rows;
+    const decided = toVerdictArray(verdicts, rowCount).map((verdict) => (verdict === maybe ? no : verdict));
+    yield* this.visit(selection, () => (decided[this.#slot] = yes), maybe);
+    return { ...selection, verdicts: decided };
   }
 
   /**
@@ -40,9 +52,9 @@ export class AssemblyScan {
     const { rowSlot, startTimes } = pack.rows;
     // Rounding is monotonic, so comparing doubles never excludes a span in the range.
     const [fromNs, toNs] = [Number(this.#time.fromNs), Number(this.#time.toNs)];
-    const matchers: ScopeMatcher[] = [];
+    const matchers: (ScopeMatcher | undefined)[] = [];
     let spanCount = 0;
-    for (const { index } of blocks) {
+    for (const index of blocks) {
       const block = PackedBlock.open(pack, index);
       const { start = 0, end = 0 } = block?.getRows() ?? {};
       this.#entryTimeMs = block?.timeMs ?? 0;
@@ -52,6 +64,7 @@ export class AssemblyScan {
         const startNs = (startTimes[2 * row + 1] as number) * 2 ** 32 + (startTimes[2 * row] as number);
         // The row of a verbatim span has no times.
         if (startNs !== 0 && (startNs < fromNs || startNs > toNs)) continue;
+        this.#slot = rowSlot[row] as number;
         this.#visitRow(pack, matchers, row, visit);
         spanCount += 1;
         if (spanCount % spansPerYield === 0) yield;
@@ -61,11 +74,16 @@ export class AssemblyScan {
   }
 
   /** `matchers` caches the matcher of each scope. */
-  #visitRow({ assembler, scopes }: Pack, matchers: ScopeMatcher[], row: number, visit: SpanVisitor): void {
+  #visitRow(
+    { assembler, scopes }: Pack,
+    matchers: (ScopeMatcher | undefined)[],
+    row: number,
+    visit: SpanVisitor,
+  ): void {
     const scopeNumber = assembler.getScopeNumber(row);
     const scope = getScope(scopes, scopeNumber);
-    const matcher = (matchers[scopeNumber] ??= this.#matcher.forScope(scope));
-    if (matcher.verdict === 'none') return;
+    const matcher = (matchers[scopeNumber] ??= this.#matcher?.forScope(scope));
+    if (matcher?.verdict === 'none') return;
     const buffer = this.#buffer;
     if (buffer.length > maxBufferBytes / 2) buffer.length = 0;
     const start = buffer.length;
@@ -73,7 +91,7 @@ export class AssemblyScan {
     if (start === 0 || this.#spanBytes.buffer !== buffer.bytes.buffer) this.#spanBytes = buffer.bytes.subarray();
     const fields = this.#fields;
     fields.read(this.#spanBytes, start, buffer.length);
-    if (!matcher.matches(this.#spanBytes, fields)) return;
+    if (matcher?.matches(this.#spanBytes, fields) === false) return;
     const { startNs } = fields;
     if (startNs >= this.#time.fromNs && startNs <= this.#time.toNs)
       visit(scope, this.#spanBytes, fields, this.#entryTimeMs);

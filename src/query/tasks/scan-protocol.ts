@@ -1,0 +1,75 @@
+/** The data that the main thread and a worker exchange for one task of a scan. */
+import type { Task } from '../../platform/compute.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import type { BlockMarks } from '../../store/index/duplicate-marks.ts';
+import type { SegmentIdentity } from '../../store/segments/segment.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import type { PortableVisibility } from '../visibility.ts';
+import type { PortableCondition } from './portable-condition.ts';
+
+/** What all tasks of a scan have in common. A worker compiles it once. */
+export interface ScanSpec {
+  readonly id: number;
+  readonly condition: PortableCondition;
+  readonly visibility: PortableVisibility;
+  readonly time: TimeRangeNs;
+}
+
+/** A block that has duplicate marks. */
+export interface MarkedBlock {
+  readonly index: LogIndex;
+  /** Changes whenever the marks do. */
+  readonly version: string;
+  /** A span whose original is at or before this entry is no longer a duplicate. */
+  readonly expiredThrough: number;
+  /** Whether only an original from the same writer counts. */
+  readonly isPerWriter: boolean;
+}
+
+export interface TaskSegment extends SegmentIdentity {
+  readonly mayHaveIndex: boolean;
+  /** The blocks to scan. */
+  readonly indexes: readonly LogIndex[];
+  /** Empty unless the scan is distinct. */
+  readonly markedBlocks: readonly MarkedBlock[];
+}
+
+export interface ScanInput<Params> {
+  readonly spec: ScanSpec;
+  readonly params: Params;
+  readonly segments: readonly TaskSegment[];
+  /** Whether to select the marked copies instead of hiding them. */
+  readonly selectsCopies: boolean;
+  /** The newest deletion, or null if there is none. */
+  readonly tombstoneIndex: number | null;
+  /** The capacity of the worker's column cache. If it is 0, the task leaves nothing behind. */
+  readonly cacheBytes: number;
+  readonly maxOutputBytes: number;
+}
+
+export type ScanOutcome<Output> =
+  | { readonly kind: 'done'; readonly output: Output; readonly outputBytes: number }
+  /** The task exceeded a limit on its time or memory. */
+  | { readonly kind: 'abandoned' }
+  /** The packs of these segments have been dropped or are corrupt. */
+  | { readonly kind: 'unavailable'; readonly positions: readonly number[] };
+
+export interface TenantTrace {
+  readonly traceId: Uint8Array;
+  readonly tenant: string;
+}
+
+/** A `position` refers to `ScanInput.segments`. */
+export type ScanHost = {
+  readonly readPack: (position: number) => Promise<Uint8Array | null>;
+  /** The result is ordered by segment, and then by part. */
+  readonly readIndexParts: (positions: readonly number[], parts: readonly number[]) => Promise<(Uint8Array | null)[]>;
+  readonly readMarks: (position: number, index: LogIndex) => Promise<BlockMarks['marks']>;
+  /** Returns the offsets of the fingerprints that a deleted trace has. */
+  readonly findDeletedFingerprints: (fingerprints: Float64Array) => Promise<number[]>;
+  readonly areDeleted: (traces: readonly TenantTrace[]) => Promise<boolean[]>;
+  /** Whether a task that has done this fraction of its work is too slow to finish. */
+  readonly isBehind: (fraction: number) => Promise<boolean>;
+};
+
+export type ScanTask<Params, Output> = Task<ScanInput<Params>, ScanOutcome<Output>, ScanHost>;
