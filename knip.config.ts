@@ -26,6 +26,7 @@ const config: KnipConfig = {
     'bench/scale/large-store.ts',
     'bench/scale/main.ts',
     'bench/starts.ts',
+    'bench/workers.ts',
     'packaging/manifest.ts',
     'bench/profiling/tail.ts',
     'demo/{main,mode-ap}.ts',

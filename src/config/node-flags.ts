@@ -250,7 +250,7 @@ const storageSettings = {
     kind: 'scalar',
     placeholder: 'BYTES',
     description:
-      "Memory for the columns that queries read, including those of recent spans, for example 512MiB. A million spans need about 25 MiB, and 30 MiB more until they are packed. The default is 10% of the machine's memory or of the container's limit, from 32MiB to 2GiB.",
+      "Memory for the columns that queries read, including those of recent spans, for example 512MiB. Half is for columns (about 25 MiB per million spans), and half for spans that are not packed yet (30 MiB per million). The default is 10% of the machine's memory or of the container's limit, from 32MiB to 2GiB.",
     parse: parseStorageSize,
     default: '<10% of memory>',
   },

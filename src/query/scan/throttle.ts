@@ -1,6 +1,7 @@
 /**
- * Throttles queries so that they do not delay exports and lookups (rule F4 in docs/protocol.md). An export needs many
- * event loop iterations, so short time slices alone are not enough.
+ * Throttles the parts of queries that run on the main thread, such as evaluating whole traces, so that they do not delay
+ * exports and lookups (rule F4 in docs/protocol.md). An export needs many event loop iterations, so short time slices
+ * alone are not enough. Time on workers is not charged.
  *
  * Under light load, queries are not throttled. Above it, they share a token bucket whose refill rate falls linearly as
  * the measured load rises, to about a twelfth of real time. While the bucket has credit, as it does for an occasional

@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { type Compute, createInlineCompute } from '../../../src/platform/compute.ts';
 import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
 import type { ServiceSet } from '../../../src/otlp/services.ts';
 import type { TraceCondition } from '../../../src/query/language/query.ts';
@@ -22,6 +23,7 @@ import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
 import { getEntryStats } from '../../../src/store/log/entry.ts';
+import { SegmentCache } from '../../../src/store/segments/segment-cache.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
 import { isDeep } from '../../support/depth.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -42,6 +44,8 @@ interface PageScope {
 
 /** A node that has applied a prefix of the log. */
 class Searcher {
+  readonly #segments = new SegmentCache(2 ** 25);
+  #compute: Compute | undefined;
   readonly #machine: SimulatedMachine;
   readonly #log: RandomLog;
   readonly #random: SeededRandom;
@@ -110,8 +114,10 @@ class Searcher {
 
   #createView({ above: afterIndex, upTo: lastIndex, maxWork, services }: PageScope): SearchOptions {
     const { codec, executor } = this.#machine.platform;
+    this.#compute ??= createInlineCompute(codec, executor);
     const log: PinnedLog = {
       name: '',
+      segments: this.#segments,
       windows: this.#index.searchableWindows,
       afterIndex,
       lastIndex,
@@ -124,6 +130,7 @@ class Searcher {
     const clock = { monotonicMs: () => (work += 1) };
     return createReadView({
       logs: [log],
+      compute: this.#compute,
       clock,
       codec,
       executor,
