@@ -9,14 +9,14 @@ import { asIndex } from '../../raft/types.ts';
 import { toArchiveState } from '../../store/log/archive-record.ts';
 import { type DeletionList, mergeDeletionLists } from '../../store/log/deletion-list.ts';
 import { getPosition } from '../../store/log/entry.ts';
-import { decodeJournal } from '../../store/log/journal-chain.ts';
+import { decodeJournal, mergeJournals } from '../../store/log/journal-chain.ts';
 import { readSegment } from '../../store/log/log-segment.ts';
 import { groupCompleteDeletions } from '../../store/log/tombstone-record.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import { fetchClusterStatus } from '../client/cluster-api.ts';
 import { hasErrorCode } from '../client/fetch-json.ts';
 import { LogDownload } from '../client/log-download.ts';
-import { CommandError } from '../command.ts';
+import { CommandError, printWarning } from '../command.ts';
 import { type BackupFileRange, openBackupFile } from '../offline/backup-file.ts';
 import { BackupGapError, type BackupStore, type CheckedRange, formatNewBackupHint } from './backup-store.ts';
 import { fetchArchiveJournal, fetchDeletions, waitUntilLogIsCurrent } from './cluster-state.ts';
@@ -160,7 +160,14 @@ export class BackupRun {
     const [newestEntry] = entries.toSorted((a, b) => b.index - a.index);
     const archive = newestEntry && toArchiveState(newestEntry);
     this.#archivedThrough = archive?.holdsBack === true ? archive.to : Number.POSITIVE_INFINITY;
-    if (bytes !== null && entries.length > 0) await this.#backup.writeJournal(bytes);
+    if (entries.length === 0) return;
+    const storedEntries = await this.#backup.readJournal().catch((error: unknown) => {
+      if (!(error instanceof CommandError && error.cause instanceof CorruptionError)) throw error;
+      printWarning(`${error.cause.message}; replacing it with the cluster's archive journal`);
+      return [];
+    });
+    const baseIndex = (this.#backup.listFiles()[0]?.first ?? 1) - 1;
+    await this.#backup.writeJournal(mergeJournals(storedEntries, entries, baseIndex));
   }
 
   /**

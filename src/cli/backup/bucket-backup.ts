@@ -284,6 +284,7 @@ export class BucketBackup implements BackupStore {
       if (!isOptional)
         throw new CommandError(
           `${error.message}; run or restart \`quorate backup\` to recreate it (if the cluster is gone, restore with ${restoreFlags[name]})`,
+          { cause: error },
         );
       printWarning(`${error.message}; continuing without it`);
       return null;

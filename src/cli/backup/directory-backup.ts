@@ -167,6 +167,7 @@ export class DirectoryBackup implements BackupStore {
       if (!(error instanceof CorruptionError)) throw error;
       throw new CommandError(
         `${error.message}; delete the file, and the next \`quorate backup\` will recreate it (${hint})`,
+        { cause: error },
       );
     }
   }

@@ -1,7 +1,9 @@
 /**
- * The filter of a log file in a bucket: a checksum, followed by the distinct fingerprints of the file's traces. A Bloom
- * filter would be smaller, but a deletion of thousands of traces would match every file. The checksum covers the key of
- * the log file, so another file's filter is rejected.
+ * The filter of a log file in a bucket: the distinct fingerprints of the file's traces. A Bloom filter would be smaller,
+ * but a deletion of thousands of traces would match every file. The checksum covers the key of the log file, so another
+ * file's filter is rejected.
+ *
+ *   checksum u32 | count u32 | fingerprints
  */
 import { crc32 } from 'node:zlib';
 import { realCodec } from '../../platform/real/codec.ts';
@@ -16,6 +18,8 @@ import {
 import type { TraceSet } from '../../store/blocks/trace-removal.ts';
 import { checksumBytes, toDataView, verifyChecksum, writeChecksum } from '../../store/record.ts';
 
+const countBytes = 4;
+
 export class TraceFilterBuilder {
   readonly #fingerprints = new FingerprintTable();
 
@@ -25,10 +29,11 @@ export class TraceFilterBuilder {
   }
 
   finish(logKey: string): Uint8Array {
-    const filter = new Uint8Array(checksumBytes + fingerprintBytes * this.#fingerprints.size);
-    const view = toDataView(filter);
+    const filter = new Uint8Array(checksumBytes + countBytes + fingerprintBytes * this.#fingerprints.size);
+    const view = toDataView(filter.subarray(checksumBytes));
+    view.setUint32(0, this.#fingerprints.size);
     for (let i = 0; i < this.#fingerprints.size; i += 1)
-      writeFingerprint(view, checksumBytes + fingerprintBytes * i, this.#fingerprints.at(i));
+      writeFingerprint(view, countBytes + fingerprintBytes * i, this.#fingerprints.at(i));
     writeChecksum(filter, crc32(logKey));
     return filter;
   }
@@ -37,7 +42,7 @@ export class TraceFilterBuilder {
 /** Throws `CorruptionError`. */
 export function hasAnyFingerprint(filter: Uint8Array, logKey: string, traces: TraceSet): boolean {
   const view = toDataView(verifyChecksum(filter, `the filter of ${logKey}`, crc32(logKey)));
-  for (let offset = 0; offset < view.byteLength; offset += fingerprintBytes)
-    if (traces.hasFingerprint(readFingerprint(view, offset))) return true;
+  for (let i = 0; i < view.getUint32(0); i += 1)
+    if (traces.hasFingerprint(readFingerprint(view, countBytes + fingerprintBytes * i))) return true;
   return false;
 }

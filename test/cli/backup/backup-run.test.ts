@@ -2,7 +2,8 @@
 import { readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { getGlobalDispatcher, MockAgent, setGlobalDispatcher } from 'undici';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { claimStore } from '../../../src/archive/process/object-store/store-ownership.ts';
 import { BackupRun, type BackupRunOptions } from '../../../src/cli/backup/backup-run.ts';
 import { BackupChangedError, BackupGapError, type BackupStore } from '../../../src/cli/backup/backup-store.ts';
@@ -12,6 +13,9 @@ import { DirectoryBackup } from '../../../src/cli/backup/directory-backup.ts';
 import { DirectoryLock } from '../../../src/cli/backup/directory-lock.ts';
 import { pruneBackup } from '../../../src/cli/backup/maintenance.ts';
 import { createBackupKey, emptyManifest } from '../../../src/cli/backup/manifest.ts';
+import { openBackup } from '../../../src/cli/backup/open-backup.ts';
+import { hasAnyFingerprint, TraceFilterBuilder } from '../../../src/cli/backup/trace-filter.ts';
+import { toTraceSet } from '../../../src/store/tombstone-set.ts';
 import { TestNode } from '../../api/test-node.ts';
 import { createErrorResponse, MockBucket } from '../../archive/process/object-store/mock-bucket.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
@@ -226,4 +230,25 @@ test('a paused writer cannot add a file to a directory after its lock was broken
   await expect(write).rejects.toThrow('another `quorate backup`');
   lock.release();
   expect(readdirSync(directory)).toEqual(['partial']);
+});
+
+test('the filter of a file without spans is valid, but only for that file', () => {
+  const filter = new TraceFilterBuilder().finish('a.log');
+  expect(hasAnyFingerprint(filter, 'a.log', toTraceSet([]))).toBe(false);
+  expect(() => hasAnyFingerprint(filter, 'b.log', toTraceSet([]))).toThrow('checksum');
+});
+
+test('bucket requests bypass the global dispatcher, which trusts only --ca-file', async () => {
+  const { bucket } = await createBucket();
+  const [originalDispatcher, rejectingAgent] = [getGlobalDispatcher(), new MockAgent()];
+  onTestFinished(() => {
+    setGlobalDispatcher(originalDispatcher);
+    vi.unstubAllEnvs();
+  });
+  rejectingAgent.disableNetConnect();
+  setGlobalDispatcher(rejectingAgent);
+  vi.stubEnv('AWS_ENDPOINT_URL_S3', `http://127.0.0.1:${bucket.port}`);
+  for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, 'key');
+  for (const name of ['AWS_CONFIG_FILE', 'AWS_SHARED_CREDENTIALS_FILE']) vi.stubEnv(name, '/dev/null');
+  await expect((await openBackup('s3://traces')).load()).resolves.toBeUndefined();
 });
