@@ -119,7 +119,11 @@ export class DirectoryBackup implements BackupStore {
 
   async readEndTimeMs(_file: BackupFile, nextFile: BackupFile): Promise<number> {
     const chunks = streamFile(join(this.location, nextFile.name));
-    return (await readSegment(chunks).finally(() => chunks.return())).base.timeMs;
+    try {
+      return (await readSegment(chunks)).base.timeMs;
+    } finally {
+      await chunks.return();
+    }
   }
 
   async removeFiles(files: readonly BackupFile[]): Promise<void> {
