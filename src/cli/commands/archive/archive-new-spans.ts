@@ -28,7 +28,7 @@ import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
 import { readSegment } from '../../../store/log/log-segment.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
-import { waitUntilLogIsCurrent } from '../../backup/cluster-state.ts';
+import { awaitReadBarrier } from '../../client/read-barrier.ts';
 import { formatRowCounts } from './row-counts.ts';
 import { LogDownload } from '../../client/log-download.ts';
 
@@ -49,7 +49,7 @@ export async function archiveNewSpans(url: string, location: string): Promise<vo
   const bar = new ProgressBar();
   const files: ArchivedFile[] = [];
   const describeRows = (): string => formatRowCounts(countRows(files, 'spans'), countRows(files, 'records'));
-  await waitUntilLogIsCurrent(url, 'archive');
+  await awaitReadBarrier(url, 'the archive may lack recent spans');
   let afterIndex = await findResumeIndex(url, store);
   let [targetIndex, mode] = [Number.POSITIVE_INFINITY, ''];
   for (;;) {
