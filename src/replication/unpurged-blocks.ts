@@ -23,6 +23,8 @@ export interface UnpurgedBlockTrackerOptions {
   readonly getFirstIndexedEntry: () => LogIndex;
   /** Returns the blocks that may contain a trace. */
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
+  /** If this returns false, no trace is looked up. */
+  readonly hasBlocks?: () => boolean;
   /** Allows a full scan of the trace index for large deletions. If absent, each trace is looked up individually. */
   readonly traceIndex?: Pick<TraceIndexer, 'windows' | 'findBlocks'>;
 }
@@ -31,6 +33,8 @@ export interface UnpurgedBlockTrackerOptions {
 const lookupBatchSize = 8;
 /** The estimated number of lookups that cost as much as scanning one index window. */
 const lookupsPerWindow = 64;
+/** Reads do not wait for a search for more traces than this. */
+const maxAwaitedTraces = 4_096;
 
 export class UnpurgedBlockTracker implements LogConsumer {
   readonly name = 'list of blocks with deleted traces';
@@ -81,8 +85,24 @@ export class UnpurgedBlockTracker implements LogConsumer {
     return this.#sortedBlocks;
   }
 
-  /** Like `listBlocks`, but for reads: it does not wait for previously purged traces to be rechecked. */
+  /**
+   * Like `listBlocks`, but for reads: it does not wait for previously purged traces to be rechecked. Until the blocks of
+   * a large deletion have been found, it lists entries of every index window, so that all of them count as unpurged.
+   */
   async listBlocksForReads(): Promise<readonly LogIndex[]> {
+    const { tombstones, traceIndex, readPurgedIndex } = this.#options;
+    if (
+      traceIndex !== undefined &&
+      tombstones.size > maxAwaitedTraces &&
+      this.#searchedThrough !== tombstones.newestIndex
+    ) {
+      const searchedCount = tombstones.asOf(this.#searchedThrough ?? (await readPurgedIndex())).size;
+      if (tombstones.size - searchedCount > maxAwaitedTraces) {
+        // The purger reports and retries a failed search.
+        if (this.#activeSearch === null) this.#searchNewDeletions().catch(() => undefined);
+        return traceIndex.windows.flatMap(({ first, last }) => [first, last]);
+      }
+    }
     await this.#searchNewDeletions();
     return this.#sortedBlocks;
   }
@@ -126,7 +146,8 @@ export class UnpurgedBlockTracker implements LogConsumer {
 
   /** Finds the blocks of the traces in `tombstones` that were deleted after the entry at `afterIndex`. */
   async #search(tombstones: TombstoneSet, afterIndex: LogIndex): Promise<void> {
-    const { traceIndex } = this.#options;
+    const { traceIndex, hasBlocks } = this.#options;
+    if (hasBlocks?.() === false) return;
     const traceCount = tombstones.size - tombstones.asOf(afterIndex).size;
     if (traceIndex === undefined || traceCount <= lookupsPerWindow * Math.max(1, traceIndex.windows.length))
       return this.#lookUp(tombstones.fingerprintsAfter(afterIndex));

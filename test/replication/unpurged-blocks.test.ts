@@ -45,6 +45,30 @@ test('reads share one sorted list of unpurged blocks until it changes, and a ret
     expect(blocks).toEqual([4, 10, 20, 30]);
   }));
 
+test('reads treat every window as unpurged, instead of waiting until the blocks of a large deletion are found', () =>
+  new SimulatedMachine(1).run(async ({ platform }) => {
+    const tombstones = new MutableTombstoneSet();
+    const traceIds = Buffer.alloc(16 * 5_000);
+    for (let trace = 0; trace < 5_000; trace += 1) traceIds.writeUInt32BE(trace + 1, 16 * trace + 12);
+    const fields = { previous: emptyLog, deletion: 1, isLast: true, ticket: null, by: null, atMs: 0, spans: 1 };
+    tombstones.apply({ ...fields, traceIds, index: asIndex(100) });
+    const options = {
+      tombstones,
+      platform,
+      readPurgedIndex: async () => emptyLog.index,
+      getFirstIndexedEntry: () => asIndex(1),
+      lookup: () => expect.fail('a trace was looked up'),
+    };
+    const windows = [1, 11].map((first) => ({ first, last: first + 9 }));
+    const traceIndex = { windows, findBlocks: async () => [4] } as never;
+    const tracker = new UnpurgedBlockTracker({ ...options, traceIndex });
+    expect(await tracker.listBlocksForReads()).toEqual([1, 10, 11, 20]);
+    expect(await tracker.listBlocks()).toEqual([4]);
+    expect(await tracker.listBlocksForReads()).toEqual([4]);
+    // A node in mode cp has no local log.
+    expect(await new UnpurgedBlockTracker({ ...options, hasBlocks: () => false }).listBlocksForReads()).toEqual([]);
+  }));
+
 test('a query examines a logarithmic number of unpurged blocks for each index window', () =>
   new SimulatedMachine(1).run(async ({ platform }) => {
     const [windowCount, blocksPerWindow] = [64, 256];

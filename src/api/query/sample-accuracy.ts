@@ -3,6 +3,7 @@
  * their total number is unknown, so such a count cannot be scaled up to an estimate. It is a lower bound.
  */
 import type { CountAccuracy } from '../../common/api-types.ts';
+import { QuorateError } from '../../common/errors.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
@@ -28,6 +29,9 @@ export async function computeSampleAccuracy(
   const primaryResult = await countSpans(getPrimarySpanCondition(traces));
   const { counted, searchedTo } = primaryResult;
   const isUpperBound = searchedTo === null && (counted === 'all' || 'atMost' in counted);
-  const { counts } = isUpperBound ? primaryResult : await countSpans(everySpan);
+  const { counts, ...coverage } = isUpperBound ? primaryResult : await countSpans(everySpan);
+  // A partial count is no upper bound.
+  if (coverage.searchedTo !== null)
+    throw new QuorateError('unavailable', 'query timed out while counting spans: narrow the time range');
   return { atLeast: spanCount, atMost: Math.max(spanCount, sumCounts(counts)) };
 }

@@ -27,18 +27,27 @@ import { roundLongestNs } from './span-labels.ts';
 export interface RollupRequest extends ScanRequest {
   /** The steps of the result. Hours that lie within one step are read from the hourly rollups. */
   readonly steps?: TimeSteps | undefined;
+  /** Whether the oldest windows are left uncounted if their per-minute rollups cannot be read by the deadline. */
+  readonly allowsPartialRollups?: boolean;
 }
 
 export interface RollupOutcome extends Pick<Coverage, 'uncountedWindows'> {
   /** An upper bound on the copies among the spans that were scanned. `countRollupDuplicates` covers the others. */
   readonly maxScannedDuplicates: number;
+  /** The windows whose rollups are in the result. */
+  readonly readWindows: readonly RollupWindow[];
 }
 
 const rowsPerYield = 128;
+/** If the rollups have used up the time, the scan of the newest minute gets this much more. */
+const edgeScanMs = 400;
 
 /** Adds the rows of whole minutes to an aggregator, and records which windows need a scan. */
 class RollupReader {
   isSufficient = true;
+  /** The window after which the deadline stopped the reader. */
+  stoppedAfter: RollupWindow | null = null;
+  #stopAtMs = Infinity;
   readonly coverage: MinuteCoverage;
   readonly windowsAtEdges = new Set<RollupWindow>();
   readonly sourcesWithUnlabeled = new Set<object>();
@@ -59,8 +68,9 @@ class RollupReader {
 
   /** Resolves with the windows that have no rollups yet. */
   read(windows: readonly RollupWindow[]): Promise<RollupWindow[]> {
-    const { steps } = this.#request;
+    const { steps, allowsPartialRollups = false, deadlineMs } = this.#request;
     const wholeHours = steps === undefined ? null : WholeHours.fromSteps(steps);
+    if (allowsPartialRollups && steps !== undefined && wholeHours === null) this.#stopAtMs = deadlineMs;
     return visitRollups(this.#view, windows, wholeHours, (rollups, window) => this.#addBatch(rollups, window));
   }
 
@@ -87,7 +97,8 @@ class RollupReader {
       else if (rollups.labels[row.series] === null) this.sourcesWithUnlabeled.add(getRollupSource(window));
       else return (this.isSufficient = false);
     }
-    return true;
+    if (this.#view.clock.monotonicMs() >= this.#stopAtMs) this.stoppedAfter = window;
+    return this.stoppedAfter === null;
   }
 
   #classify(labels: Rollups['labels'][number]): Group | null | typeof needsSpans {
@@ -143,11 +154,15 @@ export async function addRollups(
   const purgedWindows = windows.filter(({ unpurged }) => unpurged === undefined);
   const uncountedWindows: ViewWindow[] = await reader.read(purgedWindows);
   if (!reader.isSufficient) return null;
-  const { coverage, windowsAtEdges, sourcesWithUnlabeled } = reader;
+  const { coverage, windowsAtEdges, sourcesWithUnlabeled, stoppedAfter } = reader;
+  if (stoppedAfter !== null)
+    for (const window of purgedWindows.splice(purgedWindows.indexOf(stoppedAfter) + 1)) uncountedWindows.push(window);
+  const extraMs = stoppedAfter === null ? 0 : Math.min(edgeScanMs, (view.deadlineMs - request.deadlineMs) / 2);
+  const scanRequest = { ...request, deadlineMs: request.deadlineMs + extraMs };
   let maxScannedDuplicates = 0;
   const scan = async (scanned: readonly ViewWindow[], time: TimeRangeNs, condition?: SpanCondition): Promise<void> => {
     if (scanned.length === 0) return;
-    const pass = new AggregateScan(view, restrictRequest(request, time, condition), aggregator);
+    const pass = new AggregateScan(view, restrictRequest(scanRequest, time, condition), aggregator);
     for (const window of await pass.scanWindows(scanned)) uncountedWindows.push(window);
     maxScannedDuplicates += pass.maxDuplicates;
   };
@@ -162,7 +177,7 @@ export async function addRollups(
       coverage.fullyCoveredRange,
       { kind: 'and', operands: [request.condition, longServiceCondition] },
     );
-  return { uncountedWindows, maxScannedDuplicates };
+  return { uncountedWindows, maxScannedDuplicates, readWindows: purgedWindows };
 }
 
 /** In older blocks, and after the deadline, all possible duplicates are assumed to be in the result. */

@@ -21,10 +21,12 @@ export interface AggregateRequest extends Omit<RollupRequest, 'deadlineMs'> {
   readonly allowsSample?: boolean;
 }
 
-const withDeadline = (view: ReadView, request: AggregateRequest): AggregateRequest & RollupRequest => ({
-  ...request,
-  deadlineMs: Math.min(view.deadlineMs, view.clock.monotonicMs() + limits.searchStreamMs),
-});
+/** Leaves a fifth of the view's time for the partial result, because the read fails at the view's deadline. */
+function withDeadline(view: ReadView, request: AggregateRequest): AggregateRequest & RollupRequest {
+  const nowMs = view.clock.monotonicMs();
+  const deadlineMs = nowMs + Math.min(0.8 * (view.deadlineMs - nowMs), limits.searchStreamMs);
+  return { ...request, deadlineMs, allowsPartialRollups: true };
+}
 
 /** Whether a result covers all spans, apart from possible duplicates. */
 const isComplete = ({ sample, uncountedWindows }: Aggregated<unknown>): boolean =>
@@ -98,7 +100,7 @@ async function readRollups<Result extends object>(
   const { uncountedWindows, maxScannedDuplicates } = outcome;
   const { spanCount } = aggregator;
   const maxRollupDuplicates =
-    spanCount === 0 ? 0 : await countRollupDuplicates(view, windows, request, createAggregator);
+    spanCount === 0 ? 0 : await countRollupDuplicates(view, outcome.readWindows, request, createAggregator);
   const counted = toCountBounds(spanCount, maxScannedDuplicates + maxRollupDuplicates);
   return { ...aggregator.result(1), counted, sample: null, uncountedWindows };
 }

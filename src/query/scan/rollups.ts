@@ -1,12 +1,25 @@
 /** Reads the rollups of index windows: span counts and durations per series and minute, or per hour where possible. */
-import { minuteMs } from '../../common/units.ts';
+import { hourMs, MiB, minuteMs } from '../../common/units.ts';
 import type { Rollups } from '../../store/blocks/rollups.ts';
 import type { SpanTimes } from '../../store/blocks/block-summary.ts';
 import type { HourlyRollups, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
-import type { WholeHours } from './whole-hours.ts';
+import { createStepsWithin, type TimeSteps } from './time-steps.ts';
+import { WholeHours } from './whole-hours.ts';
 
 /** Returns an identity key for the rollups that cover a window. Windows that share hourly rollups have the same key. */
 export const getRollupSource = (window: RollupWindow): object => window.hour ?? window;
+
+/** The log size of roughly 200 million spans. */
+const maxBytesForMinuteSteps = 16_384 * MiB;
+
+/** Replaces adjustable steps with whole hours if the range has too many spans to read their per-minute rollups. */
+export function coarsenSteps(view: Pick<ReadView, 'windows'>, steps: TimeSteps): TimeSteps {
+  if (steps.isAdjustable !== true || steps.stepMs >= hourMs) return steps;
+  const hourlySteps = createStepsWithin(steps.time, hourMs, Math.floor(steps.fromMs / hourMs) * hourMs);
+  if (hourlySteps.count < 3 || WholeHours.fromSteps(hourlySteps) === null) return steps;
+  const totalBytes = view.windows(steps.time).reduce((sum, { bytes }) => sum + bytes, 0);
+  return totalBytes > maxBytesForMinuteSteps ? hourlySteps : steps;
+}
 
 /**
  * Runs `visit` on each window's rollups, filtered to what the client may read, and stops when it returns false. Uses

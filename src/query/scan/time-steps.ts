@@ -14,6 +14,8 @@ export interface TimeSteps {
   readonly count: number;
   /** Only spans that start in this closed range count. It can be narrower than the steps. */
   readonly time: TimeRangeNs;
+  /** Whether the client left the step length to the server (see `coarsenSteps`). */
+  readonly isAdjustable?: boolean;
 }
 
 /** The actual number of steps can differ, because step lengths are rounded. */
