@@ -49,10 +49,13 @@ export async function measureAlerts({ testbed, rounds, seconds, spans = 20_000 }
   const runs: AlertRun[] = [];
   for (let round = 1; round <= rounds; round += 1)
     for (const hasRules of [false, true]) {
-      const quorate = await testbed.startQuorate(hasRules ? { QUORATE_ALERT_RULES: rulesFile } : {}, {
-        name: 'alerts',
-        nodeCount: 1,
-      });
+      const quorate = await testbed.startQuorate(
+        { QUORATE_PACK_AFTER: '1s', ...(hasRules && { QUORATE_ALERT_RULES: rulesFile }) },
+        {
+          name: 'alerts',
+          nodeCount: 1,
+        },
+      );
       await quorate.setBatchSize(spansPerBatch);
       const fixedLoad = openLoop(spans * quorate.generator.bytesPerSpan);
       await quorate.runLoad({ ...fixedLoad, seconds: 2 });

@@ -1,4 +1,5 @@
 /** Assembles alerting from a node's flags: the watched files, evaluation, delivery and metrics. */
+import { defaultTenant } from '../../common/tenants.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { Warn } from '../../config/settings.ts';
 import { getRuleKey, type AlertRule } from '../../service/alerts/alert-rule.ts';
@@ -40,7 +41,13 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
     files.push(await WatchedFile.open(path, { ...deps, flag, load }));
     return (): Value => value;
   };
-  const getRuleSet = await watch('alert-rules', rulesPath, (content) => parseRulesFile(content));
+  const getRuleSet = await watch('alert-rules', rulesPath, (content, warn) => {
+    const ruleSet = parseRulesFile(content);
+    for (const { alert, tenant } of ruleSet.rules)
+      if (tenant !== defaultTenant && config.auth === null && !config.trustsTenantHeader)
+        warn(`the rule ${alert} reads tenant ${tenant}, but this node has no tenants`);
+    return ruleSet;
+  });
   const getTargets =
     alertmanager === null ? () => [] : await watch('alertmanager', alertmanager, parseAlertmanagerTargets);
   const getWebhook = alertWebhook === null ? null : await watch('alert-webhook', alertWebhook, parseSignedTarget);

@@ -123,6 +123,7 @@ export class AlertEvaluator {
       this.#graceEndMs = startMs + limits.alertGraceMs;
     const ruleSet = this.#options.getRuleSet();
     const canEvaluate = role === 'leader' && formatLevel >= minFormatLevelForAlerts;
+    this.#hadOutage ||= diskMonitor.noSpaceError !== null;
     if (canEvaluate && (group.notReadyReason !== null || diskMonitor.noSpaceError !== null)) return;
     this.#hadOutage = false;
     if (canEvaluate && (startMs >= this.#nextRoundMs || ruleSet !== this.#evaluatedRuleSet)) {

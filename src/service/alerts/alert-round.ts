@@ -7,7 +7,7 @@ import { minuteMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { AlertLog } from './alert-log.ts';
 import type { AlertRule, ThresholdRule, TraceRule } from './alert-rule.ts';
-import { type AlertState, findRuleState } from './alert-state.ts';
+import { type AlertState, findRuleState, type ThresholdRuleState } from './alert-state.ts';
 import { evaluateThreshold, findWindowEndMs, type ThresholdSource } from './threshold-evaluation.ts';
 import { isRoundFull, type Round, TraceEvaluation } from './trace-evaluation.ts';
 
@@ -20,6 +20,9 @@ export interface ScheduledRound extends Round {
 /** The time for each kind of rule. Transitions are committed, and so delivered, only afterward. */
 const roundBudgetMs = 3_000;
 const maxErrorLength = 300;
+
+/** Lets an edited threshold take effect before its next window is due, which can be hours away. */
+const evaluatedRules = new WeakMap<ThresholdRuleState, ThresholdRule>();
 
 export const describeFailure = (error: unknown): string => toError(error).message.slice(0, maxErrorLength);
 
@@ -88,11 +91,13 @@ export async function runThresholdRules(
   const { nowMs, caveats } = round;
   const isOver = startBudget(round);
   for (const { rule, state } of listInTurn(rules, round.state)) {
-    if (state.error !== null && nowMs - (state.evaluatedAtMs ?? 0) < minuteMs) continue;
+    const isEdited = evaluatedRules.get(state) !== rule;
+    if (!isEdited && state.error !== null && nowMs - (state.evaluatedAtMs ?? 0) < minuteMs) continue;
     const windowEndMs = findWindowEndMs(rule, nowMs);
     try {
-      if (windowEndMs > state.windowEndMs) {
+      if (windowEndMs > state.windowEndMs || isEdited || state.error !== null) {
         if (isOver()) return true;
+        evaluatedRules.set(state, rule);
         if ((state.alert?.closedAtMs ?? Infinity) <= nowMs - round.limits.alertClosedMs) state.alert = null;
         state.evaluatedAtMs = nowMs;
         const transition = await evaluateThreshold(rule, state, windowEndMs, { ...source, caveats });
