@@ -196,6 +196,44 @@ spec:
             summary: Spans are being rejected ({{ $labels.reason }})
             description: These spans are lost. The other spans in the same exports are stored.
 
+        - alert: QuorateAlertRuleLags
+          expr: max by (job, namespace, rule) (quorate_alert_rule_lag_seconds) > 120
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: The alert rule {{ $labels.rule }} is {{ $value | humanizeDuration }} behind
+            description: Its alerts are late, and will be missed if retention overtakes it.
+
+        - alert: QuorateAlertRuleFails
+          expr: max by (job, namespace, rule) (quorate_alert_rule_failing) == 1
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: The alert rule {{ $labels.rule }} cannot be evaluated
+            description: Its alerts neither fire nor resolve.
+
+        - alert: QuorateAlertRuleGap
+          expr: time() - max by (job, namespace, rule) (quorate_alert_rule_gap_timestamp_seconds > 0) < 3600
+          labels: { severity: critical }
+          annotations:
+            summary: The alert rule {{ $labels.rule }} has skipped spans
+            description: They expired before they were evaluated, so alerts may have been missed.
+
+        - alert: QuorateAlertDeliveryFails
+          expr: quorate_alert_delivery_failing > 0 or increase(quorate_alert_webhook_losses_total[1h]) > 0
+          for: 5m
+          labels: { severity: critical }
+          annotations:
+            summary: The node at {{ $labels.instance }} cannot deliver alerts
+            description: Delivery is retried, but webhook events are lost once they expire.
+
+        - alert: QuorateAlertFileRefused
+          expr: quorate_alert_rules_file_refused == 1 or quorate_alertmanager_file_refused == 1 or quorate_alert_webhook_file_refused == 1
+          labels: { severity: warning }
+          annotations:
+            summary: The node at {{ $labels.instance }} failed to reload an --alert-rules, --alertmanager or --alert-webhook file
+            description: The previous version stays in effect, but the node cannot restart until the file is fixed.
+
         - alert: QuorateCertificateExpires
           expr: quorate_tls_certificate_not_after_timestamp_seconds - time() < 14 * 86400
           labels: { severity: warning }
