@@ -132,7 +132,7 @@ export const invariants = {
   X15: 'A pack fails verification only if the disk has altered it.',
   X16: 'Once the faults have ended, every stored pack is listed and intact, and a node that packs has no entries left that are old enough (rules P3 and P4).',
   X20: 'During a state transfer, a node takes no part in Raft. Its hard state names a committed entry, a term no older than that entry, and the configuration in force there (rules P10 and P11).',
-  X21: 'A donor sends no span of a trace that was deleted before the receiver finished copying the index (rule P13).',
+  X21: 'A donor sends no span of a trace whose deletion it has applied, or the copied index refers to (rule P13).',
 
   // Archive
   V1: 'Starting with the first `archive` entry, each committed span is in the log, in exactly one archive file, or in both.',

@@ -448,6 +448,7 @@ class Simulation {
         onDeliver: (from, to, message, sentMs) => {
           this.#recordCounter(from, to, message);
           if (this.#isUpgrading) this.#captureViolation(() => checkReceivedFormat(this.#getNode(to), message));
+          this.#transferChecker.onMessageDelivered(this.#getNode(to), message);
           if (message.kind === 'transfer-request') this.#onTransferRequest(from, to, message.request);
           if (message.kind === 'packed-append') this.#marks.add('pack transferred');
           if (this.#isCatchUpFromPacks(from, to, message)) this.#marks.add('new member catch-up from packs');

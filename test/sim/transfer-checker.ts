@@ -18,8 +18,8 @@ export class TransferChecker {
   readonly #everDamaged: ReadonlySet<NodeId>;
   readonly #deleted = new DeletedTraces();
   readonly #committedHashes = new Map<LogIndex, string>();
-  /** The deletions that each log request asks the donor to apply, by request ID. */
-  readonly #tombstoneIndexes = new Map<string, LogIndex>();
+  /** The entry up to which the donor must apply deletions to its response, by request ID. */
+  readonly #tombstoneIndexes = new Map<string, number>();
 
   constructor(configurations: ConfigurationTracker, everDamaged: ReadonlySet<NodeId>) {
     this.#configurations = configurations;
@@ -31,11 +31,19 @@ export class TransferChecker {
     this.#committedHashes.set(entry.index, entry.hash);
   }
 
+  onMessageDelivered({ store }: SimNode, message: PeerMessage): void {
+    if (message.kind !== 'transfer-request' || message.request.what !== 'log') return;
+    const index = Math.max(message.request.tombstoneIndex, store?.cluster.replicaStatus?.applied ?? 0);
+    // A response can belong to any delivery of a resent request.
+    this.#tombstoneIndexes.set(
+      message.requestId,
+      Math.min(index, this.#tombstoneIndexes.get(message.requestId) ?? index),
+    );
+  }
+
   onMessageSent(node: SimNode, message: PeerMessage): void {
     if (message.kind === 'raft')
       assertInvariant(!isTransferring(node), () => `X20: ${node.id} sent a Raft message during its state transfer`);
-    if (message.kind === 'transfer-request' && message.request.what === 'log')
-      this.#tombstoneIndexes.set(message.requestId, message.request.tombstoneIndex);
     if (message.kind !== 'transfer-response' || this.#deleted.isEmpty) return;
     const { header, parts } = decodeChunk(message.payload);
     if (header.what !== 'log') return;
