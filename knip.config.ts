@@ -17,6 +17,8 @@ const config: KnipConfig = {
     'ui/vite.config.ts',
     'cluster/*.ts!',
     'bench/main.ts',
+    'bench/capacity/main.ts',
+    'bench/capacity/measure.ts',
     'bench/failover.ts',
     'bench/journal-age.ts',
     'bench/log-records.ts',

@@ -374,9 +374,9 @@ export class TraceIndex {
 
   async #lookup(fingerprint: Fingerprint, limiter: Limiter, ranges?: readonly EntryRange[]): Promise<LogIndex[]> {
     const memoryIndexes = this.#windows.inMemory.flatMap((window) => window.find(fingerprint));
-    const stored = ranges === undefined ? this.#windows.stored : this.#windows.findStored(ranges);
-    const candidates = stored.filter((window) => window.mayContain(fingerprint));
-    const windows = await this.#store.signatureReader.filterWindows(candidates, fingerprint, limiter);
+    // Copy the list, because a flush during the read would append windows that `memoryIndexes` already covers.
+    const stored = ranges === undefined ? this.#windows.stored.slice() : this.#windows.findStored(ranges);
+    const windows = await this.#store.signatureReader.filterWindows(stored, fingerprint, limiter);
     if (windows.length === 0) return memoryIndexes;
     const bucket = getPostingBucket(fingerprint);
     const keys = windows.map((window) => bucketKey(window.number, bucket));

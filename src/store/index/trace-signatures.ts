@@ -95,27 +95,33 @@ export class SignatureReader {
     this.#readRecords = readRecords;
   }
 
-  /** Returns the windows that may contain the trace. Rejects with `CorruptionError`. */
+  /** Returns those of `windows`, which must be in order, that may contain the trace. Rejects with `CorruptionError`. */
   async filterWindows(
     windows: readonly StoredWindow[],
     fingerprint: Fingerprint,
     limiter: Limiter,
   ): Promise<StoredWindow[]> {
-    const windowsWithSignatures = windows.filter(({ hasSignatures }) => hasSignatures);
-    const groupLastWindows = [...new Set(windowsWithSignatures.map(({ number }) => getLastWindowInGroup(number)))];
-    if (groupLastWindows.length === 0) return [...windows];
+    // A large node has over 100,000 windows, so the two passes over them avoid allocations and hash tables.
+    const groupLastWindows: number[] = [];
+    for (let position = 0, groupLast = -1; position < windows.length; position += 1) {
+      const window = windows[position] as StoredWindow;
+      if (window.number > groupLast && window.hasSignatures)
+        groupLastWindows.push((groupLast = getLastWindowInGroup(window.number)));
+    }
+    if (groupLastWindows.length === 0) return windows.filter((window) => window.mayContain(fingerprint));
     const keys = groupLastWindows.map((lastWindow) => signaturesKey(lastWindow, getPostingBucket(fingerprint)));
     const records = await limiter(() => this.#readRecords(keys));
-    const matches = new Map(
-      groupLastWindows.map((lastWindow, i) => [
-        lastWindow,
-        matchWindows(keys[i] as Uint8Array, records[i], fingerprint),
-      ]),
-    );
-    // Keep any window whose group was not read, even if it has gained signatures in the meantime.
-    return windows.filter(
-      ({ number }) => matches.get(getLastWindowInGroup(number))?.[number % windowsPerGroup] ?? true,
-    );
+    const matches = keys.map((key, group) => matchWindows(key, records[group], fingerprint));
+    let group = 0;
+    return windows.filter((window) => {
+      const groupLast = getLastWindowInGroup(window.number);
+      while (group + 1 < groupLastWindows.length && (groupLastWindows[group] as number) < groupLast) group += 1;
+      // Keep any window whose group was not read, even if it has gained signatures in the meantime.
+      const isRuledOut =
+        groupLastWindows[group] === groupLast &&
+        !(matches[group] as number[]).includes(window.number % windowsPerGroup);
+      return !isRuledOut && window.mayContain(fingerprint);
+    });
   }
 
   /**
@@ -133,27 +139,28 @@ export class SignatureReader {
     const records = await this.#readRecords(keys);
     for (const [i, fingerprints] of [...fingerprintsByBucket.values()].entries())
       for (const fingerprint of fingerprints)
-        if (matchWindows(keys[i] as Uint8Array, records[i], fingerprint)[window.number % windowsPerGroup] !== true)
+        if (!matchWindows(keys[i] as Uint8Array, records[i], fingerprint).includes(window.number % windowsPerGroup))
           return fingerprint;
     return null;
   }
 }
 
-/** Returns, for each window in the record, whether it has the trace's signature. */
-function matchWindows(key: Uint8Array, record: Uint8Array | undefined, fingerprint: Fingerprint): boolean[] {
+/** Returns the positions in the group of the windows that have the trace's signature. */
+function matchWindows(key: Uint8Array, record: Uint8Array | undefined, fingerprint: Fingerprint): number[] {
   const location = 'trace signature record';
   const bytes = verifyRecord(key, record, location);
   const reader = new VarintReader(bytes);
   const counts = reader.readUint32Array(windowsPerGroup);
   const signature = getSignature(fingerprint);
   const [high, low] = [signature >>> 8, signature & 0xff];
+  // Nearly all records lack the signature, so search the whole record natively.
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  const matches: number[] = [];
   let { offset } = reader;
-  const matches: boolean[] = [];
-  for (const count of counts) {
-    const end = offset + 2 * count;
-    while (offset < end && (bytes[offset] !== high || bytes[offset + 1] !== low)) offset += 2;
-    matches.push(offset < end);
-    offset = end;
+  for (let window = 0, found = buffer.indexOf(high, offset); window < counts.length; window += 1) {
+    offset += 2 * (counts[window] as number);
+    for (; found >= 0 && found < offset; found = buffer.indexOf(high, found + 1))
+      if ((offset - found) % 2 === 0 && bytes[found + 1] === low) matches.push(window);
   }
   if (offset !== bytes.length) throw new CorruptionError(location, 'data is truncated');
   return matches;

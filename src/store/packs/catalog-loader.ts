@@ -9,7 +9,8 @@
  */
 import { runSync } from '../../platform/executor.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
-import { entryKey } from '../log/log-keys.ts';
+import { entryKey, packCatalogPrefix } from '../log/log-keys.ts';
+import { successorKey } from '../record.ts';
 import { ignoreCorruption } from '../storage-errors.ts';
 import {
   createDroppedInfo,
@@ -18,7 +19,7 @@ import {
   isSameRange,
   PackCatalog,
   type PackInfo,
-  packKey,
+  parsePackKey,
   toPackKeyRange,
 } from './pack-catalog.ts';
 import type { EntryRange } from './pack-format.ts';
@@ -53,9 +54,13 @@ export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore)
     for (const other of overlapping) drop(other);
     catalog.add(info);
   };
-  const records = await readCatalogRecords(logStore);
-  garbage.push(...records.filter(({ state }) => state === 'dropped'));
-  for (const info of records) if (info.state === 'packed') await register(info);
+  const records = await readCatalogRecords(logStore).catch(ignoreCorruption([]));
+  for (const info of records) if (info.state === 'dropped') garbage.push(info);
+  for (const info of records) {
+    if (info.state !== 'packed') continue;
+    if (info.first > catalog.last) catalog.add(info);
+    else await register(info);
+  }
   for (const gap of catalog.listGaps(0, maxLogIndex))
     for (const range of await packStore.list(gap.first, gap.last).catch(ignoreCorruption([]))) {
       if (garbage.some((info) => isSameRange(info, range))) continue;
@@ -71,13 +76,23 @@ export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore)
   return { catalog, garbage, changedRecords, gaps };
 }
 
+/** A large node has a million records. Their buffers would take several times as much memory as the catalog. */
+const recordsPerRead = 1_024;
+
 /** Omits corrupt records. */
 async function readCatalogRecords(logStore: KeyValueStore): Promise<PackInfo[]> {
-  const pairs = await logStore.range(toPackKeyRange(0, maxLogIndex)).catch(ignoreCorruption([]));
-  return pairs.flatMap(([key, record]) => {
-    const info = tryDecode(record);
-    return info !== null && Buffer.compare(packKey(info), key) === 0 ? [info] : [];
-  });
+  const infos: PackInfo[] = [];
+  for (let range = toPackKeyRange(0, maxLogIndex); ;) {
+    const pairs = await logStore.range({ ...range, limit: recordsPerRead });
+    for (const [key, record] of pairs) {
+      const info = tryDecode(record);
+      if (info !== null && key[0] === packCatalogPrefix && isSameRange(info, parsePackKey(key))) infos.push(info);
+    }
+    const lastKey = pairs[recordsPerRead - 1]?.[0];
+    // A corrupt table can return keys out of order. The packs of any unread records are then found in the gaps.
+    if (lastKey === undefined || Buffer.compare(lastKey, range.gte) < 0) return infos;
+    range = { ...range, gte: successorKey(lastKey) };
+  }
 }
 
 const isStored = (range: EntryRange, packStore: PackStore): Promise<boolean> =>
