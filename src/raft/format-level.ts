@@ -59,6 +59,9 @@ export const minFormatLevelForTakeOver = 6;
 /** The lowest level at which a node may pack its log. An older binary would treat the packed entries as lost. */
 export const minFormatLevelForPacks = 7;
 
+/** The lowest level at which packs may have a scan index. An older binary would keep it after a purge. */
+export const minFormatLevelForScanIndex = 11;
+
 /** The lowest level at which blocks may contain OTLP log records. An older binary would take them for spans. */
 export const minFormatLevelForLogRecords = 8;
 

@@ -16,6 +16,7 @@ import {
   type UnreplicatedSpans,
 } from './transport/transport.ts';
 import { getRetentionStatus } from './maintenance/expiry.ts';
+import type { ScanIndexTotals } from '../store/packs/pack-catalog.ts';
 import type { PackingStatus } from './maintenance/packer.ts';
 import type { ScrubStatus } from './maintenance/scrub.ts';
 import type { SpaceStatus } from './maintenance/disk-space-monitor.ts';
@@ -79,6 +80,10 @@ export class ClusterAdmin {
   /** The progress of packing on this node, or null until the cluster is bootstrapped. */
   get packingStatus(): PackingStatus | null {
     return this.#node.group?.packer.status ?? null;
+  }
+
+  get scanIndexTotals(): ScanIndexTotals {
+    return this.#node.context.packs.catalog.scanIndexTotals;
   }
 
   /** The number of packs that were read from disk since startup. */

@@ -59,6 +59,7 @@ import { computeWindowBounds } from './maintenance/retention.ts';
 import { DuplicateMarker } from './maintenance/duplicate-marker.ts';
 import { SegmentBuilder } from './maintenance/segment-builder.ts';
 import { Packer } from './maintenance/packer.ts';
+import { ScanIndexer } from './maintenance/scan-indexer.ts';
 import { Scrubber } from './maintenance/scrub.ts';
 import type { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
 import type { TrimGuard } from './maintenance/retention.ts';
@@ -154,6 +155,7 @@ export class LogGroup {
   readonly #consumers: readonly LogConsumer[];
   readonly #appendReceiver: AppendReceiver;
   readonly #segmentBuilder: SegmentBuilder;
+  readonly #scanIndexer: ScanIndexer;
   /** The commit index in the hard state when this group started. */
   readonly #initialCommitIndex: LogIndex;
   #isShuttingDown = false;
@@ -205,8 +207,15 @@ export class LogGroup {
     const isPacking = (): boolean => this.packer.status.state === 'on';
     this.#segmentBuilder = new SegmentBuilder({ ...context, index, isUnpurged, isPacking });
     this.duplicateMarker = new DuplicateMarker({ ...context, index, isBusy });
+    this.#scanIndexer = new ScanIndexer({
+      ...context,
+      isLearner: () => !isVoter(replica.configuration.configuration, self),
+      getFormatLevel: () => replica.status.formatLevel,
+      recordCommitAndFormatLevel: (level) => replica.recordCommitAndFormatLevel(level),
+    });
     this.scrubber = Scrubber.start({
       ...context,
+      scanIndexer: this.#scanIndexer,
       index,
       getAppliedIndex: () => replica.status.applied,
       isBusy,
@@ -466,6 +475,7 @@ export class LogGroup {
     this.duplicateMarker.poll();
     this.#segmentBuilder.poll();
     this.packer.poll();
+    this.#scanIndexer.poll();
     this.localWrites.poll();
     this.markerFetcher.poll();
     this.leaderHealth.poll();
@@ -536,6 +546,7 @@ export class LogGroup {
     this.scrubber.stop();
     this.purger.stop();
     this.packer.stop();
+    this.#scanIndexer.stop();
     this.#segmentBuilder.stop();
     this.duplicateMarker.stop();
     this.expiry.stop();
@@ -550,6 +561,7 @@ export class LogGroup {
     await this.scrubber.idle();
     await this.purger.idle();
     await this.packer.idle();
+    await this.#scanIndexer.idle();
     await this.#segmentBuilder.idle();
     await this.duplicateMarker.idle();
     await this.expiry.idle();

@@ -2,10 +2,17 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { minFormatLevelForPackTransfer } from '../../src/raft/format-level.ts';
 import { spanIdsStream } from '../../src/store/packs/pack-constants.ts';
-import { PackStore, packStoreName } from '../../src/store/packs/pack-store.ts';
+import { PackStore } from '../../src/store/packs/pack-store.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { alterStream } from '../store/packs/pack-fixtures.ts';
-import { disableStateTransfer, startPackingCluster, verifyNode, waitUntilPacked } from './packing-cluster.ts';
+import {
+  corruptStoredPack,
+  listStoredPacks,
+  disableStateTransfer,
+  startPackingCluster,
+  verifyNode,
+  waitUntilPacked,
+} from './packing-cluster.ts';
 import type { ClusterNode, StoreCluster } from './store-cluster.ts';
 
 const traces = Array.from({ length: 40 }, (_, position) => position + 1);
@@ -45,12 +52,12 @@ const countMessages = ({ sentMessages }: StoreCluster, kind: string): number =>
 test('a replaced node installs the packs of the leader, and only that node rebuilds their entries', async () => {
   const scenario = await loseDisk();
   const { cluster, leader, follower } = scenario;
-  const packs = leader.disk.entries(packStoreName);
+  const packs = listStoredPacks(leader);
   const rebuild = vi.spyOn(PackStore.prototype, 'rebuild');
   onTestFinished(() => rebuild.mockRestore());
   await cluster.start(follower);
   await waitUntilPacked(cluster, follower);
-  expect(follower.disk.entries(packStoreName).slice(0, packs.length)).toEqual(packs);
+  expect(listStoredPacks(follower).slice(0, packs.length)).toEqual(packs);
   expect(new Set(rebuild.mock.contexts).size).toBe(1);
   expect(rebuild).toHaveBeenCalledTimes(packs.length);
   await cluster.scheduler.complete(follower.stop());
@@ -86,7 +93,7 @@ test('a pack that does not match the hash chain is rejected, and its entries are
 
 test('a leader does not send a corrupt pack', async () => {
   const scenario = await loseDisk();
-  scenario.leader.disk.flipBit(packStoreName);
+  corruptStoredPack(scenario.leader);
   await replaceAndVerify(scenario);
   expect(countMessages(scenario.cluster, 'pack-rejected')).toBe(0);
 });

@@ -2,6 +2,9 @@
 import { verifyDirectory } from '../../src/cli/offline/verify-directory.ts';
 import { minFormatLevelForStateTransfer } from '../../src/raft/format-level.ts';
 import type { PackingStatus } from '../../src/replication/maintenance/packer.ts';
+import { parsePackKey } from '../../src/store/packs/pack-catalog.ts';
+import { packStoreName } from '../../src/store/packs/pack-store.ts';
+import { successorKey } from '../../src/store/record.ts';
 import { bootPlatform } from '../cli/offline/simulated-recovery.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './store-cluster.ts';
 
@@ -37,6 +40,18 @@ export function getPackingStatus({ id, runningStore }: ClusterNode): PackingStat
   const { packingStatus } = runningStore.cluster;
   if (packingStatus === null) throw new Error(`${id} has no log`);
   return packingStatus;
+}
+
+/** Returns the keys and records of the packs on a node's disk, without their scan indexes. */
+export const listStoredPacks = ({ disk }: ClusterNode): (readonly [Uint8Array, Uint8Array])[] =>
+  disk.entries(packStoreName).filter(([key]) => parsePackKey(key) !== null);
+
+/** Flips a bit in the middle one of a node's packs. */
+export function corruptStoredPack(node: ClusterNode): void {
+  const packs = listStoredPacks(node);
+  const [key] = packs[packs.length >> 1] ?? [];
+  if (key === undefined) throw new Error(`${node.id} has no packs`);
+  node.disk.flipBit(packStoreName, { gte: key, lt: successorKey(key) });
 }
 
 export const getAppliedIndex = (node: ClusterNode): number => node.runningStore.cluster.replicaStatus?.applied ?? 0;

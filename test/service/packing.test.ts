@@ -26,6 +26,8 @@ import { alterStream, otherCodec } from '../store/packs/pack-fixtures.ts';
 import { sampleCases } from '../support/depth.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import {
+  corruptStoredPack,
+  listStoredPacks,
   getAppliedIndex,
   getPackingStatus,
   packAfterMs,
@@ -86,7 +88,7 @@ describe('a faulty pack', () => {
     for (const [position, node] of cluster.nodes.entries()) {
       const packCount = packCounts[position];
       expect(getPackingStatus(node)).toMatchObject({ state: 'failed', packCount, error: expect.any(String) });
-      expect(node.disk.entries(packStoreName)).toHaveLength(packCount ?? 0);
+      expect(listStoredPacks(node)).toHaveLength(packCount ?? 0);
       expect(node.logLines.filter((line) => line.startsWith('error'))).toEqual([expect.stringContaining('pack')]);
       await expectTraces(cluster, node, [...traces, 13]);
     }
@@ -232,7 +234,7 @@ test('the scrub finds a corrupt pack, and its entries are fetched from a peer an
   const cluster = await startPackedCluster();
   const [node] = cluster.nodes;
   await expectTraces(cluster, node);
-  node.disk.flipBit(packStoreName);
+  corruptStoredPack(node);
   await cluster.runFor(scrubIntervalMs + 2_000);
   const { scrubStatus, logRepairs } = node.runningStore.cluster;
   expect(scrubStatus?.findings).toBeGreaterThan(0);
@@ -276,7 +278,7 @@ describe('offline commands on a packed directory', () => {
     const [node] = cluster.nodes;
     node.crash();
     expect(await verifyNode(cluster, node)).toEqual({ findings: [], blocks: traces.length });
-    node.disk.flipBit(packStoreName);
+    corruptStoredPack(node);
     expect((await verifyNode(cluster, node)).findings).not.toEqual([]);
   });
 

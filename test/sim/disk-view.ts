@@ -13,7 +13,16 @@ import { baseKey, entriesEndKey, entryKey, parseEntryKey } from '../../src/store
 import type { PackInfo } from '../../src/store/packs/pack-catalog.ts';
 import { packStoreName } from '../../src/store/packs/pack-store.ts';
 import { type EntryOnDisk, tryDecodeEntry } from './entry-on-disk.ts';
-import { listIndexes, listPackVersions, type PackOnDisk, PackView, parseRange, tryDecodeInfo } from './pack-view.ts';
+import {
+  listIndexes,
+  listIndexedPacks,
+  listPackVersions,
+  recordIndexPart,
+  type PackOnDisk,
+  PackView,
+  parseRange,
+  tryDecodeInfo,
+} from './pack-view.ts';
 import type { SimDiskState } from './platform/disk-state.ts';
 import type { Batch, KeyValueState } from './platform/key-value-state.ts';
 import { fromByteKey, toByteKey, type ByteKey } from './platform/sorted-byte-map.ts';
@@ -135,6 +144,10 @@ export class DiskView {
     return listPackVersions(this.#disk.keyValues.get(packStoreName));
   }
 
+  get indexedPacks(): readonly PackOnDisk[] {
+    return listIndexedPacks(this.#disk.keyValues.get(packStoreName));
+  }
+
   /** Increases whenever the log on this disk changes. */
   get logVersion(): number {
     this.#loadEntries();
@@ -211,7 +224,10 @@ export class DiskView {
     this.#onPacksChanged();
     if (packStore === undefined) return;
     packStore.obsoleteValues ??= [];
-    packStore.onBeforeBatch = (batch) => this.#onBeforeBatch(batch, false);
+    packStore.onBeforeBatch = (batch) => {
+      for (const { key, value } of batch.writes) recordIndexPart(packStore, key, value);
+      this.#onBeforeBatch(batch, false);
+    };
     packStore.onChange = () => this.#onPacksChanged();
   }
 

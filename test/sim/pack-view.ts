@@ -8,7 +8,13 @@ import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import { encodeEntry } from '../../src/store/log/entry.ts';
 import { packCatalogPrefix } from '../../src/store/log/log-keys.ts';
 import { EntryRebuilder } from '../../src/store/packs/entry-rebuilder.ts';
-import { decodePackInfo, overlaps, type PackInfo, parsePackKey } from '../../src/store/packs/pack-catalog.ts';
+import {
+  decodePackInfo,
+  overlaps,
+  type PackInfo,
+  packKeyBytes,
+  parsePackKey,
+} from '../../src/store/packs/pack-catalog.ts';
 import type { EntryRange } from '../../src/store/packs/pack-format.ts';
 import { Pack } from '../../src/store/packs/pack.ts';
 import { type EntryOnDisk, tryDecodeEntry } from './entry-on-disk.ts';
@@ -94,6 +100,29 @@ export function listPackVersions(packStore: KeyValueState | undefined): PackOnDi
   });
 }
 
+export const isIndexPart = (key: ByteKey): boolean => key.length === packKeyBytes + 1;
+
+/** For each part of a scan index, the pack from which it was derived. */
+const packsByIndexPart = new WeakMap<Uint8Array, PackOnDisk>();
+
+/** Call this before each write to the pack store. */
+export function recordIndexPart({ contents }: KeyValueState, key: ByteKey, value: Uint8Array | undefined): void {
+  if (value === undefined || !isIndexPart(key)) return;
+  const [range, record] = [parseRange(key.slice(0, -1)), contents.get(key.slice(0, -1))];
+  if (range !== null && record !== undefined) packsByIndexPart.set(value, unpack(range, record));
+}
+
+/** Returns the packs whose scan index is at least partly in the store's files, even if the pack itself is gone. */
+export function listIndexedPacks(packStore: KeyValueState | undefined): PackOnDisk[] {
+  if (packStore === undefined) return [];
+  const { contents, obsoleteValues } = packStore;
+  const values = [
+    ...contents.all().map((key) => contents.get(key)),
+    ...(obsoleteValues ?? []).map(({ value }) => value),
+  ];
+  return [...new Set(values.map((value) => value && packsByIndexPart.get(value)))].filter((pack) => pack !== undefined);
+}
+
 /** Returns the packs or catalog records that would survive a power loss. */
 function readDurable(store: KeyValueState | undefined): Map<ByteKey, Uint8Array> {
   const values = new Map<ByteKey, Uint8Array>();
@@ -101,7 +130,7 @@ function readDurable(store: KeyValueState | undefined): Map<ByteKey, Uint8Array>
   const unsyncedKeys = store.listUnsyncedKeys();
   for (const key of store.contents.keys(...catalogKeyBounds)) {
     const value = store.contents.get(key);
-    if (value !== undefined && !unsyncedKeys.has(key)) values.set(key, value);
+    if (value !== undefined && !unsyncedKeys.has(key) && !isIndexPart(key)) values.set(key, value);
   }
   return values;
 }

@@ -112,16 +112,22 @@ export class PurgeChecker {
    */
   checkPacks(node: NodeId, cleanTo: LogIndex): void {
     this.#checkPackContents(node, cleanTo, this.#disks.get(node)?.packVersions ?? [], 'disk');
+    this.#checkPackContents(node, cleanTo, this.#disks.get(node)?.indexedPacks ?? [], 'scan index');
   }
 
-  #checkPackContents(node: NodeId, cleanTo: LogIndex, packs: readonly PackOnDisk[], location: 'disk' | 'memory'): void {
+  #checkPackContents(
+    node: NodeId,
+    cleanTo: LogIndex,
+    packs: readonly PackOnDisk[],
+    location: 'disk' | 'scan index' | 'memory',
+  ): void {
     for (const pack of packs) {
       if (this.#checkedPacks.get(pack) === cleanTo) continue;
       for (const { index, payload } of pack.entries ?? []) {
         const trace = this.#deleted.describeDeletedTrace([payload], cleanTo);
         if (trace === null || (this.#everDamaged.has(node) && this.hasPurged(node, index))) continue;
         throw createViolation(
-          `${location === 'disk' ? 'Y2' : 'Y5'}: ${node} reports that it has purged up to entry ${cleanTo}, but entry ${index} in its ${describePack(pack)} (${location}) contains ${trace}`,
+          `${location === 'memory' ? 'Y5' : 'Y2'}: ${node} reports that it has purged up to entry ${cleanTo}, but entry ${index} in its ${describePack(pack)} (${location}) contains ${trace}`,
         );
       }
       this.#checkedPacks.set(pack, cleanTo);

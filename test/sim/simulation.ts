@@ -482,6 +482,7 @@ class Simulation {
       this.#journal.add({ kind: 'note', text: `${node.id} marks entries ${first} to ${last} as ${state}` });
       if (state === 'packed' && isTransferring(node))
         for (const entry of view.packs.find(first)?.entries ?? []) this.#purgeChecker.onWritten(node.id, entry);
+      if (state === 'packed' && record.scanIndex !== undefined) continue;
       if (state === 'skipped') this.#marks.add('skipped range');
       else if (state === 'packed' && deletedIndexes.size === 0) this.#marks.add('pack restored to catalog');
       else if (state === 'packed') {

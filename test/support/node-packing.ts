@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { PackingStatus } from '../../src/replication/maintenance/packer.ts';
+import { fetchMetric } from './metrics.ts';
 import { eventually } from './quorate-client.ts';
 import { hangTimeoutMs } from './timeouts.ts';
 
@@ -23,6 +24,12 @@ export const waitUntilPacked = (node: LocalNode, timeoutMs = hangTimeoutMs): Pro
     },
     { timeoutMs, intervalMs: 200 },
   );
+
+/** Resolves once all packs of the node have a scan index. */
+export async function waitUntilIndexed({ id, http }: LocalNode, timeoutMs = hangTimeoutMs): Promise<void> {
+  const isIndexed = async (): Promise<boolean> => (await fetchMetric(http, 'quorate_packs_unindexed')) === 0;
+  await eventually(`${id} to index its packs`, isIndexed, { timeoutMs, intervalMs: 200 });
+}
 
 /** Stops the node so that it packs all of its entries at the next start. */
 export async function stopForPacking(node: LocalNode): Promise<void> {

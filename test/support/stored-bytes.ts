@@ -4,7 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { constants, zstdDecompressSync } from 'node:zlib';
+import { constants, crc32, zstdDecompressSync } from 'node:zlib';
 import { Level } from 'level';
 import { runSync } from '../../src/platform/executor.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
@@ -28,8 +28,10 @@ function* decompressFrames(bytes: Buffer): Generator<Buffer, void, void> {
 
 /**
  * Rebuilds the payloads of a pack's entries. Searching the pack itself would miss hex values, which it stores as bytes.
+ * A part of a scan index has a seeded checksum, and is skipped: it holds values in their original form.
  */
 function unpackPayloads(record: Buffer): Buffer[] {
+  if (record.readUInt32BE() !== crc32(record.subarray(4))) return [];
   const pack = new Pack(record, realCodec);
   const entries = runSync(new EntryRebuilder(realCodec).rebuildRange(pack, pack.first, pack.last));
   return entries.map(({ payload }) => Buffer.from(payload));

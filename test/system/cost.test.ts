@@ -14,7 +14,7 @@ import { limits } from '../../src/common/limits.ts';
 import { packStoreName } from '../../src/store/packs/pack-store.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { fetchMetric } from '../support/metrics.ts';
-import { packLog } from '../support/node-packing.ts';
+import { packLog, waitUntilIndexed } from '../support/node-packing.ts';
 import { readKernelSyncs, buildStraceCommand } from '../support/strace.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually, waitForLeader, QuorateClient } from '../support/quorate-client.ts';
@@ -136,6 +136,7 @@ test('packs store an eighth of the OTLP bytes, and a lookup reads only the pack 
     expect(await client.export(workload.body(index))).toMatchObject({ outcome: 'ok' });
   const { packCount } = await packLog(node);
   expect(packCount).toBeGreaterThan(2);
+  await waitUntilIndexed(node);
 
   const countPackReads = async (traceId: string, isStored: boolean): Promise<number> => {
     const before = await fetchMetric(node.http, 'quorate_pack_reads_total');

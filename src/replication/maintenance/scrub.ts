@@ -9,7 +9,8 @@
  * A pass starts with the entries that are new since the previous one, and wraps around. Its position is not stored, so
  * the first pass starts at a random position: otherwise restarts would confine the scrub to the oldest entries.
  *
- * A pack's checksum covers all of its entries, so the scrub rebuilds only a sample of them.
+ * A pack's checksum covers all of its entries, so the scrub rebuilds only a sample of them. It also verifies each
+ * pack's scan index (rule P8).
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -27,6 +28,7 @@ import { CorruptionError } from '../../store/storage-errors.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
 import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
+import type { ScanIndexer } from './scan-indexer.ts';
 
 export interface ScrubberOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'random'>;
@@ -35,6 +37,7 @@ export interface ScrubberOptions {
   readonly packs: Pick<PackedLogStore, 'catalog' | 'openPack'>;
   /** Checks that the trace index lists this block for every trace in it. If it does not, the index repairs itself. */
   readonly index: { verifyBlock(block: LogIndex, traces: Iterable<Fingerprint>): Promise<boolean> };
+  readonly scanIndexer: Pick<ScanIndexer, 'verify'>;
   readonly logger: Logger;
   /** Returns the last entry that is committed and indexed. */
   readonly getAppliedIndex: () => LogIndex;
@@ -197,6 +200,7 @@ export class Scrubber {
   async #checkPackedEntry(index: LogIndex): Promise<number | null> {
     const { packs } = this.#options;
     const info = packs.catalog.find(index);
+    if (index === info?.first && !(await this.#options.scanIndexer.verify(info))) this.#totals.findings += 1;
     if (info === null || index === info.first || index % summaryCheckInterval === 0) return null;
     const pack = await packs.openPack(index);
     if (pack === null) return null;

@@ -214,13 +214,15 @@ export class PackCatalog {
     return gaps;
   }
 
-  /** Estimates how much less space the entries [first, last] take than they would without packs. */
+  /**
+   * Estimates how much less space the entries [first, last] take than they would without packs. Scan indexes do not
+   * count, so that building them never makes spans expire.
+   */
   estimateSavedBytes({ first, last }: EntryRange): number {
     let savedBytes = 0;
     for (const info of this.list(first, last)) {
       const fraction = (Math.min(last, info.last) - Math.max(first, info.first) + 1) / (info.last - info.first + 1);
-      if (info.state === 'packed')
-        savedBytes += fraction * Math.max(0, info.entryBytes - info.bytes - (info.scanIndex?.bytes ?? 0));
+      if (info.state === 'packed') savedBytes += fraction * (info.entryBytes - info.bytes);
     }
     return Math.floor(savedBytes);
   }

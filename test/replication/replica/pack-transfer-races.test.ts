@@ -4,8 +4,9 @@
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Pack } from '../../../src/store/packs/pack.ts';
-import { PackStore, packStoreName } from '../../../src/store/packs/pack-store.ts';
+import { PackStore } from '../../../src/store/packs/pack-store.ts';
 import {
+  listStoredPacks,
   disableStateTransfer,
   startPackingCluster,
   verifyNode,
@@ -78,8 +79,8 @@ test('a trace that is deleted during the transfer does not remain in the packs o
   const { cluster, leader, follower, resume } = transfer;
   const { deletions } = leader.runningStore;
   const traceId = Buffer.from(makeTraceId(1));
-  const isPacked = ({ disk, codec }: ClusterNode): boolean =>
-    disk.entries(packStoreName).some(([, record]) => Buffer.from(new Pack(record, codec).traceIds).includes(traceId));
+  const isPacked = (node: ClusterNode): boolean =>
+    listStoredPacks(node).some(([, record]) => Buffer.from(new Pack(record, node.codec).traceIds).includes(traceId));
   expect(isPacked(leader)).toBe(true);
   const request = { tenant: 'default', traceIds: traceId, spans: 1, ticket: null, by: null };
   const deletion = await cluster.scheduler.complete(deletions.deleteTraces(request));

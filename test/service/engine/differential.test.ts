@@ -120,6 +120,10 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   expect(getShare(cluster.listStates(open), 'open')).toBe(1);
   expect(getShare(cluster.listStates(inMemory), 'in memory')).toBeGreaterThan(0.5);
   await cluster.runUntilDone(() => getShare(cluster.listStates(packed), 'packed') > 0.5);
+  await cluster.runUntilDone(() => packed.runningStore.cluster.scanIndexTotals.unindexedPackCount === 0);
+  // Discard any columns that were cached before the packs had their scan index.
+  await cluster.restart(packed);
+  await cluster.settle();
   await scenario.check('settled', nodes);
 
   for (const node of nodes) {

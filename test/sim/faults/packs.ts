@@ -4,7 +4,7 @@
  */
 import { packStoreName } from '../../../src/store/packs/pack-store.ts';
 import type { DeletionClients } from '../deletion-clients.ts';
-import { catalogKeyRange, type PackOnDisk } from '../pack-view.ts';
+import { catalogKeyRange, isIndexPart, type PackOnDisk } from '../pack-view.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { Fault, FaultContext } from './context.ts';
 import { corruptPack, damageIfAllowed, replaceDisk } from './damage.ts';
@@ -19,6 +19,7 @@ export const createPackFaults = (deletions: DeletionClients): readonly Fault[] =
   { name: 'write error while packing', weight: 3, inject: failWritesWhilePacking },
   { name: 'damaged pack catalog', weight: 3, inject: damageCatalog },
   { name: 'disk with packs replaced', weight: 4, inject: replaceDisk },
+  { name: 'damaged scan index', weight: 2, inject: damageScanIndex },
   { name: 'pack store lost', weight: 1, inject: losePackStore },
   { name: 'pack altered before verification', weight: 1, inject: alterNewPack },
   { name: 'slow packing', weight: deletions.isEnabled ? 8 : 3, inject: (ctx) => delayNewPacks(ctx, deletions) },
@@ -64,6 +65,20 @@ function damageCatalog(ctx: FaultContext): void {
     ['table of the pack catalog lost', () => node.disk.loseTable('log', catalogKeyRange)],
   ]);
   if (node.view.packs.packs.length > 0) damageIfAllowed(ctx, description, node, damage);
+}
+
+/** The index is derived from its pack, so any number of nodes must tolerate this (rule P8). */
+function damageScanIndex(ctx: FaultContext): void {
+  const node = ctx.random.pick(ctx.getVoters());
+  const packStore = node.disk.keyValues.get(packStoreName);
+  if (packStore === undefined) return;
+  ctx.record('bits of scan indexes flipped', node);
+  for (const key of packStore.contents.all().filter(isIndexPart)) {
+    const bytes = Uint8Array.from(packStore.contents.get(key) ?? []);
+    if (bytes.length === 0 || ctx.random.below(32) > 0) continue;
+    ctx.random.flipBit(bytes);
+    packStore.corruptValue(key, bytes);
+  }
 }
 
 function losePackStore(ctx: FaultContext): void {
