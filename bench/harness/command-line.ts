@@ -1,4 +1,6 @@
 /** Command-line helpers shared by the benchmarks: flag parsing, usage errors and progress output. */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 
 /** Parses the flag `--name`. Exits with a usage error unless its value is a positive integer. */
 export function parsePositiveInteger<Name extends string>(
@@ -19,3 +21,7 @@ export function exitWithUsageError(message: string): never {
 export function logProgress(message: string): void {
   console.error(`- ${message}`);
 }
+
+/** Returns the path of the program in a bundle, or else in a checkout. */
+export const findProgram = (directory: string): string =>
+  resolve(directory, existsSync(resolve(directory, 'quorate')) ? 'quorate' : 'bin/quorate');

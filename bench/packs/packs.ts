@@ -1,8 +1,8 @@
 /** The `packs` section: disk space, query speed and ingest cost with packs, compared with a baseline without them. */
 import { existsSync } from 'node:fs';
-import { basename, resolve } from 'node:path';
+import { basename } from 'node:path';
 import { currentProgramPath } from '../../cluster/local-process.ts';
-import { exitWithUsageError, logProgress } from '../harness/command-line.ts';
+import { exitWithUsageError, findProgram, logProgress } from '../harness/command-line.ts';
 import type { RunOptions } from '../harness/phases.ts';
 import { sumBy } from '../harness/statistics.ts';
 import type { Testbed } from '../harness/testbed.ts';
@@ -35,7 +35,7 @@ export function parsePacksFlags(flags: { parts: string; recording?: string; base
   const { recording = null, baseline } = flags;
   const parts = flags.parts.split(',');
   if (recording !== null && !existsSync(recording)) exitWithUsageError(`--recording: ${recording} does not exist.`);
-  const baselineProgram = baseline === undefined ? currentProgramPath : resolve(baseline, 'bin/quorate');
+  const baselineProgram = baseline === undefined ? currentProgramPath : findProgram(baseline);
   if (!existsSync(baselineProgram))
     exitWithUsageError(`--baseline must be a checkout or an unpacked release, but ${baselineProgram} does not exist.`);
   return { parts, recording, baselineProgram };

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { currentProgramPath } from '../../cluster/local-process.ts';
 import { hourMs } from '../../src/common/units.ts';
-import { packLog } from '../../test/support/node-packing.ts';
+import { packLog, waitUntilIndexed } from '../../test/support/node-packing.ts';
 import { eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { runWorkers } from '../harness/clients.ts';
 import { readCpuUs, getPid } from '../harness/measure.ts';
@@ -51,6 +51,7 @@ export async function withStores<Result>(
   const packed = await createStore('packed', currentProgramPath);
   const nodes = { baseline: baseline.node('n1'), packed: packed.node('n1') };
   await packLog(nodes.packed, hourMs);
+  await waitUntilIndexed(nodes.packed, hourMs);
   await delay(settleMs);
   const totalCpuUs = readCpuUs(getPid(nodes.packed));
   await nodes.packed.stop();

@@ -3,22 +3,23 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { basename, join, resolve } from 'node:path';
 import { currentProgramPath } from '../../cluster/local-process.ts';
 import { formatCount, pluralize } from '../../src/common/format.ts';
-import { exitWithUsageError, logProgress } from '../harness/command-line.ts';
+import { exitWithUsageError, findProgram, logProgress } from '../harness/command-line.ts';
 import { summarizeRatios } from '../harness/statistics.ts';
 import { formatRounds, formatRoundStats, formatTable } from '../harness/table.ts';
 import { replayExports } from '../packs/dataset.ts';
 import { createQueryCases, type QueryCase } from './query-cases.ts';
-import { measureFirstQueries, measureLoading, measureRepeatedQueries, type Row } from './rounds.ts';
+import { measureFirstQueries, measureLoading, measureColdQueries, measureRepeatedQueries, type Row } from './rounds.ts';
 import { QuorateStore, type Store, type StoreName, storeNames, VictoriaTracesStore, waitUntilIdle } from './stores.ts';
 import { createWorkload, type TimeRange, type Workload } from './workload.ts';
 
-export const peersParts = ['cpu', 'packed', 'restart', 'recent'] as const;
+export const peersParts = ['cpu', 'packed', 'restart', 'cold', 'recent'] as const;
 type Part = (typeof peersParts)[number];
 
 const titles: Readonly<Record<Part, string>> = {
   cpu: 'CPU us per span, including packing and merging',
   packed: 'Repeated queries on packed spans, ms',
   restart: 'The first query after a restart, on packed spans, ms',
+  cold: 'Queries on packed spans with a cold column cache, CPU ms of all threads',
   recent: 'Repeated queries on recent, unpacked spans, ms',
 };
 
@@ -68,7 +69,7 @@ export function parsePeersFlags(flags: {
     exitWithUsageError(`--victoria-traces: ${victoriaTraces} does not exist.`);
   const programs = {
     Quorate: currentProgramPath,
-    ...(baseline !== undefined && { baseline: resolve(baseline, 'bin/quorate') }),
+    ...(baseline !== undefined && { baseline: findProgram(baseline) }),
     ...(victoriaTraces !== undefined && { VictoriaTraces: resolve(victoriaTraces) }),
   };
   return { parts: flags.parts.split(','), recording, programs, queryFilter: queries };
@@ -91,7 +92,7 @@ export async function measurePeers(settings: PeersSettings, options: PeersOption
     logProgress(renderPart(part, tables).join('\n'));
   };
 
-  if (parts.includes('cpu') || parts.includes('packed') || parts.includes('restart')) {
+  if (['cpu', 'packed', 'restart', 'cold'].some((part) => parts.includes(part))) {
     const directory = join(persistentDirectory, `quorate-peers-${dataset}-${spans}`);
     const manifestPath = join(directory, 'manifest.json');
     const manifest = parts.includes('cpu') ? null : readManifest(manifestPath, programs);
@@ -108,6 +109,12 @@ export async function measurePeers(settings: PeersSettings, options: PeersOption
       if (parts.includes('packed')) record('packed', await measureRepeatedQueries(stores, queries, rounds));
       const nodes = stores.filter(({ dialect }) => dialect === 'quorate');
       if (parts.includes('restart')) record('restart', await measureFirstQueries(nodes, queries, rounds));
+      if (!parts.includes('cold')) return;
+      for (const node of nodes)
+        if (node instanceof QuorateStore && node.name === 'Quorate') await node.shrinkColumnCache();
+      // The search that evicts the columns reads the same ones as any other full-text search.
+      const coldQueries = queries.filter(({ label }) => !label.startsWith('text'));
+      record('cold', await measureColdQueries(nodes, coldQueries, rounds));
     });
   }
   if (parts.includes('recent'))

@@ -4,6 +4,7 @@ import { logProgress } from '../harness/command-line.ts';
 import { startCpuMeter } from '../harness/measure.ts';
 import { percentile, sum } from '../harness/statistics.ts';
 import { replayExports } from '../packs/dataset.ts';
+import { runSearch } from '../search/search-client.ts';
 import type { QueryCase } from './query-cases.ts';
 import { formatCaveat, listMismatches, type QueryResult } from './results.ts';
 import type { Store, StoreName } from './stores.ts';
@@ -20,6 +21,9 @@ export interface Row {
 /** In each round, a query is repeated until it has reached either limit. */
 const maxRepeats = 25;
 const maxSampleMs = 400;
+
+/** The kernel counts CPU time in steps of 10 ms, so a cold sample is the mean of several runs. */
+const maxColdRepeats = 5;
 
 const createRow = (label: string): Row => ({ label, samples: {}, caveats: {} });
 
@@ -70,6 +74,31 @@ export async function measureRepeatedQueries(
     if (!(await isValid())) break;
     for (const { row, name, latencyMs } of samples) (row.samples[name] ??= []).push(latencyMs);
   }
+  return cases.map(({ row }) => row);
+}
+
+/**
+ * Returns CPU times in ms, after a warm-up round for the compiler. Before each query on this checkout, a full-text search
+ * evicts its columns. A baseline must be a version without a column cache.
+ */
+export async function measureColdQueries(
+  stores: readonly Store[],
+  queries: readonly QueryCase[],
+  rounds: number,
+): Promise<Row[]> {
+  const cases = queries.map((query) => ({ query, row: createRow(query.label) }));
+  for (let round = 0; round <= rounds; round += 1)
+    for (const { query, row } of cases)
+      for (const store of orderForRound(stores, round)) {
+        const timesMs: number[] = [];
+        while (timesMs.length < maxColdRepeats && sum(timesMs) < maxSampleMs) {
+          if (store.name === 'Quorate') await withClient(store.url, (client) => runSearch(client, 'text:zzqevict'));
+          const readUsedUs = startCpuMeter([store.pid]);
+          await sampleQuery(store, query, row, round * maxColdRepeats + timesMs.length, 1);
+          timesMs.push(readUsedUs() / 1_000);
+        }
+        if (round > 0) (row.samples[store.name] ??= []).push(sum(timesMs) / timesMs.length);
+      }
   return cases.map(({ row }) => row);
 }
 

@@ -5,7 +5,7 @@ import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { hourMs } from '../../src/common/units.ts';
-import { fetchPackingStatus, packLog } from '../../test/support/node-packing.ts';
+import { fetchPackingStatus, packLog, waitUntilIndexed } from '../../test/support/node-packing.ts';
 import { eventually } from '../../test/support/quorate-client.ts';
 import { requestTimeoutMs, runWorkers, sendChecked, withClient } from '../harness/clients.ts';
 import { getPid, readCpuUs, startCpuMeter } from '../harness/measure.ts';
@@ -99,12 +99,21 @@ export class QuorateStore implements Store {
   /** The newest entries are packed only after a restart, so the cost is the difference from a start without them. */
   async finishLoading(): Promise<number> {
     await packLog(this.#node, hourMs);
+    await waitUntilIndexed(this.#node, hourMs);
     await waitUntilIdle(this);
     const withPackingUs = readCpuUs(this.pid);
     await this.stop();
     await this.start();
     await waitUntilIdle(this);
     return Math.max(0, withPackingUs - readCpuUs(this.pid));
+  }
+
+  /** Restarts the node with one small column cache, which one full-text search fills. */
+  async shrinkColumnCache(): Promise<void> {
+    await this.stop();
+    this.#node.environment = { ...this.#node.environment, QUORATE_COLUMN_CACHE: '8MiB', QUORATE_WORKERS: '1' };
+    await this.start();
+    await waitUntilIndexed(this.#node, hourMs);
   }
 
   async hasPacks(): Promise<boolean> {
