@@ -57,7 +57,8 @@ const minimalHttpPlugin: Plugin = {
   },
   load: {
     filter: { id: /^\0node:http$/ },
-    handler: () => `export const { STATUS_CODES, ServerResponse } = process.getBuiltinModule('node:http');`,
+    handler: () =>
+      `export const { createServer, STATUS_CODES, ServerResponse } = process.getBuiltinModule('node:http');`,
   },
 };
 
