@@ -33,6 +33,7 @@ import { canMatchPartialTrace, canMissingDataPreventMatch, dependsOnWholeTrace }
 import type { ReadSnapshot } from './read-snapshot.ts';
 import type { ReadViewFactory } from './read-views.ts';
 import { TraceTail } from './trace-tail.ts';
+import { withRangeGaps } from './range-gaps.ts';
 
 export interface SearchPageRequest {
   readonly query: Query;
@@ -155,7 +156,11 @@ export class SearchService {
     request: TraceComparisonRequest,
     consistency: Consistency | null,
   ): Promise<TraceComparison & Freshness> {
-    return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(request, options));
+    return this.withSearchView(
+      limits.sampleMs,
+      consistency,
+      withRangeGaps(request.time, (options) => compareTraces(request, options)),
+    );
   }
 
   /**
@@ -168,12 +173,20 @@ export class SearchService {
     steps: TimeSteps,
     consistency: Consistency | null,
   ): Promise<SampledHistogram & Freshness> {
-    return this.withSearchView(limits.sampleMs, consistency, (options) => sampleHistogram(query, steps, options));
+    return this.withSearchView(
+      limits.sampleMs,
+      consistency,
+      withRangeGaps(steps.time, (options) => sampleHistogram(query, steps, options)),
+    );
   }
 
   /** Aggregates the usage of AI agents, newest calls first, until the time budget runs out. */
   aggregateUsage(request: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
-    return this.withSearchView(limits.searchStreamMs, consistency, (options) => computeAgentUsage(request, options));
+    return this.withSearchView(
+      limits.searchStreamMs,
+      consistency,
+      withRangeGaps(request.steps.time, (options) => computeAgentUsage(request, options)),
+    );
   }
 
   /** Runs `read` on a view whose searches stop after `timeBudgetMs`. */

@@ -33,6 +33,7 @@ import { nsPerMs } from '../common/units.ts';
 import type { MeasureQuery } from '../query/measure/measure-plan.ts';
 import { tabulateSpans, type Tabulation } from '../query/measure/tabulate-spans.ts';
 import { emptyLog } from '../raft/types.ts';
+import type { SearchOptions } from '../query/search/search.ts';
 
 export interface RetainedTabulation extends Tabulation {
   /** Spans that start before this time may have expired from the log. 0 if none has. */
@@ -64,7 +65,7 @@ export class StatisticsService {
     steps: TimeSteps,
     grouping: Grouping,
   ): Promise<AggregationResult<CallRatesResult>> {
-    return this.#read(consistency, async (view) => {
+    return this.#read(consistency, steps.time, async (view) => {
       const { series, hasMore, counted, uncountedWindows } = await countCalls(view, steps, grouping);
       const { fromMs, stepMs } = steps;
       return { fromMs, stepMs, series, counted, ...describeCoverage(uncountedWindows, hasMore) };
@@ -76,7 +77,7 @@ export class StatisticsService {
     time: TimeRangeMs,
     service: string,
   ): Promise<AggregationResult<OperationList>> {
-    return this.#read(consistency, async (view) => {
+    return this.#read(consistency, toTimeRangeNs(time), async (view) => {
       // Only names are needed, so the range can be rounded to whole minutes.
       const step = createSingleStep(time.fromMs, time.toMs);
       const { series, hasMore, uncountedWindows } = await countCalls(view, step, createOperationGrouping(service));
@@ -90,7 +91,7 @@ export class StatisticsService {
     time: TimeRangeMs,
     query: TraceCondition,
   ): Promise<AggregationResult<BaselinesResult>> {
-    return this.#read(consistency, (view) => computeBaselines(view, time, query));
+    return this.#read(consistency, toTimeRangeNs(time), (view) => computeBaselines(view, time, query));
   }
 
   listAttributeNames(
@@ -98,7 +99,9 @@ export class StatisticsService {
     time: TimeRangeMs,
     service: string | null,
   ): Promise<AggregationResult<AttributeNameList>> {
-    return this.#read(consistency, (view) => listAttributeNames(view, toTimeRangeNs(time), service));
+    return this.#read(consistency, toTimeRangeNs(time), (view) =>
+      listAttributeNames(view, toTimeRangeNs(time), service),
+    );
   }
 
   listAttributeValues(
@@ -106,7 +109,9 @@ export class StatisticsService {
     time: TimeRangeMs,
     request: AttributeValueRequest,
   ): Promise<AggregationResult<AttributeValueList>> {
-    return this.#read(consistency, (view) => listAttributeValues(view, toTimeRangeNs(time), request));
+    return this.#read(consistency, toTimeRangeNs(time), (view) =>
+      listAttributeValues(view, toTimeRangeNs(time), request),
+    );
   }
 
   suggestConditions(
@@ -115,7 +120,9 @@ export class StatisticsService {
     text: string,
     limit: number,
   ): Promise<AggregationResult<ConditionList>> {
-    return this.#read(consistency, (view) => suggestConditions(view, toTimeRangeNs(time), text, limit));
+    return this.#read(consistency, toTimeRangeNs(time), (view) =>
+      suggestConditions(view, toTimeRangeNs(time), text, limit),
+    );
   }
 
   readServiceMap(
@@ -138,7 +145,7 @@ export class StatisticsService {
     time: TimeRangeNs,
   ): Promise<AggregationResult<SampledCallGraph>> {
     const { node, resources } = this.#views;
-    return this.#read(consistency, async (view) => {
+    return this.#read(consistency, time, async (view) => {
       const { readDeadlineMs } = node.context.limits;
       // A scan that cannot finish usually gives up early. The rest of the time is for reading and weighting a sample.
       const scanView = { ...this.#withThrottle(view), deadlineMs: view.deadlineMs - 0.4 * readDeadlineMs };
@@ -162,7 +169,7 @@ export class StatisticsService {
       const searchedTo = completeFromMs === null ? null : `${completeFromMs}000000`;
       return { fromMs: steps.fromMs, stepMs: steps.stepMs, ...counts, searchedTo, ...(sample && { sample }) };
     };
-    return this.#read(consistency, async (view) =>
+    return this.#read(consistency, steps.time, async (view) =>
       toResponse(
         await computeSpanHistogram(this.#withThrottle(view), query, steps, (partial) =>
           onProgress?.(toResponse(partial)),
@@ -176,7 +183,7 @@ export class StatisticsService {
     request: GroupRequest,
     query: TraceCondition,
   ): Promise<AggregationResult<SpanGroupsResult>> {
-    return this.#read(consistency, async (view) => {
+    return this.#read(consistency, request.steps.time, async (view) => {
       const result = await groupSpans(this.#withThrottle(view), query, request);
       const { groups, others, without, counted, uncountedWindows, hasMore } = result;
       return { groups, others, without, counted, ...describeCoverage(uncountedWindows, hasMore) };
@@ -204,16 +211,22 @@ export class StatisticsService {
   /** Runs `read` on a view that is meant for rollups: it needs no permit, and is not throttled. */
   withRollupView<Result extends object>(
     consistency: Consistency | null,
-    read: (view: ReadView) => Promise<Result>,
+    read: (view: SearchOptions) => Promise<Result>,
   ): Promise<Result & Freshness> {
-    return this.#views.withView(consistency, { kind: 'aggregation' }, read);
+    return this.#views.withView(consistency, { kind: 'aggregation' }, (view) =>
+      read({ ...view, findRangeGaps: (time) => this.#findExpiryGaps(time) }),
+    );
   }
 
   #read<Result extends object>(
     consistency: Consistency | null,
+    time: TimeRangeNs,
     read: (view: ReadView) => Promise<Result>,
   ): Promise<AggregationResult<Result>> {
-    return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => ({ result: await read(view) }));
+    return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => ({
+      result: await read(view),
+      gaps: this.#findExpiryGaps(time),
+    }));
   }
 
   /** Aggregations that can fall back to a scan are throttled like searches. */

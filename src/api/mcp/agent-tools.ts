@@ -134,7 +134,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
         ),
       by: z.enum(usageKeys).default('model'),
     },
-    async ({ query: queryString, by: groupKey }) => {
+    async ({ query: queryString, by: groupKey }, _, noteGaps) => {
       const query = parseQueryParameter(queryString);
       const calls = toCallSelection(query.traces);
       if (calls === null)
@@ -144,7 +144,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
       const time = parseRange({}, clock.nowMs(), query.lastMs);
       const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
       const request = { calls, steps, by: groupKey, estimateCost };
-      const { usage, searchedToNs, hasMore } = await reads.searches.aggregateUsage(request, null);
+      const { usage, searchedToNs, hasMore } = noteGaps(await reads.searches.aggregateUsage(request, null));
       const isByTool = groupKey === 'tool';
       const coverageNote =
         searchedToNs === null

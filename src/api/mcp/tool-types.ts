@@ -1,5 +1,6 @@
 /** Types shared by the MCP tools. */
 import type { z } from 'zod';
+import type { Gap } from '../../common/gaps.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { TraceSpanReader, SpanReaderFactory } from '../query/span-reader.ts';
@@ -8,11 +9,14 @@ export interface McpOptions extends Pick<ApiOptions, 'clock' | 'executor' | 'log
   readonly readerFactory: SpanReaderFactory;
 }
 
+/** Appends the gaps of a time range to the tool's output, and returns its argument. */
+export type NoteGaps = <Result extends { readonly gaps: readonly Gap[] }>(result: Result) => Result;
+
 export type AddTool = <Shape extends z.ZodRawShape>(
   name: string,
   description: string,
   shape: Shape,
-  handler: (args: z.infer<z.ZodObject<Shape>>, reader: TraceSpanReader) => Promise<string>,
+  handler: (args: z.infer<z.ZodObject<Shape>>, reader: TraceSpanReader, noteGaps: NoteGaps) => Promise<string>,
 ) => void;
 
 export interface LoadedTrace {

@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { formatCountAccuracy, formatDollars, formatDuration, pluralize } from '../../common/format.ts';
 import { mergeDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { describeGaps } from '../../common/gaps.ts';
+import { describeGaps, type Gap } from '../../common/gaps.ts';
 import { sumCalls, sumErrors, groupOrderNames, groupOrders } from '../../common/group-orders.ts';
 import type { GroupsResponse, GroupStatistics, TurnOverview, MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
@@ -49,7 +49,7 @@ import {
   truncate,
 } from './outline.ts';
 import { formatAttributePage } from './quotation.ts';
-import type { AddTool, McpOptions, LoadedTrace } from './tool-types.ts';
+import type { AddTool, McpOptions, LoadedTrace, NoteGaps } from './tool-types.ts';
 import { bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import type { ReadAccess } from '../../otlp/services.ts';
@@ -94,8 +94,14 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     };
     server.registerTool(name, config, async (args) => {
       const reader = readerFactory.open(access.tenants);
+      const gaps: Gap[] = [];
+      const noteGaps: NoteGaps = (result) => {
+        gaps.push(...result.gaps);
+        return result;
+      };
       try {
-        return toTextResult(await handler(args, reader));
+        const text = await handler(args, reader, noteGaps);
+        return toTextResult([text, ...describeGaps(gaps, 'time range')].join('\n'));
       } catch (error) {
         const { message, details: errorDetails } = asQuorateError(error, logger);
         const { suggestion } = (errorDetails ?? {}) as { readonly suggestion?: string | null };
@@ -133,12 +139,12 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     'list_services',
     'Lists services, or the operations of one service, with their call count, error rate and latency.',
     { last: lookbackSchema, service: z.string().optional().describe('List the operations of this service') },
-    async ({ last: lookback, service = null }) => {
+    async ({ last: lookback, service = null }, _, noteGaps) => {
       const { fromMs, toMs } = parseLookback(lookback);
       const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
       const steps = createStepsWithin(time, computeCoveringStepMs(toMs - fromMs));
       const grouping = service === null ? serviceGrouping : createOperationGrouping(service);
-      const { result } = await reads.statistics.computeCallRates(null, steps, grouping);
+      const { result } = noteGaps(await reads.statistics.computeCallRates(null, steps, grouping));
       const range = describeCountedRange(lookback, result);
       if (result.series.length === 0) return `No calls in ${range}. ${await explainNoCalls(service, { fromMs, toMs })}`;
       const lines = result.series.toSorted((a, b) => (b.calls[0] ?? 0) - (a.calls[0] ?? 0)).map(formatCallRate);
@@ -151,10 +157,10 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     'list_calls',
     'Lists the calls from each service to other services, databases and external addresses. Most lines end with a query that finds those calls.',
     { last: lookbackSchema, service: z.string().optional().describe('Include only calls to and from this service') },
-    async ({ last: lookback, service = null }) => {
+    async ({ last: lookback, service = null }, _, noteGaps) => {
       const { fromMs, toMs } = parseLookback(lookback);
       const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
-      const { result } = await reads.statistics.readServiceMap(null, time, { at: service, hops: 1 });
+      const { result } = noteGaps(await reads.statistics.readServiceMap(null, time, { at: service, hops: 1 }));
       const range = describeCountedRange(lookback, result);
       const edges = result.edges.filter(({ from, to }) => service === null || from === service || to === service);
       if (edges.length === 0)
@@ -171,10 +177,12 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       service: z.string().optional().describe('Include only spans from this service'),
       last: lookbackSchema,
     },
-    async ({ key, service = null, last: lookback }) => {
+    async ({ key, service = null, last: lookback }, _, noteGaps) => {
       const time = parseLookback(lookback);
       if (key === undefined) {
-        const { attributes, ...coverage } = (await reads.statistics.listAttributeNames(null, time, service)).result;
+        const { attributes, ...coverage } = noteGaps(
+          await reads.statistics.listAttributeNames(null, time, service),
+        ).result;
         return formatList(
           findCoverageGaps(coverage).length > 0 ? 'Attributes (the list is incomplete):' : 'Attributes:',
           attributes.map(({ name }) => `- ${toSingleLine(name)}`),
@@ -182,7 +190,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         );
       }
       const request = { key, service, prefix: '', limit: maxAttributeValues };
-      const { result } = await reads.statistics.listAttributeValues(null, time, request);
+      const { result } = noteGaps(await reads.statistics.listAttributeValues(null, time, request));
       const { values, sample, more: hasMore } = result;
       if (values.length === 0)
         return `No span in the last ${lookback} has ${toSingleLine(key)}${sample.blocks < sample.of ? ' (based on a sample)' : ''}. Omit "key" to list attribute names.`;
@@ -239,11 +247,12 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         .default(false)
         .describe('Compare the slowest 5% of each operation with other calls of the same operation'),
     },
-    async ({ query: queryString, against: baselineQuery, slow: isSlowOnly }) => {
+    async ({ query: queryString, against: baselineQuery, slow: isSlowOnly }, _, noteGaps) => {
       const rawParameters = { q: queryString, against: baselineQuery, ...(isSlowOnly ? { slow: 'true' } : {}) };
       const nowMs = clock.nowMs();
       const parameters = bindParameters(routes.compareTraces.query, rawParameters, nowMs);
       const comparison = await findDifferences(reads, parameters, nowMs, null);
+      noteGaps(comparison.freshness);
       const exampleQuery = isSlowOnly ? comparison.query : queryString;
       // Each `inside` counts selected traces, and each `outside` counts baseline traces.
       const { inside: selectedCount, outside: baselineCount } = comparison;
@@ -287,12 +296,12 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         ),
       first: z.enum(groupOrderNames).default('calls').describe('Sort groups by this metric, highest first'),
     },
-    async ({ query: queryString, by: groupKey, first: sortKey }) => {
+    async ({ query: queryString, by: groupKey, first: sortKey }, _, noteGaps) => {
       const nowMs = clock.nowMs();
       const isRanked = sortKey !== 'calls';
       const rawParameters = { q: queryString, by: groupKey, ...(isRanked && { limit: String(maxRankedGroups) }) };
       const parameters = bindParameters(routes.groupSpans.query, rawParameters, nowMs);
-      const { result } = await findGroups(reads, parameters, nowMs, null);
+      const { result } = noteGaps(await findGroups(reads, parameters, nowMs, null));
       const { groups, others: otherGroups, without: missingKeyGroup, counted: accuracy } = result;
       const ungroupedLines = [
         ...(otherGroups === null ? [] : [formatGroup('other values', otherGroups)]),

@@ -113,9 +113,9 @@ export class ListingService {
     const msToNs = (ms: number): bigint => BigInt(Math.max(0, Math.floor(ms))) * nsPerMs;
     const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
     if (time.fromNs >= time.toNs) return [];
-    const { result } = await this.#statistics.readServiceMap(null, time, { at: null, hops: 1 });
+    const { result, gaps } = await this.#statistics.readServiceMap(null, time, { at: null, hops: 1 });
     const { spans: sampledSpanCount, of } = result.sample;
-    this.#markGaps(findCoverageGaps({ ...result, sample: { blocks: sampledSpanCount, of } }));
+    this.#markGaps([...gaps, ...findCoverageGaps({ ...result, sample: { blocks: sampledSpanCount, of } })]);
     const nodes = new Map(result.nodes.map((node) => [node.name, node]));
     // These APIs show a broker as one service, regardless of its queue names.
     const getDisplayName = (name: string): string => nodes.get(name)?.system ?? name;

@@ -32,6 +32,7 @@ import { computeSampleAccuracy } from './sample-accuracy.ts';
 import { resolveRange, resolveSteps } from './time-range.ts';
 import type { QueryParameters } from '../v1/route.ts';
 import type { routes } from '../v1/routes.ts';
+import { withRangeGaps } from '../../service/range-gaps.ts';
 
 /** Throws `bad-request`. */
 export async function findGroups(
@@ -83,12 +84,16 @@ async function groupSampledTraces(
   const { steps } = groupRequest;
   const aggregator = groupAggregation.create(groupRequest);
   const feeder = new TraceSpanFeeder(traces, steps.time, new AggregatorSink(aggregator, toStepGrid(steps)));
-  const { sample, ...freshness } = await searches.withSearchView(limits.sampleMs, consistency, async (options) => ({
-    sample: await sampleTraces(
-      { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => feeder.add(trace) },
-      options,
-    ),
-  }));
+  const { sample, ...freshness } = await searches.withSearchView(
+    limits.sampleMs,
+    consistency,
+    withRangeGaps(steps.time, async (options) => ({
+      sample: await sampleTraces(
+        { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => feeder.add(trace) },
+        options,
+      ),
+    })),
+  );
   const counted = sample.isComplete
     ? 'all'
     : await computeSampleAccuracy(statistics, { traces, steps, spanCount: aggregator.spanCount }, consistency);

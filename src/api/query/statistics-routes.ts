@@ -3,6 +3,7 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { mergeDurations, summarizeDurations } from '../../common/duration-histogram.ts';
+import { isPermanentGap } from '../../common/gaps.ts';
 import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import {
   addressGrouping,
@@ -102,10 +103,11 @@ export async function statisticsRoutes(
     if (hasOnlySpanConditions(traces)) {
       if (headers.accept?.includes(ndjsonContentType) !== true)
         return send(reply, await statistics.computeHistogram(consistency, steps, traces));
-      return sendPartialResults(
-        reply,
-        async (onPartial) => (await statistics.computeHistogram(consistency, steps, traces, onPartial)).result,
-      );
+      return sendPartialResults(reply, async (onPartial) => {
+        const { result, gaps } = await statistics.computeHistogram(consistency, steps, traces, onPartial);
+        // The headers may have been sent already.
+        return { ...result, ...(gaps.some(isPermanentGap) && { expired: true }) };
+      });
     }
     const { histogram, sample, ...result } = await searches.computeHistogram(traces, steps, consistency);
     setReadHeaders(reply, store.id, result);

@@ -27,6 +27,9 @@ import {
 } from './parameters.ts';
 import { createSearchTimeoutError, reportSearchProgress } from './progress.ts';
 import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
+import { withRangeGaps } from '../../service/range-gaps.ts';
+import { describeGaps, isPermanentGap, mergeGaps } from '../../common/gaps.ts';
+import { getGridTimeRange } from '../../query/traceql/metrics.ts';
 
 /** Maximum number of samples per series, and the target number if the request has no step. */
 const maxSamples = 10_000;
@@ -79,11 +82,11 @@ export async function tempoMetricRoutes(
     countSpans: CountSpans,
   ): Promise<MetricResult> => {
     if (metric.kind === 'compare') {
-      const { hasMore, ...result } = await store
-        .getScopedReadApi(principal)
-        .searches.withSearchView(limits.searchStreamMs, null, (view) =>
-          compareSpans(spans, metric, getGrid(false), view),
-        );
+      const { hasMore, ...result } = await store.getScopedReadApi(principal).searches.withSearchView(
+        limits.searchStreamMs,
+        null,
+        withRangeGaps(getGridTimeRange(getGrid(false)), (view) => compareSpans(spans, metric, getGrid(false), view)),
+      );
       if (result.isSample && result.series.length === 0) throw createSearchTimeoutError();
       return { ...result, searchedToNs: null, isByMinute: false, warnings: hasMore ? ['dropped-values'] : [] };
     }
@@ -190,6 +193,7 @@ async function evaluateMetric(
     left = await evaluateMetric(evaluator, leftOperand, getMinuteGrid);
   return {
     ...right,
+    gaps: mergeGaps(left.gaps, right.gaps),
     table: await runJob(calculateSeries(metric, left.table, right.table)),
     warnings: [...new Set([...left.warnings, ...right.warnings])],
     searchedToNs: mergeProgress([left.searchedToNs, right.searchedToNs]),
@@ -268,6 +272,7 @@ function reportCompleteness(
   if (isSample) markNotSearched(reply, 'sample');
   const metrics = reportSearchProgress(reply, result, { fromNs: time.startNs, toNs: time.endNs });
   const messages = warnings.map((warning) => warningMessages[warning]);
+  messages.push(...describeGaps(result.gaps.filter(isPermanentGap), 'time range'));
   if (searchedToNs !== null)
     messages.push('The query timed out, so the earliest spans were not counted: narrow the time range.');
   if (isSample) messages.push('The values are estimated from a sample of the spans.');

@@ -17,6 +17,7 @@ import type { Calculation, CompareMetric, Metric, Stage } from '../../query/trac
 import type { Freshness } from '../../service/consistency.ts';
 import type { NodeReadApi } from '../../service/trace-store.ts';
 import type { TempoTimeRange } from './parameters.ts';
+import { withRangeGaps } from '../../service/range-gaps.ts';
 
 /** A parsed metrics query, with its time range and sample grid. */
 export interface MetricRequest {
@@ -49,19 +50,26 @@ export const createSpanCounter =
     const spanMetric = SpanMetric.from(base);
     const grid = getGrid(false);
     const scan = async (read: (view: ReadView) => Promise<MetricResult>): Promise<SpanCounts> => {
-      const result = await searches.withSearchView(limits.searchStreamMs, null, read);
+      const result = await searches.withSearchView(
+        limits.searchStreamMs,
+        null,
+        withRangeGaps(getGridTimeRange(grid), read),
+      );
       return { ...result, isByMinute: false, wholeFromNs: result.searchedToNs };
     };
     if (spanMetric === null) return scan((view) => measureTraces(base, grid, view));
     if (!canUseRollups(base.metric)) return scan((view) => spanMetric.scan(view, grid));
     // With a longer step the query would use rollups and cover the whole range, which a sample does too.
     if (grid.stepNs < nsPerMinute) return scan((view) => spanMetric.scan(view, grid, { allowsSample: true }));
-    const { rollups, isScanPreferred, ...freshness } = await statistics.withRollupView(null, async (view) => {
-      const isSmall = estimateScanBytes(getGridTimeRange(grid), view) <= limits.countedBytesMax;
-      const result = isSmall ? null : await spanMetric.readRollups(view, getGrid(true));
-      const hasDuplicates = result !== null && result.repeated !== 0;
-      return { rollups: result, isScanPreferred: hasDuplicates && (await spanMetric.canScanAll(view, grid)) };
-    });
+    const { rollups, isScanPreferred, ...freshness } = await statistics.withRollupView(
+      null,
+      withRangeGaps(getGridTimeRange(getGrid(true)), async (view) => {
+        const isSmall = estimateScanBytes(getGridTimeRange(grid), view) <= limits.countedBytesMax;
+        const result = isSmall ? null : await spanMetric.readRollups(view, getGrid(true));
+        const hasDuplicates = result !== null && result.repeated !== 0;
+        return { rollups: result, isScanPreferred: hasDuplicates && (await spanMetric.canScanAll(view, grid)) };
+      }),
+    );
     if (rollups === null) return scan((view) => spanMetric.scan(view, grid));
     const scanned = isScanPreferred ? await scan((view) => spanMetric.scan(view, grid)).catch(ignoreOverload) : null;
     return scanned?.searchedToNs === null ? scanned : { ...rollups, ...freshness, isByMinute: true, wholeFromNs: null };

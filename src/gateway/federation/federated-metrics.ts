@@ -10,10 +10,16 @@ import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerSecond } from '../../common/units.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
-import { measureTraces, listBaseMetrics, getMetricSpanCondition } from '../../query/traceql/metrics.ts';
+import {
+  getGridTimeRange,
+  measureTraces,
+  listBaseMetrics,
+  getMetricSpanCondition,
+} from '../../query/traceql/metrics.ts';
 import { isSameGrid, MetricSeries } from '../../query/traceql/series.ts';
 import { CellFanOut, type CellResponse, type CellParameters } from './fan-out.ts';
 import type { ClientOptionsProvider } from './federated-reads.ts';
+import { withRangeGaps } from '../../service/range-gaps.ts';
 
 export async function federatedMetricRoutes(
   server: FastifyInstance,
@@ -27,8 +33,12 @@ export async function federatedMetricRoutes(
     return async ({ spans, metric }, getGrid) => {
       if (getMetricSpanCondition(spans, metric) === null) {
         const { searches } = options.store.getScopedReadApi(principal);
-        const result = await searches.withSearchView(limits.searchStreamMs, null, (searchOptions) =>
-          measureTraces({ spans, metric }, getGrid(false), searchOptions),
+        const result = await searches.withSearchView(
+          limits.searchStreamMs,
+          null,
+          withRangeGaps(getGridTimeRange(getGrid(false)), (searchOptions) =>
+            measureTraces({ spans, metric }, getGrid(false), searchOptions),
+          ),
         );
         return { ...result, isByMinute: false, wholeFromNs: result.searchedToNs };
       }
@@ -56,7 +66,7 @@ export async function federatedMetricRoutes(
         for (const { counts } of responses) await options.executor.run(series.mergeCounts(counts));
         if (responses.length < fanOut.cellNames.length) series.warnings.add('missing-cell');
         return {
-          ...fanOut.freshness,
+          ...fanOut.rangeFreshness,
           series,
           isByMinute,
           searchedToNs: mergeProgress(responses.map(({ searchedToNs }) => searchedToNs)),

@@ -67,6 +67,7 @@ import {
 import { computeFederatedUsage } from './federated-usage.ts';
 import { selectPlaceholderSpans } from './split-records.ts';
 import { readAllPages, addCellToGaps } from './trace-pages.ts';
+import { withRangeGaps } from '../../service/range-gaps.ts';
 
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
 const firstPageSize = 20;
@@ -162,7 +163,11 @@ export class FederatedSearchService implements NodeSearches {
     request: TraceComparisonRequest,
     consistency: Consistency | null,
   ): Promise<TraceComparison & Freshness> {
-    return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(request, options));
+    return this.withSearchView(
+      limits.sampleMs,
+      consistency,
+      withRangeGaps(request.time, (options) => compareTraces(request, options)),
+    );
   }
 
   computeHistogram(
@@ -170,7 +175,11 @@ export class FederatedSearchService implements NodeSearches {
     steps: TimeSteps,
     consistency: Consistency | null,
   ): Promise<SampledHistogram & Freshness> {
-    return this.withSearchView(limits.sampleMs, consistency, (options) => sampleHistogram(query, steps, options));
+    return this.withSearchView(
+      limits.sampleMs,
+      consistency,
+      withRangeGaps(steps.time, (options) => sampleHistogram(query, steps, options)),
+    );
   }
 
   aggregateUsage(request: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {

@@ -65,7 +65,7 @@ export function createFederatedStatistics(
   ): Promise<AggregationResult<Result>> =>
     CellFanOut.run(options, consistency, async (fanOut) => ({
       result: await fetchResult(fanOut),
-      ...fanOut.freshness,
+      ...fanOut.rangeFreshness,
     }));
   const statistics: NodeStatistics = {
     computeCallRates: (consistency, steps, grouping) =>

@@ -92,7 +92,12 @@ export async function computeFederatedUsage(
     const searchedToNs = mergeProgress(
       responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
     );
-    return { ...accumulator.result(), searchedToNs, ...(isApproximate && { approximate: true }), ...fanOut.freshness };
+    return {
+      ...accumulator.result(),
+      searchedToNs,
+      ...(isApproximate && { approximate: true }),
+      ...fanOut.rangeFreshness,
+    };
   });
 }
 

@@ -1,5 +1,6 @@
 /** Downloads the search results as CSV or JSON. */
 import type { RankedTrace } from '../../../src/common/api-types.ts';
+import { formatCsv } from '../../../src/common/csv.ts';
 import { ApiError, streamJsonLines } from '../../api.ts';
 import { toMs } from '../../format.ts';
 import { saveFile } from '../../shared/save-file.ts';
@@ -109,13 +110,3 @@ const formatStartTime = ({ startNs }: Pick<RankedTrace, 'startNs'>): string => n
 
 const getColumnValues = ({ columns: values }: Pick<RankedTrace, 'columns'>, columns: readonly string[]): string[] =>
   columns.map((name) => values?.[name]?.join(' ') ?? '');
-
-const formatCsv = (rows: readonly (readonly (string | number)[])[]): string =>
-  rows.map((row) => `${row.map(escapeCsvCell).join(',')}\r\n`).join('');
-
-/** Prevents CSV injection: spreadsheets would evaluate text that starts like a formula. */
-function escapeCsvCell(value: string | number): string {
-  if (typeof value === 'number') return String(value);
-  const text = /^[=+\-@\t\r]/.test(value) ? `'${value}` : value;
-  return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
-}

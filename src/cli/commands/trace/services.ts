@@ -11,7 +11,7 @@ import {
 import type { CountAccuracy } from '../../../common/api-types.ts';
 import { canBePathParameter } from '../../../common/path-parameters.ts';
 import { defineCommand } from '../../command.ts';
-import { fetchJson } from '../../client/fetch-json.ts';
+import { fetchStatistics } from '../../client/fetch-statistics.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import {
@@ -73,7 +73,7 @@ export const servicesCommand = defineCommand({
       more: hasMoreNames,
       counted: countAccuracy = 'all',
       summarisedFrom: countedFromMs = null,
-    } = (await fetchJson(url, buildRequestPath(name, parameters))) as RedMetricsResponse;
+    } = (await fetchStatistics(url, buildRequestPath(name, parameters))) as RedMetricsResponse;
     const rows = series.map((item) => summarizeSeries(item, lookbackMs)).toSorted((a, b) => b.calls - a.calls);
     if (json) {
       const rowsKey = name === null ? 'services' : 'operations';

@@ -4,7 +4,7 @@ import type { searchSettings } from '../../../config/trace-command-flags.ts';
 import { formatCountAccuracy, formatDuration, pluralize } from '../../../common/format.ts';
 import { sumCalls, sumErrors, groupOrders } from '../../../common/group-orders.ts';
 import type { GroupStatistics, GroupsResponse } from '../../../common/api-types.ts';
-import { fetchJson } from '../../client/fetch-json.ts';
+import { fetchStatistics } from '../../client/fetch-statistics.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { computeColumnLayout, renderSparkline, sparklineTitle, downsample } from '../../output/sparkline.ts';
@@ -39,7 +39,7 @@ export async function showGroups(
   // The server returns the groups with the most calls, so any other order needs as many as it allows.
   const requestedLimit = String(sort === 'calls' ? Math.min(maxGroups, Math.max(defaultGroupLimit, limit)) : maxGroups);
   const path = `/api/v1/groups${formatQueryString({ ...parameters, by: groupKey, limit: requestedLimit })}`;
-  const response = (await fetchJson(url, path)) as GroupsResponse;
+  const response = (await fetchStatistics(url, path)) as GroupsResponse;
   const { groups, others: overflowGroup, without: unsetGroup } = response;
   const shownGroups = groups.toSorted(groupOrders[sort]).slice(0, limit);
   if (sort !== 'calls' && overflowGroup !== null)

@@ -1,0 +1,110 @@
+/** Every aggregation reports that part of its time range has expired (rule D7 in docs/protocol.md), and only then. */
+import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { hourMs } from '../../../src/common/units.ts';
+import { runCli } from '../../cli/run-quorate.ts';
+import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
+import { getJson, sendSpans, toNs } from '../../support/json-spans.ts';
+import { trimLog } from '../../support/trim-log.ts';
+import { TestNode } from '../test-node.ts';
+import { fetchAggregate, overrideLimit } from './aggregate-client.ts';
+
+let node: TestNode;
+let cells: FederatedCells;
+let trimmedMs: number;
+
+beforeAll(async () => {
+  node = await TestNode.start();
+  const startNs = toNs(Date.now() - 1_000);
+  await sendSpans(node.url, [{ trace: 'old', id: 'old', startNs, endNs: startNs + 1n }]);
+  const { appliedIndex } = await getJson<{ appliedIndex: number }>(`${node.url}/api/v1/cluster`);
+  await sendSpans(node.url, [{ trace: 'new', id: 'new', startNs, endNs: startNs + 1n }]);
+  await node.stopAndKeepData();
+  trimmedMs = await trimLog(node.dataDir, appliedIndex);
+  node = await TestNode.start({}, node.dataDir);
+  cells = await FederatedCells.fromNodes([node, await TestNode.start()]);
+});
+afterAll(() => cells.stop());
+
+const wholeTraces = 'q={service:shop} !{error}';
+const paths = [
+  ...['aggregate?', 'groups?by=user&', 'traces/histogram?'].flatMap((path) => [path, `${path}${wholeTraces}&`]),
+  ...['services', 'services/shop/red', 'services/shop/operations', 'usual', 'map', 'usage', 'attributes'].map(
+    (path) => `${path}?`,
+  ),
+  'attributes/user/values?',
+  'conditions?text=shop&',
+  'map?addresses=false&',
+  'traces/differences?q=error&',
+].map((path) => `/api/v1/${path}from=FROM&to=TO`);
+const compatibilityPaths = [
+  '/jaeger/api/metrics/calls?service=shop&',
+  '/jaeger/api/dependencies?',
+  '/zipkin/api/v2/dependencies?',
+].map((path) => `${path}endTs=TO&lookback=${hourMs}`);
+const metricPaths = [
+  '{} | rate()',
+  '{} > {} | rate()',
+  '({} | rate()) / ({} | rate())',
+  '{} | compare({status=error})',
+].flatMap((q) =>
+  ['query', 'query_range'].map((path) => `/tempo/api/metrics/${path}?q=${q}&step=60s&start=FROM000000&end=TO000000`),
+);
+
+describe.each(['node', 'gateway'])('on a %s', (target) => {
+  const getUrl = (): string => (target === 'node' ? node : cells).url;
+  async function read(path: string, fromMs = trimmedMs - hourMs / 2, accept = 'application/json') {
+    const url = getUrl() + path.replace('FROM', String(fromMs)).replace('TO', String(fromMs + hourMs));
+    const response = await fetch(url, { headers: { accept } });
+    return { status: response.status, partial: response.headers.get('quorate-partial'), body: await response.text() };
+  }
+
+  test.each([...paths, ...compatibilityPaths, ...metricPaths])('%s reports expiry in a header', async (path) => {
+    expect(await read(path)).toMatchObject({ status: 200, partial: expect.stringMatching(/^expired/) });
+    expect(await read(path, trimmedMs + 2 * hourMs)).toMatchObject({ status: 200, partial: null });
+  });
+
+  test('a TraceQL metric from rollups has a message for Grafana', async () => {
+    overrideLimit('countedBytesMax', -1);
+    expect((await read(metricPaths[1] ?? '')).body).toMatch(/"status":"PARTIAL","message":"[^"]*expired/);
+  });
+
+  test('a streamed histogram reports expiry in its last line', async () => {
+    const { body } = await read('/api/v1/traces/histogram?from=FROM&to=TO', undefined, 'application/x-ndjson');
+    expect(JSON.parse(body)).toMatchObject({ expired: true });
+  });
+
+  test.each(['', '{service:shop} !{error}'])('the aggregation of "%s" has no zeros in the expired time', async (q) => {
+    const from = trimmedMs - hourMs;
+    const { total, ...result } = await fetchAggregate(getUrl(), { q, from, to: trimmedMs + hourMs, step: '10m' });
+    expect(result).toMatchObject({
+      isComplete: false,
+      notSearched: [{ fromMs: from, toMs: trimmedMs, reason: 'expired' }],
+    });
+    expect([total.spans, total.series?.[0]?.at(0), total.series?.[0]?.at(-1)]).toEqual([1, null, 0]);
+  });
+});
+
+test.each([
+  ['list_services', {}],
+  ['list_calls', {}],
+  ['list_attributes', {}],
+  ['list_attributes', { key: 'user' }],
+  ['list_usage', { query: '' }],
+  ['explain_traces', { query: 'error' }],
+  ['group_spans', { query: '', by: 'service' }],
+  ['aggregate_spans', { query: '' }],
+])('the MCP tool %s reports expiry for %j', async (name, args) => {
+  const client = new Client({ name: 'test', version: '1' });
+  await client.connect(new StreamableHTTPClientTransport(new URL(`${node.url}/mcp`)));
+  onTestFinished(() => client.close());
+  expect(JSON.stringify(await client.callTool({ name, arguments: args }))).toContain('time range has expired');
+});
+
+test.each(['services', 'trace search --by service', 'trace aggregate'])(
+  'quorate %s warns and succeeds',
+  async (line) => {
+    const result = await runCli([...line.split(' '), '--json', '--url', node.url]);
+    expect(result).toMatchObject({ code: 0, stderr: expect.stringContaining('expired') });
+  },
+);
