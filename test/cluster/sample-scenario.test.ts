@@ -7,8 +7,10 @@ import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
 import { epochMs } from '../sim/platform/clock.ts';
+import { parseMeasure } from '../../src/common/measures.ts';
+import { measureSpans } from '../../src/service/measure-spans.ts';
 
-test('the history covers an hour, includes agent turns, and contains exactly one detectable change', async () => {
+test('the history covers an hour, includes agent turns and customers, and contains exactly one detectable change', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   const { scheduler } = cluster;
   const [node] = cluster.nodes;
@@ -23,6 +25,15 @@ test('the history covers an hour, includes agent turns, and contains exactly one
   const agentTurns = parseQuery('service:support root').traces;
   const { result } = await scheduler.complete(store.statistics.computeHistogram(null, steps, agentTurns));
   expect(result.counts.map((count) => count > 0)).toEqual(Array.from({ length: 12 }, () => true));
+
+  const findTopGroup = async (measure: string, key: string): Promise<unknown> => {
+    const { traces } = parseQuery('service:payment');
+    const request = { traces, time: steps.time, measures: [parseMeasure(measure)], by: [key] };
+    return (await scheduler.complete(measureSpans(store, null, request))).result.groups[0]?.key[0];
+  };
+  expect(await findTopGroup('sum(payment.cents)', 'payment.currency')).toBe('USD');
+  expect(await findTopGroup('p99', 'version')).toBe('2.5.0');
+  expect(await findTopGroup('errors', 'customer.id')).toBe('alder');
 
   // The first read starts the scan for changes.
   await scheduler.complete(store.changes.read(null));

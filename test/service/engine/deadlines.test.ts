@@ -1,5 +1,5 @@
 /** A scan is exact whenever it can finish by its deadline, and is marked as a sample or as partial otherwise. */
-import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { nsPerMinute } from '../../../src/common/units.ts';
 import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
@@ -10,6 +10,8 @@ import { type BaseMetric, listBaseMetrics, type MetricResult, SpanMetric } from 
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { EngineCluster, packingNode } from './engine-cluster.ts';
 import { allSpans, createSpan, lastHour, listNumbers, minuteSteps } from './plain-spans.ts';
+import { tabulateSpans } from '../../../src/query/measure/tabulate-spans.ts';
+import { measureSpans } from '../../../src/service/measure-spans.ts';
 
 const spansPerMinute = 10;
 const spanCount = 60 * spansPerMinute;
@@ -109,3 +111,26 @@ test.each(['small', 'large'])(
     expect(new Set(counts)).toEqual(new Set([spansPerMinute]));
   },
 );
+
+test('an aggregation that times out names the incomplete time, and reports no zeros in it', async () => {
+  const request = {
+    traces: allSpans,
+    time: lastHour,
+    measures: [{ kind: 'count' }],
+    stepMs: minuteSteps.stepMs,
+  } as const;
+  const tabulation = await readWithin(shortBudgetMs, (view) => tabulateSpans(view, request));
+  const store = cluster.nodes[0].runningStore;
+  const complete = await cluster.scheduler.complete(store.statistics.tabulateSpans('stale', request));
+  vi.spyOn(store.statistics, 'tabulateSpans').mockResolvedValueOnce({
+    ...complete,
+    result: { ...complete.result, ...tabulation },
+  });
+  const { result, gaps } = await cluster.scheduler.complete(measureSpans(store, 'stale', request));
+  expect(gaps).toEqual([{ kind: 'not-searched', reason: 'time' }]);
+  expect(result).toMatchObject({ isComplete: false, notSearched: [{ fromMs: minuteSteps.fromMs, reason: 'timeout' }] });
+  const firstCompleteStep = Math.ceil(((result.notSearched[0]?.toMs ?? 0) - result.fromMs) / request.stepMs);
+  const [counts = []] = result.total.series ?? [];
+  expect(counts[0]).toBeNull();
+  expect(new Set(counts.slice(firstCompleteStep))).toEqual(new Set([spansPerMinute]));
+});

@@ -36,6 +36,8 @@ import { generateSpanCondition, generateTraceCondition } from '../../query/rando
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { getStartNs, hasEvenKind, type JoinedSpan, matchesStoredSpan, searchStoredSpans } from './naive-store.ts';
 import { attributeKeys, nowNs, serviceNames, tenantNames, workloadMinutes, writerNames } from './random-workload.ts';
+import { parseMeasure } from '../../../src/common/measures.ts';
+import { measureSpans } from '../../../src/service/measure-spans.ts';
 
 export interface Trial {
   readonly random: SeededRandom;
@@ -447,4 +449,31 @@ async function checkMetric(trial: Trial): Promise<void> {
   if (matches.length > 0) cover(result.isByMinute ? 'metrics from rollups' : 'metrics');
 }
 
-export const readChecks = [checkSearch, checkHistogram, checkGroups, checkAttributeValues, checkMetric];
+async function checkMeasures(trial: Trial): Promise<void> {
+  const key = trial.random.pick(attributeKeys);
+  const selection = pickSelection(trial, `measures of ${key}`);
+  const { query, steps, matches, label } = selection;
+  const measures = ['errors', 'traces', 'max', `distinct("${key}")`].map(parseMeasure);
+  const { result } = await measureSpans(trial.api, 'stale', {
+    traces: query,
+    time: steps.time,
+    measures,
+    by: ['service'],
+  });
+  expect(
+    result.notSearched.filter(({ reason }) => reason === 'timeout'),
+    label,
+  ).toEqual([]);
+  if (!checkAccuracy(trial, result.counted, selection)) return;
+  expect(result.total, label).toMatchObject({
+    spans: matches.length,
+    values: [
+      matches.filter(isError).length,
+      new Set(matches.map(({ traceId }) => traceId)).size,
+      matches.length === 0 ? null : Math.max(...matches.map(getDurationNs)),
+      new Set(matches.flatMap((span) => listValues(span, key))).size,
+    ],
+  });
+}
+
+export const readChecks = [checkSearch, checkHistogram, checkGroups, checkAttributeValues, checkMetric, checkMeasures];
