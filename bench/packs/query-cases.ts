@@ -138,7 +138,7 @@ async function countGroups(client: HttpClient, parameters: Record<string, string
 }
 
 async function countWithTraceql(client: HttpClient, parameters: Record<string, string>): Promise<QueryResult> {
-  const path = `/tempo/api/metrics/query_range?${new URLSearchParams(parameters).toString()}`;
+  const path = `/tempo/api/metrics/query_range?exemplars=0&${new URLSearchParams(parameters).toString()}`;
   const { body, headers } = await sendChecked(client, { path });
   const counts = (JSON.parse(String(body)) as MetricResponse).series.map(
     ({ labels, samples }) => [labels[0]?.value.stringValue ?? 'nil', sumBy(samples, ({ value = 0 }) => value)] as const,

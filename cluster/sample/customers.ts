@@ -18,18 +18,18 @@ const customers = [
 ] as const;
 const merchants = ['books', 'garden', 'kitchen'];
 
-/** Adds the customer to which the order's user belongs, and the merchant and the currency of its payment. */
+/** Adds a customer, a currency and a merchant to the order's payment. They are derived from its user. */
 export function addCustomer(order: SampleCall): SampleCall {
   const user = Number(String(order.attributes?.['user.id']).slice(1));
   const [customer, currency] = customers[Math.floor(customers.length * ((user % 100) / 100) ** 2)] ?? customers[0];
-  const payment = { 'payment.currency': currency, 'payment.merchant': merchants[user % merchants.length] ?? '' };
+  const payment = {
+    'customer.id': customer,
+    'payment.currency': currency,
+    'payment.merchant': merchants[user % merchants.length] ?? '',
+  };
   const annotate = (call: SampleCall): SampleCall => ({
     ...call,
-    attributes: {
-      ...call.attributes,
-      ...(['frontend', 'checkout', 'payment'].includes(call.service) && { 'customer.id': customer }),
-      ...(call.service === 'payment' && payment),
-    },
+    ...(call.service === 'payment' && { attributes: { ...call.attributes, ...payment } }),
     calls: (call.calls ?? []).map(annotate),
   });
   return annotate(order);

@@ -76,7 +76,7 @@ export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
   '/tempo/api/v2/search/tags': [tempoTagParams],
   '/tempo/api/search/tag/:tag/values': [tempoTagParams],
   '/tempo/api/v2/search/tag/:tag/values': [tempoTagParams],
-  '/tempo/api/metrics/query_range': [`q={}|rate()&${tempoRangeParams}&step=60s`, 'query={}|rate()'],
+  '/tempo/api/metrics/query_range': [`q={}|rate()&${tempoRangeParams}&step=60s&exemplars=1`, 'query={}|rate()'],
   '/tempo/api/metrics/query': [`q={}|rate()&${tempoRangeParams}`],
   '/jaeger/api/metrics/calls': [jaegerMetricsParams],
   '/jaeger/api/metrics/errors': [jaegerMetricsParams],

@@ -31,14 +31,11 @@ export interface Tabulation {
 }
 
 /** A gateway's view suffices only if the query has conditions on several spans. Throws `bad-request`. */
-export async function tabulateSpans(
-  view: ReadView,
-  query: MeasureQuery,
-  maxScanBytes: number = limits.aggregateScanBytesMax,
-): Promise<Tabulation> {
+export async function tabulateSpans(view: ReadView, query: MeasureQuery): Promise<Tabulation> {
   const plan = planMeasures(query);
   if (!hasOnlySpanConditions(query.traces)) return tabulateTraces(view, query, plan);
-  const prefersRollups = canMeasureRollups(query, plan) && estimateScanBytes(query.time, view) > maxScanBytes;
+  const prefersRollups =
+    canMeasureRollups(query, plan) && estimateScanBytes(query.time, view) > limits.aggregateScanBytesMax;
   return (prefersRollups ? await tabulateRollups(view, query, plan) : null) ?? tabulateSegments(view, query, plan);
 }
 
@@ -70,7 +67,7 @@ async function tabulateSegments(
     new MeasureSink(table),
     () => table.hasOverflowed,
   );
-  const maxDuplicates = end.hasUnresolvedCopies ? table.spanCount : 0;
+  const maxDuplicates = Math.min(end.maxCopies, table.spanCount);
   return { table, maxDuplicates, completeFromMs: toCompleteFromMs(end.searchedToNs) };
 }
 

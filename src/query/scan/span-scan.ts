@@ -278,6 +278,8 @@ export interface ScanEnd {
   readonly searchedToNs: bigint | null;
   /** Whether a distinct scan may have visited a copy, because the search for duplicates is incomplete. */
   readonly hasUnresolvedCopies: boolean;
+  /** An upper bound, possibly infinite, on the visited spans that have a copy here or in another cell. */
+  readonly maxCopies: number;
 }
 
 /**
@@ -295,13 +297,14 @@ export async function scanSpans(
   const spanSink = typeof sink === 'function' ? { addSpan: sink } : sink;
   const queue = new BestFirstQueue<ScanItem>();
   let hasUnresolvedCopies = false;
+  let maxCopies = 0;
   for (const window of view.windows(time)) queue.push({ boundNs: window.boundNs, tieBreaker: '', window });
   /** The groups that have left the queue, but have not been scanned. */
   const pending: GroupItem[] = [];
   let plannedWindowCount = 0;
   for (let next = queue.first; next !== undefined; next = pending[0] ?? queue.first) {
     if (view.clock.monotonicMs() >= view.deadlineMs)
-      return { searchedToNs: view.visibility.roundProgress(next.boundNs), hasUnresolvedCopies };
+      return { searchedToNs: view.visibility.roundProgress(next.boundNs), hasUnresolvedCopies, maxCopies };
     // Windows without candidates must not hold up the groups that have been found.
     const isWaveFull = pending.length > 0 && Math.max(pending.length, plannedWindowCount) >= scan.waveSize;
     const top = isWaveFull ? undefined : queue.pop();
@@ -312,8 +315,10 @@ export async function scanSpans(
         0,
         await runWaitingJob(view.executor, scan.visitWave(groups, spanSink, view.deadlineMs)),
       );
-      for (const { blocks } of scanned)
-        hasUnresolvedCopies ||= blocks.some((block) => (duplicates?.countUnresolved(block) ?? 0) > 0);
+      for (const block of scanned.flatMap(({ blocks }) => blocks)) {
+        hasUnresolvedCopies ||= (duplicates?.countUnresolved(block) ?? 0) > 0;
+        maxCopies += duplicates?.countUncertain(block) ?? 0;
+      }
       if (scanned.some(() => isDone())) break;
     } else if ('window' in top) {
       plannedWindowCount += 1;
@@ -321,5 +326,5 @@ export async function scanSpans(
         queue.push({ boundNs: findHighestBound(blocks), tieBreaker: '', blocks });
     } else pending.push(top);
   }
-  return { searchedToNs: null, hasUnresolvedCopies };
+  return { searchedToNs: null, hasUnresolvedCopies, maxCopies };
 }

@@ -6,6 +6,7 @@ import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { type PlainAttributes, sendLogs, toKeyValues } from '../../support/json-logs.ts';
 import { type JsonSpan, sendSpans, toNs } from '../../support/json-spans.ts';
 import { type AggregateParameters, fetchAggregate, overrideLimit, requestAggregate } from './aggregate-client.ts';
+import { failoverHeader, gatewayHeader } from '../../../src/api/auth/authorizer.ts';
 
 const startNs = toNs(Date.now() - 60_000);
 const createSpan = (service: string, id: string, values: PlainAttributes, ...events: PlainAttributes[]): JsonSpan => ({
@@ -154,4 +155,17 @@ test.each([
   const args = { query: 'service:pay', by: ['merchant'], measures: ['sum(cents)', 'p99'], format };
   const { content } = await client.callTool({ name: 'aggregate_spans', arguments: args });
   expect(content).toMatchObject([{ text: expect.stringContaining(expected) }]);
+});
+
+test('a resent span counts once in its cell, and makes the result approximate after a failover', async () => {
+  const spans = [createSpan('resent', 'r1', { cents: 5 })];
+  const parameters = { q: 'service:resent', measure: 'sum(cents)' };
+  await sendSpans(url, spans);
+  await sendSpans(url, [...spans, createSpan('resent', 'r2', { cents: 1 })]);
+  expect(await fetchAggregate(cells.url, parameters)).toMatchObject({ counted: 'all', total: { values: [6] } });
+  await sendSpans(cells.nodes[1]?.url ?? '', spans, { [gatewayHeader]: '1', [failoverHeader]: '1' });
+  expect(await fetchAggregate(cells.url, parameters)).toMatchObject({
+    counted: { atLeast: 2, atMost: 3 },
+    measures: [{ isApproximate: true }],
+  });
 });

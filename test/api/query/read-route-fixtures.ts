@@ -275,7 +275,7 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
         `{ name = "POST /${leakMarker}" } > {} | rate()`,
         '{} | compare({ status = error })',
       ].flatMap((text) => {
-        const request = `q=${encodeURIComponent(text)}&${tempoRangeParams}&step=600`;
+        const request = `q=${encodeURIComponent(text)}&${tempoRangeParams}&step=600&exemplars=2`;
         // With `counts`, the node returns the raw counts that a gateway merges.
         return text.includes('compare') ? request : [request, `${request}&counts=0`];
       }),

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { deriveTraceId, getJson, toNs } from '../../support/json-spans.ts';
 import { type AnyValue, createSpan, MetricClient, targets, timeRange } from './metric-client.ts';
+import { limits } from '../../../src/common/limits.ts';
 
 /** The first span is the only one of its plan, and the oldest of 30 in its step. */
 const spans = Array.from({ length: 60 }, (_, n) => {
@@ -12,6 +13,7 @@ const spansByTraceId = new Map(spans.map((span) => [deriveTraceId(span.trace), s
 
 let client: MetricClient;
 beforeAll(async () => {
+  Object.assign(limits, { exemplarSearchMs: Infinity });
   client = await MetricClient.start();
   await client.send(spans);
 });

@@ -69,7 +69,7 @@ export class MetricClient {
   /** Runs a range query if the parameters include a step, and otherwise an instant query. */
   async query(target: Target, q: string, parameters: Readonly<Record<string, string>> = {}): Promise<MetricResponse> {
     const path = 'step' in parameters ? 'query_range' : 'query';
-    const search = new URLSearchParams({ q, ...timeRange, ...parameters });
+    const search = new URLSearchParams({ q, exemplars: '0', ...timeRange, ...parameters });
     const response = await fetch(`${this.getUrl(target)}/metrics/${path}?${search.toString()}`);
     const text = await response.text();
     expect(response.status, text.slice(0, 200)).toBe(200);

@@ -66,7 +66,13 @@ function createExport(trace: number, depth: number, service: string): object {
 
 /** Returns the series keyed by their labels, because their order is unspecified. */
 async function fetchSeries(url: string, path: string, parameters: object): Promise<ReadonlyMap<string, object>> {
-  const query = new URLSearchParams({ start: secondsAgo(3_000), end: secondsAgo(-60), ...parameters }).toString();
+  // The number of exemplars would depend on the speed of the machine.
+  const query = new URLSearchParams({
+    start: secondsAgo(3_000),
+    end: secondsAgo(-60),
+    exemplars: '0',
+    ...parameters,
+  }).toString();
   const { series } = await eventually(`a response from ${url}`, async () => {
     const response = await fetch(`${url}/tempo/api/metrics/${path}?${query}`);
     // On a busy machine, the query can time out before all spans are read.

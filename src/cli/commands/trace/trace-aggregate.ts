@@ -23,7 +23,7 @@ export const traceAggregate = defineCommand({
   examples: {
     "$0 trace aggregate service:payment --measure 'sum(payment.cents)' --by payment.currency": 'Revenue by currency',
     '$0 trace aggregate service:payment --measure p99 --by version --step 10m': 'The p99 of each version over time',
-    '$0 trace aggregate root --measure errors,count --by customer.id': 'The customers with the most errors',
+    '$0 trace aggregate service:payment --measure errors,count --by customer.id': 'The customers with the most errors',
   },
   run: (settings, argv) => {
     const query = getArgumentValues(argv, 'query').join(' ');
