@@ -57,8 +57,10 @@ function renderTable(response: AggregateResponse): string {
   const [header = [], ...rows] = formatAggregateRows(response, formatTime).map((row) =>
     row.map((cell) => sanitizeForTerminal(cell)),
   );
-  const { total, fromMs, toMs } = response;
-  return `${formatTable(header, rows)}\n\nMeasured ${pluralize(total.spans, 'span')} from ${formatTime(fromMs)} to ${formatTime(toMs)}.\n`;
+  const { total, fromMs, toMs, stepMs } = response;
+  // The first step can start before the time range.
+  const range = stepMs === null ? `from ${formatTime(fromMs)} to` : 'up to';
+  return `${formatTable(header, rows)}\n\nMeasured ${pluralize(total.spans, 'span')} ${range} ${formatTime(toMs)}.\n`;
 }
 
 /** A file receives the values unchanged, but a terminal must not interpret their control characters. */
