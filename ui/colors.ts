@@ -52,6 +52,10 @@ export function getServiceColor(service: string, excludedColors: readonly string
   return candidates.find((color) => !excludedColors.includes(color)) ?? (candidates[0] as string);
 }
 
+/** Returns the color of a chart series that is not a service. */
+export const getSeriesColor = (index: number): string =>
+  servicePalettes[isDark.value ? 'dark' : 'light'].split(' ')[index % paletteSize] as string;
+
 /** The variables from base.css that canvases use. */
 const cssVariables = [
   'text',

@@ -21,6 +21,10 @@ export function formatDuration(ns: number): string {
   return formatLongDuration(Math.round(ns / 1e9));
 }
 
+/** Formats a step, a window or a delay in whole seconds or larger units: `10 s`, `5 min`. */
+export const formatInterval = (ms: number): string =>
+  ms < 59_500 ? `${Math.round(ms / 1_000)} s` : formatLongDuration(Math.round(ms / 1_000));
+
 /** Returns `com.example.AbstractSi…oryBean.create`. Long names usually differ at the start or at the end. */
 export function truncateMiddle(text: string, maxLength: number): string {
   if (text.length <= maxLength) return text;

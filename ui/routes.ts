@@ -1,4 +1,4 @@
-/** The route table. Routes with a `navLabel` appear in the top bar, and get the shortcuts 1, 2, 3 and so on. */
+/** The route table. Routes with a `navLabel` appear in the top bar. */
 import type { ReadonlySignal } from '@preact/signals';
 import type { ComponentType } from 'preact';
 import type { ViewProps } from './router.ts';
@@ -11,17 +11,27 @@ export interface UiRoute {
   /** The document title. */
   readonly title: string;
   readonly navLabel?: string;
+  /** The digit that opens the route. It is independent of the position, so that a new page does not change it. */
+  readonly shortcut?: string;
   /** Whether the top bar shows the route. Defaults to always. */
   readonly isVisible?: ReadonlySignal<boolean>;
   readonly view: ComponentType<ViewProps>;
 }
 
 export const uiRoutes: readonly UiRoute[] = [
-  { path: '/ui/', title: 'Traces', navLabel: 'Traces', view: TracesView },
+  { path: '/ui/', title: 'Traces', navLabel: 'Traces', shortcut: '1', view: TracesView },
+  {
+    path: '/ui/explore',
+    title: 'Explore',
+    navLabel: 'Explore',
+    shortcut: '7',
+    view: lazy(async () => (await import('./views/explore/explore.tsx')).ExploreView),
+  },
   {
     path: '/ui/services',
     title: 'Services',
     navLabel: 'Services',
+    shortcut: '2',
     view: lazy(async () => (await import('./views/services/services.tsx')).ServicesView),
   },
   {
@@ -31,8 +41,8 @@ export const uiRoutes: readonly UiRoute[] = [
   },
   {
     path: '/ui/groups',
-    title: 'Groups',
-    view: lazy(async () => (await import('./views/groups/groups.tsx')).GroupsView),
+    title: 'Explore',
+    view: lazy(async () => (await import('./views/explore/explore.tsx')).GroupsRedirect),
   },
   {
     path: '/ui/exceptions',
@@ -43,24 +53,35 @@ export const uiRoutes: readonly UiRoute[] = [
     path: '/ui/map',
     title: 'Service map',
     navLabel: 'Map',
+    shortcut: '3',
     view: lazy(async () => (await import('./views/map/map.tsx')).MapView),
   },
   {
     path: '/ui/tail',
     title: 'Live tail',
     navLabel: 'Tail',
+    shortcut: '4',
     view: lazy(async () => (await import('./views/tail/tail.tsx')).TailView),
+  },
+  {
+    path: '/ui/alerts',
+    title: 'Alerts',
+    navLabel: 'Alerts',
+    shortcut: '8',
+    view: lazy(async () => (await import('./views/alerts/alerts.tsx')).AlertsView),
   },
   {
     path: '/ui/cluster',
     title: 'Cluster',
     navLabel: 'Cluster',
+    shortcut: '5',
     view: lazy(async () => (await import('./views/cluster/cluster.tsx')).ClusterView),
   },
   {
     path: '/ui/agents',
     title: 'AI agents',
     navLabel: 'AI agents',
+    shortcut: '6',
     isVisible: hasAgents,
     view: lazy(async () => (await import('./views/usage/agents.tsx')).AgentsView),
   },

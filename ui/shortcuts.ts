@@ -20,7 +20,6 @@ type ShortcutTable = Readonly<Record<string, Readonly<Record<string, Shortcut>>>
 export const commonShortcuts = {
   everywhere: {
     focusSearch: { keys: ['/', 'Ctrl+k'], description: 'Focus the search box' },
-    view: { keys: ['1', '2', '3', '4', '5', '6'], description: 'Switch pages' },
     copyLink: { keys: ['y'], description: 'Copy a link to this view' },
     zone: { keys: ['u'], description: 'Toggle UTC and local time' },
     help: { keys: ['?'], description: 'Show shortcuts and settings' },
@@ -46,6 +45,9 @@ export const commonShortcuts = {
 } as const satisfies ShortcutTable;
 
 export const viewShortcuts = {
+  everywhere: {
+    view: { keys: ['1', '2', '3', '4', '5', '6', '7', '8'], description: 'Switch pages' },
+  },
   charts: {
     earlier: { keys: ['h', 'ArrowLeft'], description: 'Move the cursor earlier' },
     later: { keys: ['l', 'ArrowRight'], description: 'Move the cursor later' },

@@ -16,5 +16,5 @@ export const groupOrders = {
   longest: (a, b) => b.longestNs - a.longestNs,
 } as const satisfies Readonly<Record<string, (a: GroupStatistics, b: GroupStatistics) => number>>;
 
-export type GroupOrder = keyof typeof groupOrders;
+type GroupOrder = keyof typeof groupOrders;
 export const groupOrderNames = Object.keys(groupOrders) as readonly GroupOrder[];

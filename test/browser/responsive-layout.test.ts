@@ -66,7 +66,7 @@ test.each([
   ['two traces', ([a, , b]: readonly string[]) => `/ui/compare/${a}/${b}`],
   ['services', () => '/ui/services'],
   ['a service', () => '/ui/services/checkout'],
-  ['groups', () => '/ui/groups'],
+  ['explore', () => '/ui/explore?measure=count,p99&by=service,operation&compare=previous'],
   ['the map', () => '/ui/map'],
   ['tail', () => '/ui/tail'],
   ['the cluster', () => '/ui/cluster'],

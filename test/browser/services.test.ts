@@ -197,13 +197,13 @@ test('shows a large map as a table on a phone, and draws the neighborhood of a s
   await expect.poll(() => page.locator('.map .node').count()).toBe(24);
 });
 
-test.each(['/ui/services', '/ui/map', '/ui/exceptions', '/ui/groups'])(
+test.each(['/ui/services', '/ui/map', '/ui/exceptions', '/ui/explore'])(
   'keeps the period of the displayed numbers in the headline if the next request fails: %s',
   async (path) => {
     const page = await browser.open(populatedNode.url + path);
     const headline = page.getByRole('heading', { level: 1, name: /since|in the last hour/ });
     const text = await headline.textContent();
-    await page.route(/\/(?:v1\/(?:services|map|groups)|metrics\/\w+)\?/, (route) =>
+    await page.route(/\/(?:v1\/(?:services|map|aggregate)|metrics\/\w+)\?/, (route) =>
       route.fulfill({ status: 500, json: {} }),
     );
     await page.getByRole('button', { name: '7d' }).click();

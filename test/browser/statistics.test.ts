@@ -135,27 +135,15 @@ test('hatches the uncounted part of the chart, and plots the listed traces as cl
   await page.getByRole('heading', { name: 'POST /order' }).first().waitFor();
 });
 
-test('opens the group-by table with the g key, and returns to the list with Escape', async () => {
+test('opens Explore with the g key, and returns to the list with Escape', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await getTraceRows(page).first().waitFor();
   await page.keyboard.press('g');
   await page.getByRole('row', { name: /^web 40/ }).waitFor();
   await page.getByLabel('Group by').fill('service.version');
   await page.keyboard.press('Enter');
-  await page.getByRole('row', { name: /^2\.0 20/ }).waitFor();
+  await page.getByRole('row', { name: /^web 2\.0 20/ }).waitFor();
   await page.keyboard.press('Escape');
   await page.keyboard.press('Escape');
   await getTraceRows(page).first().waitFor();
-});
-
-test('shows the start of the counted range when a group table omits older spans', async () => {
-  const page = await browser.open('about:blank');
-  await page.route('**/api/v1/groups?*', async (route) => {
-    const response = await route.fetch();
-    const body = (await response.json()) as object;
-    await route.fulfill({ response, json: { ...body, summarisedFrom: Date.UTC(2026, 11, 24, 5, 38) } });
-  });
-  await page.goto(`${node.url}/ui/groups?by=service`);
-  await page.getByRole('heading', { name: /^service had 1 value since .*:38\./ }).waitFor();
-  await page.getByText('Older spans have not been counted yet').waitFor();
 });

@@ -39,6 +39,8 @@ async function captureSample(browser: TestBrowser, url: string): Promise<void> {
   await capture('web-ui-conversation.png', `/ui/trace/${turnId}?view=conversation`, 630, (page) =>
     page.getByText('declined your card').first().waitFor(),
   );
+  const explorePath = '/ui/explore?q=service:payment+kind:server&measure=count,p99&by=version';
+  await capture('web-ui-explore.png', explorePath, 830, (page) => page.getByRole('table').waitFor());
   await capture('web-ui-map.png', '/ui/map?last=15m', 480, (page) =>
     page.getByRole('link', { name: /^checkout calls payment/ }).waitFor(),
   );

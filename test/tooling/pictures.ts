@@ -89,7 +89,7 @@ async function captureNormalViews(cluster: TestCluster): Promise<void> {
 
   await capture('traces', `${url}/ui/`, / in the last hour/);
   await capture('why', `${url}/ui/?q=service:checkout`, / often have /, 'w');
-  await capture('groups', `${url}/ui/groups?q=service:checkout&by=order.items`, /order.items had /);
+  await capture('explore', `${url}/ui/groups?q=service:checkout&by=order.items`, / by order.items /);
   await capture('services', `${url}/ui/services`, / since /);
   await capture('service', `${url}/ui/services/checkout`, / since /);
   await capture('map', `${url}/ui/map`, / since /);

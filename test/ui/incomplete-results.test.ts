@@ -5,7 +5,6 @@ import { h } from 'preact';
 import { expect, test } from 'vitest';
 import { currentLocation } from '../../ui/router.ts';
 import { ExceptionsView } from '../../ui/views/exceptions/exceptions.tsx';
-import { GroupsView } from '../../ui/views/groups/groups.tsx';
 import { MapHeadline } from '../../ui/views/map/map-headline.tsx';
 import { StoryView } from '../../ui/views/story/story.tsx';
 import { createPage } from './render.ts';
@@ -49,11 +48,4 @@ test('the story view keeps the warning about an incomplete page after the next p
   const text = await page.click('Load later traces');
   expect(text).toContain('2 traces');
   expect(text).toContain('traces may be missing');
-});
-
-test('states that the groups cover only the selected durations', async () => {
-  const response = { groups: [], others: null, without: null, counted: 'all', summarisedFrom: null };
-  const page = createPage(({ pathname }) => (pathname === '/api/v1/groups' ? response : null));
-  currentLocation.value = { path: '/ui/groups', parameters: { over: '134000000' } };
-  expect(await page.show(h(GroupsView, {}))).toContain('over 134 ms');
 });

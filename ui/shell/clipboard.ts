@@ -31,7 +31,8 @@ async function writeClipboard(text: string): Promise<boolean> {
   textArea.value = text;
   textArea.className = 'spoken';
   const previouslyFocusedElement = document.activeElement;
-  document.body.append(textArea);
+  // Everything outside a modal dialog is inert, and cannot be selected.
+  (document.querySelector(':modal') ?? document.body).append(textArea);
   textArea.select();
   // Deprecated, but the only option over plain HTTP.
   const isCopied = document.execCommand('copy');

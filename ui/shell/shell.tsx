@@ -37,7 +37,7 @@ export function Shell() {
     {
       focusSearch: focusSearchBox,
       view: (key) => {
-        const route = navRoutes[Number(key) - 1];
+        const route = navRoutes.find(({ shortcut }) => shortcut === key);
         if (route !== undefined) navigate(route.path);
       },
       copyLink: () => void copyToClipboard(location.href, 'link to this page'),
@@ -58,11 +58,11 @@ export function Shell() {
           Quorate
         </a>
         <nav aria-label="Main">
-          {navRoutes.map((route, index) => (
+          {navRoutes.map((route) => (
             <a
               key={route.path}
               href={route.path}
-              title={`Shortcut: ${index + 1}`}
+              title={`Shortcut: ${route.shortcut}`}
               {...(match?.route === route || path.startsWith(`${route.path}/`) ? { 'aria-current': 'page' } : {})}
             >
               {route.navLabel}

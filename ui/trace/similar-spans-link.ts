@@ -1,4 +1,4 @@
-/** Links a span's attribute to the groups view: all spans of the same operation, grouped by that attribute. */
+/** Links a span's attribute to Explore: all spans of the same operation, grouped by that attribute. */
 import { formatUrl } from '../router.ts';
 import { formatQueryKey, formatQueryValue, toGroupKey } from '../search-box/query-syntax.ts';
 import { toNs } from '../format.ts';

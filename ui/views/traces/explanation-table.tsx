@@ -6,7 +6,7 @@ import { capitalize, pluralize } from '../../format.ts';
 import { Card } from '../../shared/layout.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { useRequest } from '../../shared/use-request.ts';
-import { buildGroupsLink, parseConditionKey } from '../groups/group-link.ts';
+import { buildGroupsLink, parseConditionKey } from '../explore/explore-link.ts';
 import { isSampleTooSmall, type Difference, type Differences, hasEnoughToCompare } from './differences.ts';
 import { type PerOperationResult, compareByOperation } from './per-operation-differences.ts';
 import { parseLastCondition, setLastCondition } from './search-period.ts';
@@ -161,7 +161,7 @@ function DifferenceRows({ comparison, criteria }: DifferenceRowsProps) {
   );
 }
 
-/** Opens the groups view, which shows all values of the attribute and not only the outlier. */
+/** Opens Explore, which shows all values of the attribute and not only the outlier. */
 function GroupByButton({ condition, criteria }: { readonly condition: string; readonly criteria: SearchCriteria }) {
   const key = parseConditionKey(condition);
   return key === null ? null : (

@@ -8,6 +8,7 @@ import { Menu, MenuItem } from '../../shared/menu.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { updateSettings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
+import { CreateRuleButton } from '../alerts/create-rule-button.tsx';
 import { maxDownloadRows, downloadList } from './list-download.ts';
 import { parseColumns, type SearchCriteria } from './search.ts';
 
@@ -23,6 +24,7 @@ export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
           View as story
         </a>
       )}
+      {criteria.q === '' ? null : <CreateRuleButton search={criteria} />}
       <ColumnsMenu columns={parseColumns(criteria)} />
       <SavedSearchesMenu q={criteria.q} />
       <Menu label="Download">

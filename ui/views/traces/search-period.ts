@@ -48,7 +48,7 @@ const relativeDurationPattern = /^[1-9]\d{0,5}[smhdw]$/;
  * Converts an exclusive end time to an inclusive one. The API's `to` is inclusive, so a span on the boundary of two
  * ranges would otherwise be counted in both.
  */
-const toInclusiveEnd = (to: string | null): string | null =>
+export const toInclusiveEnd = (to: string | null): string | null =>
   to !== null && /^[1-9]\d*$/.test(to) ? String(BigInt(to) - 1n) : to;
 
 /**

@@ -20,7 +20,7 @@ import { lazy } from '../../shared/lazy.tsx';
 import { getNodeUrl } from '../../proxy-path.ts';
 import { settings } from '../../settings.ts';
 import { copyToClipboard, showToast } from '../../shell/clipboard.ts';
-import { buildGroupsLink } from '../groups/group-link.ts';
+import { buildGroupsLink } from '../explore/explore-link.ts';
 import { createBarScale } from './bar-scale.ts';
 import { RecentChanges } from './recent-changes.tsx';
 import { getChartPeriod, parseLastCondition, setLastCondition } from './search-period.ts';

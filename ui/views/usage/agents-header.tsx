@@ -4,7 +4,7 @@ import { useSearchBox } from '../../search-box/search-box.tsx';
 import { PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
-import { toPeriodChanges } from '../groups/group-link.ts';
+import { toPeriodChanges } from '../explore/explore-link.ts';
 import { setLastCondition } from '../traces/search-period.ts';
 import { interpretSearchText } from './conversation-rows.ts';
 import { type UsageGrouping, groupingLabels } from './usage-rows.ts';

@@ -1,7 +1,7 @@
-/** Tests links to the group-by table, which preserve the query and the time range. */
+/** Tests links to Explore, which preserve the query and the time range. */
 import { expect, test } from 'vitest';
 import { buildSimilarSpansLink } from '../../ui/trace/similar-spans-link.ts';
-import { buildGroupsLink, parseConditionKey, toPeriodChanges } from '../../ui/views/groups/group-link.ts';
+import { buildGroupsLink, parseConditionKey, toPeriodChanges } from '../../ui/views/explore/explore-link.ts';
 
 const nowMs = 1_797_908_928_407;
 const defaults = { order: 'newest' as const, columns: '', q: '', from: null, to: null, over: null, upTo: null };

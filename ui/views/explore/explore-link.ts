@@ -1,4 +1,4 @@
-/** Builds links to the groups view. */
+/** Builds links to Explore. */
 import { formatUrl, type ParameterChanges } from '../../router.ts';
 import { parseTimestampNs, toMs, toNs } from '../../format.ts';
 import { toGroupKey } from '../../search-box/query-syntax.ts';
@@ -8,7 +8,7 @@ import type { SearchCriteria } from '../traces/search.ts';
 
 /**
  * Returns a link that groups the searched spans by `groupKey`, which is a built-in field or an attribute key in query
- * syntax.
+ * syntax. `/ui/groups` opens Explore with the measures for traffic, errors and latency.
  */
 export function buildGroupsLink(
   groupKey: string,

@@ -1,0 +1,129 @@
+/** Tests Explore on data in which one tenant is slower than the others. */
+import { readFile } from 'node:fs/promises';
+import type { Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import type { AggregateResponse } from '../../src/common/aggregate-response.ts';
+import { minuteMs } from '../../src/common/units.ts';
+import { TestNode } from '../api/test-node.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
+import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
+import { exportSpans, tearDown } from './fixtures.ts';
+
+const shop = createSampleShop(new SeededRandom(11));
+const tenants = ['elm', 'oak', 'kestrel', 'a "b" \\ c'];
+/** The spans start in the sixth minute of a ten-minute range. */
+const fromMs = (Math.floor(Date.now() / minuteMs) - 15) * minuteMs;
+const range = `from=${fromMs}&to=${fromMs + 10 * minuteMs}&step=1m`;
+let node: TestNode;
+let browser: TestBrowser;
+
+const createOffersCall = (tenant: string): SampleCall => ({
+  service: 'loans',
+  name: 'GET /offers',
+  kind: 2,
+  selfMs: tenant === 'kestrel' ? 240 : 80,
+  calls: [],
+  attributes: { 'tenant.id': tenant, 'loan.cents': 250 },
+});
+
+beforeAll(async () => {
+  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
+  const spans: SampleSpans = new Map();
+  for (const [index, tenant] of tenants.entries())
+    for (let remaining = 12 * (4 - index); remaining > 0; remaining -= 1)
+      shop.encodeTrace(createOffersCall(tenant), fromMs + 5.5 * minuteMs, spans);
+  shop.encodeTrace(createOffersCall('elm'), fromMs - 4.5 * minuteMs, spans);
+  await exportSpans(node.url, spans);
+});
+afterAll(() => tearDown(browser, node));
+
+test('navigates from a span attribute to the slowest tenant, and from a group to its traces', async () => {
+  const page = await browser.open(`${node.url}/ui/?q=root`);
+  await page.getByRole('listitem').first().click();
+  await page.getByRole('heading', { name: 'GET /offers' }).first().waitFor();
+  await page.keyboard.press('j');
+  const attribute = page.getByRole('listitem').filter({ hasText: 'tenant.id' });
+  // The span's latency rank loads late, and can move the attribute away from the pointer.
+  await vi.waitFor(async () => {
+    await attribute.hover();
+    await attribute.getByRole('link', { name: 'Group by' }).click({ timeout: 3_000 });
+  }, 30_000);
+  await page.getByRole('heading', { name: /^Spans by tenant\.id/ }).waitFor();
+  const rows = page.locator('tbody tr');
+  expect(await rows.first().textContent()).toMatch(/^elm49/);
+  await page.getByRole('button', { name: 'p50 duration' }).click();
+  await rows.first().filter({ hasText: 'kestrel' }).waitFor();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  // The generated query must escape the quotes in this tenant's name.
+  await rows.filter({ hasText: 'a "b"' }).getByRole('link').first().click();
+  await page.getByText(/^12 traces in the last hour/).waitFor();
+});
+
+/** Moves the pointer to a position in the first chart, given as fractions from its top left corner. */
+async function pointAt(page: Page, x: number, y: number): Promise<void> {
+  const canvas = page.locator('canvas').first();
+  const { width = 0, height = 0 } = (await canvas.boundingBox()) ?? {};
+  await canvas.hover({ position: { x: x * width, y: y * height } });
+}
+
+const getParameters = (page: Page) => Object.fromEntries(new URL(page.url()).searchParams);
+
+test('builds a query from suggestions, compares it, restores it from the URL and downloads it', async () => {
+  const page = await browser.open(`${node.url}/ui/explore?${range}&limit=3`);
+  await page.getByRole('combobox', { name: 'Measure' }).fill('cents');
+  await page.getByRole('option', { name: 'sum(loan.cents)' }).click();
+  await page.getByLabel('Group by').fill('tenant.id');
+  await page.keyboard.press('Enter');
+  await page.getByRole('row', { name: /^1 other group 3,000/ }).waitFor();
+  await page.getByLabel('Compare').selectOption('Previous period');
+  await page.getByRole('button', { name: 'Stacked' }).click();
+  await page.reload();
+  await page.getByRole('row', { name: /^elm 12,000 \+4,700% from 250/ }).waitFor();
+  await page.getByRole('row', { name: /^oak 9,000 new/ }).waitFor();
+  const [download] = await Promise.all([page.waitForEvent('download'), page.getByText('Download CSV').click()]);
+  expect(await readFile(await download.path(), 'utf8')).toMatch(/elm,.*12000/);
+  await page.getByRole('combobox', { name: 'Measure' }).click();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  await page.close();
+});
+
+test('zooms in on a drag, and opens the traces of a point or a heatmap cell', async () => {
+  const page = await browser.open(`${node.url}/ui/explore?by=tenant.id&${range}`);
+  await pointAt(page, 0.45, 0.5);
+  await page.mouse.down();
+  await pointAt(page, 0.65, 0.5);
+  await page.mouse.up();
+  await page.waitForURL((url) => !url.searchParams.has('step'));
+  const toNs = (minutes: number): string => `${fromMs + minutes * minuteMs}000000`;
+  expect(getParameters(page)).toEqual({ by: 'tenant.id', from: toNs(4), to: toNs(7) });
+  for (const [view, headline] of [
+    ['by=tenant.id', /^48 /],
+    ['chart=heatmap&heatmap=loan.cents', /^120 /],
+  ] as const) {
+    await page.goto(`${node.url}/ui/explore?q=root&${view}&${range}`);
+    await pointAt(page, 0.55, 0.05);
+    await page.mouse.down();
+    await page.mouse.up();
+    await page.getByRole('heading', { name: headline }).waitFor();
+    expect(getParameters(page)).toMatchObject({ from: toNs(5), to: toNs(6) });
+  }
+  expect(getParameters(page)['q']).toContain('loan.cents<=');
+  await page.close();
+});
+
+test('claims that no spans match only after a complete search', async () => {
+  const page = await browser.open(`${node.url}/ui/explore?q=error&over=134000000&${range}`);
+  await page.getByText('No spans match').waitFor();
+  await page.getByText('over 134 ms').waitFor();
+  await page.route('**/api/v1/aggregate?*', async (route) => {
+    const body = (await (await route.fetch()).json()) as AggregateResponse;
+    const notSearched = [{ fromMs, toMs: fromMs + minuteMs, reason: 'timeout' }];
+    await route.fulfill({ json: { ...body, isComplete: false, notSearched, warnings: ['The query timed out.'] } });
+  });
+  await page.getByRole('button', { name: 'Refresh' }).click();
+  await page.getByText('The query timed out.').waitFor();
+  await page.getByText('Not fully searched').waitFor();
+  expect(await page.getByText('No spans match').count()).toBe(0);
+  await page.close();
+});

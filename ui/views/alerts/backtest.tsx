@@ -1,0 +1,138 @@
+/** Shows what a draft rule would have done over past data. */
+import { useSignal } from '@preact/signals';
+import { useState } from 'preact/hooks';
+import type { AlertBacktest, AlertTestResponse } from '../../../src/common/alert-types.ts';
+import { getMeasureUnit } from '../../../src/common/measures.ts';
+import { tenantHeader } from '../../../src/common/tenants.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+import { drawLine } from '../../charts/draw-line.ts';
+import { type ChartCursor, type PlotArea, TimeChart } from '../../charts/time-chart.tsx';
+import { buildSignedAxis } from '../../charts/value-axis.ts';
+import { capitalize, formatClock, pluralize } from '../../format.ts';
+import { settings } from '../../settings.ts';
+import { ErrorMessage } from '../../shared/error-message.tsx';
+import { EmptyState } from '../../shared/layout.tsx';
+import { defaultPreset, periodOptions } from '../../shared/period.ts';
+import { SegmentedControl } from '../../shared/segmented-control.tsx';
+import { debounce, useRequest } from '../../shared/use-request.ts';
+import { formatMeasureTick, formatMeasureValue, tryParseMeasure } from '../explore/measure-format.ts';
+import { fetchFromCells } from './fetch-cells.ts';
+import { FiredTraces } from './fired-traces.tsx';
+
+const typingPauseMs = 500;
+
+export function Backtest({ yaml, tenant, threshold }: Readonly<Record<'yaml' | 'tenant' | 'threshold', string>>) {
+  const [preset, setPreset] = useState(defaultPreset);
+  const { value, error, retry } = useRequest(`${preset} ${yaml}`, async (signal) => {
+    await debounce(signal, typingPauseMs);
+    const headers = { 'content-type': 'application/json', [tenantHeader]: encodeURIComponent(tenant) };
+    const options = { method: 'POST', headers, body: JSON.stringify({ rules: yaml }), signal };
+    return fetchFromCells<AlertTestResponse>('/api/v1/alerts/test', { from: `now-${preset}` }, options);
+  });
+  return (
+    <section class="backtest" aria-label="Backtest">
+      <div class="rule-row">
+        <h3>Backtest</h3>
+        <SegmentedControl label="Backtest period" options={periodOptions} value={preset} onChange={setPreset} />
+      </div>
+      {error !== null ? (
+        <ErrorMessage error={error} retry={retry} />
+      ) : value === null ? (
+        <EmptyState title="Testing the rule…" />
+      ) : null}
+      {value?.failures.map((message) => (
+        <p key={message} class="notice warn">
+          {message}
+        </p>
+      ))}
+      {value?.responses.flatMap(({ cellLabel, body }) =>
+        body.rules.map((rule) => (
+          <BacktestResult key={cellLabel} rule={rule} cellLabel={cellLabel} threshold={threshold} />
+        )),
+      )}
+    </section>
+  );
+}
+
+/** Claims that the rule would not have fired only if nothing was skipped. */
+export function describeBacktest({ kind, fired, skipped }: Pick<AlertBacktest, 'kind' | 'fired' | 'skipped'>): string {
+  const isComplete = skipped.length === 0;
+  if (fired === 0)
+    return isComplete ? 'The rule would not have fired.' : 'The backtest is incomplete, so the rule may have fired.';
+  const count = `${isComplete ? '' : 'at least '}${pluralize(fired, kind === 'trace' ? 'trace' : 'time')}`;
+  return `The rule would have fired ${kind === 'trace' ? 'for ' : ''}${count}.`;
+}
+
+interface ResultProps {
+  readonly rule: AlertBacktest;
+  readonly threshold: string;
+}
+
+function BacktestResult({ rule, threshold, cellLabel }: ResultProps & { readonly cellLabel: string | null }) {
+  const traces = rule.transitions.flatMap(({ traceId, timeMs }) =>
+    traceId === undefined ? [] : { traceId, firedAtMs: timeMs },
+  );
+  return (
+    <>
+      <p class="sentence" role="status">
+        {cellLabel === null ? '' : `${cellLabel}: `}
+        {describeBacktest(rule)}
+      </p>
+      {rule.skipped.map((reason) => (
+        <p key={reason} class="notice warn">
+          {capitalize(reason)}
+        </p>
+      ))}
+      {traces.length === 0 ? null : <FiredTraces traces={traces} target="_blank" />}
+      {rule.values.length === 0 ? null : <ThresholdChart rule={rule} threshold={threshold} />}
+    </>
+  );
+}
+
+function ThresholdChart({ rule: { values, transitions }, threshold }: ResultProps) {
+  const cursor = useSignal<ChartCursor | null>(null);
+  const measure = tryParseMeasure(threshold.replace(/[<>][^<>]*$/, ''));
+  const unit = measure === null ? 'number' : getMeasureUnit(measure);
+  const timesMs = values.map(({ timeMs }) => timeMs);
+  const [fromMs = 0] = timesMs;
+  const intervalsMs = timesMs.slice(1).map((timeMs, index) => timeMs - (timesMs[index] ?? 0));
+  const stepMs = intervalsMs.length === 0 ? minuteMs : Math.min(...intervalsMs);
+  const toStep = (timeMs: number): number => Math.round((timeMs - fromMs) / stepMs);
+  // Skipped evaluations leave breaks in the line.
+  const series = Array<number | null>(toStep(timesMs.at(-1) ?? 0) + 1).fill(null);
+  for (const { timeMs, value } of values) series[toStep(timeMs)] = value;
+  const axis = buildSignedAxis(series, (value) => formatMeasureTick(value, unit), unit === 'count' ? 1 : 0);
+  const draw = (area: PlotArea): void => {
+    const { ctx, height, stepWidth, colors } = area;
+    ctx.fillStyle = colors.error;
+    ctx.globalAlpha = 0.18;
+    for (const [index, { state, timeMs }] of transitions.entries()) {
+      const next = transitions[index + 1];
+      const [start, end] = [toStep(timeMs), next === undefined ? series.length : toStep(next.timeMs)];
+      if (state === 'firing') ctx.fillRect(start * stepWidth, 0, Math.max(1, (end - start) * stepWidth), height);
+    }
+    ctx.globalAlpha = 1;
+    drawLine(area, series, axis, { color: colors.accent });
+  };
+  return (
+    <TimeChart
+      title={threshold}
+      label="The value at each evaluation"
+      fromMs={fromMs}
+      stepMs={stepMs}
+      steps={series.length}
+      axis={axis.labels}
+      legend={[
+        { label: 'Value', color: 'var(--accent)', isLine: true },
+        { label: 'Firing', color: 'color-mix(in srgb, var(--error) 30%, transparent)' },
+      ]}
+      cursor={cursor}
+      describe={(steps) =>
+        steps === null
+          ? pluralize(values.length, 'evaluation')
+          : `${formatClock(fromMs + steps.from * stepMs, settings.value.zone)}: ${formatMeasureValue(series[steps.from] ?? null, unit)}`
+      }
+      draw={draw}
+    />
+  );
+}

@@ -1,0 +1,33 @@
+/** Rules are evaluated per cell, so a request through a gateway is repeated for each cell. */
+import { buildRequestPath, getErrorMessage, type QueryParameters, sendRequest } from '../../api.ts';
+
+export interface CellResponses<Body> {
+  /** `cellLabel` is null if there is only one cell. */
+  readonly responses: readonly { readonly cellLabel: string | null; readonly body: Body }[];
+  /** A message for each cell that failed. */
+  readonly failures: readonly string[];
+}
+
+/** Throws if the first cell fails, because only its response lists the others. */
+export async function fetchFromCells<Body>(
+  path: string,
+  parameters: QueryParameters,
+  options: Parameters<typeof sendRequest>[1],
+): Promise<CellResponses<Body>> {
+  const send = (cell: string | null) => sendRequest(buildRequestPath(path, { ...parameters, cell }), options);
+  const first = await send(null);
+  const cells = first.headers.get('quorate-skipped-cells')?.split(', ') ?? [];
+  const body = (await first.json()) as Body;
+  const failures: string[] = [];
+  const others = await Promise.all(
+    cells.map(async (cell) => {
+      try {
+        return [{ cellLabel: `Cell ${cell}`, body: (await (await send(cell)).json()) as Body }];
+      } catch (error) {
+        failures.push(`Cell ${cell} is not included: ${getErrorMessage(error)}`);
+        return [];
+      }
+    }),
+  );
+  return { responses: [{ cellLabel: cells.length === 0 ? null : 'First cell', body }, ...others.flat()], failures };
+}

@@ -1,0 +1,124 @@
+/** The rows of an Explore result, each of which is also a series in the charts, and the links to their traces. */
+import type { AggregateGroup, AggregateResponse, AggregateRow } from '../../../src/common/aggregate-response.ts';
+import type { AxisRange } from '../../charts/range.ts';
+import { getSeriesColor, getServiceColor } from '../../colors.ts';
+import { pluralize, toNs } from '../../format.ts';
+import { formatUrl, type ParameterChanges, withParameters } from '../../router.ts';
+import { addSpanCondition } from '../../search-box/narrow-query.ts';
+import type { ExploreResult } from './fetch-result.ts';
+
+export interface ExploreRow {
+  readonly id: string;
+  /** `unset` holds the spans that lack every grouping key. */
+  readonly kind: 'group' | 'unset' | 'others' | 'total';
+  readonly label: string;
+  /** Empty for the remainder and the total. */
+  readonly key: AggregateGroup['key'];
+  /** Null for a neutral color. */
+  readonly color: string | null;
+  readonly current: AggregateRow;
+  /** The same group in the comparison period. It is `absent` only if it certainly had no spans. */
+  readonly previous: AggregateRow | 'absent' | 'unknown';
+}
+
+/** More colors could not be told apart. */
+const maxColoredGroups = 10;
+
+export const formatKeyValue = (value: string | null): string => (value === null ? '(not set)' : value || '(empty)');
+
+const getGroupId = ({ key }: AggregateGroup): string => JSON.stringify(key);
+const isUnset = ({ key }: AggregateGroup): boolean => key.every((value) => value === null);
+
+/** Returns the groups, followed by the catch-all rows. `sortKey` orders the groups by name instead of by rank. */
+export function buildExploreRows({ query, response, comparison }: ExploreResult, sortKey = ''): ExploreRow[] {
+  const { groups, others, total, groupCount } = response;
+  const earlier = comparison?.response;
+  const earlierGroups = new Map(earlier?.groups.map((group) => [getGroupId(group), group]));
+  const namedGroups = groups.filter((group) => !isUnset(group));
+  // The top groups get the most distinct colors.
+  const coloredIds = namedGroups.slice(0, maxColoredGroups).map(getGroupId);
+  const getColor = (group: AggregateGroup): string | null => {
+    const index = coloredIds.indexOf(getGroupId(group));
+    if (index === -1) return null;
+    return query.by.join() === 'service' ? getServiceColor(group.key[0] ?? '') : getSeriesColor(index);
+  };
+  const column = query.by.indexOf(sortKey);
+  if (column !== -1)
+    namedGroups.sort((a, b) => (a.key[column] ?? '').localeCompare(b.key[column] ?? '', 'en', { numeric: true }));
+  const unlisted = earlier?.isComplete === true && earlier.others === null ? 'absent' : 'unknown';
+  const rows = [...namedGroups, ...groups.filter(isUnset)].map((group): ExploreRow => ({
+    id: getGroupId(group),
+    kind: isUnset(group) ? 'unset' : 'group',
+    label: group.key.map(formatKeyValue).join(' · '),
+    key: group.key,
+    color: getColor(group),
+    current: group,
+    previous: earlierGroups.get(getGroupId(group)) ?? unlisted,
+  }));
+  if (others !== null) {
+    const label = response.isComplete ? pluralize(groupCount - groups.length, 'other group') : 'Other groups';
+    // The remainder of the comparison period consists of different groups.
+    rows.push({ id: 'others', kind: 'others', label, key: [], color: null, current: others, previous: 'unknown' });
+  }
+  rows.push({
+    id: 'total',
+    kind: 'total',
+    label: response.isComplete ? 'All matching spans' : 'All spans found',
+    key: [],
+    color: rows.length === 0 ? getSeriesColor(0) : null,
+    current: total,
+    previous: earlier?.total ?? 'unknown',
+  });
+  return rows;
+}
+
+export function isStepUnsearched({ fromMs, stepMs, notSearched }: AggregateResponse, step: number): boolean {
+  const [startMs, endMs] = [fromMs + step * (stepMs ?? 0), fromMs + (step + 1) * (stepMs ?? 0)];
+  return notSearched.some((range) => range.fromMs < endMs && range.toMs > startMs);
+}
+
+/** Returns the values to plot. A zero in time that was not searched is unknown, and becomes null. */
+export function getPlottedValues(response: AggregateResponse, row: AggregateRow, measure: number): (number | null)[] {
+  const isSum = response.measures[measure]?.name.startsWith('sum(') === true;
+  return (row.series?.[measure] ?? []).map((value, step) => {
+    if (!value && isStepUnsearched(response, step)) return null;
+    return value === null && !isSum ? null : Number(value);
+  });
+}
+
+/** Returns the time, in ms, that was requested within a half-open range of steps. */
+export const toTimeRange = ({ response, stepMs, range }: ExploreResult, steps: AxisRange): AxisRange => ({
+  from: Math.max(range.from, response.fromMs + steps.from * stepMs),
+  to: Math.min(range.to, response.fromMs + steps.to * stepMs),
+});
+
+export const toTimeParameters = ({ from, to }: AxisRange): ParameterChanges => ({ from: toNs(from), to: toNs(to) });
+
+export interface TraceSelection {
+  /** Defaults to the whole period. */
+  readonly steps?: AxisRange | undefined;
+  readonly condition?: string;
+}
+
+/** Returns null if no query selects the row's spans. */
+export function buildRowLink(
+  result: ExploreResult,
+  { query }: AggregateRow,
+  { steps, condition = '' }: TraceSelection = {},
+): string | null {
+  if (query === null) return null;
+  const q = addSpanCondition(query, condition);
+  const { over, upTo } = result.query;
+  const search =
+    steps === undefined && result.period.last !== null
+      ? { q: `${q} last:${result.period.last}`.trim() }
+      : { q: q || null, ...toTimeParameters(steps === undefined ? result.range : toTimeRange(result, steps)) };
+  return formatUrl(withParameters({ path: '/ui/', parameters: {} }, { ...search, over, upTo }));
+}
+
+/** Returns the condition for the spans that have a grouping key or an operand. */
+export const buildPresenceCondition = (key: string): string =>
+  /^(?:service|operation|version|to|quorate\.(?:tenant|writer))$/.test(key) ? `${key}:*` : `${key}=*`;
+
+export const getSwatchColor = ({ color, kind }: ExploreRow): string =>
+  color ?? (kind === 'unset' ? 'var(--bar)' : 'var(--faint)');
