@@ -19,6 +19,7 @@ const config: KnipConfig = {
     'bench/main.ts',
     'bench/capacity/main.ts',
     'bench/capacity/measure.ts',
+    'bench/backup.ts',
     'bench/failover.ts',
     'bench/journal-age.ts',
     'bench/log-records.ts',

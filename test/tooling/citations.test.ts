@@ -15,7 +15,7 @@ const root = join(import.meta.dirname, '../..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
 const definedNames: Readonly<Record<CitedKind, readonly string[]>> = {
-  rule: [...read('docs/protocol.md').matchAll(/^\*\*((?:[A-JPS]|AL|SP|GW)\d+)\b/gm)].map(([, name = '']) => name),
+  rule: [...read('docs/protocol.md').matchAll(/^\*\*((?:[A-JPS]|AL|SP|GW|BK)\d+)\b/gm)].map(([, name = '']) => name),
   invariant: Object.keys(invariants),
   bug: Object.keys(knownBugs),
 };

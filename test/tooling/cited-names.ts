@@ -4,7 +4,7 @@
  */
 export type CitedKind = 'rule' | 'invariant' | 'bug';
 
-const namePattern = String.raw`(?:[a-z]|al|sp|gw)\d+\b`;
+const namePattern = String.raw`(?:[a-z]|al|sp|gw|bk)\d+\b`;
 /** Whitespace, which may include a line break inside a comment. */
 const whitespacePattern = String.raw`\s+(?:(?:\*|//|#)\s+)?`;
 const separatorPattern = String.raw`(?:,${whitespacePattern}|,?${whitespacePattern}(?:and|to|or)${whitespacePattern})`;
