@@ -93,6 +93,7 @@ export class ClusterNode {
       this.logLines.push(`${level}: ${message}`);
       this.logFields.push(fields);
     };
+    platform.compute.threads.codec = this.codec;
     this.store = await TraceStore.open({
       platform: { ...platform, codec: this.codec },
       transport: new ObservedTransport(connect(this, platform), platform.process, {

@@ -19,11 +19,6 @@ import { toContributionCondition } from '../language/record-condition.ts';
 
 export interface SpanMatcher {
   /**
-   * Bytes that every matching span contains, either itself or in its resource or scope, or null if none are known.
-   * Checking for them cheaply rejects most false positives of the value filters.
-   */
-  readonly requiredSubstring: Buffer | null;
-  /**
    * Specializes the condition for the spans of one resource and scope. A scope of log records holds records, or
    * placeholders for their missing spans (see `RecordJoiner`). A search finds these only through the content of a
    * record, so they match only if that content contributes to the match, or by trace ID.
@@ -79,7 +74,6 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
   // Thousands of consecutive scopes can share one large resource, which must be hashed and copied only once.
   let resource: { readonly stored: Uint8Array; readonly bytes: Uint8Array; copy?: Uint8Array } | undefined;
   return {
-    requiredSubstring: findRequiredSubstring(condition),
     forScope(storedScope) {
       for (const { tenants } of tenantSets) if (!tenants.has(readTenant(storedScope))) return noMatch;
       const { resourceBytes: stored, scopeBytes } = storedScope;
@@ -165,17 +159,6 @@ function compileScopePredicate(condition: SpanCondition): ScopePredicate {
 /** Returns `substring` if the spans of the scope must contain it themselves, and null if the scope can supply it. */
 function findSpanSubstring(substring: Buffer | null, { resourceBytes, scopeBytes }: BlockScope): Buffer | null {
   return substring === null || Buffer.concat([resourceBytes, scopeBytes]).includes(substring) ? null : substring;
-}
-
-function findRequiredSubstring(condition: SpanCondition): Buffer | null {
-  if (condition.kind === 'predicate') return condition.requiredSubstring ?? findRequiredSubstring(condition.operands);
-  if (!('operands' in condition)) return getConditionHandler(condition).requiredSubstring ?? null;
-  const substrings = condition.kind === 'and' ? condition.operands.map(findRequiredSubstring) : [];
-  return substrings.reduce<Buffer | null>(
-    (longest, requiredSubstring) =>
-      (requiredSubstring?.length ?? 0) > (longest?.length ?? 0) ? requiredSubstring : longest,
-    null,
-  );
 }
 
 /**

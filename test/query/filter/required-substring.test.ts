@@ -16,7 +16,9 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 
 const getSubstring = (query: TraceCondition): string | null =>
-  compileSpanCondition(getPrimarySpanCondition(query)).requiredSubstring?.toString() ?? null;
+  compileSpanCondition(getPrimarySpanCondition(query))
+    .forScope({ resourceBytes: Buffer.alloc(0), scopeBytes: Buffer.alloc(0) })
+    .requiredSubstring?.toString() ?? null;
 
 test.for([
   ['url=/orders/', 'orders'],

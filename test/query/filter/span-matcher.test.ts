@@ -328,7 +328,11 @@ test('uses the linked trace ID as the required substring of a link search', () =
   const { spans } = parseTraceql(`{ link:traceID = "${traceId}" && link:spanID = "${spanId}" }`);
   const candidate = toCandidateCondition(spans);
   if (candidate.kind !== 'some') throw new Error('expected a span condition');
-  expect(compileSpanCondition(candidate.spans).requiredSubstring?.toString('hex')).toBe(traceId);
+  expect(
+    compileSpanCondition(candidate.spans)
+      .forScope({ resourceBytes: Buffer.alloc(0), scopeBytes: Buffer.alloc(0) })
+      .requiredSubstring?.toString('hex'),
+  ).toBe(traceId);
   expect(
     matchSpans(
       encodeSpansAsExport(spanWithLink(spanId), spanWithLink(otherSpanId), encodeSpanFields()),

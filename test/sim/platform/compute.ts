@@ -20,6 +20,8 @@ class SimThreads {
   shouldCrash: (task: { readonly name: string; readonly hasCrashed: boolean }) => boolean = () => false;
   /** Whether a crash precedes the task's first step, so that the task cannot finish first. */
   crashesAtOnce = false;
+  /** The codec of the workers that start from now on. */
+  codec = simCodec;
   onCrash = (): void => undefined;
   readonly runners = new Set<TaskRunner>();
   readonly tasks = new Map<string, AnyTask>();
@@ -43,7 +45,7 @@ class SimThreads {
     const respond = this.#createChannel<RunnerResponse>(onMessage);
     const runner = new TaskRunner({
       clock: this.#clock,
-      codec: simCodec,
+      codec: this.codec,
       executor: new SimExecutor(this.#process, this.#random),
       findTask: (name) => this.tasks.get(name),
       send: respond,

@@ -1,0 +1,104 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { MiB } from '../../src/common/units.ts';
+import { TaskTimeoutError, WorkerCrashError } from '../../src/platform/compute.ts';
+import { realClock } from '../../src/platform/real/clock.ts';
+import { realCodec } from '../../src/platform/real/codec.ts';
+import { openRealExecutor } from '../../src/platform/real/executor.ts';
+import { computeWorkerCount, readAvailableCores } from '../../src/platform/real/worker-count.ts';
+import { startWorkerThread } from '../../src/platform/real/worker-threads.ts';
+import { WorkerPool } from '../../src/platform/worker-pool.ts';
+import { CorruptionError } from '../../src/store/storage-errors.ts';
+import { SimCompute } from '../sim/platform/compute.ts';
+import { SimulatedMachine } from '../store/simulated-machine.ts';
+import { countTask, failTask, readTask } from './test-tasks.ts';
+
+const withPool = (options: ConstructorParameters<typeof SimCompute>[3], body: (pool: SimCompute) => Promise<void>) =>
+  new SimulatedMachine(1).run(({ platform: { process, clock, random } }) =>
+    body(new SimCompute(process, clock, random, options)),
+  );
+
+test('starts no worker for light work, and moves a long task to the first one', () =>
+  withPool({ workerCount: 4, inlineBudgetMs: 50 }, async (pool) => {
+    await pool.run(countTask, 10);
+    expect(pool.threads.runners.size).toBe(0);
+    expect(await pool.run(countTask, 5_000)).toBe(1);
+    expect(pool.threads.runners.size).toBe(1);
+    await Promise.all(Array.from({ length: 9 }, () => pool.run(countTask, 10)));
+    expect(pool.threads.runners.size).toBe(4);
+  }));
+
+test('an account with one task gets as much time as an account with twenty', () =>
+  withPool({ workerCount: 1 }, async (pool) => {
+    const heavy = Array.from({ length: 20 }, () => pool.run(countTask, 500, { account: 'heavy' }));
+    expect(await pool.run(countTask, 3_000, { account: 'light' })).toBe(1);
+    await Promise.all(heavy);
+  }));
+
+test('a timeout or a failed host call ends only that task', () =>
+  withPool({ workerCount: 1 }, async (pool) => {
+    await expect(pool.run(countTask, 500, { timeoutMs: 5 })).rejects.toThrow(TaskTimeoutError);
+    const error = new RangeError('unreadable');
+    await expect(pool.run(readTask, null, { host: { read: () => Promise.reject(error) } })).rejects.toBe(error);
+    expect(await pool.run(countTask, 2_000)).toBe(1);
+  }));
+
+test.each([0, Infinity])(
+  'a reset waits for earlier tasks, and leaves none of their state (inline budget %d)',
+  (inlineBudgetMs) =>
+    withPool({ workerCount: 1, inlineBudgetMs }, async (pool) => {
+      await pool.run(countTask, 1);
+      const results = await Promise.all([pool.run(countTask, 200), pool.reset(), pool.run(countTask, 2_000)]);
+      expect(results).toEqual([2, undefined, 1]);
+    }),
+);
+
+describe('real threads', () => {
+  function createPool(file: string): WorkerPool {
+    const pool = new WorkerPool({
+      clock: realClock,
+      codec: realCodec,
+      executor: openRealExecutor(),
+      workerCount: 1,
+      inlineBudgetMs: 0,
+      findTask: () => undefined,
+      errorClasses: { CorruptionError },
+      startWorker: (listener) => startWorkerThread(new URL(file, import.meta.url), listener),
+    });
+    onTestFinished(() => pool.close());
+    return pool;
+  }
+
+  test('a task that throws, or that ends its thread, fails alone', async () => {
+    const pool = createPool('test-tasks.ts');
+    const { promise, resolve } = Promise.withResolvers<string>();
+    const bystander = pool.run(readTask, null, { host: { read: () => promise } });
+    const failure = pool.run(failTask, 'throw');
+    await expect(failure).rejects.toThrow(CorruptionError);
+    await expect(failure).rejects.toMatchObject({ location: 'pack 7' });
+    await expect(pool.run(failTask, 'exit')).rejects.toThrow(WorkerCrashError);
+    resolve('intact');
+    expect(await bystander).toBe('intact');
+  });
+
+  test('a task fails if no thread can start', async () => {
+    await expect(createPool('missing.js').run(countTask, 1)).rejects.toThrow(WorkerCrashError);
+  });
+});
+
+test.each<[Record<string, string>, number, number]>([
+  [{}, 65_536, 16],
+  [{ 'cpu.max': 'max 100000\n' }, 1_024, 2],
+  [{ 'cpu.max': '400000 100000\n' }, 65_536, 3],
+  [{ 'cpu.max': '50000 100000\n' }, 65_536, 1],
+  [{ 'cpu/cpu.cfs_quota_us': '250000\n', 'cpu/cpu.cfs_period_us': '100000\n' }, 65_536, 2],
+  [{ 'cpu/cpu.cfs_quota_us': '-1\n', 'cpu/cpu.cfs_period_us': '100000\n' }, 65_536, 16],
+])('64 cores with the cgroup files %j and %i MiB give %i workers', (files, memoryMiB, expected) => {
+  const root = mkdtempSync(join(tmpdir(), 'quorate-cgroup-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  mkdirSync(join(root, 'cpu'));
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(root, name), content);
+  expect(computeWorkerCount(readAvailableCores(root, 64), memoryMiB * MiB)).toBe(expected);
+});

@@ -1,0 +1,58 @@
+/** A scan of many stripes of the log, on pools of different sizes. */
+import { expect, test } from 'vitest';
+import { minuteMs } from '../../../src/common/units.ts';
+import { type Compute, TaskTimeoutError } from '../../../src/platform/compute.ts';
+import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
+import { sumCounts } from '../../../src/query/counts.ts';
+import { everySpan } from '../../../src/query/language/query.ts';
+import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
+import { createStoredWindows, createTestView } from '../stored-windows.ts';
+
+const startMs = 1_800_000_000_000;
+const stored = createStoredWindows({
+  seed: 1,
+  blockCount: 600,
+  blocksPerWindow: 100,
+  spansPerBlock: 1,
+  startMs,
+  maxIntervalMs: 500,
+});
+// Large blocks make small segments.
+const view = createTestView(stored.windows.map((window) => ({ ...window, bytes: 2_000_000 })));
+const steps = createStepsBetween(startMs - 10 * minuteMs, startMs + 20 * minuteMs, minuteMs);
+const groupOn = (compute: Compute): ReturnType<typeof groupSpans> =>
+  groupSpans(
+    { ...view, compute },
+    { kind: 'some', spans: everySpan },
+    { key: { attribute: 'host.name' }, steps, limit: 50 },
+  );
+const expected = await groupOn(view.compute);
+
+test('neither the tasks nor the result depend on the number of workers', async () => {
+  expect(sumCounts(expected.groups.flatMap(({ calls }) => calls))).toBe(
+    stored.exports.flatMap(({ spans }) => spans).length,
+  );
+  const listLanes = async (workerCount: number): Promise<number[]> => {
+    const lanes: number[] = [];
+    const run: Compute['run'] = (task, input, options) => {
+      lanes.push(options?.affinity ?? -1);
+      return view.compute.run(task, input, options);
+    };
+    expect(await groupOn({ ...view.compute, workerCount, run })).toEqual(expected);
+    return lanes.toSorted((a, b) => a - b);
+  };
+  const lanes = await listLanes(1);
+  expect(new Set(lanes)).toEqual(new Set([0, 1, 2]));
+  expect(await listLanes(7)).toEqual(lanes);
+});
+
+test('a wave in which one task is abandoned adds nothing, and its groups are scanned again', async () => {
+  let abandonedCount = 0;
+  const run: Compute['run'] = async (task, input, options) => {
+    if (options?.affinity !== 1 || options.timeoutMs === Infinity) return view.compute.run(task, input, options);
+    abandonedCount += 1;
+    throw new TaskTimeoutError();
+  };
+  expect(await groupOn({ ...view.compute, run })).toEqual(expected);
+  expect(abandonedCount).toBeGreaterThan(0);
+});
