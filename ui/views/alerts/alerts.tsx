@@ -32,7 +32,7 @@ const getRank = (rule: AlertRuleStatus): number => Object.keys(badges).indexOf(g
 function describeRules(rules: readonly AlertRuleStatus[], isComplete: boolean): string {
   const states = rules.map(getDisplayState);
   const describe = (count: number, predicate: string): string =>
-    `${count} of ${pluralize(rules.length, 'alert rule')} ${count === 1 ? 'is' : 'are'} ${predicate}.`;
+    `${count === rules.length ? '' : `${count} of `}${pluralize(rules.length, 'alert rule')} ${count === 1 ? 'is' : 'are'} ${predicate}.`;
   const firingCount = states.filter((state) => state === 'firing').length;
   const staleCount = states.filter((state) => state === 'unknown' || state === 'waiting').length;
   if (firingCount > 0) return describe(firingCount, 'firing');

@@ -70,8 +70,8 @@ export function MeasureChart(props: MeasureChartProps) {
         drawStackLayer(area, item, axis, style);
         continue;
       }
-      // A partial step has a lower total. It is faded, so that it does not look like a drop in traffic.
-      const wholeSteps = ends.map((value, step) => (isCumulative(name) && isPartialStep(result, step) ? null : value));
+      // A partial step has few spans. It is faded, so that it does not look like a drop in traffic or a recovery.
+      const wholeSteps = ends.map((value, step) => (isPartialStep(result, step) ? null : value));
       drawLine(area, ends, axis, { ...style, opacity: 0.3 * style.opacity });
       drawLine(area, wholeSteps, axis, { ...style, markedStep: row === activeRow ? cursor.value?.head : undefined });
     }
