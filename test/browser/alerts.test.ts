@@ -1,0 +1,65 @@
+/** Tests the Alerts page and the drafting of rules, on a node with one payment that has no ledger span. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { limits } from '../../src/common/limits.ts';
+import { minuteMs } from '../../src/common/units.ts';
+import { TestNode } from '../api/test-node.ts';
+import { createSpan, listOpenTraces, listRules, paymentRules } from '../support/alerts.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { deriveTraceId, sendSpans, toNs } from '../support/json-spans.ts';
+import { tearDown } from './fixtures.ts';
+
+const alertRules = join(createTestDirectory('ui-alerts', afterAll), 'rules.yaml');
+const traceId = deriveTraceId('unbooked');
+const { alertRoundMs } = limits;
+let node: TestNode;
+let browser: TestBrowser;
+
+beforeAll(async () => {
+  Object.assign(limits, { alertRoundMs: 200 });
+  writeFileSync(alertRules, paymentRules);
+  [node, browser] = await Promise.all([TestNode.start({ alertRules }), TestBrowser.start()]);
+  await vi.waitUntil(async () => (await listRules(node.url))[0]?.state === 'ok', 30_000);
+  const startNs = toNs(Date.now() - 20 * minuteMs);
+  await sendSpans(node.url, [createSpan('payment', 'unbooked', { startNs, endNs: startNs + toNs(5) })]);
+  await vi.waitUntil(async () => (await listOpenTraces(node.url)).length > 0, 30_000);
+});
+afterAll(async () => {
+  Object.assign(limits, { alertRoundMs });
+  await tearDown(browser, node);
+});
+
+test('lists a firing rule, and drafts a rule from its search that finds the same trace', async () => {
+  const page = await browser.open(`${node.url}/ui/alerts`, 'light');
+  await page.getByRole('link', { name: traceId }).waitFor();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  await page.getByRole('link', { name: 'Search traces' }).click();
+  await page.getByRole('button', { name: 'Create alert rule' }).click();
+  const dialog = page.getByRole('dialog', { name: 'Create alert rule' });
+  await dialog.getByLabel('Wait for late spans').fill('soon');
+  await dialog.getByRole('alert').filter({ hasText: 'Line 4' }).waitFor();
+  await dialog.getByLabel('Wait for late spans').fill('1s');
+  await dialog.getByRole('link', { name: traceId }).waitFor();
+  await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
+  await dialog.getByRole('button', { name: 'Copy YAML' }).click();
+  await expect.poll(() => page.evaluate('navigator.clipboard.readText()')).toContain('alert: PaymentWithoutLedger');
+  await page.close();
+});
+
+test('drafts a threshold rule for one group of a chart', async () => {
+  const page = await browser.open(`${node.url}/ui/explore?measure=p99&by=service`);
+  await page.getByRole('button', { name: 'Create alert rule' }).click();
+  const dialog = page.getByRole('dialog', { name: 'Create alert rule' });
+  await dialog.getByLabel('Group').selectOption('payment');
+  await dialog.getByText('would not have fired').waitFor();
+  await dialog.getByLabel('Fire when').fill('p99 > 1ms');
+  await dialog.getByText('would have fired 1 time').waitFor();
+  expect(await dialog.locator('pre').textContent()).toContain('service:payment');
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  await page.keyboard.press('Escape');
+  await dialog.waitFor({ state: 'detached' });
+  expect(page.url()).toContain('/ui/explore');
+  await page.close();
+});
