@@ -22,6 +22,7 @@ const config: KnipConfig = {
     'bench/backup.ts',
     'bench/failover.ts',
     'bench/journal-age.ts',
+    'bench/charts.ts',
     'bench/log-records.ts',
     'bench/hidden-faults/detect-in-ui.ts',
     'bench/hidden-faults/detect-in-api.ts',

@@ -2,15 +2,18 @@
 import type { AggregateResponse, UnsearchedRange } from '../common/aggregate-response.ts';
 import { describeGaps, mergeGaps } from '../common/gaps.ts';
 import { nsPerMs } from '../common/units.ts';
+import type { Executor } from '../platform/executor.ts';
 import { toCountBounds } from '../query/aggregate/count-bounds.ts';
 import { MeasureReport, type MeasureRequest } from '../query/measure/measure-report.ts';
 import { hashGroupKey } from '../query/measure/measure-table.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import type { AggregationResult, Consistency } from './consistency.ts';
-import type { RetainedTabulation } from './statistics.ts';
-import type { TraceReadApi } from './trace-store.ts';
+import type { RetainedTabulation, StatisticsService } from './statistics.ts';
 
-type MeasureReads = Pick<TraceReadApi, 'statistics' | 'executor'>;
+interface MeasureReads {
+  readonly statistics: Pick<StatisticsService, 'tabulateSpans'>;
+  readonly executor: Pick<Executor, 'run'>;
+}
 
 /** Rejects with `bad-request` if a measure is invalid or there are too many groups, and with the errors of any read. */
 export async function measureSpans(

@@ -122,7 +122,7 @@ const rules: Readonly<Record<string, ImportRule>> = {
   },
   'src/query': {
     ...createSimulatedRule('query', raftTypes, ['src/raft', 'src/replication']),
-    packages: ['re2js', ...purePackages],
+    packages: ['msgpackr', 're2js', ...purePackages],
   },
   'src/archive': createSimulatedRule('archive'),
   'src/archive/process': {
