@@ -48,7 +48,9 @@ async function loseDisk(configure?: (node: ClusterNode) => void): Promise<Scenar
 type Response = PeerMessage & { readonly kind: 'transfer-response' };
 
 /** Returns the list of the chunks that are delivered from now on. `alter` can replace a response, or drop it. */
-function interceptChunks(alter = (response: Response, _: Chunk): Response | null => response): Chunk[] {
+function interceptChunks(
+  alter: (response: Response, chunk: Chunk) => Response | null = (response) => response,
+): Chunk[] {
   const chunks: Chunk[] = [];
   const receive: PeerLink['receive'] = Reflect.get(PeerLink.prototype, 'receive');
   const spy = vi.spyOn(PeerLink.prototype, 'receive').mockImplementation(function (this: PeerLink, from, message) {
@@ -166,7 +168,8 @@ describe.each(['windows', 'log'])('during the copy of the %s', (phase) => {
   );
 });
 
-const flipLastBit = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes).with(-1, (bytes.at(-1) ?? 0) ^ 1);
+const flipLastBit = (bytes: Uint8Array): Uint8Array =>
+  new Uint8Array(bytes).with(bytes.length - 1, (bytes.at(-1) ?? 0) ^ 1);
 
 test.each<[name: string, what: string, alter: (parts: readonly Uint8Array[]) => readonly Uint8Array[]]>([
   ['a corrupt index record', 'windows', (parts) => parts.with(1, flipLastBit(parts[1] as Uint8Array))],

@@ -166,20 +166,22 @@ test(
     const range = `from=${startMs}&to=${startMs + hourMs}`;
     const queries = [
       ...[0, 7].map((index) => ['resourceSpans', `traces/${workload.ids(index, 0).traceId}`] as const),
-      ...['status=error', 'duration>50ms', 'service:frontend'].flatMap((query) => [
+      ...['status=error', '>5ms', 'db.rows>1', 'service:frontend'].flatMap((query) => [
         ['traces', `traces?q=${encodeURIComponent(query)}&${range}`] as const,
-        ['groups', `groups?by=name&q=${encodeURIComponent(query)}&${range}`] as const,
+        ['groups', `groups?by=operation&q=${encodeURIComponent(query)}&${range}`] as const,
       ]),
       ['groups', `groups?by=service&${range}`] as const,
     ];
     const runQueries = async (id: string): Promise<Record<string, unknown>> => {
       const results: Record<string, unknown> = {};
       for (const [field, path] of queries) {
-        const response = await eventually(path, async () => {
-          const attempt = await fetch(`${cluster.node(id).http}/api/v1/${path}`);
-          return attempt.status !== 503 && attempt;
+        const body = await eventually(path, async () => {
+          const response = await fetch(`${cluster.node(id).http}/api/v1/${path}`);
+          const result = (await response.json()) as Record<string, unknown>;
+          // On a busy machine, a query can use up its time budget while the workers start.
+          const isPartial = result['truncated'] === true || result['summarisedFrom'] != null;
+          return response.status !== 503 && !isPartial && result;
         });
-        const body = (await response.json()) as Record<string, unknown>;
         expect(body, path).toHaveProperty([field, 0]);
         results[path] = body[field];
       }
