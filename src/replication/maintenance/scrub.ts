@@ -4,7 +4,8 @@
  * (rule F2). Corruption is repaired as for any other read: entries by `LogReader`, and the index by `TraceIndexer`.
  *
  * To avoid delaying other work, the scrub reads a limited number of bytes per tick, yields after each entry, and pauses
- * while writes are queued. The limit rises with the ingest rate, so that each entry is checked before it expires.
+ * while writes are queued. The limit rises with the ingest rate, so that each entry is checked before it expires. The
+ * trace index and block summaries cost much more to check than a checksum, so their checks stay at the minimum rate.
  *
  * A pass starts with the entries that are new since the previous one, and wraps around. Its position is not stored, so
  * the first pass starts at a random position: otherwise restarts would confine the scrub to the oldest entries.
@@ -143,7 +144,7 @@ export class Scrubber {
   async #scrubRange(firstIndex: number, lastIndex: number): Promise<void> {
     const { bytesPerSecond, getAppliedIndex, getRecentEntryBytes, isBusy, platform } = this.#options;
     const minBytesPerTick = (bytesPerSecond * limits.scrubTickMs) / 1_000;
-    let [budgetBytes, previousApplied] = [0, getAppliedIndex()];
+    let [budgetBytes, indexBudgetBytes, previousApplied] = [0, 0, getAppliedIndex()];
     for (let nextIndex = firstIndex; nextIndex <= lastIndex && !this.#isStopped;) {
       await this.#sleeper.sleep(limits.scrubTickMs);
       this.#countMissedEntries();
@@ -153,11 +154,15 @@ export class Scrubber {
       // If a large entry exceeds the tick's budget, the following ticks read less.
       budgetBytes += Math.max(minBytesPerTick, ingestRateFactor * ingestedBytes);
       budgetBytes = Math.min(budgetBytes, Math.max(minBytesPerTick, maxBudgetBytes));
+      indexBudgetBytes = Math.min(budgetBytes, indexBudgetBytes + minBytesPerTick);
       for (; budgetBytes > 0 && !isBusy() && !this.#isStopped; nextIndex += 1) {
         this.#countMissedEntries();
         nextIndex = Math.max(nextIndex, this.#baseIndex + 1);
         if (nextIndex > lastIndex) return;
-        budgetBytes -= await this.#checkEntry(asIndex(nextIndex));
+        const checksIndex = indexBudgetBytes > 0;
+        const bytes = await this.#checkEntry(asIndex(nextIndex), checksIndex);
+        budgetBytes -= bytes;
+        if (checksIndex) indexBudgetBytes -= bytes;
         this.#checkedThrough = Math.max(this.#checkedThrough, nextIndex);
         await platform.executor.nextTurn();
       }
@@ -171,16 +176,16 @@ export class Scrubber {
   }
 
   /** Resolves with the number of bytes to charge against the budget. */
-  async #checkEntry(index: LogIndex): Promise<number> {
+  async #checkEntry(index: LogIndex, checksIndex: boolean): Promise<number> {
     const { logReader, logger } = this.#options;
     try {
-      const packedBytes = await this.#checkPackedEntry(index);
+      const packedBytes = await this.#checkPackedEntry(index, checksIndex);
       if (packedBytes !== null) return packedBytes + entryCostBytes;
       const entry = await logReader.readStoredEntry(index);
       if (entry === null || this.#isStopped) return 0;
       this.#totals.entries += 1;
       this.#totals.bytes += entry.payload.length;
-      if (!(await this.#verifyBlock(entry))) this.#totals.findings += 1;
+      if (checksIndex && !(await this.#verifyBlock(entry))) this.#totals.findings += 1;
       return entry.payload.length + entryCostBytes;
     } catch (error) {
       // The entry was trimmed in the meantime, and may already be deleted (rule D3).
@@ -197,14 +202,14 @@ export class Scrubber {
    * Checks the trace index for an entry of an intact pack, and resolves with the entry's estimated size, or with null
    * if the entry must be read instead. Reading the first entry of a pack rereads the whole pack from disk.
    */
-  async #checkPackedEntry(index: LogIndex): Promise<number | null> {
+  async #checkPackedEntry(index: LogIndex, checksIndex: boolean): Promise<number | null> {
     const { packs } = this.#options;
     const info = packs.catalog.find(index);
     if (index === info?.first && !(await this.#options.scanIndexer.verify(info))) this.#totals.findings += 1;
-    if (info === null || index === info.first || index % summaryCheckInterval === 0) return null;
-    const pack = await packs.openPack(index);
-    if (pack === null) return null;
-    const block = PackedBlock.open(pack, index);
+    if (info === null || index === info.first || (checksIndex && index % summaryCheckInterval === 0)) return null;
+    const pack = checksIndex ? await packs.openPack(index) : null;
+    if (checksIndex && pack === null) return null;
+    const block = pack && PackedBlock.open(pack, index);
     const bytes = Math.round(info.entryBytes / (info.last - info.first + 1));
     this.#totals.entries += 1;
     this.#totals.bytes += bytes;
