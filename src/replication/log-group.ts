@@ -180,6 +180,7 @@ export class LogGroup {
       tombstones: this.tombstones,
       readPurgedIndex: async () => emptyLog.index,
       getFirstIndexedEntry: () => asIndex(1 + (localWrites.readSource?.replicatedThrough ?? 0)),
+      hasBlocks: () => localWrites.readSource !== null,
       lookup: async (trace) => localWrites.readSource?.localLog.lookup(trace, unlimited) ?? [],
     });
     this.requestRouter = new LeaderRequestRouter({ ...context, ...platform, replica });

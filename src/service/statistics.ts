@@ -20,7 +20,7 @@ import type { SampledCallGraph } from '../query/analysis/call-graph-sampler.ts';
 import type { Neighborhood, ServiceMapResult } from '../query/analysis/service-map-builder.ts';
 import type { TraceCondition } from '../query/language/query.ts';
 import type { ReadView } from '../query/read-view.ts';
-import { computeCompleteFromMs } from '../query/scan/rollups.ts';
+import { coarsenSteps, computeCompleteFromMs } from '../query/scan/rollups.ts';
 import { createSingleStep, type TimeSteps } from '../query/scan/time-steps.ts';
 import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../query/time-range.ts';
 import type { Consistency, Freshness, AggregationResult } from './consistency.ts';
@@ -62,10 +62,11 @@ export class StatisticsService {
   /** Returns call counts, error counts and durations over time. */
   computeCallRates(
     consistency: Consistency | null,
-    steps: TimeSteps,
+    requestedSteps: TimeSteps,
     grouping: Grouping,
   ): Promise<AggregationResult<CallRatesResult>> {
-    return this.#read(consistency, steps.time, async (view) => {
+    return this.#read(consistency, requestedSteps.time, async (view) => {
+      const steps = coarsenSteps(view, requestedSteps);
       const { series, hasMore, counted, uncountedWindows } = await countCalls(view, steps, grouping);
       const { fromMs, stepMs } = steps;
       return { fromMs, stepMs, series, counted, ...describeCoverage(uncountedWindows, hasMore) };
@@ -160,22 +161,20 @@ export class StatisticsService {
   /** `onProgress` periodically receives the partial result of a long scan. */
   computeHistogram(
     consistency: Consistency | null,
-    steps: TimeSteps,
+    requestedSteps: TimeSteps,
     query: TraceCondition,
     onProgress?: (partial: HistogramResult) => void,
   ): Promise<AggregationResult<HistogramResult>> {
-    const toResponse = ({ sample, uncountedWindows, ...counts }: SpanHistogram): HistogramResult => {
+    const toResponse = ({ sample, uncountedWindows, ...counts }: SpanHistogram, steps: TimeSteps): HistogramResult => {
       const completeFromMs = computeCompleteFromMs(uncountedWindows);
       const searchedTo = completeFromMs === null ? null : `${completeFromMs}000000`;
       return { fromMs: steps.fromMs, stepMs: steps.stepMs, ...counts, searchedTo, ...(sample && { sample }) };
     };
-    return this.#read(consistency, steps.time, async (view) =>
-      toResponse(
-        await computeSpanHistogram(this.#withThrottle(view), query, steps, (partial) =>
-          onProgress?.(toResponse(partial)),
-        ),
-      ),
-    );
+    return this.#read(consistency, requestedSteps.time, async (view) => {
+      const steps = coarsenSteps(view, requestedSteps);
+      const onPartial = (partial: SpanHistogram): void => onProgress?.(toResponse(partial, steps));
+      return toResponse(await computeSpanHistogram(this.#withThrottle(view), query, steps, onPartial), steps);
+    });
   }
 
   groupSpans(

@@ -54,7 +54,11 @@ export async function statisticsRoutes(
     routes.listServices,
     (statistics, { query, nowMs }) => {
       const grouping = { service: serviceGrouping, address: addressGrouping }[query.by];
-      return statistics.computeCallRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
+      return statistics.computeCallRates(
+        query.consistency,
+        resolveChartSteps(query, resolveRange(query, nowMs)),
+        grouping,
+      );
     },
     formatSeries,
   );
@@ -97,7 +101,7 @@ export async function statisticsRoutes(
 
   serve(routes.getSpanHistogram, async ({ query, nowMs, principal, request: { headers } }, reply) => {
     const { traces, lastMs } = query.q;
-    const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
+    const steps = resolveChartSteps(query, resolveRange(query, nowMs, lastMs));
     const consistency = query.consistency;
     const { searches, statistics } = store.getScopedReadApi(principal);
     if (hasOnlySpanConditions(traces)) {
@@ -120,6 +124,11 @@ export async function statisticsRoutes(
   });
 }
 
+const resolveChartSteps: typeof resolveSteps = (query, range) => ({
+  ...resolveSteps(query, range),
+  isAdjustable: query.step === null && query.stepsFrom === null,
+});
+
 function readServiceRates(
   statistics: TraceReadApi['statistics'],
   service: string,
@@ -131,7 +140,7 @@ function readServiceRates(
     service: createSingleServiceGrouping,
     version: createVersionGrouping,
   }[query.by](service);
-  return statistics.computeCallRates(query.consistency, resolveSteps(query, resolveRange(query, nowMs)), grouping);
+  return statistics.computeCallRates(query.consistency, resolveChartSteps(query, resolveRange(query, nowMs)), grouping);
 }
 
 /** Converts a list element to its form in the response. */
