@@ -3,6 +3,7 @@
  */
 import type { Limits } from '../common/limits.ts';
 import type { Executor } from '../platform/executor.ts';
+import { minFormatLevelForJournalSnapshots } from '../raft/format-level.ts';
 import type { ArchiveState, LogIndex } from '../raft/types.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -13,8 +14,6 @@ import type { ArchiveStep } from './archive-state.ts';
 import { type CompactionOptions, compactJournal } from './journal-compaction.ts';
 import { skipLookbackEntries } from './live-files.ts';
 import { DigestChain, selectRunsFrom } from './proofs/digest-chain.ts';
-
-export const minFormatLevelForJournalSnapshots = 11;
 
 type SnapshotPart = Omit<ArchiveStep<'snapshot'>, 'to'>;
 type SnapshotLimits = Pick<Limits, 'archiveSnapshotEntriesMin' | 'archiveSnapshotPartBytes'>;

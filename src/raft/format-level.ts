@@ -74,6 +74,9 @@ export const minFormatLevelForRedactionStamps = 11;
 /** The lowest level at which every leader keeps held and longer-lived traces (rules J10 and J11 in docs/protocol.md). */
 export const minFormatLevelForTraceRetention = 11;
 
+/** The lowest level at which the archive journal may have snapshots (rule J12). An older binary cannot decode them. */
+export const minFormatLevelForJournalSnapshots = 11;
+
 /** The lowest level that a node must support to receive whole packs from the leader. */
 export const minFormatLevelForPackTransfer = 10;
 

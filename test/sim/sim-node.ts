@@ -79,6 +79,8 @@ const smallLimits = {
   archivePollMs: 50,
   archiveExpireEveryMs: 1_000,
   archiveRawBytesMax: 16_384,
+  archiveSnapshotEntriesMin: 16,
+  archiveSnapshotPartBytes: 8_192,
   // Longer than the delay of any late upload.
   archiveSweepAfterMs: 16_000,
   blockRawBytesTarget: 2_048,

@@ -5,7 +5,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { unknownHoldTicket } from '../../../src/archive/compliance-plan.ts';
 import { parseHeldTraceId, toParquetKey } from '../../../src/archive/file-name.ts';
-import { minFormatLevelForJournalSnapshots } from '../../../src/archive/journal-compactor.ts';
 import { planCarryOver } from '../../../src/cli/offline/compliance-state.ts';
 import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts';
 import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
@@ -14,7 +13,11 @@ import { listSkippedFiles } from '../../../src/common/archive-faults.ts';
 import { listFaults } from '../../../src/common/gaps.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
 import { allTime } from '../../../src/query/time-range.ts';
-import { minFormatLevelForTenants, supportedFormatLevels } from '../../../src/raft/format-level.ts';
+import {
+  minFormatLevelForJournalSnapshots,
+  minFormatLevelForTenants,
+  supportedFormatLevels,
+} from '../../../src/raft/format-level.ts';
 import type { Tuning } from '../../../src/common/limits.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
 import { decodeArchiveRecord } from '../../../src/store/log/archive-record.ts';
