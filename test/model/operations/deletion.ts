@@ -76,14 +76,25 @@ function drawCondition(context: Context): TenantCondition {
   return random.pick(matching.length > 0 && random.below(8) > 0 ? matching : candidates);
 }
 
-/** Returns the traces that a deletion would remove, and checks that each of them matches. */
-async function previewDeletion(context: Context, { where, matches, tenant }: TenantCondition): Promise<string[]> {
-  const { deployment, model } = context;
+/**
+ * Returns the traces that a deletion would remove, and checks that each of them matches. Returns null if a gateway
+ * refuses to join a hashed value with a log record in another cell, as docs/deletion.md describes.
+ */
+async function previewDeletion(
+  context: Context,
+  { where, matches, tenant }: TenantCondition,
+): Promise<string[] | null> {
+  const { configuration, deployment, model } = context;
   const response = await deployment.request(`${deletionsPath}/found`, {
     body: { where },
     accept: 'application/x-ndjson',
     ...drawCaller(context, tenant),
   });
+  const mayRefuse = deployment.cells.length > 1 && configuration.redactsAttributes && where.includes(' user.id=');
+  if (mayRefuse && response.status === 409 && response.text.includes('in a different cell')) {
+    context.cover('deletion is refused because of a record in another cell');
+    return null;
+  }
   checkStatus(response, 200, `the preview of ${where}`);
   const lines = response.text.trim().split('\n');
   const previewed = lines
@@ -138,7 +149,8 @@ async function confirmDeletion(
 
 export async function deleteByCondition(context: Context, condition = drawCondition(context)): Promise<void> {
   context.describe(`${condition.where} in ${condition.tenant}`);
-  await confirmDeletion(context, condition, await previewDeletion(context, condition));
+  const previewed = await previewDeletion(context, condition);
+  if (previewed !== null) await confirmDeletion(context, condition, previewed);
 }
 
 /** A hold in one cell protects the spans of the trace in all cells. */
@@ -176,6 +188,7 @@ export async function deleteDuringOutage(context: Context): Promise<void> {
   const { name, nodes } = random.pick(deployment.cells.filter((cell) => cell.nodes.length === 1));
   context.describe(`${condition.where} in ${condition.tenant} without cell ${name}`);
   const previewed = await previewDeletion(context, condition);
+  if (previewed === null) return;
   await Promise.all(nodes.map((node) => node.kill()));
   const body = { where: condition.where, confirm: previewed.length };
   const response = await deployment.request(deletionsPath, { body, tenant: condition.tenant });

@@ -178,7 +178,10 @@ export async function restoreSnapshot(context: Context): Promise<void> {
       cell.archive.filterPublished('holds', model.holds).has(trace),
       'the snapshot removed a hold from the archive',
     );
-    return text.includes('"awaitsTakeOver":true') ? null : 'the snapshot still owns the archive';
+    // While the node replays its log, `awaitsTakeOver` alone can stem from an earlier recovery.
+    return text.includes('"awaitsTakeOver":true') && text.includes('an old snapshot')
+      ? null
+      : 'the snapshot still owns the archive';
   });
   await Promise.all(cell.nodes.map((copy) => copy.kill()));
   checkSuccess(
