@@ -1210,6 +1210,16 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ['deletions'],
   },
   {
+    id: 'scan-index-not-erased',
+    name: 'a purge erases a pack, but keeps its scan index',
+    from: 'rule P9',
+    file: 'src/store/packs/pack-store.ts',
+    find: '...allIndexParts.map((part) => indexPartKey(range, part)), ',
+    replace: '',
+    caughtBy: ['Y2'],
+    needs: ['deletions'],
+  },
+  {
     id: 'straddling-pack-dropped',
     name: 'a trim drops the whole pack that contains the base',
     from: 'rule P4',
