@@ -41,15 +41,8 @@ export function getStartUpperBound(
   return nearNs === null || (farNs !== null && farNs > nearNs) ? farNs : nearNs;
 }
 
-/** The last range in ms, rounded outward. A query tests every window of the index against one range. */
-let roundedRange: { readonly time: TimeRangeNs; readonly fromMs: number; readonly toMs: number } | null = null;
-
-function getRangeUpperBound({ min, max }: TimeRange, time: TimeRangeNs): bigint | null {
-  const { fromNs, toNs } = time;
-  if (roundedRange?.time !== time)
-    roundedRange = { time, fromMs: Number(fromNs / nsPerMs) - 3, toMs: Number(toNs / nsPerMs) + 3 };
-  // Most windows are far outside the range, and need no bigint arithmetic.
-  if (min > max || min > roundedRange.toMs || max < roundedRange.fromMs) return null;
+function getRangeUpperBound({ min, max }: TimeRange, { fromNs, toNs }: TimeRangeNs): bigint | null {
+  if (min > max) return null;
   // The index stores times in ms, which can be off by one.
   const [minNs, maxNs] = [BigInt(min - 1) * nsPerMs, BigInt(max + 2) * nsPerMs];
   if (minNs > toNs || maxNs < fromNs) return null;
