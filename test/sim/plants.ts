@@ -1217,7 +1217,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '...allIndexParts.map((part) => indexPartKey(range, part)), ',
     replace: '',
     caughtBy: ['Y2'],
-    needs: ['deletions'],
+    needs: ['deletions', 'pack-transfer'],
   },
   {
     id: 'straddling-pack-dropped',
