@@ -55,6 +55,9 @@ function listInstances(rule: AlertRule, state: AlertState): readonly Instance[] 
   return [{ ...ruleState.alert, ...ruleState.details, annotations }];
 }
 
+// oxlint-disable-next-line no-restricted-globals -- It formats a time, and does not read the clock.
+const formatTime = (timeMs: number): string => new Date(timeMs).toISOString();
+
 export const listAlertmanagerAlerts = ({ url, rules }: RuleSet, state: AlertState, cluster: string, nowMs: number) =>
   rules.flatMap((rule) =>
     listInstances(rule, state).map(({ traceId, firedAtMs, closedAtMs, ...instance }) => ({
@@ -72,8 +75,8 @@ export const listAlertmanagerAlerts = ({ url, rules }: RuleSet, state: AlertStat
         unreplicated: instance.unreplicated?.join(', '),
         ...rule.annotations,
       },
-      startsAt: new Date(firedAtMs).toISOString(),
-      endsAt: new Date(closedAtMs ?? Math.max(nowMs, firedAtMs) + alertLifetimeMs).toISOString(),
+      startsAt: formatTime(firedAtMs),
+      endsAt: formatTime(closedAtMs ?? Math.max(nowMs, firedAtMs) + alertLifetimeMs),
       generatorURL: url === null ? undefined : formatAlertLink(url, rule.tenant, traceId),
     })),
   );

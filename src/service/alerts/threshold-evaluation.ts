@@ -13,13 +13,13 @@ import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
 import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
 import { measureSpans } from '../measure-spans.ts';
 import type { ReadViewFactory } from '../read-views.ts';
-import type { TraceReadApi } from '../trace-store.ts';
+import type { SearchService } from '../searches.ts';
 import type { Threshold, ThresholdRule } from './alert-rule.ts';
 import { isOpen, type ThresholdRuleState } from './alert-state.ts';
 
 /** The caller has waited for consistency, so these reads are stale reads. */
 export interface ThresholdSource {
-  readonly getReads: (tenant: string) => TraceReadApi;
+  readonly getReads: (tenant: string) => Parameters<typeof measureSpans>[0] & { readonly searches: SearchService };
   readonly estimateCost: CallCostEstimator;
   readonly views: ReadViewFactory;
 }

@@ -30,7 +30,7 @@ async function printResponse<Body>(
   const body = parseJsonBody(url, new TextDecoder().decode(response.body)) as Body;
   process.stdout.write(
     json
-      ? formatJsonLine(body as object)
+      ? formatJsonLine(body)
       : render(body)
           .map((line) => `${sanitizeForTerminal(line)}\n`)
           .join(''),
