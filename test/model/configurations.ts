@@ -24,6 +24,7 @@ export interface Configuration {
   readonly redactsAttributes: boolean;
   readonly redactsPrompts: boolean;
   readonly hasAuth: boolean;
+  readonly hasAlertRules: boolean;
   /**
    * The tenants in use. If there are several, a request's tenant comes from the `--auth` file if `hasAuth` is set, and
    * from `--tenant-header` otherwise.
@@ -51,6 +52,7 @@ const defaults: Configuration = {
   redactsAttributes: false,
   redactsPrompts: false,
   hasAuth: false,
+  hasAlertRules: false,
   tenants: [defaultTenant],
   packAfter: '5m',
 };
@@ -114,15 +116,25 @@ export const dimensions: Readonly<Record<string, Readonly<Record<string, Option>
       requires: (configuration) => hasArchive(configuration) && hasMultipleTenants(configuration),
     },
   },
+  alerts: {
+    none: { weight: 1, overrides: {} },
+    rules: { weight: 1, overrides: { hasAlertRules: true } },
+  },
 };
 
 /** Returns a configuration, and its options as `dimension=option`. */
-export function drawConfiguration(random: SeededRandom): { configuration: Configuration; labels: string[] } {
+export function drawConfiguration(
+  random: SeededRandom,
+  alertRandom: SeededRandom,
+): { configuration: Configuration; labels: string[] } {
   let configuration = defaults;
   const labels: string[] = [];
   for (const [dimension, options] of Object.entries(dimensions)) {
-    const [name, { overrides }] = pickWeighted(random, options, ({ weight, requires }) =>
-      requires?.(configuration) === false ? 0 : weight,
+    // Alert rules affect no operation, so drawing them must not change the operations of a recorded seed.
+    const [name, { overrides }] = pickWeighted(
+      dimension === 'alerts' ? alertRandom : random,
+      options,
+      ({ weight, requires }) => (requires?.(configuration) === false ? 0 : weight),
     );
     configuration = { ...configuration, ...overrides };
     labels.push(`${dimension}=${name}`);
@@ -135,6 +147,7 @@ export interface NodePaths {
   readonly duckdb: string;
   readonly hashKey: string;
   readonly auth: string;
+  readonly alertRules: string;
 }
 
 /** Returns the environment variables that give a node this configuration. */
@@ -159,7 +172,13 @@ export function toEnvironment(configuration: Configuration, paths: NodePaths): R
       QUORATE_REDACT_KEY_FILE: paths.hashKey,
     }),
     ...(configuration.redactsPrompts && { QUORATE_REDACT_PROMPTS: 'true' }),
+    ...(configuration.hasAlertRules && { QUORATE_ALERT_RULES: paths.alertRules }),
     ...(configuration.hasAuth && { QUORATE_AUTH: paths.auth }),
     ...(!configuration.hasAuth && hasMultipleTenants(configuration) && { QUORATE_TENANT_HEADER: 'true' }),
   };
 }
+
+const alertRule = { alert: 'NoCart', query: '{service:payment} !{service:cart}', after: '1s', expire_after: '36500d' };
+
+export const formatRulesFile = ({ tenants }: Configuration): string =>
+  JSON.stringify({ rules: tenants.map((tenant) => ({ ...alertRule, tenant })) });

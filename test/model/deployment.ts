@@ -12,7 +12,7 @@ import { type BufferedResponse, HttpClient } from '../support/http.ts';
 import { testHashKey, deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { ArchiveDirectory } from './archive-files.ts';
-import { type Configuration, hasMultipleTenants, toEnvironment } from './configurations.ts';
+import { type Configuration, formatRulesFile, hasMultipleTenants, toEnvironment } from './configurations.ts';
 
 export interface Programs {
   readonly quorate: string;
@@ -135,6 +135,7 @@ export class Deployment {
   async start(): Promise<void> {
     const path = (name: string): string => join(this.directory, name);
     writeFileSync(path('hash.key'), testHashKey);
+    writeFileSync(path('rules.yaml'), formatRulesFile(this.#configuration));
     writeAuthFile(path('auth.json'), { tokens: createTokenEntries(this.#configuration) });
     for (const client of ['admin', 'gateway']) writeFileSync(path(`${client}.token`), deriveTestToken(client));
     for (const size of this.#configuration.cells) await this.#createCell(size);
@@ -157,7 +158,12 @@ export class Deployment {
     const path = (file: string): string => join(this.directory, file);
     const name = String.fromCodePoint(97 + this.cells.length);
     const archive = new ArchiveDirectory(path(`archive-${name}`));
-    const paths = { duckdb: this.#programs.duckdb, hashKey: path('hash.key'), auth: path('auth.json') };
+    const paths = {
+      duckdb: this.#programs.duckdb,
+      hashKey: path('hash.key'),
+      auth: path('auth.json'),
+      alertRules: path('rules.yaml'),
+    };
     const environment = toEnvironment(this.#configuration, { ...paths, archive: archive.path });
     const ports = await allocateNodePorts(size);
     const cluster = ports.map(({ peer }, nodeIndex) => `n${nodeIndex + 1}=${host}:${peer}`).join(',');

@@ -15,6 +15,8 @@ const overrides: Partial<Record<keyof Limits, number>> = {
   clockToleranceMs: 1e12,
   expiryPaceMax: 1e12,
   trimEveryMs: 200,
+  alertRoundMs: 500,
+  alertGraceMs: 0,
   archiveExpireEveryMs: 200,
   archiveRetryMsMax: 2_000,
   // A busy machine must not cause a timeout or a failover, which would leave the outcome of a request unknown.

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { compareAlerts } from './alerts.ts';
 import { checkDirectory, compareReads } from './checks.ts';
 import { drawConfiguration } from './configurations.ts';
 import { type Context, formatResponse, Violation, waitUntil } from './context.ts';
@@ -81,7 +82,7 @@ export async function runSequence(
   { programs, excludedOperations = [], onStep }: SequenceOptions,
 ): Promise<SequenceResult> {
   const random = new SeededRandom(seed);
-  const { configuration, labels } = drawConfiguration(random);
+  const { configuration, labels } = drawConfiguration(random, new SeededRandom(~seed));
   const directory = mkdtempSync(join(tmpdir(), `quorate-model-${seed}-`));
   const deployment = new Deployment(directory, configuration, programs);
   const steps: string[][] = [];
@@ -114,6 +115,7 @@ export async function runSequence(
       // The result must also be visible on a node other than the one that received the request.
       deployment.rotate();
       await waitUntil(context, () => compareReads(context));
+      await waitUntil(context, () => compareAlerts(context));
       completed.push(name);
       onStep?.(steps.at(-1)?.join(' ') ?? '');
     }

@@ -25,7 +25,10 @@ function restrictToTenant(condition: Condition, sample: Span): TenantCondition {
 async function filterDeleted({ deployment }: Context, tenant: string, traces: readonly string[]): Promise<string[]> {
   const lists: Buffer[] = [];
   for (const cell of deployment.cells) {
-    const response = await deployment.request(`${deletionsPath}/traces`, { url: deployment.getCellUrl(cell), tenant });
+    const response = await deployment.request(`${deletionsPath}/tombstones`, {
+      url: deployment.getCellUrl(cell),
+      tenant,
+    });
     checkStatus(response, 200, 'the list of deleted traces');
     lists.push(response.body);
   }
