@@ -151,7 +151,6 @@ test.for(seeds)('the live run and the backtest fire the traces that the log impl
 );
 
 test('the model catches a planted bug that commits a cursor without its transitions', async () => {
-  // oxlint-disable-next-line typescript/unbound-method -- It is called with the receiver of the mock.
   const { proposeAlert } = ControlProposer.prototype;
   const plant = vi.spyOn(ControlProposer.prototype, 'proposeAlert');
   onTestFinished(() => plant.mockRestore());

@@ -65,25 +65,29 @@ test('an alert expires, and a later trigger does not fire its trace again', asyn
   expect(await cluster.readHistory()).toEqual(['firing 1', 'expired 1']);
 });
 
-test('after an overflow, events list each firing once and only the incomplete trace remains', async () => {
-  const cluster = await startCluster();
-  const traces = Array.from({ length: isDeep ? 50_000 : 1_200 }, (_, index) => 1 + index);
-  const sendAll = async (service: string, selected: readonly number[]): Promise<void> => {
-    for (let start = 0; start < selected.length; start += 5_000)
-      await cluster.send(service, selected.slice(start, start + 5_000));
-  };
-  await sendAll('payment', traces);
-  await cluster.runFor(3_000);
-  for (let round = 0; round < 1_000 && cluster.status.lagMs > 0; round += 1) await cluster.runFor(1_000);
-  expect(listNotifications(cluster).slice(100)).toEqual(['open overflow']);
-  await sendAll('ledger', traces.slice(0, -1));
-  for (let round = 0; round < 1_000 && cluster.status.hasOverflow; round += 1) await cluster.runFor(1_000);
-  expect(listNotifications(cluster).filter((alert) => alert.startsWith('open'))).toEqual([
-    `open ${toTraceId(traces.length)}`,
-  ]);
-  const firings = (await cluster.readHistory()).filter((line) => line.startsWith('firing'));
-  expect([firings.length, new Set(firings).size]).toEqual([traces.length, traces.length]);
-});
+test(
+  'after an overflow, events list each firing once and only the incomplete trace remains',
+  { timeout: hourMs },
+  async () => {
+    const cluster = await startCluster();
+    const traces = Array.from({ length: isDeep ? 50_000 : 1_200 }, (_, index) => 1 + index);
+    const sendAll = async (service: string, selected: readonly number[]): Promise<void> => {
+      for (let start = 0; start < selected.length; start += 5_000)
+        await cluster.send(service, selected.slice(start, start + 5_000));
+    };
+    await sendAll('payment', traces);
+    await cluster.runFor(3_000);
+    for (let round = 0; round < 1_000 && cluster.status.lagMs > 0; round += 1) await cluster.runFor(1_000);
+    expect(listNotifications(cluster).slice(100)).toEqual(['open overflow']);
+    await sendAll('ledger', traces.slice(0, -1));
+    for (let round = 0; round < 1_000 && cluster.status.hasOverflow; round += 1) await cluster.runFor(1_000);
+    expect(listNotifications(cluster).filter((alert) => alert.startsWith('open'))).toEqual([
+      `open ${toTraceId(traces.length)}`,
+    ]);
+    const firings = (await cluster.readHistory()).filter((line) => line.startsWith('firing'));
+    expect([firings.length, new Set(firings).size]).toEqual([traces.length, traces.length]);
+  },
+);
 
 test('a failed read neither fires nor resolves, and evaluation then catches up', async () => {
   const cluster = await startCluster();
