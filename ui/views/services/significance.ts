@@ -27,18 +27,16 @@ export const isSignificantlyHigher = ([count, total]: Proportion, [baseCount, ba
 
 /**
  * Whether significantly more of the durations reach `thresholdNs` than in the baseline. Comparing percentiles is not
- * enough: if latency is bimodal, a few calls can move a percentile from one mode to the other. `sampledFraction` undoes
- * the scaling of counts that were estimated from a sample.
+ * enough: if latency is bimodal, a few calls can move a percentile from one mode to the other.
  */
 export function isSignificantlySlower(
   durations: DurationHistogram,
   baseline: DurationHistogram,
   thresholdNs: number,
-  sampledFraction = 1,
 ): boolean {
   const getSlowProportion = (histogram: DurationHistogram): Proportion => {
     const total = Array.from(histogram.counts).reduce((sum, count) => sum + count, 0);
-    return [sampledFraction * (total - countShorterThan(histogram, thresholdNs)), sampledFraction * total];
+    return [total - countShorterThan(histogram, thresholdNs), total];
   };
   return isSignificantlyHigher(getSlowProportion(durations), getSlowProportion(baseline));
 }
