@@ -37,7 +37,7 @@ test('indexes the packs of 5dcdaf9c, even with packing off', async () => {
     return response.text();
   };
   const search = async (query: string) =>
-    (await get(`search?q=${encodeURIComponent(query)}`)).match(/"traceId":"\w+"/g) ?? [];
+    (await get(`traces?q=${encodeURIComponent(query)}`)).match(/"traceId":"\w+"/g) ?? [];
   const readResults = async () => {
     const { groups } = JSON.parse(await get('groups?by=http.method')) as GroupsResponse;
     return [
