@@ -127,7 +127,8 @@ export function* detectChanges(request: DetectionRequest): Generator<void, CallC
     for (const { attribute, slot } of operation.rows.values()) {
       const sums =
         attribute === null ? operationSums : table.computePrefixSums({ attribute, slot }, start, end, scratch);
-      changes.push(...detector.detectRateChanges(attribute, sums));
+      for (const change of detector.detectRateChanges(attribute, sums))
+        if (!isConfoundedByOperation(change, operations, request)) changes.push(change);
       yield;
     }
     const requestSums = requestSumsByService.get(operation.service);
@@ -136,6 +137,34 @@ export function* detectChanges(request: DetectionRequest): Generator<void, CallC
     if (volumeChange !== null) changes.push(volumeChange);
   }
   return changes.sort((a, b) => b.score - a.score);
+}
+
+/**
+ * In a service's total, a request attribute that only a failing operation has makes each of its values look worse than
+ * the other calls. The value must therefore also differ from the other calls of the operations in which it occurs.
+ */
+function isConfoundedByOperation(
+  { operation, attribute, start, end, sums }: CallChange,
+  operations: readonly WatchedOperation[],
+  { table, start: firstMinute }: DetectionRequest,
+): boolean {
+  if (operation.name !== null || attribute === null || attribute.isResourceAttribute) return false;
+  const [failedCalls, calls] = [sumRange(sums.failed, start, end), sumRange(sums.calls, start, end)];
+  let [otherFailedCalls, otherCalls] = [0, 0];
+  for (const { serviceTotal, rows } of operations) {
+    if (serviceTotal?.id !== operation.id) continue;
+    const [own, all] = [rows.get(attribute.id), rows.get('')].map(
+      (row) => row && table.computePrefixSums(row, firstMinute + start, firstMinute + end),
+    );
+    if (own === undefined || all === undefined || sumAll(own.calls) === 0) continue;
+    otherFailedCalls += sumAll(all.failed) - sumAll(own.failed);
+    otherCalls += sumAll(all.calls) - sumAll(own.calls);
+  }
+  return (
+    otherCalls >= minComparisonCalls &&
+    computeSignedLikelihoodRoot(failedCalls, calls, otherFailedCalls, otherCalls) <
+      thresholds.failed.minScoreVsOtherValues
+  );
 }
 
 class OperationChangeDetector {

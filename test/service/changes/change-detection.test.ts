@@ -4,6 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { CallCounter } from '../../../src/service/changes/call-counter.ts';
+import { CallTable } from '../../../src/service/changes/call-table.ts';
 import { type CallChange, detectChanges } from '../../../src/service/changes/change-detection.ts';
 import { groupChangesByCause } from '../../../src/service/changes/change-groups.ts';
 import { runSync } from '../../../src/platform/executor.ts';
@@ -75,4 +76,29 @@ describe('change detection on a simulated bank', () => {
       expect(withDrift.falsePositives.length, withDrift.falsePositives.join()).toBeLessThanOrEqual(1);
     },
   );
+});
+
+test.each([
+  ['all customers', ['a', 'b', 'c'], []],
+  ['one customer', ['b'], ['b in checkout', 'b in total']],
+])('if the only operation with customers fails for %s, none is blamed wrongly', (_, failingCustomers, expected) => {
+  const table = new CallTable();
+  const [start, end] = [1_000, 1_030];
+  table.advanceTo(end);
+  for (let minute = start; minute < end; minute += 1)
+    for (let n = 0; n < 100; n += 1) {
+      const value = ['a', 'b', 'c'][n % 10];
+      const name = value === undefined ? 'browse' : 'checkout';
+      const operation = table.getOperation({ service: 'shop', name, kind: 2, peer: null, isRequest: true });
+      const attributes = value === undefined ? [] : [{ id: value, key: 'customer', value, isResourceAttribute: false }];
+      const hasFailed = minute >= end - 10 && n < 50 && failingCustomers.includes(value ?? '');
+      for (const target of [operation, operation.serviceTotal])
+        if (target !== null) table.add(target, attributes, { minute, hasFailed, isSlow: false, durationMs: 4 });
+    }
+  const changes = runSync(detectChanges({ table, visibility: Visibility.all, start, end }));
+  const blamed = changes.flatMap(({ attribute, operation }) =>
+    attribute === null ? [] : `${attribute.value} in ${operation.name ?? 'total'}`,
+  );
+  expect(blamed.toSorted()).toEqual(expected);
+  expect(changes.some(({ attribute }) => attribute === null)).toBe(true);
 });
