@@ -2,6 +2,8 @@
  * Counts the exceptions recorded on spans, by service and type. Uses TraceQL, which can group by several attributes of
  * the same event.
  */
+import { parseGapHeaders } from '../../../src/common/gap-encoding.ts';
+import { isPermanentGap } from '../../../src/common/gaps.ts';
 import { buildRequestPath, sendRequest, type QueryParameters } from '../../api.ts';
 import { formatAttributeCondition, formatQueryValue } from '../../search-box/query-syntax.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
@@ -33,7 +35,7 @@ export interface ExceptionGroup {
 export interface ExceptionReport {
   readonly groups: readonly ExceptionGroup[];
   readonly stepMs: number;
-  /** Whether exceptions may be missing, because a query timed out or found too many types. */
+  /** Whether exceptions may be missing, because spans have expired, or a query timed out or found too many types. */
   readonly isPartial: boolean;
   /** Whether each group lists all of its messages. */
   readonly hasAllMessages: boolean;
@@ -68,7 +70,10 @@ export async function fetchExceptions(
     const path = buildRequestPath(`/tempo/api/metrics/${route}`, { ...parameters, ...timeRange });
     const response = await sendRequest(path, { signal });
     const { series } = (await response.json()) as MetricsResponse;
-    return { series, isComplete: !response.headers.has('quorate-partial') && !response.headers.has('quorate-more') };
+    const gaps = parseGapHeaders(response.headers);
+    // All queries lack the same expired spans, so expiry does not affect the choice between them.
+    const isComplete = gaps.every(isPermanentGap) && !response.headers.has('quorate-more');
+    return { series, isComplete, hasExpired: gaps.some(isPermanentGap) };
   };
   const [counts, messages] = await Promise.all([
     fetchMetric('query_range', { q: queries.counts, exemplars: '0', step: `${stepMs / 1_000}s` }),
@@ -80,7 +85,7 @@ export async function fetchExceptions(
   return {
     groups: groupExceptions(counts, messages, stepMs, totals.isComplete ? totals : null),
     stepMs,
-    isPartial: !counts.isComplete,
+    isPartial: !counts.isComplete || messages.hasExpired,
     hasAllMessages: messages.isComplete,
     periodLabel: period.label,
   };
