@@ -52,11 +52,19 @@ export const formatAggregateCsv = (response: AggregateResponse, formatTime: Time
 const toCsvCell = (value: MeasureValue): CsvCell =>
   typeof value === 'string' && /^-?\d+$/.test(value) ? BigInt(value) : value;
 
+/** Returns a warning if a span is in several rows, which then do not add up to the total. Otherwise returns null. */
+export const describeGroupOverlap = ({ groups, others, total }: AggregateResponse): string | null =>
+  groups.reduce((sum, { spans }) => sum + spans, others?.spans ?? 0) > total.spans
+    ? 'The groups overlap: a span with several values for a key counts in full in the group of each.'
+    : null;
+
 /** Returns what a reader must know to interpret the values: omitted groups, missing attributes, estimates and gaps. */
 export function listAggregateNotes(response: AggregateResponse, formatTime: TimeFormatter): string[] {
   const { groups, groupCount, measures, total, counted, warnings, notSearched } = response;
   const approximateNames = measures.filter(({ isApproximate }) => isApproximate).map(({ name }) => name);
+  const overlap = describeGroupOverlap(response);
   return [
+    ...(overlap === null ? [] : [overlap]),
     ...(groups.length < groupCount ? [`Showing ${groups.length} of ${pluralize(groupCount, 'group')}.`] : []),
     ...measures
       .filter(({ missing }) => missing > 0)

@@ -1,5 +1,5 @@
 /** Tests Explore's URLs, numbers and chart layout, and that it does not present unknown values as zero. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { AggregateGroup, AggregateResponse } from '../../src/common/aggregate-response.ts';
 import { buildSignedAxis } from '../../ui/charts/value-axis.ts';
 import { parseLocation } from '../../ui/router.ts';
@@ -8,7 +8,7 @@ import { getPeriod } from '../../ui/shared/period.ts';
 import { findNearestRow, layOutSeries } from '../../ui/views/explore/chart-series.ts';
 import { convertGroupsLocation, parseExploreQuery } from '../../ui/views/explore/explore-query.ts';
 import { buildExploreRows, getPlottedValues } from '../../ui/views/explore/explore-rows.ts';
-import type { ExploreResult } from '../../ui/views/explore/fetch-result.ts';
+import { type ExploreResult, fetchExploreResult } from '../../ui/views/explore/fetch-result.ts';
 import { formatChange, formatMeasureValue } from '../../ui/views/explore/measure-format.ts';
 
 const createGroup = (name: string, ...series: number[]): AggregateGroup => ({
@@ -86,4 +86,17 @@ test.each([
 ])('if the comparison period has %j, a group that it does not list is %s', (overrides, previous) => {
   const comparison = { label: '', response: createResponse([], overrides) };
   expect(buildExploreRows({ ...createResult(createGroup('a')), comparison })[0]?.previous).toBe(previous);
+});
+
+test('the comparison with last week requests the same range and step, seven days earlier', async () => {
+  const [fromMs, toMs] = [1_800_000_000_000, 1_800_003_630_000];
+  const requests: Record<string, string>[] = [];
+  vi.stubGlobal('fetch', async (path: string) => {
+    requests.push(Object.fromEntries(new URLSearchParams(path.split('?')[1])));
+    return Response.json(createResponse([], { fromMs, toMs, stepMs: 60_000 }));
+  });
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const location = parseLocation('/ui/explore?compare=week');
+  await fetchExploreResult(parseExploreQuery(location), getPeriod(location), new AbortController().signal, () => {});
+  expect(requests[1]).toMatchObject({ from: '1799395200000000000', to: '1799398829999999999', step: '60s' });
 });

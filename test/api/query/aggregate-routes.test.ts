@@ -1,10 +1,12 @@
 /** Aggregations of unusual values, their errors, and their presentation in the CLI and in MCP. */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { listAggregateNotes } from '../../../src/common/aggregate-table.ts';
 import { runCli } from '../../cli/run-quorate.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { type PlainAttributes, sendLogs, toKeyValues } from '../../support/json-logs.ts';
 import { type JsonSpan, sendSpans, toNs } from '../../support/json-spans.ts';
+import { TestNode } from '../test-node.ts';
 import { type AggregateParameters, fetchAggregate, overrideLimit, requestAggregate } from './aggregate-client.ts';
 import { failoverHeader, gatewayHeader } from '../../../src/api/auth/authorizer.ts';
 
@@ -88,6 +90,14 @@ test.each([1, 1_000])('a span with two values is in both groups, and once in the
     expect((await fetchAggregate(url, { q: row?.query ?? '' })).total.spans).toBe(row?.spans);
 });
 
+test.each([
+  ['tag', true],
+  ['operation', false],
+])('the notes report whether the groups of %s overlap', async (by, hasOverlap) => {
+  const notes = listAggregateNotes(await fetchAggregate(url, { q: 'service:tags', by }), String);
+  expect(notes.some((note) => note.includes('overlap'))).toBe(hasOverlap);
+});
+
 test.each<AggregateParameters>([
   { measure: 'total' },
   { measure: 'count(cents)' },
@@ -168,4 +178,14 @@ test('a resent span counts once in its cell, and makes the result approximate af
     counted: { atLeast: 2, atMost: 3 },
     measures: [{ isApproximate: true }],
   });
+});
+
+test('a node in ap mode measures the spans that it has just acknowledged, once each', async () => {
+  const node = await TestNode.start({ mode: 'ap' });
+  onTestFinished(() => node.stop());
+  for (const count of [1, 2, 3]) {
+    await sendSpans(node.url, [createSpan('local', `l${count}`, { cents: 5 })]);
+    const { total } = await fetchAggregate(node.url, { measure: ['sum(cents)', 'traces'] });
+    expect(total.values).toEqual([5 * count, count]);
+  }
 });

@@ -56,7 +56,9 @@ export function buildExploreRows({ query, response, comparison }: ExploreResult,
     previous: earlierGroups.get(getGroupId(group)) ?? unlisted,
   }));
   if (others !== null) {
-    const label = response.isComplete ? pluralize(groupCount - groups.length, 'other group') : 'Other groups';
+    // `groupCount` excludes values that cannot name a group.
+    const otherCount = groupCount - groups.length;
+    const label = response.isComplete && otherCount > 0 ? pluralize(otherCount, 'other group') : 'Other groups';
     // The remainder of the comparison period consists of different groups.
     rows.push({ id: 'others', kind: 'others', label, key: [], color: null, current: others, previous: 'unknown' });
   }

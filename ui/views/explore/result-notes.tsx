@@ -1,4 +1,5 @@
 /** The text around an Explore result: what it shows, what it is based on, and what it lacks. */
+import { describeGroupOverlap } from '../../../src/common/aggregate-table.ts';
 import { formatCountAccuracy } from '../../../src/common/format.ts';
 import { capitalize, formatCount, pluralize } from '../../format.ts';
 import { pushParameters } from '../../router.ts';
@@ -38,9 +39,11 @@ export function ResultWarnings({ response, comparison, comparisonError }: Explor
     </p>
   );
   const earlier = comparison?.response;
+  const overlap = describeGroupOverlap(response);
   return (
     <>
       {response.isComplete ? null : renderWarning('This result is incomplete.', response.warnings)}
+      {overlap === null ? null : <p class="notice quiet">{overlap}</p>}
       {earlier?.isComplete === false ? renderWarning('The comparison period is incomplete.', earlier.warnings) : null}
       {comparisonError === undefined ? null : renderWarning('The comparison failed.', [comparisonError])}
       {earlier?.isComplete === true && earlier.total.spans === 0 ? (
