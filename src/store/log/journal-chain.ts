@@ -85,7 +85,18 @@ export function mergeJournals(stored: readonly Entry[], downloaded: readonly Ent
     const record = index <= baseIndex ? decodeArchiveRecord(payload) : null;
     if (record !== null && isLastSnapshotPart(record)) replacedThrough = Math.max(replacedThrough, record.through);
   }
-  return encodeJournal([...olderEntries.filter(({ index }) => index > replacedThrough), ...downloaded]);
+  // The stored journal can be ahead of the backup's log. A restored cluster never has those entries, and in the next
+  // restore they would outrank its own. The unbroken end of the downloaded chain therefore replaces all that it overlaps.
+  const chainStart = downloaded
+    .toSorted((a, b) => b.index - a.index)
+    .find(({ payload }) => {
+      const { what, previous } = decodeArchiveRecord(payload);
+      return what !== 'holds' && !downloadedIndexes.has(previous.index);
+    });
+  const keptEntries = olderEntries.filter(
+    ({ index }) => index > replacedThrough && index < (chainStart?.index ?? Infinity),
+  );
+  return encodeJournal([...keptEntries, ...downloaded]);
 }
 
 /** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote an entry. */

@@ -743,3 +743,18 @@ describe('with snapshots of the archive journal (rules J12 and J13 in docs/proto
     expect(listFileNames(oldNode)).toEqual([...cluster.location.files.keys()]);
   });
 });
+
+test('a backup that continues after a restore keeps the new holds, although its journal was ahead of its log', async () => {
+  const [cluster] = await RecoveryCluster.prepare();
+  const backup = await cluster.backUp();
+  for (const trace of [13, 14, 15, 16, 17, 18]) await cluster.archiveAndTrim(cluster.first, trace);
+  const { journal: stored = [] } = await cluster.backUp();
+  const node = await cluster.restore({ ...backup, journal: stored });
+  await cluster.takeOver(node);
+  await cluster.hold(node, 3);
+  const bytes = await cluster.scheduler.complete(node.runningStore.archive.takeOverService.copyJournal());
+  const journal = decodeJournal(mergeJournals(stored, decodeJournal(bytes, 'the journal'), 0), 'the journal');
+  const restored = await cluster.restore({ ...backup, files: [await createBackup(cluster, node)], journal }, 'n8');
+  expect(await cluster.listHeldTraces(restored)).toEqual([1, 3].map((trace) => toHexTraceId(trace)).toSorted());
+  expect(journal.map(({ hash }) => hash)).toEqual(decodeJournal(bytes, 'the journal').map(({ hash }) => hash));
+});
