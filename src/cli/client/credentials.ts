@@ -2,7 +2,7 @@
  * The credentials with which a command connects to nodes: trusted CAs, a client certificate, a token or session, and
  * the selected tenants.
  */
-import { getCACertificates } from 'node:tls';
+import { getCACertificates, type SecureContextOptions } from 'node:tls';
 import { formatTenantHeader, strictTenantsHeader, tenantHeader } from '../../common/tenants.ts';
 import { tenantSettings } from '../../config/client-flags.ts';
 import { readCommandSettings } from '../../config/command-flags.ts';
@@ -29,6 +29,15 @@ export function registerCredentialFlags(argv: Readonly<Record<string, unknown>>)
 /** Makes the next request read the files again, so that a long-running command uses renewed credentials. */
 export function reloadCredentials(): void {
   cachedCredentials = null;
+}
+
+/**
+ * Returns the TLS options of `quorate archive write` for a bucket, or null without `--ca-file`. They trust that file in
+ * addition to the default CAs, because a private object store may share the cluster's CA. Throws ConfigError.
+ */
+export async function getBucketTlsOptions(): Promise<SecureContextOptions | null> {
+  const { ca, certificate } = await (cachedCredentials ??= configureTls(readCredentials()));
+  return ca === null ? null : { ca: getCACertificates().concat(ca), ...certificate };
 }
 
 /** Returns the tenants that `--tenant` selects, or null if it is not set. Throws ConfigError. */

@@ -10,6 +10,7 @@ import { readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { lostAndFound } from '../../../platform/real/new-directory.ts';
+import type { OutboundOptions } from '../../../platform/real/outbound-fetch.ts';
 import { ignoreNotFound } from '../../../platform/real/system-error.ts';
 import { getClusterEpoch } from '../../../store/epoch.ts';
 import { parquetPrefixes } from '../../file-name.ts';
@@ -28,8 +29,12 @@ const archiveDirectories = ['spans', 'logs', 'filters', 'state', 'fences'];
 const toFenceKey = (epoch: string): string => `fences/${epoch}.json`;
 
 /** `name` is a directory or `s3://BUCKET/PREFIX`. New files are kept in `scratchDirectory` until they are uploaded. */
-export const openObjectStore = (name: string, scratchDirectory = tmpdir()): ObjectStore =>
-  name.startsWith('s3://') ? new BucketStore(name, scratchDirectory) : new DirectoryStore(name);
+export const openObjectStore = (
+  name: string,
+  scratchDirectory = tmpdir(),
+  options: OutboundOptions = {},
+): ObjectStore =>
+  name.startsWith('s3://') ? new BucketStore(name, scratchDirectory, process.env, options) : new DirectoryStore(name);
 
 interface OwnershipMarker {
   /** The ID of the cluster that owns the archive. */

@@ -2,6 +2,7 @@
  * Copies the spans and log records of a running cluster into Parquet files, and adds only those that the archive lacks.
  * A file ends at a size limit, or at the end of the hour in which its spans were stored.
  */
+import { tmpdir } from 'node:os';
 import { pluralize } from '../../../common/format.ts';
 import {
   countRows,
@@ -28,6 +29,7 @@ import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
 import { readSegment } from '../../../store/log/log-segment.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
+import { getBucketTlsOptions } from '../../client/credentials.ts';
 import { awaitReadBarrier } from '../../client/read-barrier.ts';
 import { formatRowCounts } from './row-counts.ts';
 import { LogDownload } from '../../client/log-download.ts';
@@ -39,7 +41,7 @@ import { LogDownload } from '../../client/log-download.ts';
 const maxLogBytesPerFile = 128 * MiB;
 
 export async function archiveNewSpans(url: string, location: string): Promise<void> {
-  const store = openObjectStore(location);
+  const store = openObjectStore(location, tmpdir(), { defaultTls: await getBucketTlsOptions() });
   for (const signal of ['SIGINT', 'SIGTERM'])
     process.on(signal, () => {
       store.removeTempFilesSync();

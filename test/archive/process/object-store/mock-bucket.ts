@@ -52,6 +52,18 @@ export const createErrorResponse = (status: number, code: string): MockResponse 
   body: `<Error><Code>${code}</Code></Error>`,
 });
 
+export const createBucketEnvironment = (endpoint: string): Record<string, string> => ({
+  AWS_ENDPOINT_URL: endpoint,
+  AWS_ACCESS_KEY_ID: 'key',
+  AWS_SECRET_ACCESS_KEY: 'secret',
+  AWS_REGION: 'eu-west-1',
+  AWS_EC2_METADATA_DISABLED: 'true',
+  // An inherited bundle would replace the CAs of the test.
+  AWS_CA_BUNDLE: '',
+  AWS_CONFIG_FILE: '/dev/null',
+  AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
+});
+
 export class MockBucket {
   /** Oldest first. */
   versions: ObjectVersion[] = [];
@@ -82,13 +94,7 @@ export class MockBucket {
   async listen(scratchDir: string, variables: NodeJS.ProcessEnv = {}, location = 's3://traces'): Promise<BucketStore> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening');
     return new BucketStore(location, scratchDir, {
-      AWS_ENDPOINT_URL: `http://127.0.0.1:${this.port}`,
-      AWS_ACCESS_KEY_ID: 'key',
-      AWS_SECRET_ACCESS_KEY: 'secret',
-      AWS_REGION: 'eu-west-1',
-      AWS_EC2_METADATA_DISABLED: 'true',
-      AWS_CONFIG_FILE: '/dev/null',
-      AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
+      ...createBucketEnvironment(`http://127.0.0.1:${this.port}`),
       ...variables,
     });
   }
