@@ -17,9 +17,9 @@ import { fetchClusterStatus } from '../client/cluster-api.ts';
 import { hasErrorCode } from '../client/fetch-json.ts';
 import { LogDownload } from '../client/log-download.ts';
 import { CommandError, printWarning } from '../command.ts';
-import { type BackupFileRange, openBackupFile } from '../offline/backup-file.ts';
+import { type BackupFile, type BackupFileRange, openBackupFile } from '../offline/backup-file.ts';
 import { BackupGapError, type BackupStore, type CheckedRange, formatNewBackupHint } from './backup-store.ts';
-import { fetchArchiveJournal, fetchDeletions, waitUntilLogIsCurrent } from './cluster-state.ts';
+import { DeletionFetcher, fetchArchiveJournal } from './cluster-state.ts';
 import { pruneBackup, purgeBackup } from './maintenance.ts';
 
 export interface BackupRunOptions {
@@ -30,6 +30,8 @@ export interface BackupRunOptions {
   readonly purgeBudgetMs?: number;
   /** Set if an earlier run saw files, so that an emptied location is a gap instead of a new backup. */
   readonly mustExist?: boolean;
+  /** Runs that share a fetcher download each deletion only once. */
+  readonly deletionFetcher?: DeletionFetcher;
 }
 
 /** The public fields describe what the run has achieved, even if it failed later. */
@@ -48,12 +50,14 @@ export class BackupRun {
   isJournalMissing = false;
   readonly #backup: BackupStore;
   readonly #options: BackupRunOptions;
+  readonly #deletionFetcher: DeletionFetcher;
   #deletions: DeletionList | null = null;
   #archivedThrough = 0;
 
   constructor(backup: BackupStore, options: BackupRunOptions) {
     this.#backup = backup;
     this.#options = options;
+    this.#deletionFetcher = options.deletionFetcher ?? new DeletionFetcher();
   }
 
   /** The number of deletions whose traces may remain in the backup, or null if the node provided no list. */
@@ -63,7 +67,9 @@ export class BackupRun {
 
   async run(): Promise<void> {
     const [backup, { url, mustExist = false }] = [this.#backup, this.#options];
-    ({ list: this.#deletions, isCurrent: this.isCurrent } = await waitUntilLogIsCurrent(url, 'backup'));
+    // `GET /api/v1/log` has no read barrier, so this linearizable read serves as one.
+    const { list, isCurrent } = await this.#deletionFetcher.fetch(url, 'the backup may lack recent spans');
+    [this.#deletions, this.isCurrent] = [list, isCurrent];
     await backup.update(async () => {
       if (mustExist && backup.listFiles().length === 0)
         throw new BackupGapError(
@@ -134,6 +140,10 @@ export class BackupRun {
         yield chunk;
       }
     } catch (error) {
+      if (hasErrorCode(error, 'not-ready') && (await this.#isAnotherCluster()))
+        throw new BackupGapError(
+          `${this.#options.url} has not committed entry ${afterIndex} yet, where the backup in ${location} ends: the node belongs to another cluster or was restored to an earlier point; ${formatNewBackupHint(location)}`,
+        );
       if (!hasErrorCode(error, 'expired')) throw error;
       throw new BackupGapError(
         `the backup in ${location} ends at entry ${afterIndex}, and the entries that follow have expired: keep this backup, and ${formatNewBackupHint(location)}`,
@@ -141,9 +151,16 @@ export class BackupRun {
     }
   }
 
+  /** Distinguishes a log that will never continue the backup from that of a lagging node. */
+  async #isAnotherCluster(): Promise<boolean> {
+    const [list, lastFile] = [this.#deletions, this.#backup.listFiles().at(-1)];
+    if (!this.isCurrent || list === null || lastFile === undefined) return false;
+    return list.clusterId !== (await readClusterId(lastFile));
+  }
+
   async #copyDeletions(): Promise<void> {
     const consequence = 'the backup may lack recent legal holds, and may still contain deleted traces';
-    const { list, isCurrent } = await fetchDeletions(this.#options.url, consequence);
+    const { list, isCurrent } = await this.#deletionFetcher.fetch(this.#options.url, consequence);
     this.isCurrent &&= isCurrent;
     // The node may lack a deletion that the backup has, for example after a restore.
     const lists = [await this.#backup.readDeletions(true), list];
@@ -177,20 +194,13 @@ export class BackupRun {
   async #purgeDiscontinued(gap: BackupGapError): Promise<void> {
     const [list, lastFile] = [this.#deletions, this.#backup.listFiles().at(-1)];
     if (list === null || list.parts.length === 0 || lastFile === undefined) return;
-    const chunks = lastFile.read()[Symbol.asyncIterator]();
     try {
-      const { base } = await openBackupFile(
-        { ...lastFile, read: () => ({ [Symbol.asyncIterator]: () => chunks }) },
-        null,
-      );
       // A recovered or restored cluster has a new ID, but its deletions still apply to the backups of its predecessors.
-      if (!isSameLineage(base.clusterId, list.clusterId)) return;
+      if (!isSameLineage(await readClusterId(lastFile), list.clusterId)) return;
       await this.#copyDeletions();
       await this.#finish(false);
     } catch (error) {
       throw new BackupGapError(`${gap.message}. In addition, ${toError(error).message}`, { cause: error });
-    } finally {
-      await chunks.return?.();
     }
   }
 
@@ -240,5 +250,15 @@ export class BackupRun {
       if (!(error instanceof CorruptionError)) throw error;
       return new CommandError(`failed to prune the backup (${error.message}): run \`quorate backup verify\``);
     }
+  }
+}
+
+async function readClusterId(file: BackupFile): Promise<string> {
+  const chunks = file.read()[Symbol.asyncIterator]();
+  try {
+    const { base } = await openBackupFile({ ...file, read: () => ({ [Symbol.asyncIterator]: () => chunks }) }, null);
+    return base.clusterId;
+  } finally {
+    await chunks.return?.();
   }
 }

@@ -79,6 +79,10 @@ export class BucketBackup implements BackupStore {
 
   async load(): Promise<void> {
     [this.#committed, this.#revision] = await this.#fetchManifest();
+    this.#resetDraft();
+  }
+
+  #resetDraft(): void {
     this.#draft = this.#committed;
     this.#logs = new Map(this.#committed.logs.map((log) => [getName(log), log]));
   }
@@ -121,6 +125,8 @@ export class BucketBackup implements BackupStore {
     try {
       return await body();
     } catch (error) {
+      // Otherwise, the next run would mistake the uncommitted files of a new backup for lost ones.
+      this.#resetDraft();
       // If this fails too, a later sweep removes the objects.
       if (!(error instanceof StoreUnreachableError)) await this.#removeUncommitted().catch(() => undefined);
       throw error;

@@ -5,9 +5,15 @@
 import { toError } from '../../common/errors.ts';
 import { pluralize } from '../../common/format.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { decodeDeletions, type DeletionList, encodeDeletions } from '../../store/log/deletion-list.ts';
+import {
+  decodeDeletionUpdate,
+  type DeletionList,
+  encodeDeletions,
+  formatDeletionCursor,
+} from '../../store/log/deletion-list.ts';
 import { fetchResponse, hasErrorCode, reportSkippedCells } from '../client/fetch-json.ts';
 import { fetchLinearizableOrStale } from '../client/linearizable-read.ts';
+import { downloadDeletionsAfter } from '../client/read-barrier.ts';
 import { CommandError } from '../command.ts';
 import { writeFileAtomically } from '../files.ts';
 
@@ -25,23 +31,26 @@ export interface FetchedDeletions {
   readonly isCurrent: boolean;
 }
 
-/** `consequence` appears in the warning if the node cannot confirm that it is up to date. */
-export async function fetchDeletions(url: string, consequence: string): Promise<FetchedDeletions> {
-  const stalePath = '/api/v1/deletions/traces';
-  const request = async (path: string) => ({ ...(await download(url, path)), isStale: path === stalePath });
-  const response = await fetchLinearizableOrStale(stalePath, request, consequence).catch(ignoreUnknownRoute);
-  if (response === null) return { list: null, isCurrent: true };
-  const isCurrent = reportSkippedCells(response.headers).length === 0 && !response.isStale;
-  return { list: decodeDeletions(response.body, `the list of deletions from ${url}`), isCurrent };
-}
+/** Keeps the cluster's list of deletions between requests, and downloads only its new parts. */
+export class DeletionFetcher {
+  #parts: DeletionList['parts'] = [];
 
-/**
- * Waits until the node has every committed entry, and warns if it cannot confirm that. `GET /api/v1/log` has no read
- * barrier, so a linearizable read of the deletions, which requires the same client role, serves as one. Also reports
- * the cells that a gateway skipped.
- */
-export const waitUntilLogIsCurrent = (url: string, destination: 'backup' | 'archive'): Promise<FetchedDeletions> =>
-  fetchDeletions(url, `the ${destination} may lack recent spans`);
+  /** Returns the whole list. `consequence` appears in the warning if the node cannot confirm that it is up to date. */
+  async fetch(url: string, consequence: string): Promise<FetchedDeletions> {
+    const [stalePath, lastPart] = ['/api/v1/deletions/traces', this.#parts.at(-1)];
+    const cursor = lastPart === undefined ? null : formatDeletionCursor(lastPart);
+    const request = async (path: string) => ({
+      ...(await downloadDeletionsAfter(url, path, cursor)),
+      isStale: path === stalePath,
+    });
+    const response = await fetchLinearizableOrStale(stalePath, request, consequence).catch(ignoreUnknownRoute);
+    if (response === null) return { list: null, isCurrent: true };
+    const isCurrent = reportSkippedCells(response.headers).length === 0 && !response.isStale;
+    const { isIncrement, parts, ...header } = decodeDeletionUpdate(response.body, `the list of deletions from ${url}`);
+    this.#parts = isIncrement === true ? this.#parts.concat(parts) : parts;
+    return { list: { ...header, parts: this.#parts }, isCurrent };
+  }
+}
 
 /** Returns no bytes if there is no archive, and null if the node is too old to provide the journal. */
 export const fetchArchiveJournal = (url: string): Promise<Uint8Array | null> =>
@@ -49,7 +58,7 @@ export const fetchArchiveJournal = (url: string): Promise<Uint8Array | null> =>
 
 /** Implements `quorate deletions --export`. */
 export async function exportDeletions(url: string, path: string): Promise<void> {
-  const { list } = await fetchDeletions(url, 'the file may lack recent deletions');
+  const { list } = await new DeletionFetcher().fetch(url, 'the file may lack recent deletions');
   if (list === null)
     throw new CommandError(`the node at ${url} runs a version that does not support deletion: upgrade it`);
   await writeFileAtomically(path, encodeDeletions(list)).catch((error: unknown) => {

@@ -10,6 +10,7 @@ import { createLogger } from '../log.ts';
 import { createBackupMetrics, serveBackupMetrics } from './backup-metrics.ts';
 import { BackupRun, type BackupRunOptions } from './backup-run.ts';
 import { BackupGapError, type BackupStore } from './backup-store.ts';
+import { DeletionFetcher } from './cluster-state.ts';
 import { BackupProgress } from './progress.ts';
 
 const retryDelayMs = { min: 1_000, max: 60_000 };
@@ -31,11 +32,18 @@ export async function backUpContinuously(
   log.info({ to: backup.location, intervalMs, keepMs: options.keepMs }, 'continuous backup started');
   const backoff = new Backoff(retryDelayMs.min, Math.min(intervalMs, retryDelayMs.max));
   const purgeBudgetMs = Math.max(intervalMs, purgeBudgetMsMin);
+  const deletionFetcher = new DeletionFetcher();
   for (let mustExist = false; ; mustExist ||= backup.listFiles().length > 0) {
     const startMs = Date.now();
     let nextRunMs = performance.now() + intervalMs;
     const progress = new BackupProgress((step) => log.info({ step }, 'backup in progress'));
-    const run = new BackupRun(backup, { ...options, purgeBudgetMs, mustExist, onProgress: progress.show });
+    const run = new BackupRun(backup, {
+      ...options,
+      purgeBudgetMs,
+      mustExist,
+      deletionFetcher,
+      onProgress: progress.show,
+    });
     try {
       reloadCredentials();
       await run.run().finally(() => progress.stop());

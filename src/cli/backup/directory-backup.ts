@@ -7,6 +7,7 @@ import assert from 'node:assert';
 import { createReadStream } from 'node:fs';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { toError } from '../../common/errors.ts';
 import { MiB } from '../../common/units.ts';
 import { syncDirectory } from '../../platform/real/slot-file.ts';
 import { ignoreNotFound, toDiskError } from '../../platform/real/system-error.ts';
@@ -17,7 +18,13 @@ import { readSegment } from '../../store/log/log-segment.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import { CommandError } from '../command.ts';
 import { type BackupFile, formatBackupFileName, parseBackupFileName, sortBackupFiles } from '../offline/backup-file.ts';
-import { BackupChangedError, type BackupStore, type CheckedRange, type NewBackupFile } from './backup-store.ts';
+import {
+  BackupChangedError,
+  BackupGapError,
+  type BackupStore,
+  type CheckedRange,
+  type NewBackupFile,
+} from './backup-store.ts';
 import { DirectoryLock } from './directory-lock.ts';
 
 export class DirectoryBackup implements BackupStore {
@@ -41,7 +48,11 @@ export class DirectoryBackup implements BackupStore {
       const range = parseBackupFileName(name);
       return range === null ? [] : [{ ...range, name, read: () => streamFile(join(this.location, name)) }];
     });
-    this.#files = sortBackupFiles(files);
+    try {
+      this.#files = sortBackupFiles(files);
+    } catch (error) {
+      throw new BackupGapError(toError(error).message, { cause: error });
+    }
   }
 
   listFiles(): readonly BackupFile[] {

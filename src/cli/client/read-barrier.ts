@@ -10,17 +10,26 @@ import { fetchLinearizableOrStale } from './linearizable-read.ts';
  * the cells that a gateway skipped.
  */
 export async function awaitReadBarrier(url: string, consequence: string): Promise<void> {
-  const download = (path: string) => fetchResponse(url, path, { accept: 'application/octet-stream' });
-  const downloadEmptyList = (path: string) =>
-    download(`${path}${path.includes('?') ? '&' : '?'}after=latest`).catch((error: unknown) => {
-      // Older releases reject the cursor as an unknown parameter.
-      if (hasErrorCode(error, 'bad-request')) return download(path);
-      throw error;
-    });
+  const downloadEmptyList = (path: string) => downloadDeletionsAfter(url, path, 'latest');
   try {
     const { headers } = await fetchLinearizableOrStale('/api/v1/deletions/traces', downloadEmptyList, consequence);
     reportSkippedCells(headers);
   } catch (error) {
     if (!hasErrorCode(error, 'no-such-path')) throw error;
   }
+}
+
+/** The response has the whole list if `cursor` is null, or if the node does not know it. */
+export function downloadDeletionsAfter(
+  url: string,
+  path: string,
+  cursor: string | null,
+): ReturnType<typeof fetchResponse> {
+  const download = (suffix = '') => fetchResponse(url, path + suffix, { accept: 'application/octet-stream' });
+  if (cursor === null) return download();
+  return download(`${path.includes('?') ? '&' : '?'}after=${cursor}`).catch((error: unknown) => {
+    // Older releases reject the cursor as an unknown parameter.
+    if (hasErrorCode(error, 'bad-request')) return download();
+    throw error;
+  });
 }

@@ -1,5 +1,5 @@
 /** Backup runs against one node, with a directory or a mock bucket (rules BK1 to BK4). */
-import { readdirSync, utimesSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { getGlobalDispatcher, MockAgent, setGlobalDispatcher } from 'undici';
@@ -9,17 +9,24 @@ import { BackupRun, type BackupRunOptions } from '../../../src/cli/backup/backup
 import { BackupChangedError, BackupGapError, type BackupStore } from '../../../src/cli/backup/backup-store.ts';
 import { BucketBackup } from '../../../src/cli/backup/bucket-backup.ts';
 import { BucketSweeper } from '../../../src/cli/backup/bucket-sweeper.ts';
+import { DeletionFetcher } from '../../../src/cli/backup/cluster-state.ts';
 import { DirectoryBackup } from '../../../src/cli/backup/directory-backup.ts';
 import { DirectoryLock } from '../../../src/cli/backup/directory-lock.ts';
 import { pruneBackup } from '../../../src/cli/backup/maintenance.ts';
 import { createBackupKey, emptyManifest } from '../../../src/cli/backup/manifest.ts';
 import { openBackup } from '../../../src/cli/backup/open-backup.ts';
 import { hasAnyFingerprint, TraceFilterBuilder } from '../../../src/cli/backup/trace-filter.ts';
+import { decodeDeletionUpdate } from '../../../src/store/log/deletion-list.ts';
 import { toTraceSet } from '../../../src/store/tombstone-set.ts';
 import { TestNode } from '../../api/test-node.ts';
-import { createErrorResponse, MockBucket } from '../../archive/process/object-store/mock-bucket.ts';
+import {
+  createBucketEnvironment,
+  createErrorResponse,
+  MockBucket,
+} from '../../archive/process/object-store/mock-bucket.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { deleteKeywordTrace, sendKeywordTrace } from '../../support/keyword-traces.ts';
+import { runCli } from '../run-quorate.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
 
 let node: TestNode;
@@ -117,6 +124,27 @@ describe.each([
     await reader.load();
     expect((await backUp(open())).rewrittenFileCount).toBe(1);
     for (const file of reader.listFiles()) expect((await buffer(file.read())).length).toBeGreaterThan(0);
+  });
+
+  test('downloads each deletion once, and stores the whole list', async () => {
+    const { open, findKeywords } = await create();
+    const [backup, deletionFetcher] = [open(), new DeletionFetcher()];
+    const [first, second] = [await addFile(backup), await addFile(backup)];
+    await deleteKeywordTrace(node.url, first);
+    await backUp(backup, { deletionFetcher });
+    await deleteKeywordTrace(node.url, second);
+    const [originalFetch, partCounts] = [fetch, [] as number[]];
+    const spy = vi.spyOn(globalThis, 'fetch').mockImplementation(async (...request) => {
+      const response = await originalFetch(...request);
+      if (response.url.includes('/deletions/'))
+        partCounts.push(decodeDeletionUpdate(await response.clone().bytes(), 'the response').parts.length);
+      return response;
+    });
+    await backUp(backup, { deletionFetcher }).finally(() => spy.mockRestore());
+    expect(partCounts).toEqual([1, 0]);
+    expect(await findKeywords(first, second)).toEqual([]);
+    const { list } = await new DeletionFetcher().fetch(node.url, '');
+    expect((await backup.readDeletions())?.parts.length).toBe(list?.parts.length);
   });
 
   test('is not started again if it has disappeared', async () => {
@@ -251,4 +279,77 @@ test('bucket requests bypass the global dispatcher, which trusts only --ca-file'
   for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) vi.stubEnv(name, 'key');
   for (const name of ['AWS_CONFIG_FILE', 'AWS_SHARED_CREDENTIALS_FILE']) vi.stubEnv(name, '/dev/null');
   await expect((await openBackup('s3://traces')).load()).resolves.toBeUndefined();
+});
+
+test('a new backup whose first run fails after an upload has no files, and can be retried', async () => {
+  const { bucket, open } = await createBucket();
+  const backup = open();
+  bucket.override = ({ key, headers }) =>
+    key.endsWith('.manifest') && 'if-match' in headers ? createErrorResponse(403, 'AccessDenied') : null;
+  await expect(addFile(backup)).rejects.toThrow('s3://traces');
+  bucket.override = () => null;
+  expect((await backUp(backup, { mustExist: backup.listFiles().length > 0 })).isCopied).toBe(true);
+});
+
+test('a file that is missing from a directory is reported as a gap', async () => {
+  const backup = (await createDirectory()).open();
+  for (let count = 0; count < 3; count += 1) await addFile(backup);
+  rmSync(join(backup.location, backup.listFiles()[1]?.name ?? ''));
+  await expect(backUp(backup)).rejects.toThrow(BackupGapError);
+});
+
+test('the shorter log of a restored cluster is reported as a gap, and its deletions still apply', async () => {
+  const { open, findKeywords } = await createDirectory();
+  const [backup, data] = [open(), createTestDirectory('restored')];
+  const keyword = await addFile(backup);
+  const until = String(backup.listFiles().at(-1)?.last);
+  for (let count = 0; count < 40; count += 1) await sendKeywordTrace(node.url, 'later');
+  await backUp(backup);
+  expect(await runCli(['restore', '--from', backup.location, '--data', data, '--until', until])).toMatchObject({
+    code: 0,
+  });
+  const restored = await TestNode.start({}, data);
+  onTestFinished(() => restored.stop());
+  await deleteKeywordTrace(restored.url, keyword);
+  await expect(backUp(backup, { url: restored.url })).rejects.toThrow(BackupGapError);
+  expect(await findKeywords(keyword)).toEqual([]);
+});
+
+test('a restore starts again if a file is pruned while it writes the log', async () => {
+  const { bucket, open, findKey } = await createBucket();
+  const backup = open();
+  for (let count = 0; count < 2; count += 1) await addFile(backup);
+  const [unprunedVersions, oldestKey] = [[...bucket.versions], findKey('.log')];
+  await backup.update(async () => {
+    await backup.removeFiles(backup.listFiles().slice(0, 1));
+    await backup.commit();
+    await backup.cleanUp(backup.completedParts);
+  });
+  const prunedVersions = bucket.versions;
+  bucket.versions = unprunedVersions;
+  let readCount = 0;
+  bucket.override = ({ key }) => {
+    // The first read only searches for the base.
+    if (key === oldestKey && (readCount += 1) === 2) bucket.versions = prunedVersions;
+    return null;
+  };
+  const args = ['restore', '--from', backup.location, '--data', createTestDirectory('restored')];
+  expect(await runCli(args, createBucketEnvironment(`http://127.0.0.1:${bucket.port}`))).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining(`Restored entries ${backup.listFiles()[0]?.first} to`),
+    stderr: expect.stringContaining('starting again'),
+  });
+});
+
+test('every upload requests SSE-KMS if it is configured', async () => {
+  const bucket = new MockBucket();
+  const store = await bucket.listen(createTestDirectory('scratch'), { AWS_SSE_KMS_KEY_ID: 'alias/traces' });
+  onTestFinished(() => bucket.close());
+  const algorithms = new Set<unknown>();
+  bucket.override = ({ method, headers }) => {
+    if (method === 'PUT') algorithms.add(headers['x-amz-server-side-encryption']);
+    return null;
+  };
+  await addFile(new BucketBackup(store));
+  expect([...algorithms]).toEqual(['aws:kms']);
 });
