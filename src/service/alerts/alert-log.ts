@@ -94,7 +94,9 @@ export class AlertLog {
   async findBlocks(traceId: Uint8Array): Promise<BlockAddress[]> {
     const source = this.#windows.spans[0] ?? this.#windows.records[0];
     if (source === undefined) return [];
-    const indexes = await this.#node.requireGroup().index.lookupWithDropped(computeFingerprint(traceId));
+    const group = this.#node.requireGroup();
+    if (group.index.lacksMarkers) await group.markerFetcher.waitForMarkers();
+    const indexes = await group.index.lookupWithDropped(computeFingerprint(traceId));
     return indexes.filter((index) => index <= this.lastIndex).map((index) => ({ source, index }));
   }
 
