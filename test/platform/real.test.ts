@@ -294,7 +294,12 @@ it('bounds the MANIFEST of an open store, without disturbing concurrent reads or
       expect(await store.get(key)).toEqual(value);
     }
   }
+  // The size is checked in the background, and only a later write acts on the result.
+  const measureAfterWrite = async (): Promise<number> => {
+    await store.batch([{ type: 'del', key: Uint8Array.of(3) }], { sync: false });
+    const manifest = (await readFile(join(path, 'CURRENT'), 'latin1')).trimEnd();
+    return (await stat(join(path, manifest))).size;
+  };
+  await expect.poll(measureAfterWrite, { timeout: 10_000 }).toBeLessThan(32_768);
   await store.close();
-  const manifest = (await readFile(join(path, 'CURRENT'), 'latin1')).trimEnd();
-  expect((await stat(join(path, manifest))).size).toBeLessThan(32_768);
 });
