@@ -1,5 +1,5 @@
 /**
- * Finds the files in the archive's location that have spans from after the end of a restored log, and that no take-over
+ * Finds the files in the archive's location that have spans which a restored log does not cover, and that no take-over
  * has adopted. Reads cannot cover them, so they report them like faulty files (rule D7 in docs/protocol.md).
  */
 import type { FileFault } from '../common/archive-faults.ts';
@@ -12,7 +12,7 @@ import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { parseFileDateMs, parseFileRange, toParquetKey, toStem } from './file-name.ts';
 import { memoizeByJournal } from './journal-memo.ts';
 import { listLiveFiles } from './live-files.ts';
-import type { LocationControl } from './location-control.ts';
+import type { LocationControl, LocationSurvey } from './location-control.ts';
 import { getOwnership } from './ownership.ts';
 
 export interface UnadoptedFile {
@@ -72,19 +72,32 @@ export class PendingFiles {
 
   async #find(control: LocationControl): Promise<readonly UnadoptedFile[]> {
     const { archiveJournal, log } = this.#node.context;
-    const { names } = await control.survey({ epoch: getClusterEpoch(log.clusterId ?? '') });
+    const survey = await control.survey({ epoch: getClusterEpoch(log.clusterId ?? '') });
     const { entries } = archiveJournal;
-    // The log and the previous owner's log are identical at least up to this index.
-    const sharedThrough = Math.min(
-      ...entries
-        .slice(entries.findLastIndex(({ what }) => what === 'taken-over') + 1)
-        .flatMap((entry) => (entry.what === 'inherit' ? [entry.holdsAsOf?.index ?? entry.to] : [])),
+    return selectPendingNames(entries, survey).map((name) =>
+      describeFile(entries, name, "this cluster's log does not list it: run `quorate archive take-over`"),
     );
-    const liveStems = new Set(listLiveFiles(entries).map(({ name }) => toStem(name)));
-    return names
-      .filter((name) => !liveStems.has(toStem(name)) && (parseFileRange(name)?.last ?? 0) > sharedThrough)
-      .map((name) =>
-        describeFile(entries, name, "it is newer than this cluster's log: run `quorate archive take-over`"),
-      );
   }
+}
+
+/** Returns the stored files that may have spans which are in neither the log nor a live file. */
+export function selectPendingNames(
+  entries: readonly JournalEntry[],
+  { names, namesWithoutFilter }: Pick<LocationSurvey, 'names' | 'namesWithoutFilter'>,
+): string[] {
+  const inheritances = entries
+    .slice(entries.findLastIndex(({ what }) => what === 'taken-over') + 1)
+    .filter((entry) => entry.what === 'inherit');
+  if (inheritances.length === 0) return [];
+  // The log and the previous owner's log are identical at least up to this index.
+  const sharedThrough = Math.min(...inheritances.map(({ holdsAsOf, to }) => holdsAsOf?.index ?? to));
+  const liveStems = new Set(listLiveFiles(entries).map(({ name }) => toStem(name)));
+  const removedStems = new Set(entries.flatMap((entry) => ('names' in entry ? entry.names.map(toStem) : [])));
+  const journalEpochs = new Set(entries.map(({ epoch }) => epoch));
+  return [...names, ...namesWithoutFilter].filter((name) => {
+    const [range, stem] = [parseFileRange(name), toStem(name)];
+    if (range === null || liveStems.has(stem)) return false;
+    // A low index proves nothing if the writer's journal was lost, or if the writer was restored separately.
+    return range.last > sharedThrough || !(journalEpochs.has(range.epoch) || removedStems.has(stem));
+  });
 }
