@@ -66,7 +66,10 @@ export class ControlProposer {
     // Until the first `policy` entry, only the old base shows that the log has spans with unrecorded rules (rule SP4).
     const isUnrecorded = metadata.current.policy === undefined && this.#core.base.formatLevel < minFormatLevelForPolicy;
     if (isUnrecorded && base.formatLevel >= minFormatLevelForPolicy) return 'busy';
-    return this.#propose('trim', encodeTrim({ ...base, facts: toStoredMetadata(metadata.current) }));
+    // The alert state can exceed a megabyte, so a base repeats it only if its entry leaves the log (rule AL1).
+    const { alerts, ...withoutAlerts } = metadata.current;
+    const facts = toStoredMetadata((alerts?.newest.index ?? 0) > index ? withoutAlerts : metadata.current);
+    return this.#propose('trim', encodeTrim({ ...base, facts }));
   }
 
   /**
