@@ -3,9 +3,10 @@
  * instance, and with it the blocks that they decompress.
  */
 import { QuorateError } from '../../common/errors.ts';
-import { minuteMs } from '../../common/units.ts';
+import { KiB, minuteMs } from '../../common/units.ts';
 import type { BlockAddress, ReadView, ScanWindow } from '../../query/read-view.ts';
 import { OpenBlockCache } from '../../query/scan/block-cache.ts';
+import { estimateBlockBytes } from '../../query/scan/candidate-blocks.ts';
 import { allTime } from '../../query/time-range.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
@@ -15,6 +16,8 @@ import type { OpenView, ReadViewFactory } from '../read-views.ts';
 /** Callers stop much earlier, between two traces. This deadline only ends reads that are stuck. */
 const viewDeadlineMs = minuteMs;
 const maxBatchEntries = 256;
+/** About one pack. If a batch exceeded the caches, each rule would read and convert its blocks again. */
+const maxBatchBytes = 512 * KiB;
 
 export class AlertLog {
   readonly view: ReadView;
@@ -57,8 +60,11 @@ export class AlertLog {
   }
 
   async readTimeMs(index: number): Promise<number> {
-    const { filteredLog, log } = this.#node.context;
+    const { filteredLog, log, packs } = this.#node.context;
     if (index <= this.baseIndex) return log.base?.timeMs ?? 0;
+    // Reading a packed entry would rebuild and compress its block.
+    const pack = await packs.openPack(asIndex(index));
+    if (pack !== null) return pack.frameTable.timesMs[index - pack.first] as number;
     return (await filteredLog.read(asIndex(index), this.view.deadlineMs)).timeMs;
   }
 
@@ -81,7 +87,11 @@ export class AlertLog {
   /** Returns the end of the batch that follows an entry. Batches are aligned, so that rules read the same data in turn. */
   findBatchEnd(afterIndex: number): number {
     const pack = this.#node.context.packs.catalog.find(asIndex(afterIndex + 1));
-    return pack?.last ?? afterIndex - (afterIndex % maxBatchEntries) + maxBatchEntries;
+    if (pack !== null) return pack.last;
+    const [window] = this.listWindows('spans', afterIndex, afterIndex + 1);
+    const blockBytes = window === undefined ? 0 : estimateBlockBytes({ window });
+    const entryCount = Math.min(maxBatchEntries, Math.ceil(maxBatchBytes / Math.max(1, blockBytes)));
+    return afterIndex - (afterIndex % entryCount) + entryCount;
   }
 
   listWindows(contents: 'spans' | 'records', afterIndex: number, lastIndex: number): ScanWindow[] {

@@ -10,8 +10,9 @@ import { toStoredRecordCondition } from '../../query/filter/stored-record-condit
 import { TraceMatcher } from '../../query/filter/trace-matcher.ts';
 import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
-import type { BlockAddress, ReadView } from '../../query/read-view.ts';
+import type { BlockAddress, ReadView, ScanWindow } from '../../query/read-view.ts';
 import { visitTraceSpans } from '../../query/scan/block-spans.ts';
+import type { CandidateBlock } from '../../query/scan/candidate-blocks.ts';
 import { SpanScan } from '../../query/scan/span-scan.ts';
 import { readTraceSpans } from '../../query/scan/trace-spans.ts';
 import { allTime } from '../../query/time-range.ts';
@@ -43,6 +44,9 @@ interface TimedBlock extends BlockAddress {
   readonly timeMs: number;
 }
 
+/** Two cursors can each be at the border of two windows, of spans and of records. */
+const maxPrunedWindows = 8;
+
 /** An interrupted batch must be resumed as a whole. */
 export const hasBatchThrough = ({ index, batch }: TriggerCursor, lastIndex: number): boolean =>
   (batch?.lastIndex ?? index + 1) <= lastIndex;
@@ -55,6 +59,8 @@ export class TriggerReader {
   readonly #spanMatcher: SpanMatcher;
   readonly #recordMatcher: SpanMatcher | null;
   readonly #scans = new Map<'spans' | 'records', SpanScan>();
+  /** Oldest first. A window has many batches, and is pruned only once for all of them. */
+  readonly #prunedWindows: { scan: SpanScan; window: ScanWindow; blocks: readonly CandidateBlock[] }[] = [];
 
   constructor(log: AlertLog, rule: TraceRule) {
     const view = { ...log.view, visibility: log.view.visibility.narrowToTenant(rule.tenant) };
@@ -77,7 +83,7 @@ export class TriggerReader {
   async visitBatch(cursor: TriggerCursor, options: TriggerVisit): Promise<boolean> {
     const { clock } = this.#view;
     const { lastIndex, traceId: resumeAfterId } = cursor.batch ?? {
-      lastIndex: Math.min(options.lastIndex, this.#log.findBatchEnd(cursor.index)),
+      lastIndex: await this.#findBatchEnd(cursor.index, options.lastIndex),
       traceId: '',
     };
     const traceIds = (await this.#listTraces(cursor.index, lastIndex)).filter((id) => id > resumeAfterId);
@@ -103,12 +109,32 @@ export class TriggerReader {
     );
   }
 
+  /** Extends the next batch over the entries of its window that cannot have a trigger. */
+  async #findBatchEnd(afterIndex: number, lastIndex: number): Promise<number> {
+    let nextIndex = lastIndex;
+    for (const [contents, scan] of this.#scans) {
+      const [window] = this.#log.listWindows(contents, afterIndex, lastIndex);
+      if (window === undefined) continue;
+      const block = (await this.#findCandidates(scan, window)).find(({ index }) => index > afterIndex);
+      nextIndex = Math.min(nextIndex, block?.index ?? window.last);
+    }
+    return Math.min(lastIndex, this.#log.findBatchEnd(nextIndex - 1));
+  }
+
+  async #findCandidates(scan: SpanScan, window: ScanWindow): Promise<readonly CandidateBlock[]> {
+    const known = this.#prunedWindows.find((pruned) => pruned.scan === scan && pruned.window === window);
+    if (known !== undefined) return known.blocks;
+    const blocks = await scan.findCandidates(window);
+    if (this.#prunedWindows.push({ scan, window, blocks }) > maxPrunedWindows) this.#prunedWindows.shift();
+    return blocks;
+  }
+
   /** Returns the sorted IDs of the traces that have a trigger in a range of entries. */
   async #listTraces(afterIndex: number, lastIndex: number): Promise<string[]> {
     const traceIds = new Set<string>();
     for (const [contents, scan] of this.#scans)
       for (const window of this.#log.listWindows(contents, afterIndex, lastIndex)) {
-        const blocks = (await scan.findCandidates(window)).filter(
+        const blocks = (await this.#findCandidates(scan, window)).filter(
           ({ index }) => index > afterIndex && index <= lastIndex,
         );
         if (blocks.length === 0) continue;

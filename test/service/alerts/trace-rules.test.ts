@@ -7,8 +7,11 @@ import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts'
 import { restoreBackup } from '../../../src/cli/offline/restore-backup.ts';
 import { dayMs, hourMs } from '../../../src/common/units.ts';
 import { OpenBlockCache } from '../../../src/query/scan/block-cache.ts';
+import { SpanScan } from '../../../src/query/scan/span-scan.ts';
 import { minFormatLevelForAlerts, supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { asIndex } from '../../../src/raft/types.ts';
+import { readSegment } from '../../../src/store/log/log-segment.ts';
+import { decodeTrim } from '../../../src/store/log/trim-record.ts';
 import { bootPlatform, createBackup, startSingleNode } from '../../cli/offline/simulated-recovery.ts';
 import { epochMs } from '../../sim/platform/clock.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
@@ -221,4 +224,34 @@ test('the outbox counts the events that expire before they are delivered, and co
   await cluster.scheduler.complete(outbox.drain(state, async ({ json }) => bodies.push(json) > 0));
   expect(outbox.lossCount).toBe(1);
   expect(bodies.join()).toContain(toTraceId(5));
+});
+
+test('a trim carries the state only if it removes its entry, and a lagging node still receives it', async () => {
+  const cluster = await new AlertCluster([paymentRule], shortRetention).startAll();
+  const follower = cluster.nodes.find((node) => node !== cluster.leader) as ClusterNode;
+  follower.crash();
+  for (const trace of [1, 2, 3, 4]) await pay(cluster, trace);
+  const { entries } = await readSegment((await createBackup(cluster, cluster.leader as ClusterNode)).read());
+  const carriedStates = new Set<unknown>();
+  for await (const { kind, payload } of entries)
+    if (kind === 'trim') carriedStates.add(decodeTrim(payload).facts?.alerts);
+  expect([...carriedStates]).toEqual([undefined]);
+
+  cluster.setRules([]);
+  for (const trace of [5, 6, 7, 8]) await pay(cluster, trace);
+  const { state } = cluster.store.alerts;
+  expect(cluster.store.events.baseIndex).toBeGreaterThan(state.lastEventIndex);
+  await cluster.startAll();
+  expect(follower.runningStore.alerts.state).toEqual(state);
+});
+
+test('a window is pruned once, however many batches it has', async () => {
+  const cluster = await new AlertCluster([], { tuning: { indexFlushEntries: 2_048 } }).startAll();
+  for (let trace = 1; trace <= 260; trace += 1) await cluster.send(trace % 130 === 0 ? 'payment' : 'cart', [trace]);
+  cluster.setRules([paymentRule]);
+  await cluster.runFor(3_000);
+  const prune = vi.spyOn(SpanScan.prototype, 'findCandidates');
+  onTestFinished(() => prune.mockRestore());
+  expect(await cluster.backtest()).toMatchObject([{ fired: 2, skipped: [] }]);
+  expect(new Set(prune.mock.calls.flat()).size).toBe(prune.mock.calls.length);
 });
