@@ -52,6 +52,7 @@ export class TestNode {
       alertmanager = null,
       alertWebhook = null,
       alertGateway = null,
+      alertGatewayToken = null,
       archive = null,
       packAfterMs = limits.packAfterMs,
       ...clientLimits
@@ -63,6 +64,7 @@ export class TestNode {
           | 'alertmanager'
           | 'alertWebhook'
           | 'alertGateway'
+          | 'alertGatewayToken'
           | 'archive'
           | 'auth'
           | 'http'
@@ -116,6 +118,7 @@ export class TestNode {
         alertmanager,
         alertWebhook,
         alertGateway,
+        alertGatewayToken,
         redaction,
         policyConfirmations,
         logs,

@@ -17,6 +17,8 @@ import { encodeProvenance, readProvenance } from '../../src/otlp/provenance.ts';
 import { encodeResourceSpans } from '../../src/otlp/regroup-spans.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { TestNode } from '../api/test-node.ts';
+import { createSpan, paymentRules, writeTestFile } from '../support/alerts.ts';
+import { deriveTraceId, sendSpans } from '../support/json-spans.ts';
 import { NatsServer } from '../support/nats-server.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
@@ -303,4 +305,18 @@ test('reloads the user and password from a file without a restart', async () => 
   writeFileSync(credentials, 'shipper:a:b#c d\n');
   await send(node);
   await expectPublishedOnce(fixture, 1);
+});
+
+test('publishes alert events with their transitions', async () => {
+  const { manager, config } = await startFixture();
+  await manager.streams.add({ name: 'EVENTS', subjects: [subject] });
+  const node = await TestNode.start({ nats: config, alertRules: writeTestFile(paymentRules) });
+  onTestFinished(() => node.stop());
+  await sendSpans(node.url, [createSpan('payment', 'a')]);
+  await expect
+    .poll(async () => (await manager.streams.getMessage('EVENTS', { last_by_subj: subject }))?.json())
+    .toMatchObject({
+      type: 'io.quorate.alerts.changed',
+      data: { transitions: [{ state: 'firing', traceId: deriveTraceId('a') }] },
+    });
 });

@@ -21,7 +21,7 @@ import {
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { deriveTraceId, getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { fetchMetric } from '../../support/metrics.ts';
-import { createTokenEntry, writeAuthFile } from '../../support/secrets.ts';
+import { createTokenEntry, deriveTestToken, writeAuthFile } from '../../support/secrets.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
 import { asClient } from '../../support/tenants.ts';
 import { TestNode } from '../test-node.ts';
@@ -199,4 +199,18 @@ test('a cell confirms its alerts through a gateway, which routes by trace ID', a
   }
   await sendSpans(a.url, [createSpan('payment', 'alone')]);
   await expect.poll(() => listRules(a.url)).toMatchObject([{ openTraces: [{ unconfirmed: true }] }]);
+});
+
+test('a wrong --alert-gateway-token leaves an alert unconfirmed, and the corrected file resolves it', async () => {
+  const tokens = [createTokenEntry('cell', ['read', 'write'])];
+  // A node serves the same search route as a gateway.
+  const { url } = await startNode({ auth: writeAuthFile(writeTestFile(''), { tokens }) });
+  const alertGatewayToken = writeTestFile('wrong');
+  const cell = await startNode({ alertRules: writeTestFile(paymentRules), alertGateway: url, alertGatewayToken });
+  await sendSpans(url, [createSpan('ledger', 'split')], asClient('cell'));
+  await sendSpans(cell.url, [createSpan('payment', 'split')]);
+  await expect.poll(() => listRules(cell.url)).toMatchObject([{ openTraces: [{ unconfirmed: true }] }]);
+  writeFileSync(alertGatewayToken, `${deriveTestToken('cell')}\n`);
+  await cell.node.reloadFiles();
+  await expect.poll(() => listOpenTraces(cell.url)).toEqual([]);
 });
