@@ -1,6 +1,7 @@
 /** Formats attributes, values and durations in query syntax, quoting only where necessary. */
 import type { StringTest, ValueTest } from './query.ts';
 import { fieldKeywords, mayBeNonString, resolveKeyAlias, quoteQueryString, durationUnits } from './keywords.ts';
+import { nsPerMs } from '../../common/units.ts';
 
 export function formatAttributeTest(key: string | null, operator: '=' | '!=', test: ValueTest): string {
   const isPlainKey =
@@ -42,5 +43,7 @@ const quoteIfNeeded = (text: string): string =>
 
 export function formatQueryDuration(ns: bigint): string {
   const [unit, unitNs] = [...durationUnits].find(([, candidateNs]) => ns > 0n && ns % candidateNs === 0n) ?? ['s', 1n];
+  // The bounds of duration buckets must stay exact, but 6.291456ms is easier to read than 6291456ns.
+  if (unit === 'ns' && ns > nsPerMs) return `${ns / nsPerMs}.${String(ns % nsPerMs).padStart(6, '0')}ms`;
   return `${ns / unitNs}${unit}`;
 }

@@ -117,11 +117,11 @@ test('uses a separate threshold per called address, so that calls to a slow serv
     ),
   ).toMatch(
     new RegExp(
-      `^${operationFilter} to:bureau.example >\\d+ns or ${operationFilter} to:customers >\\d+ns or ` +
-        `${operationFilter} -to:bureau.example -to:customers >\\d+ns$`,
+      `^${operationFilter} to:bureau.example >[\\d.]+ms or ${operationFilter} to:customers >[\\d.]+ms or ` +
+        `${operationFilter} -to:bureau.example -to:customers >[\\d.]+ms$`,
     ),
   );
-  expect(formatSlowCondition(createBaseline('customers', 5))).toMatch(new RegExp(`^${operationFilter} >\\d+ns$`));
+  expect(formatSlowCondition(createBaseline('customers', 5))).toMatch(new RegExp(`^${operationFilter} >[\\d.]+ms$`));
 });
 
 test('counts spans of unknown operations in the total, unless the client may not see them', async () => {
