@@ -91,7 +91,7 @@ export function createSampleShop(random: SeededRandom): SampleShop {
               ? []
               : [
                   createSqlCall('INSERT orders', 5),
-                  { service: 'email', name: 'Send', kind: spanKindCodes.producer, selfMs: 2 },
+                  { service: 'email', name: 'Send', kind: spanKindCodes.server, selfMs: 2 },
                 ]),
           ],
         },
