@@ -34,6 +34,13 @@ export const storedTenants = schemaFor<StoredTenants>()(
   }),
 );
 
+/** A named component, because generators would otherwise emit it twice for `deletionPreviewLine`. */
+export const unfinishedDeletion = object({
+  traces: [integer, 'The number of traces in that deletion.'],
+  cells: [strings, 'The cells that have not recorded it.'],
+  confirm: [integer, 'The number that the interrupted request confirmed.'],
+});
+
 export const deletionPreview = schemaFor<DeletionPreview>()(
   object({
     traces: [integer, 'The number of matching traces. Pass it as `confirm` to delete them.'],
@@ -41,11 +48,7 @@ export const deletionPreview = schemaFor<DeletionPreview>()(
     matching: [integer, 'The number of spans that match the condition.'],
     uncopied: [strings, 'In mode `ap`, nodes with unreplicated spans, which were not searched.'],
     unfinished: [
-      object({
-        traces: [integer, 'The number of traces in that deletion.'],
-        cells: [strings, 'The cells that have not recorded it.'],
-        confirm: [integer, 'The number that the interrupted request confirmed.'],
-      }).optional(),
+      unfinishedDeletion.optional(),
       'Set by a gateway if an earlier deletion was interrupted. The next deletion completes it.',
     ],
   }).extend(deletionCoverage.shape),
