@@ -23,6 +23,9 @@ secret: ''
 # To deliver alerts, add a setting such as `alertmanager: /secret/alertmanager.txt`.
 alertRules: null
 
+# Saved searches and the log URL template for the web UI (docs/web-ui.md), as YAML or as JSON text from `--set-file`. Members reload them without a restart.
+teamSettings: null
+
 # Additional environment variables for members and gateways, in the format of a container's `env` and `envFrom`. Use them for bucket credentials and proxies.
 env: []
 envFrom: []

@@ -20,6 +20,7 @@ import type { ServerMetrics } from './metrics/server-metrics.ts';
 import type { PriceList } from './prices/prices.ts';
 import type { SelfTracer } from './self-traces/self-traces.ts';
 import type { TenantRegistry } from './auth/tenant-registry.ts';
+import type { TeamSettingsLookup } from './ui/team-settings.ts';
 
 /** Dependencies of the HTTP and gRPC servers, on both a node and a gateway. */
 export interface ServerOptions {
@@ -81,6 +82,8 @@ export interface ApiOptions extends ServerOptions {
   readonly json: JsonCodec;
   /** Token prices of AI models. Undefined without `--prices`. */
   readonly prices?: PriceList | undefined;
+  /** Undefined without `--team-settings`. */
+  readonly getTeamSettings?: TeamSettingsLookup | undefined;
 }
 
 /** The source of trace data for read routes: the local store on a node, or the cells behind a gateway. */

@@ -36,6 +36,7 @@ import { tempoRoutes } from './tempo/tempo-routes.ts';
 import { uiRoutes } from './ui/ui-routes.ts';
 import { zipkinIngestRoutes } from './zipkin/ingest-routes.ts';
 import { zipkinRoutes } from './zipkin/zipkin-routes.ts';
+import { teamSettingsRoutes } from './ui/team-settings.ts';
 
 /** Creates the HTTP server of a node, without starting to listen. */
 export const createServer = (options: ApiOptions): Promise<HttpServer> =>
@@ -61,6 +62,7 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
   await server.register(tempoRoutes, { ...options, prefix: '/tempo' });
   await server.register(alertRoutes, options);
   await server.register(tenantRoutes, options);
+  await server.register(teamSettingsRoutes, options);
   await server.register(clusterRoutes, options);
   await server.register(cellRoutes, options);
   await server.register(archiveRoutes, options);

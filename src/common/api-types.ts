@@ -455,3 +455,9 @@ export interface NodePurgeStatus {
   /** When the purge finished, or null if it is unfinished or the time is unknown. */
   readonly sinceMs: number | null;
 }
+
+/** The response of `GET /api/v1/team-settings`. */
+export interface TeamSettings {
+  readonly logUrlTemplate: string | null;
+  readonly searches: readonly { readonly name: string; readonly query: string }[];
+}

@@ -341,6 +341,9 @@ export const telemetrySettings = {
   'change-webhook': createFileSetting(
     'File that configures a webhook for detected changes: the URL on the first line, followed by optional HTTP headers, one per line. Implies --watch-changes.',
   ),
+  'team-settings': createFileSetting(
+    'JSON file with saved searches and a log URL template for all users of the web UI. The file is reloaded when it changes. See web-ui.md.',
+  ),
   prices: createFileSetting(
     'JSON file with the token prices of AI models, in the LiteLLM format (model_prices_and_context_window.json). Quorate uses it to calculate the cost of model calls. See agents.md.',
   ),

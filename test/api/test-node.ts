@@ -48,6 +48,7 @@ export class TestNode {
       maxConnectionAgeMs = 300_000,
       nats = null,
       prices = null,
+      teamSettings = null,
       alertRules = null,
       alertmanager = null,
       alertWebhook = null,
@@ -76,6 +77,7 @@ export class TestNode {
           | 'nats'
           | 'packAfterMs'
           | 'prices'
+          | 'teamSettings'
           | 'tls'
           | 'redaction'
           | 'policyConfirmations'
@@ -114,6 +116,7 @@ export class TestNode {
         packAfterMs,
         nats,
         prices,
+        teamSettings,
         alertRules,
         alertmanager,
         alertWebhook,

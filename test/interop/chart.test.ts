@@ -56,6 +56,17 @@ test.for(['YAML', 'text'])('members get the alert rules that the values give as 
   );
 });
 
+test('members get the team settings from the values', async ({ skip }) => {
+  const helm = join(await installKubernetes(skip), 'helm');
+  const values = '--set=teamSettings.searches[0].name=Errors,teamSettings.searches[0].query=error';
+  const manifests = normalize(parseManifests(renderChart(helm, 'quorate', chart, values)));
+  const { data } = manifests['ConfigMap quorate-team-settings'] as unknown as { data: { 'settings.json': string } };
+  expect(JSON.parse(data['settings.json'])).toEqual({ searches: [{ name: 'Errors', query: 'error' }] });
+  expect(JSON.stringify(manifests['StatefulSet quorate'])).toMatch(
+    /QUORATE_TEAM_SETTINGS","value":"\/team-settings\/settings.json".*"mountPath":"\/team-settings".*"quorate-team-settings"/,
+  );
+});
+
 test('the chart renders the same objects as cluster/k8s', async ({ skip }) => {
   const programs = await installKubernetes(skip);
   const [helm, kubectl] = [join(programs, 'helm'), join(programs, 'kubectl')];

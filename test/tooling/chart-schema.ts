@@ -42,6 +42,7 @@ export function renderChartSchema(): string {
         resources: { type: 'object' },
       }),
       secret: stringSchema,
+      teamSettings: { type: ['object', 'string', 'null'] },
       alertRules: { type: ['object', 'string', 'null'] },
       env: listSchema,
       envFrom: listSchema,

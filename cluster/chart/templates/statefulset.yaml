@@ -16,6 +16,12 @@
 {{- end }}
 {{- $settings = merge dict $settings (dict "alert-rules" "/alert-rules/rules.yaml") }}
 {{- end }}
+{{- if .Values.teamSettings }}
+{{- if get ($settings | default dict) "team-settings" }}
+{{- fail "teamSettings and settings.team-settings are mutually exclusive" }}
+{{- end }}
+{{- $settings = merge dict $settings (dict "team-settings" "/team-settings/settings.json") }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -91,12 +97,18 @@ spec:
           volumeMounts:
             {{- include "quorate.volumeMounts" . | indent 12 }}
             - { name: data, mountPath: /data }
+            {{- if .Values.teamSettings }}
+            - { name: team-settings, mountPath: /team-settings, readOnly: true }
+            {{- end }}
             {{- if .Values.alertRules }}
             - { name: alert-rules, mountPath: /alert-rules, readOnly: true }
             {{- end }}
-      {{- if or .Values.tls .Values.secret .Values.volumes .Values.alertRules }}
+      {{- if or .Values.tls .Values.secret .Values.volumes .Values.alertRules .Values.teamSettings }}
       volumes:
         {{- include "quorate.volumes" . | indent 8 }}
+        {{- if .Values.teamSettings }}
+        - { name: team-settings, configMap: { name: {{ $name }}-team-settings } }
+        {{- end }}
         {{- if .Values.alertRules }}
         - { name: alert-rules, configMap: { name: {{ $name }}-alert-rules } }
         {{- end }}

@@ -18,6 +18,7 @@ import { AuditFile } from '../../platform/real/audit-file.ts';
 import type { WatchedFile } from '../watched-file.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { PeerTls } from '../../platform/real/peer-tls.ts';
+import { openTeamSettings, type TeamSettingsLookup } from '../ui/team-settings.ts';
 
 export interface ApiResources extends Pick<ServerOptions, 'audit' | 'metrics' | 'tls' | 'warnings'> {
   readonly auth: AuthSetup;
@@ -26,6 +27,7 @@ export interface ApiResources extends Pick<ServerOptions, 'audit' | 'metrics' | 
   readonly webhook: Webhook | null;
   readonly alerting: Alerting | null;
   readonly prices: PriceList | undefined;
+  readonly getTeamSettings: TeamSettingsLookup | undefined;
   /** Files that are reloaded while the node runs. The caller starts and stops watching them. */
   readonly watchedFiles: readonly Pick<WatchedFile, 'startWatching' | 'reload' | 'close'>[];
 }
@@ -42,6 +44,7 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
   const { tls, peerTls, files: certificateFiles } = await openCertificates(config, deps);
   const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, deps);
   const prices = config.prices === null ? null : await FilePriceList.open(config.prices, deps);
+  const teamSettings = config.teamSettings === null ? null : await openTeamSettings(config.teamSettings, deps);
   // Loaded on demand, because the YAML parser would slow the start of every node.
   const alerting =
     config.alertRules === null
@@ -58,9 +61,15 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
     peerTls,
     webhook: webhook?.webhook ?? null,
     prices: prices?.prices,
-    watchedFiles: [...certificateFiles, prices?.file, ...auth.files, webhook?.file, ...(alerting?.files ?? [])].filter(
-      (file) => file !== undefined,
-    ),
+    getTeamSettings: teamSettings?.lookup,
+    watchedFiles: [
+      ...certificateFiles,
+      prices?.file,
+      teamSettings?.file,
+      ...auth.files,
+      webhook?.file,
+      ...(alerting?.files ?? []),
+    ].filter((file) => file !== undefined),
   };
 }
 

@@ -109,6 +109,7 @@ function createApiOptions(
     executor,
     json,
     prices,
+    getTeamSettings: resources.getTeamSettings,
   };
 }
 

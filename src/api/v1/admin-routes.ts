@@ -414,6 +414,13 @@ export const adminRoutes = {
     query: { cell, consistency: ignoredField },
     response: { description: 'The tenants of the client.', json: 'tenantList' },
   },
+  getTeamSettings: {
+    ...statusDefaults,
+    path: '/api/v1/team-settings',
+    summary: 'Get the shared saved searches and the log URL template',
+    query: { cell, consistency: ignoredField },
+    response: { description: 'The settings from the `--team-settings` file.', json: 'teamSettings' },
+  },
   listStoredTenants: {
     ...deletionDefaults,
     method: 'GET',

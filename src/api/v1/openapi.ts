@@ -52,7 +52,7 @@ const tags = [
   },
   {
     name: 'Cluster',
-    paths: /\/v1\/(cluster|log|openapi|tenants)\b/,
+    paths: /\/v1\/(cluster|log|openapi|team-settings|tenants)\b/,
     description: 'Status, membership, backups and metadata.',
   },
   { name: 'Deletions', paths: /\/deletions/, description: 'Permanent deletion of traces.' },

@@ -5,10 +5,8 @@
 import { readFieldValues } from '../encoded-fields.ts';
 import { eventAttributesTag, keyTag, textTag, valueTag } from '../span-tags.ts';
 import { concatBytes, encodeBytesField } from '../wire.ts';
-import { severityKey } from './stored-record.ts';
+import { severityKey, severityLevelKey } from './stored-record.ts';
 
-/** The range that the severity number is in, such as `ERROR` for 17 to 20. */
-const severityLevelKey = 'log.severity_level';
 /** The writer of a record, if it is not the writer of its span. */
 export const recordWriterKey = 'quorate.writer';
 

@@ -29,6 +29,8 @@ export const recordScopeMarker: Uint8Array = Uint8Array.of(0x80, 0xc7, 0xff, 0xf
 
 export const bodyKey = 'log.body';
 export const severityKey = 'log.severity';
+/** The range that the severity number is in, such as `ERROR` for 17 to 20. */
+export const severityLevelKey = 'log.severity_level';
 
 /** Stands for the span ID of a record that has only a trace ID. */
 export const missingSpanId: Uint8Array = /* @__PURE__ */ new Uint8Array(8).fill(0xff);

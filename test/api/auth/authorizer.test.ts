@@ -122,6 +122,7 @@ test('every route and gRPC method declares the expected role', () => {
     'POST /api/v1/alerts/test': 'read',
     'GET /api/v1/openapi.json': 'read',
     'GET /api/v1/tenants': 'read',
+    'GET /api/v1/team-settings': 'read',
     'GET /api/v1/cluster': 'read',
     'GET /api/v1/cluster/digest': 'read',
     'GET /api/v1/cluster/history': 'read',

@@ -108,8 +108,8 @@ const alertRoutes = ['GET /api/v1/alerts', 'POST /api/v1/alerts/test'];
 /** The test data contains no log records. See log-record-restrictions.test.ts. */
 const logRoutes = ['GET /api/v1/traces/:traceId/logs'];
 
-/** Served from the `--prices` file. */
-const priceRoutes = ['GET /api/v1/prices'];
+/** Served from configuration files. */
+const fileRoutes = ['GET /api/v1/prices', 'GET /api/v1/team-settings'];
 
 /** Reports the size of the archive files, and no span data. */
 const archiveSizeRoutes = ['GET /api/v1/traces/archived'];
@@ -133,7 +133,7 @@ test('this file covers every route that requires the read role', () => {
     ...changeRoutes,
     ...alertRoutes,
     ...logRoutes,
-    ...priceRoutes,
+    ...fileRoutes,
     ...archiveSizeRoutes,
     ...permissionRoutes,
     ...mcpRoutes,

@@ -12,5 +12,6 @@ export * from './deletions.ts';
 export * from './errors.ts';
 export * from './otlp.ts';
 export * from './statistics.ts';
+export * from './team-settings.ts';
 export * from './tenants.ts';
 export * from './traces.ts';
