@@ -1,9 +1,11 @@
 /** HTTP client for the node that served this page. It uses only the public API (docs/http.md). */
 
-import { listMissingCells } from '../src/common/gap-encoding.ts';
+import { listMissingCells, parseGapHeaders } from '../src/common/gap-encoding.ts';
 import { type ServerSentEvent, readServerSentEvents } from '../src/common/server-sent-events.ts';
 import { tenantHeader } from '../src/common/tenants.ts';
 import { proxyPath } from './proxy-path.ts';
+import { observeServerTime } from './server-clock.ts';
+import { isPermanentGap } from '../src/common/gaps.ts';
 
 /** An error response from the node, or a failure to reach it. */
 export class ApiError extends Error {
@@ -88,6 +90,7 @@ interface RequestOptions extends RequestInit {
 /** Sends a request. Throws `ApiError` if the node is unreachable or returns an error. */
 export async function sendRequest(path: string, options: RequestOptions = {}): Promise<Response> {
   const requestToken = token;
+  const sentMs = Date.now();
   let response: Response;
   try {
     const authorization = requestToken === null ? {} : { authorization: `Bearer ${requestToken}` };
@@ -100,6 +103,7 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
     if (options.signal?.aborted === true) throw error;
     throw new ApiError('no-answer', 'This node is not responding. Check that it is running.');
   }
+  observeServerTime(response.headers.get('date'), sentMs);
   const missingCells = listMissingCells(response.headers);
   if (missingCells.length > 0) missingCellsListener(missingCells);
   if (response.ok) return response;
@@ -132,6 +136,17 @@ export async function getJson<Body>(
 ): Promise<Body> {
   const response = await sendRequest(buildRequestPath(path, parameters), signal === undefined ? {} : { signal });
   return (await response.json()) as Body;
+}
+
+/** Like `getJson`, but adds `hasExpired` if part of the requested time range is no longer stored. */
+export async function getRangeJson<Body>(
+  path: string,
+  parameters: QueryParameters,
+  signal: AbortSignal,
+): Promise<Body & { readonly hasExpired?: boolean }> {
+  const response = await sendRequest(buildRequestPath(path, parameters), { signal });
+  const hasExpired = parseGapHeaders(response.headers).some(isPermanentGap);
+  return { ...((await response.json()) as Body), ...(hasExpired && { hasExpired }) };
 }
 
 export const postJson = (path: string, body: object): Promise<Response> =>

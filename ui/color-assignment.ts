@@ -3,9 +3,11 @@
  * names, so every browser and every view shows the same colors. Other services are colored by a hash of their name.
  */
 import { hourMs } from '../src/common/units.ts';
-import { getJson } from './api.ts';
-import { assignedColors, hashServiceName, paletteSize } from './colors.ts';
-import { tokenVersion } from './token.ts';
+import { getJson, getTenant } from './api.ts';
+import { assignedColors, hashServiceName, paletteSize, storedColors } from './colors.ts';
+import { tokenVersion, authError } from './token.ts';
+import { proxyPath } from './proxy-path.ts';
+import type { CallRates } from './views/services/rates.ts';
 
 /** The palette starts with this many well-separated colors. The rest are used only when these run out. */
 const primaryColorCount = 10;
@@ -32,18 +34,45 @@ export function assignColorIndexes(services: readonly string[]): Map<string, num
   return indexes;
 }
 
-async function refreshColors(): Promise<void> {
+/** Stores hashes and not names, which the next user of the browser may not be allowed to read. */
+const getStorageKey = (): string => `quorate-colors${proxyPath} ${getTenant() ?? ''}`;
+
+/** Returns false if the list of services was unavailable or incomplete. */
+async function refreshColors(): Promise<boolean> {
+  // The views send their own requests and report failures.
+  const rates = await getJson<CallRates>('/api/v1/services', { step: hourMs }).catch(() => null);
+  if (rates === null) return false;
+  const isComplete = rates.summarisedFrom == null;
+  if (!isComplete && assignedColors.peek().size + storedColors.size > 0) return false;
+  const indexes = assignColorIndexes(rates.series.map(({ name }) => name));
+  storedColors.clear();
+  // Avoid redrawing every chart and row if nothing has changed.
+  if (JSON.stringify([...indexes]) !== JSON.stringify([...assignedColors.peek()])) assignedColors.value = indexes;
   try {
-    const { series } = await getJson<{ series: readonly { name: string }[] }>('/api/v1/services', { step: hourMs });
-    const indexes = assignColorIndexes(series.map(({ name }) => name));
-    // Avoid redrawing every chart and row if nothing has changed.
-    if (JSON.stringify([...indexes]) !== JSON.stringify([...assignedColors.peek()])) assignedColors.value = indexes;
+    localStorage.setItem(
+      getStorageKey(),
+      JSON.stringify(Array.from(indexes, ([name, index]) => [hashServiceName(name), index])),
+    );
   } catch {
-    // Keep the current colors. The views send their own requests and report failures.
+    // Storage is unavailable.
+  }
+  return isComplete;
+}
+
+async function refreshWithRetries(): Promise<void> {
+  for (let delayMs = 1_000; !(await refreshColors()) && delayMs < pollIntervalMs / 4; delayMs *= 2) {
+    await new Promise((resolve) => setTimeout(resolve, delayMs));
+    if (document.hidden || authError.peek() !== null) return;
   }
 }
 
 export function startColorAssignment(): void {
-  tokenVersion.subscribe(() => void refreshColors());
+  try {
+    for (const [hash, index] of JSON.parse(localStorage.getItem(getStorageKey()) ?? '[]') as [number, number][])
+      storedColors.set(hash, index);
+  } catch {
+    // Storage is unavailable or unreadable.
+  }
+  tokenVersion.subscribe(() => void refreshWithRetries());
   setInterval(() => document.hidden || void refreshColors(), pollIntervalMs);
 }

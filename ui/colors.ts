@@ -18,6 +18,8 @@ export const paletteSize = 20;
 
 /** The palette index of each active service, from color-assignment.ts. */
 export const assignedColors = signal<ReadonlyMap<string, number>>(new Map());
+/** The assignment of the previous page load, by name hash. It applies until the node has listed the services. */
+export const storedColors = new Map<number, number>();
 
 const isSystemDark = signal(false);
 
@@ -47,7 +49,8 @@ export function hashServiceName(service: string): number {
  */
 export function getServiceColor(service: string, excludedColors: readonly string[] = []): string {
   const colors = servicePalettes[isDark.value ? 'dark' : 'light'].split(' ');
-  const preferredIndex = assignedColors.value.get(service) ?? hashServiceName(service) % paletteSize;
+  const hash = hashServiceName(service);
+  const preferredIndex = assignedColors.value.get(service) ?? storedColors.get(hash) ?? hash % paletteSize;
   const candidates = [...colors.slice(preferredIndex), ...colors.slice(0, preferredIndex)];
   return candidates.find((color) => !excludedColors.includes(color)) ?? (candidates[0] as string);
 }
@@ -65,6 +68,7 @@ const cssVariables = [
   'ground',
   'raised',
   'error',
+  'warn',
   'accent',
   'chosen',
   'bar',

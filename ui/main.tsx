@@ -14,6 +14,7 @@ import { persistSettings } from './settings.ts';
 import { Shell } from './shell/shell.tsx';
 import { startTenantSelection } from './tenant.ts';
 import { restoreToken } from './token.ts';
+import { startTeamSettingsPolling } from './team-settings.ts';
 
 persistSettings();
 restoreToken();
@@ -27,4 +28,5 @@ void loadSession();
 setDefaultParameters(() => ({ consistency: currentLocation.peek().parameters['consistency'] }));
 detectAgents();
 startColorAssignment();
+startTeamSettingsPolling();
 render(<Shell />, document.body);

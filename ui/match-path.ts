@@ -21,3 +21,9 @@ function decodeSegment(segment: string): string {
     return segment;
   }
 }
+
+/** Well below the node's limit for a path parameter. */
+const maxSegmentLength = 200;
+
+/** Browsers and routers remove segments that are empty, `.` or `..`. Such names must go into the query string. */
+export const canBePathSegment = (name: string): boolean => !/^\.{0,2}$/.test(name) && name.length <= maxSegmentLength;

@@ -18,6 +18,8 @@ export interface UiRoute {
   readonly view: ComponentType<ViewProps>;
 }
 
+const ServiceView = lazy(async () => (await import('./views/services/service.tsx')).ServiceView);
+
 export const uiRoutes: readonly UiRoute[] = [
   { path: '/ui/', title: 'Traces', navLabel: 'Traces', shortcut: '1', view: TracesView },
   {
@@ -34,11 +36,9 @@ export const uiRoutes: readonly UiRoute[] = [
     shortcut: '2',
     view: lazy(async () => (await import('./views/services/services.tsx')).ServicesView),
   },
-  {
-    path: '/ui/services/:name',
-    title: 'Service',
-    view: lazy(async () => (await import('./views/services/service.tsx')).ServiceView),
-  },
+  { path: '/ui/services/:name', title: 'Service', view: ServiceView },
+  // Takes the name from the query string (see `canBePathSegment`).
+  { path: '/ui/service', title: 'Service', view: ServiceView },
   {
     path: '/ui/groups',
     title: 'Explore',

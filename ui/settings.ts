@@ -10,7 +10,7 @@ export interface UserSettings {
   readonly namesWidth: number;
   /** Width of the span details panel in px, or null to scale it with the window. */
   readonly detailsWidth: number | null;
-  /** URL template for logs, such as `https://logs/?trace={traceId}`. See trace/log-link.ts. */
+  /** URL template for logs, such as `https://logs/?trace={traceId}`. See src/common/log-link.ts. */
   readonly logs: string;
   /** Comma-separated attributes to show as columns in the trace list. */
   readonly columns: string;

@@ -74,6 +74,7 @@ export const viewShortcuts = {
   },
   trace: {
     flame: { keys: ['v'], description: 'Toggle the flame graph' },
+    events: { keys: ['o'], description: 'Toggle the list of events and log records' },
     compare: { keys: ['b'], description: 'Compare with the median trace, or two marked traces' },
     previousTrace: { keys: ['['], description: 'Previous trace of this operation' },
     nextTrace: { keys: [']'], description: 'Next trace of this operation' },

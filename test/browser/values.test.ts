@@ -71,12 +71,12 @@ test('collapses a 40-turn prompt to one screen, and expands the turn that matche
   expect(await page.title()).toBe('Trace · Quorate');
 });
 
-test('shows the stack trace first, with one line per frame', async () => {
+test('shows the exception first, with one line per stack frame', async () => {
   const { panel } = await openSpanPanel(
     Object.fromEntries(Array.from({ length: 130 }, (_, index) => [`key.${index}`, 'value'])),
   );
   const stackTrace = panel.getByRole('group', { name: 'Stack trace' });
-  expect((await stackTrace.boundingBox())?.y).toBeLessThan(500);
+  expect((await panel.getByText('exception.message').boundingBox())?.y).toBeLessThan(500);
   const height = async () => (await stackTrace.boundingBox())?.height ?? 0;
   const collapsedHeight = await height();
   await panel.getByRole('button', { name: /^Show all/ }).click();

@@ -149,3 +149,20 @@ test.each([
   const input = createInput('service:a', 2, { traces, trailer: lastPage });
   expect(buildTraceHeadline({ ...input, criteria: { ...input.criteria, ...range } })).toMatch(expected);
 });
+
+test.each([
+  [{}, /^312 traces/],
+  [{ isApproximate: true }, /^About 310 traces/],
+  [{ isComplete: false }, /^At least 312 traces/],
+  [{ count: 1 }, /^At least 2 traces/],
+])('uses the distinct count %j if the list has more pages', (changes, expected) => {
+  const input = createInput('error', 900, { traces, trailer: { searchedTo: null, next: 'more' } });
+  const traceCount = { count: 312, isComplete: true, isApproximate: false, expiredToMs: 0, ...changes };
+  expect(buildTraceHeadline({ ...input, traceCount })).toMatch(expected);
+});
+
+test('does not report that there were no traces in a range that has expired', () => {
+  const input = createInput('error', 0, { traces: [], trailer: lastPage });
+  const histogram = input.histogram && { ...input.histogram, expired: true as const };
+  expect(buildTraceHeadline({ ...input, histogram })).toContain('expired');
+});

@@ -5,9 +5,13 @@ import { h } from 'preact';
 import { expect, test } from 'vitest';
 import { currentLocation } from '../../ui/router.ts';
 import { ExceptionsView } from '../../ui/views/exceptions/exceptions.tsx';
-import { MapHeadline } from '../../ui/views/map/map-headline.tsx';
+import { MapHeadline, describeHealthyEdges } from '../../ui/views/map/map-headline.tsx';
 import { StoryView } from '../../ui/views/story/story.tsx';
 import { createPage } from './render.ts';
+import { NoSpans } from '../../ui/views/services/no-spans.tsx';
+import { Neighbors } from '../../ui/views/services/neighbors.tsx';
+import { describeEmptyComparison } from '../../ui/views/traces/per-operation-differences.ts';
+import { getChartCoverage } from '../../ui/views/traces/chart-coverage.ts';
 
 test.each([
   [{}, true],
@@ -16,6 +20,7 @@ test.each([
 ])('with the headers %j, claims that no span recorded an exception: %s', async (headers, isComplete) => {
   const text = await createPage(() => ({ series: [] }), headers).show(h(ExceptionsView, {}));
   expect(text.includes('No spans recorded an exception')).toBe(isComplete);
+  expect(text.includes('No exceptions found')).toBe(isComplete);
   expect(text.includes('Not all exceptions could be counted')).toBe(!isComplete);
 });
 
@@ -24,11 +29,14 @@ test.each([
   // `more` marks a map as incomplete, and `summarisedFrom` means that older spans have not been counted yet.
   [{ more: true }, false],
   [{ summarisedFrom: 1 }, false],
+  [{ hasExpired: true }, false],
 ])('with an empty map and %j, claims that there were no spans: %s', async (coverage, isComplete) => {
   const page = createPage(() => null);
   const map = { nodes: [], edges: [], periodSeconds: 60, periodLabel: 'today', ...coverage };
   const describeMap = (center: string | null) => page.show(h(MapHeadline, { map, subgraph: { ...map, center } }));
   expect((await describeMap(null)) === 'No service sent spans today.').toBe(isComplete);
+  expect((await page.show(h(NoSpans, { coverage }))).includes('No spans')).toBe(isComplete);
+  expect(describeHealthyEdges(map, []).startsWith('No calls')).toBe(isComplete);
   expect((await describeMap('cart')) === 'cart was not seen today.').toBe(isComplete);
 });
 
@@ -48,4 +56,50 @@ test('the story view keeps the warning about an incomplete page after the next p
   const text = await page.click('Load later traces');
   expect(text).toContain('2 traces');
   expect(text).toContain('traces may be missing');
+});
+
+test('the map and the list of dependencies state the size of a sample', async () => {
+  const map = { nodes: [], edges: [], sample: { spans: 6, of: 256 } };
+  const neighbors = await createPage(() => null).show(
+    h(Neighbors, { name: 'cart', map, isCalled: true, isCalling: true }),
+  );
+  for (const text of [describeHealthyEdges(map, []), neighbors]) {
+    expect(text).toContain('6 of 256');
+    expect(text).not.toMatch(/No |None/);
+  }
+});
+
+test.each([
+  [{}, false, true],
+  [{}, true, false],
+  [{ sampled: true }, false, false],
+  [{ inside: 2 }, false, false],
+])(
+  'with the comparison %j and partial operations (%s), claims no differences: %s',
+  (changes, isPartial, isComplete) => {
+    const overall = { query: '', inside: 23, outside: 64, differences: [], sampled: false, ...changes };
+    expect(
+      describeEmptyComparison(overall, { findings: [], comparedCount: 7, isPartial }).includes('No differences'),
+    ).toBe(isComplete);
+  },
+);
+
+test.each([
+  ['an exact count', {}, {}, 0, null],
+  ['a count that timed out', { searchedTo: '30000000' }, {}, 0, 30],
+  ['expired time', {}, {}, 20, 20],
+  ['a sample, beyond the list', { sample: { traces: 8 } }, {}, 0, 50],
+  ['a sample with a complete list', { sample: { blocks: 1, of: 9 } }, { next: null }, 0, null],
+  ['a sample with a truncated list', { sample: { blocks: 1, of: 9 } }, { next: null, truncated: true }, 0, 110],
+])('hatches the heatmap as needed for %s', (_, counts, list, expiredToMs, expectedMs) => {
+  const steps = { fromMs: 10, stepMs: 100, counts: [0], errors: [0], durations: [], errorDurations: [] };
+  const criteria = { q: '', from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' } as const;
+  const search = { criteria, traces: [], trailer: { searchedTo: '50000000', next: 'more', ...list } };
+  const coverage = getChartCoverage(
+    { ...steps, counted: 'all', searchedTo: null, ...counts },
+    search,
+    expiredToMs,
+    'utc',
+  );
+  expect(coverage.completeFromMs).toBe(expectedMs);
 });

@@ -20,10 +20,12 @@ export interface TraceHistogram {
   readonly searchedTo: string | null;
   /** Whether the counts are exact, bounded or estimated from a sample. */
   readonly counted: CountAccuracy;
+  /** Set if part of the time range has expired. Queries with several groups of conditions do not report it. */
+  readonly expired?: true;
   /** Set on a partial result that will be followed by another. */
   readonly isPart?: true;
-  /** Present if only a sample was counted. `traces` is the number of traces in the sample. */
-  readonly sample?: { readonly traces?: number };
+  /** Present if only a sample was counted. `traces` is the number of traces in the sample, or else `blocks` of `of` were read. */
+  readonly sample?: { readonly traces?: number; readonly blocks?: number; readonly of?: number };
 }
 
 /**

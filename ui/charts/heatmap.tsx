@@ -177,7 +177,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
         {incompleteColumnCount === 0 ? null : (
           <div
             class="uncounted"
-            title="Not counted yet"
+            title="Not fully searched"
             style={{ 'grid-row': '1 / -1', 'grid-column': `1 / ${incompleteColumnCount + 1}` }}
           />
         )}

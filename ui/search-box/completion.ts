@@ -5,6 +5,8 @@ import { getCachedJson } from './request-cache.ts';
 import { formatQueryKey, formatQueryValue, spanKinds } from './query-syntax.ts';
 import { fetchMatchingConditions } from './query-correction.ts';
 import { type SavedSearch, savedSearches } from './saved-searches.ts';
+import { teamSearches } from '../team-settings.ts';
+import { canBePathSegment } from '../match-path.ts';
 
 export interface Suggestion {
   /** Replaces the word before the caret. */
@@ -111,6 +113,7 @@ const suggestStoredValues = async (typedText: string): Promise<Suggestion[]> =>
 export const suggestSavedSearches = (searches: readonly SavedSearch[], typedText: string): Suggestion[] =>
   searches
     .filter(({ name }) => typedText === '' || name?.toLowerCase().includes(typedText.toLowerCase()) === true)
+    .filter(({ q }, index, matches) => matches.findIndex((match) => match.q === q) === index)
     .map(({ q, name }) => ({ text: q, description: name ?? 'Recent search' }));
 
 /**
@@ -118,7 +121,10 @@ export const suggestSavedSearches = (searches: readonly SavedSearch[], typedText
  * service that it selects.
  */
 export async function getSuggestions(query: string, word: PartialWord): Promise<Suggestion[]> {
-  const savedMatches = query.trim() === word.text ? suggestSavedSearches(savedSearches.peek(), word.text) : [];
+  const savedMatches =
+    query.trim() === word.text
+      ? suggestSavedSearches([...teamSearches.peek(), ...savedSearches.peek()], word.text)
+      : [];
   const conditions = (await suggestConditions(query, word)).filter(({ text }) =>
     savedMatches.every((suggestion) => suggestion.text !== text),
   );
@@ -181,7 +187,9 @@ async function suggestConditions(query: string, word: PartialWord): Promise<Sugg
     );
   } else if (operator === '=' && field !== '*') {
     const key = field.startsWith('"') ? (JSON.parse(field) as string) : field;
-    const path = `/api/v1/attributes/${encodeURIComponent(key)}/values?limit=50`;
+    const path = canBePathSegment(key)
+      ? `/api/v1/attributes/${encodeURIComponent(key)}/values?limit=50`
+      : `/api/v1/attributes/values?limit=50&key=${encodeURIComponent(key)}`;
     const prefix = encodeURIComponent(typedText.replaceAll('"', ''));
     const prefixMatches = prefix === '' ? [] : await fetchAttributeValues(`${path}&prefix=${prefix}`);
     suggestions = suggestValues(prefixMatches.length > 0 ? prefixMatches : await fetchAttributeValues(path), '');

@@ -28,10 +28,19 @@ export function Menu({ label, children }: { readonly label: string; readonly chi
   }, []);
   return (
     <details ref={menuRef} class="menu">
-      <summary class="button">{label}</summary>
+      <summary class="button" onClick={toggleMenu}>
+        {label}
+      </summary>
       <div>{children}</div>
     </details>
   );
+}
+
+/** Opens the menu synchronously and focuses its text field, so that the next key does not trigger a shortcut. */
+function toggleMenu(event: Event): void {
+  event.preventDefault();
+  const menu = (event.currentTarget as Element).closest('details');
+  if (menu?.toggleAttribute('open') === true) menu.querySelector<HTMLElement>('input[type=text]')?.focus();
 }
 
 interface MenuItemProps {

@@ -8,6 +8,7 @@ import { getNodeUrl } from '../proxy-path.ts';
 import { settings } from '../settings.ts';
 import { copyToClipboard } from '../shell/clipboard.ts';
 import { dayMs, hourMs, minuteMs } from '../../src/common/units.ts';
+import { getServerTimeMs } from '../server-clock.ts';
 
 export const periodPresets = {
   '15m': { ms: 15 * minuteMs, label: '15 minutes' },
@@ -99,7 +100,7 @@ const minPeriodMs = 10_000;
 export function getEffectivePeriod(
   { durationMs, label, endMs }: ViewPeriod,
   firstSpanMs: number | null,
-  nowMs: number = Date.now(),
+  nowMs: number = getServerTimeMs(),
 ): EffectivePeriod {
   const periodEndMs = endMs ?? nowMs;
   if (firstSpanMs === null || firstSpanMs - (periodEndMs - durationMs) < negligibleFraction * durationMs)

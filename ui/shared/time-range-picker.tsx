@@ -3,6 +3,7 @@ import { formatTime, toMs, toNs } from '../format.ts';
 import { settings, type UserSettings } from '../settings.ts';
 import { showToast } from '../shell/clipboard.ts';
 import { closeMenu, Menu } from './menu.tsx';
+import { getServerTimeMs } from '../server-clock.ts';
 
 export interface DisplayedRange {
   /** The start in ns since the epoch, or null for a relative range. */
@@ -34,7 +35,7 @@ export function formatInputValues(
 
 export function TimeRangePicker({ displayed, onSelect }: TimeRangePickerProps) {
   const { zone } = settings.value;
-  const [startInputValue, endInputValue] = formatInputValues(displayed, zone, Date.now());
+  const [startInputValue, endInputValue] = formatInputValues(displayed, zone, getServerTimeMs());
   const submit = (event: Event): void => {
     event.preventDefault();
     const form = event.currentTarget as HTMLFormElement;

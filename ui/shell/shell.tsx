@@ -13,7 +13,7 @@ import { updateSettings, settings } from '../settings.ts';
 import { clearStoredToken, authError, tokenVersion } from '../token.ts';
 import { copyToClipboard, toastMessage } from './clipboard.ts';
 import { HelpDialog, isHelpOpen } from './help.tsx';
-import { buildLogLink, logPlaceholders } from '../trace/log-link.ts';
+import { isLogUrlTemplate, logPlaceholders } from '../../src/common/log-link.ts';
 import { clusterStatus, clusterError } from '../cluster-status.ts';
 import { currentUser, getSignInLink, signOut } from '../session.ts';
 import { AuthBanner } from './auth-banner.tsx';
@@ -21,6 +21,7 @@ import { EmptyState } from '../shared/layout.tsx';
 import { Menu, MenuItem } from '../shared/menu.tsx';
 import { summarizeStatus } from './status-summary.ts';
 import { findUnavailableTenant, TenantSwitcher, UnavailableTenant } from './tenant-switcher.tsx';
+import { teamSettings } from '../team-settings.ts';
 
 const getNavRoutes = (): UiRoute[] =>
   uiRoutes.filter(({ navLabel, isVisible }) => navLabel !== undefined && isVisible?.value !== false);
@@ -108,7 +109,10 @@ export function Shell() {
             </a>
           </EmptyState>
         ) : (
-          <View key={`${path} ${isStaleReadEnabled()} ${tokenVersion.value}`} path={match?.parameters ?? {}} />
+          <View
+            key={`${path} ${currentLocation.value.parameters['name']} ${isStaleReadEnabled()} ${tokenVersion.value}`}
+            path={match?.parameters ?? {}}
+          />
         )}
       </main>
       <HelpDialog>
@@ -127,22 +131,21 @@ function matchRoute(path: string): { readonly route: UiRoute; readonly parameter
   return null;
 }
 
-const sampleLogFields = { traceId: '', spanId: '', service: '', startMs: 0, endMs: 0 };
-
 /** Input for the URL template of a span's logs. */
 function LogUrlSetting() {
   const { logs } = settings.value;
-  const isInvalid = logs !== '' && buildLogLink(logs, sampleLogFields) === null;
+  const isInvalid = logs !== '' && !isLogUrlTemplate(logs);
   return (
     <label class="logs">
       Log URL template{' '}
       <input
         value={logs}
-        placeholder="https://logs.example/?trace={traceId}&from={start}"
+        placeholder={teamSettings.value?.logUrlTemplate ?? 'https://logs.example/?trace={traceId}&from={start}'}
         spellcheck={false}
         onInput={({ currentTarget }) => updateSettings({ logs: currentTarget.value.trim() })}
       />
       <small class={isInvalid ? 'warn' : 'quiet'}>
+        {teamSettings.value?.logUrlTemplate == null ? null : "Leave this empty to use your team's template. "}
         {isInvalid
           ? 'Enter a URL that starts with https:// or http:// and a host name.'
           : `Placeholders: ${logPlaceholders.map((placeholder) => `{${placeholder}}`).join(' ')}. If the URL returns JSON, as Loki does, the log lines appear in the span details.`}

@@ -128,18 +128,31 @@ function renderRow(
   setText(groupSize, size > 1 ? `×${formatCount(size)}` : '');
   let ownErrorCount = 0;
   let descendantErrors = 0;
+  let eventCount = 0;
+  let exceptionCount = 0;
   const firstMember = rows.firstMember[row] as number;
   for (let memberIndex = firstMember; memberIndex < firstMember + size; memberIndex += 1) {
-    ownErrorCount += trace.isError[rows.members[memberIndex] as number] as number;
-    descendantErrors += trace.descendantErrors[rows.members[memberIndex] as number] as number;
+    const member = rows.members[memberIndex] as number;
+    ownErrorCount += trace.isError[member] as number;
+    descendantErrors += trace.descendantErrors[member] as number;
+    eventCount += (trace.firstEvent[member + 1] as number) - (trace.firstEvent[member] as number);
+    exceptionCount += trace.exceptionCount[member] as number;
+    if (isOpen === false) exceptionCount += trace.descendantExceptions[member] as number;
   }
   // A collapsed row always shows the number of errors that it hides.
   const hiddenErrorCount = isOpen === false ? descendantErrors : 0;
   const errorCount = ownErrorCount + hiddenErrorCount;
+  // Next to the size of a group, a bare number would be ambiguous.
+  const errorLabel =
+    size > 1 ? ` ${pluralize(errorCount, 'error')}` : hiddenErrorCount > 0 ? formatCount(errorCount) : '';
+  setText(errorBadge, errorCount > 0 ? `✕${errorLabel}` : exceptionCount > 0 ? '▲' : '');
+  const exceptionLabel = exceptionCount > 0 ? pluralize(exceptionCount, 'exception') : '';
+  errorBadge.title =
+    hiddenErrorCount > 0 ? `${pluralize(hiddenErrorCount, 'error')} in collapsed spans` : exceptionLabel;
   setText(
-    errorBadge,
-    errorCount === 0 ? '' : errorCount === 1 && ownErrorCount === 1 ? '✕' : `✕${formatCount(errorCount)}`,
+    bar,
+    [describeRow(scene, row), eventCount > 0 && pluralize(eventCount, 'event'), exceptionLabel]
+      .filter(Boolean)
+      .join(', '),
   );
-  errorBadge.title = hiddenErrorCount > 0 ? `${pluralize(hiddenErrorCount, 'error')} in collapsed spans` : '';
-  setText(bar, describeRow(scene, row));
 }

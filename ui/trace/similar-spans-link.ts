@@ -3,6 +3,7 @@ import { formatUrl } from '../router.ts';
 import { formatQueryKey, formatQueryValue, toGroupKey } from '../search-box/query-syntax.ts';
 import { toNs } from '../format.ts';
 import { hourMs, minuteMs } from '../../src/common/units.ts';
+import { getServerTimeMs } from '../server-clock.ts';
 
 export interface SpanIdentity {
   readonly service: string;
@@ -16,7 +17,7 @@ export interface SpanIdentity {
 export function buildSimilarSpansLink(
   key: string,
   { service, operation, kind, startMs }: SpanIdentity,
-  nowMs = Date.now(),
+  nowMs = getServerTimeMs(),
 ): string {
   const q = `service:${formatQueryValue(service)} operation:${formatQueryValue(operation)}${kind === '' ? '' : ` kind:${kind}`}`;
   const fromMs = minuteMs * Math.floor((startMs - hourMs / 2) / minuteMs);

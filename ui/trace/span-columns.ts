@@ -9,6 +9,7 @@ import { placeholderKeyValue } from '../../src/otlp/logs/placeholder.ts';
 import {
   attributesTag,
   endTimeTag,
+  eventsTag,
   kindTag,
   nameTag,
   parentSpanIdTag,
@@ -27,9 +28,9 @@ const makeBytesTag = (field: number): number => makeTag(field, wireTypes.bytes);
  * The tag shared by `resource_spans` of TracesData, `resource` of ResourceSpans, `scope` of ScopeSpans, `attributes` of
  * Resource, and `key` of KeyValue.
  */
-const field1Tag = makeBytesTag(1);
+export const field1Tag = makeBytesTag(1);
 /** The tag shared by `scope_spans` of ResourceSpans, `spans` of ScopeSpans, and `value` of KeyValue. */
-const field2Tag = makeBytesTag(2);
+export const field2Tag = makeBytesTag(2);
 /** The field number that SDKs from 2022 and earlier use for `scope_spans`. */
 const legacyScopeSpansTag = makeBytesTag(1000);
 
@@ -63,6 +64,7 @@ const columnNames = [
   'kind',
   'status',
   'isPlaceholder',
+  'eventCount',
   'idHigh',
   'idLow',
   // Both halves are 0 if the span has no parent.
@@ -169,6 +171,7 @@ export class SpanColumnTable {
     let kind = 0;
     let status = 0;
     let isPlaceholder = false;
+    let eventCount = 0;
     let startHigh = 0;
     let startLow = 0;
     let endHigh = 0;
@@ -212,7 +215,10 @@ export class SpanColumnTable {
         const length = reader.readLength();
         status = readStatusCode(new WireReader(page, reader.offset, reader.offset + length));
         reader.advance(length);
-      } else reader.skip(tag);
+      } else {
+        if (tag === eventsTag) eventCount += 1;
+        reader.skip(tag);
+      }
     }
     const slot = hashToSlot(idHigh, idLow);
     const previousInSlot = this.#slotHeads[slot] as number;
@@ -239,6 +245,7 @@ export class SpanColumnTable {
     target.kind[span] = kind < spanKindNames.length ? kind : 0;
     target.status[span] = status;
     target.isPlaceholder[span] = isPlaceholder ? 1 : 0;
+    target.eventCount[span] = eventCount;
     target.idHigh[span] = idHigh;
     target.idLow[span] = idLow;
     target.parentHigh[span] = parentHigh;

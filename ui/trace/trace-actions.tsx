@@ -12,6 +12,7 @@ import type { TraceReader } from './trace-reader.ts';
 import { getRootOperation, findNextTrace, findPreviousTrace } from './same-operation.ts';
 import { findMainRoot, noIndex } from './trace.ts';
 import { nsPerMs } from '../../src/common/units.ts';
+import { getServerTimeMs } from '../server-clock.ts';
 
 interface TraceActionsProps {
   readonly id: string;
@@ -38,7 +39,7 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
       // `like` is the number of traces that the median was taken from.
       return navigate(`/ui/compare/${id}/${median.traceId}?like=${median.count}`);
     }
-    const nowNs = BigInt(Date.now()) * nsPerMs;
+    const nowNs = BigInt(getServerTimeMs()) * nsPerMs;
     const traceId = await (relation === 'earlier'
       ? findPreviousTrace(rootOperation)
       : findNextTrace(rootOperation, nowNs));

@@ -30,11 +30,11 @@ export interface TraceViewerProps extends VisualizationProps {
 }
 
 /** `rows`, the waterfall, is the default and has no URL parameter. */
-type ViewMode = 'rows' | 'flame' | 'conversation';
+type ViewMode = 'rows' | 'flame' | 'conversation' | 'events';
 
 function getViewMode(): ViewMode {
   const { view, as } = currentLocation.value.parameters;
-  if (view === 'conversation') return view;
+  if (view === 'conversation' || view === 'events') return view;
   return as === 'flame' ? as : 'rows';
 }
 
@@ -42,7 +42,7 @@ function getViewMode(): ViewMode {
 function toggleViewMode(targetMode: ViewMode): void {
   const nextMode = getViewMode() === targetMode ? 'rows' : targetMode;
   replaceParameters({
-    view: nextMode === 'conversation' ? nextMode : null,
+    view: nextMode === 'conversation' || nextMode === 'events' ? nextMode : null,
     as: nextMode === 'flame' ? nextMode : null,
   });
 }
@@ -59,12 +59,19 @@ export function TraceViewer({
   usePrintLayout(state);
   const mode = getViewMode();
   useShortcuts({
-    ...(liveFeatures === undefined ? {} : { flame: () => toggleViewMode('flame') }),
+    ...(liveFeatures === undefined
+      ? {}
+      : { flame: () => toggleViewMode('flame'), events: () => toggleViewMode('events') }),
     ...(state.run.value != null || mode === 'conversation'
       ? { conversation: () => toggleViewMode('conversation') }
       : {}),
   });
-  const Visualization = { rows: WaterfallView, flame: liveFeatures?.Flame ?? WaterfallView, conversation }[mode];
+  const Visualization = {
+    rows: WaterfallView,
+    flame: liveFeatures?.Flame ?? WaterfallView,
+    events: liveFeatures?.Events ?? WaterfallView,
+    conversation,
+  }[mode];
   return (
     <>
       <TraceHeader loaded={loaded} state={state} actions={actions} liveFeatures={liveFeatures} />
@@ -88,6 +95,7 @@ function TraceHeader({ loaded, state, actions, liveFeatures }: TraceHeaderProps)
   const root = findMainRoot(trace);
   const run = state.run.value;
   const mode = getViewMode();
+  const eventCount = trace.eventLevel.length;
   const hasFlame = liveFeatures !== undefined;
   const hasConversation = run != null || mode === 'conversation';
   const renderModeButton = (targetMode: ViewMode, label: string, title?: string) => (
@@ -134,10 +142,15 @@ function TraceHeader({ loaded, state, actions, liveFeatures }: TraceHeaderProps)
             <div class="segmented" role="group" aria-label="View">
               {renderModeButton('rows', 'Waterfall')}
               {hasFlame ? renderModeButton('flame', 'Flame graph', 'Shortcut: v') : null}
+              {hasFlame && (eventCount > 0 || mode === 'events')
+                ? renderModeButton('events', `Events (${formatCount(eventCount)})`, 'Shortcut: o')
+                : null}
               {hasConversation ? renderModeButton('conversation', 'Conversation', 'Shortcut: r') : null}
             </div>
           ) : null}
-          {mode === 'conversation' ? null : <SpanFilters state={state} hasErrors={errorCount > 0} />}
+          {mode === 'conversation' || mode === 'events' ? null : (
+            <SpanFilters state={state} hasErrors={errorCount > 0} />
+          )}
         </div>
         <p class={completeness.severity === 'good' ? 'quiet' : 'warn'}>
           <span class={completeness.severity}>{completeness.severity === 'good' ? '✓' : '⚠'}</span> {completeness.text}
@@ -153,7 +166,8 @@ interface TraceFactsProps extends Pick<TraceViewerProps, 'loaded' | 'state'> {
   readonly errorCount: number;
 }
 
-function TraceFacts({ state, loaded: { trace }, errorCount }: TraceFactsProps) {
+function TraceFacts({ state, loaded: { trace, isComplete }, errorCount }: TraceFactsProps) {
+  const exceptionCount = useMemo(() => trace.exceptionCount.reduce((sum, count) => sum + count, 0), [trace]);
   const { zone } = settings.value;
   const serviceCount = useMemo(
     () => new Set(trace.service.filter((_, span) => trace.isPlaceholder[span] === 0)).size,
@@ -174,7 +188,11 @@ function TraceFacts({ state, loaded: { trace }, errorCount }: TraceFactsProps) {
       <DetailRow name="Services">{formatCount(serviceCount)}</DetailRow>
       <DetailRow name="Errors">
         {errorCount === 0 ? (
-          0
+          isComplete ? (
+            0
+          ) : (
+            '…'
+          )
         ) : (
           <button
             class="bare danger"
@@ -186,6 +204,18 @@ function TraceFacts({ state, loaded: { trace }, errorCount }: TraceFactsProps) {
           </button>
         )}
       </DetailRow>
+      {exceptionCount === 0 ? null : (
+        <DetailRow name="Exceptions">
+          <button
+            class="bare danger"
+            aria-label={pluralize(exceptionCount, 'exception')}
+            title="Go to the next exception"
+            onClick={() => state.selectNext(1, (span) => trace.exceptionCount[span] !== 0, 'span with an exception')}
+          >
+            ▲ {formatCount(exceptionCount)}
+          </button>
+        </DetailRow>
+      )}
     </dl>
   );
 }

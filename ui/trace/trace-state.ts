@@ -249,7 +249,9 @@ export class TraceState {
       this.select(span);
       return;
     }
-    showToast(`There is no ${noun} in this trace.`);
+    showToast(
+      `There is no ${noun} in ${this.loaded.peek()?.isComplete === true ? 'this trace' : 'the spans loaded so far'}.`,
+    );
   }
 
   /** Selects the cause of the trace's failure first, and then each error in order. */

@@ -18,6 +18,7 @@ const LiveConversation = lazy(async () => (await import('./agents/live-conversat
 const LiveDetailsPanel = lazy(async () => (await import('./live-details-panel.tsx')).LiveDetailsPanel);
 const liveFeatures: LiveFeatures = {
   Flame: lazy(async () => (await import('./flame/flame-graph.tsx')).FlameGraph),
+  Events: lazy(async () => (await import('./events/event-list.tsx')).EventList),
   Minimap: MinimapView,
   buildConversationLink,
 };

@@ -8,11 +8,12 @@
 import { formatDuration, truncateMiddle } from '../format.ts';
 import { isConsumer, type SpanColumnTable } from './span-columns.ts';
 import { statusCode } from '../../src/otlp/constants.ts';
+import { buildEventColumns, type EventColumns } from './events/event-columns.ts';
 
 /** Sentinel for a missing span or row index. */
 export const noIndex = -1;
 
-export interface Trace {
+export interface Trace extends EventColumns {
   /** The length of each array, which includes placeholders. */
   readonly count: number;
   /** The number of spans, excluding placeholders. */
@@ -57,6 +58,7 @@ export interface Trace {
   readonly depth: Uint32Array;
   /** Number of failed spans below each span. */
   readonly descendantErrors: Uint32Array;
+  readonly descendantExceptions: Uint32Array;
   /** 1 if the span's parent is missing from the trace, or is a placeholder. */
   readonly isOrphan: Uint8Array;
   /** Number of distinct missing parents. */
@@ -80,15 +82,7 @@ export function buildTrace(columns: SpanColumnTable): Trace {
   const { order } = treeLinks;
 
   const isError = Uint8Array.from(copyColumn('status'), (status) => (status === statusCode.error ? 1 : 0));
-  const descendantErrors = new Uint32Array(count);
-  for (let index = count - 1; index >= 0; index -= 1) {
-    const span = order[index] as number;
-    const parentSpan = parent[span] as number;
-    if (parentSpan !== noIndex)
-      descendantErrors[parentSpan] =
-        (descendantErrors[parentSpan] as number) + (descendantErrors[span] as number) + (isError[span] as number);
-  }
-
+  const events = buildEventColumns(columns, times.originNs, times.startNs);
   const service = copyColumn('envelope').map((envelope) => columns.envelopes[envelope]?.service ?? 0);
   const name = copyColumn('name');
   const address = copyColumn('address');
@@ -109,10 +103,24 @@ export function buildTrace(columns: SpanColumnTable): Trace {
     idLow: copyColumn('idLow'),
     parent,
     ...treeLinks,
-    descendantErrors,
+    ...events,
+    descendantErrors: sumDescendants(isError, order, parent),
+    descendantExceptions: sumDescendants(events.exceptionCount, order, parent),
     isOrphan,
     orphanCount,
   };
+}
+
+/** Returns, for each span, the sum of `values` over its descendants. */
+function sumDescendants(values: ArrayLike<number>, order: Uint32Array, parent: Int32Array): Uint32Array {
+  const sums = new Uint32Array(order.length);
+  for (let index = order.length - 1; index >= 0; index -= 1) {
+    const span = order[index] as number;
+    const parentSpan = parent[span] as number;
+    if (parentSpan !== noIndex)
+      sums[parentSpan] = (sums[parentSpan] as number) + (sums[span] as number) + (values[span] as number);
+  }
+  return sums;
 }
 
 /** Returns the trace with each span shifted by `shiftNs`, and the origin moved to the new earliest start. */

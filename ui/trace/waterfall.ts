@@ -9,9 +9,10 @@ import { getRangeLength, computeTicks } from '../charts/range.ts';
 import type { Palette } from '../colors.ts';
 import { formatTick } from '../format.ts';
 import { RowElementPool } from './row-elements.ts';
-import type { TraceRows } from './rows.ts';
+import { getRowSpans, type TraceRows } from './rows.ts';
 import { rowHeightPx, type Scene } from './scene.ts';
 import { formatSpanDuration, getEndNs } from './trace.ts';
+import { eventLevels } from './events/event-columns.ts';
 
 export interface WaterfallElements {
   readonly scroller: HTMLElement;
@@ -26,6 +27,8 @@ export interface WaterfallElements {
 const maxScrollHeightPx = 15_000_000;
 const barTopPx = 4;
 const barHeightPx = 15;
+/** Keeps event markers from being cut off at the edges. */
+const markerMarginPx = 7;
 /** Spacing of the dotted line that marks an untraced gap. */
 const dotSpacingPx = 6;
 
@@ -233,6 +236,39 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
   }
   const text = `${formatSpanDuration(trace, rows.span[row] as number, sumNs)}${groupSize > 1 ? ' total' : ''}`;
   drawLabel(ctx, text, { left: leftmostX, right: rightmostX, width, top, palette });
+  if (trace.eventLevel.length > 0) drawEventMarkers(ctx, scene, row, { top, width, scale });
+}
+
+/** Draws a diamond for each event, and a larger triangle for each exception. Important events are drawn on top. */
+function drawEventMarkers(
+  ctx: CanvasRenderingContext2D,
+  { trace, rows, range, palette }: Scene,
+  row: number,
+  { top, width, scale }: RowGeometry,
+): void {
+  const levelByX = new Map<number, number>();
+  for (const span of getRowSpans(rows, row))
+    for (let event = trace.firstEvent[span] as number; event < (trace.firstEvent[span + 1] as number); event += 1) {
+      // A log record can lie outside the trace. Its marker then appears at the edge.
+      const ns = Math.min(
+        trace.extentNs,
+        Math.max(0, (trace.startNs[span] as number) + (trace.eventOffsetNs[event] as number)),
+      );
+      if (ns < range.from || ns > range.to) continue;
+      const x = Math.round(Math.min(width - markerMarginPx, Math.max(markerMarginPx, (ns - range.from) * scale)));
+      levelByX.set(x, Math.max(levelByX.get(x) ?? 0, trace.eventLevel[event] as number));
+    }
+  // The outline separates a marker from any service color.
+  ctx.strokeStyle = palette.raised;
+  ctx.lineWidth = 3;
+  ctx.lineJoin = 'round';
+  for (const [x, level] of [...levelByX].sort((a, b) => a[1] - b[1])) {
+    const shape = level === eventLevels.exception ? 'l7 13h-14z' : 'l4 4-4 4-4-4z';
+    const marker = new Path2D(`M${x} ${top + 1}${shape}`);
+    ctx.fillStyle = [palette.text, palette.warn][level] ?? palette.error;
+    ctx.stroke(marker);
+    ctx.fill(marker);
+  }
 }
 
 /** Draws the duration next to the bar, because no text color is readable on every service color. */

@@ -1,6 +1,5 @@
 /** Tests that the link to a service leads to that service, whatever its name. */
 import { expect, test } from 'vitest';
-import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { matchPath } from '../../../ui/match-path.ts';
 import { parseLocation } from '../../../ui/router.ts';
 import { buildServiceLink } from '../../../ui/views/services/service-link.ts';
@@ -9,8 +8,9 @@ test.each(['cart', 'a/../b', '...', '?#%'])('links to the page of the service %j
   expect(matchPath('/ui/services/:name', parseLocation(buildServiceLink(name)).path)).toEqual({ name });
 });
 
-test.each(['', '.', '..'])('links to the traces of the service %j, whose name cannot be a path segment', (name) => {
-  const { path, parameters } = parseLocation(buildServiceLink(name));
-  expect(path).toBe('/ui/');
-  expect(parseQuery(parameters['q'] ?? '').traces).toMatchObject({ spans: { kind: 'service', test: { text: name } } });
-});
+test.each(['', '.', '..', 'x'.repeat(2_000)])(
+  'uses the query string for a name that cannot be a path segment (%#)',
+  (name) => {
+    expect(parseLocation(buildServiceLink(name))).toEqual({ path: '/ui/service', parameters: { name } });
+  },
+);

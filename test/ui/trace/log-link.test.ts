@@ -1,6 +1,6 @@
 /** Tests the URL templates that link a span to its logs. */
 import { expect, test } from 'vitest';
-import { buildLogLink } from '../../../ui/trace/log-link.ts';
+import { buildLogLink } from '../../../src/common/log-link.ts';
 
 const variables = {
   traceId: '4bf9',

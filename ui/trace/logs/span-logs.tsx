@@ -24,7 +24,7 @@ export function SpanLogs({ url }: { readonly url: string }) {
   const { lines, warning } = value;
   return (
     <section>
-      <h3>{lines.length === 0 ? 'No logs' : pluralize(lines.length, 'log line')}</h3>
+      <h3>{lines.length === 0 ? (warning === null ? 'No logs' : 'Logs') : pluralize(lines.length, 'log line')}</h3>
       {warning === null ? null : <p class="warn">Some lines may be missing: {warning}</p>}
       <ul class="attributes">
         {lines.slice(0, visibleCount).map(({ timeNs, text }, index) => (

@@ -42,10 +42,12 @@ export function AttributeList({ title, attributes, pattern, links, isShownWhenEm
 /** Number of attributes shown initially. Nearly all spans have fewer, but agent spans can have 10,000. */
 const initialAttributeCount = 200;
 
-/** Sorts by key, with the body of a log record and stack traces first because they matter most. */
+const leadingKeys = [bodyKey, 'exception.type', 'exception.message'];
+
+/** Sorts by key, with `leadingKeys` and then stack traces first because they matter most. */
 function filterAndSort(attributes: readonly DisplayAttribute[], pattern: RegExp | null): DisplayAttribute[] {
   const getSortKey = ({ key }: DisplayAttribute): string =>
-    `${key === bodyKey ? 0 : /stack_?trace$/i.test(key) ? 1 : 2}${key}`;
+    `${leadingKeys.includes(key) ? `0${leadingKeys.indexOf(key)}` : /stack_?trace$/i.test(key) ? 1 : 2}${key}`;
   return attributes
     .filter(({ key, value }) => pattern === null || pattern.test(`${key} ${value}`))
     .toSorted((a, b) => (getSortKey(a) < getSortKey(b) ? -1 : 1));

@@ -1,4 +1,4 @@
-/** Chooses a layout for a string: prose, SQL with one clause per line, or a stack trace whose lines never wrap. */
+/** Chooses a layout for a string: prose, SQL with one clause per line, or a stack trace. */
 
 export type TextLayout = 'prose' | 'sql' | 'frames';
 

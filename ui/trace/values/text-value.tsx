@@ -54,7 +54,7 @@ function LongText({ name, text, pattern }: TextValueProps) {
         ref={textRef}
         dir="auto"
         class={`text ${layout}${isExpanded ? '' : ' folded'}`}
-        {...(layout === 'frames' ? { tabIndex: 0, role: 'group', 'aria-label': 'Stack trace' } : {})}
+        {...(layout === 'frames' ? { role: 'group', 'aria-label': 'Stack trace' } : {})}
       >
         {highlightMatches(excerpt, pattern)}
       </div>

@@ -26,6 +26,7 @@ import {
   buildExceptionQuery,
 } from './fetch-exceptions.ts';
 import { useRowNavigation } from '../../shared/use-row-navigation.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
 
 const comparators = {
   count: (a: ExceptionGroup, b: ExceptionGroup) => b.total - a.total,
@@ -57,7 +58,8 @@ export function ExceptionsView() {
       if (searchText !== '') replaceParameters({ find: null });
       else navigate(service === null ? buildServicesLink() : buildServiceLink(service));
     },
-    copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.durationMs, period.endMs ?? Date.now()),
+    copyLink: () =>
+      copyPeriodLink((period.endMs ?? getServerTimeMs()) - period.durationMs, period.endMs ?? getServerTimeMs()),
   });
   const allServicesButton =
     service === null ? undefined : (
@@ -80,7 +82,7 @@ export function ExceptionsView() {
           {value === null ? (
             <EmptyState title="Counting exceptions…" />
           ) : value.groups.length === 0 ? (
-            <EmptyState title="No exceptions found">
+            <EmptyState title={value.isPartial ? 'The count is incomplete' : 'No exceptions found'}>
               Spans with an error status appear here only if they also record an exception event.
             </EmptyState>
           ) : rows.length === 0 ? (
@@ -170,7 +172,7 @@ function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
         <Sparkline values={counts} />
       </td>
       <td class="number first">{formatClock(firstMs, zone)}</td>
-      <td class="number last">{formatClock(Math.min(lastMs, Date.now()), zone)}</td>
+      <td class="number last">{formatClock(Math.min(lastMs, getServerTimeMs()), zone)}</td>
     </tr>
   );
 }
@@ -178,11 +180,10 @@ function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
 function Headline({ report, service }: { readonly report: ExceptionReport; readonly service: string | null }) {
   const { groups, isPartial, periodLabel } = report;
   const spanCount = groups.reduce((sum, { total }) => sum + total, 0);
+  if (spanCount === 0 && isPartial) return <>The exceptions {periodLabel} could not all be counted.</>;
   return (
     <>
-      {spanCount === 0
-        ? `No ${isPartial ? 'counted ' : ''}spans`
-        : `${isPartial ? 'At least ' : ''}${pluralize(spanCount, 'span')}`}
+      {spanCount === 0 ? 'No spans' : `${isPartial ? 'At least ' : ''}${pluralize(spanCount, 'span')}`}
       {service === null ? null : (
         <>
           {' '}

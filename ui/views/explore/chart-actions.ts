@@ -8,6 +8,7 @@ import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
 import { buildRowLink, isStepUnsearched, toTimeParameters, toTimeRange, type TraceSelection } from './explore-rows.ts';
 import type { ExploreResult } from './fetch-result.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
 
 const zoomTo = (range: AxisRange): void => pushParameters({ ...toTimeParameters(range), last: null, step: null });
 
@@ -16,7 +17,7 @@ export const zoomIn = (result: ExploreResult, steps: AxisRange): void => zoomTo(
 /** Triples the time range, without extending it into the future. */
 export function zoomOut({ range }: ExploreResult): void {
   const lengthMs = getRangeLength(range);
-  const to = Math.max(range.to, Math.min(Date.now(), range.to + lengthMs));
+  const to = Math.max(range.to, Math.min(getServerTimeMs(), range.to + lengthMs));
   zoomTo({ from: to - 3 * lengthMs, to });
 }
 
@@ -41,7 +42,10 @@ export const isPartialStep = (result: ExploreResult, step: number): boolean =>
 export function describeSteps(result: ExploreResult, steps: AxisRange): string {
   const { from, to } = toTimeRange(result, steps);
   const format = (ms: number): string =>
-    formatTime(ms, settings.value.zone, { date: Date.now() - from > dayMs, fraction: false }).replace(/:00$/, '');
+    formatTime(ms, settings.value.zone, { date: getServerTimeMs() - from > dayMs, fraction: false }).replace(
+      /:00$/,
+      '',
+    );
   const text = `${format(from)} to ${format(to)}`;
   if (isStepUnsearched(result.response, steps.from)) return `${text} (not fully searched)`;
   return isPartialStep(result, steps.from) ? `${text} (partial step)` : text;

@@ -5,6 +5,7 @@ import { toGroupKey } from '../../search-box/query-syntax.ts';
 import { periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
 import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
 import type { SearchCriteria } from '../traces/search.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
 
 /**
  * Returns a link that groups the searched spans by `groupKey`, which is a built-in field or an attribute key in query
@@ -13,7 +14,7 @@ import type { SearchCriteria } from '../traces/search.ts';
 export function buildGroupsLink(
   groupKey: string,
   { q, from, to, over, upTo }: SearchCriteria,
-  nowMs = Date.now(),
+  nowMs = getServerTimeMs(),
 ): string {
   const parameters = {
     q: setLastCondition(q, null),
@@ -27,7 +28,7 @@ export function buildGroupsLink(
 }
 
 /** Returns the URL changes that apply the query's `last:` condition, if it has one, to a statistics view. */
-export const toPeriodChanges = (q: string, nowMs = Date.now()): ParameterChanges =>
+export const toPeriodChanges = (q: string, nowMs = getServerTimeMs()): ParameterChanges =>
   parseLastCondition(q) === null
     ? {}
     : { last: null, from: null, to: null, ...toPeriodParameters(q, null, null, nowMs) };

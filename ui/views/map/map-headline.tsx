@@ -3,7 +3,7 @@ import type { MapEdge } from '../../../src/common/api-types.ts';
 import { pluralize } from '../../format.ts';
 import { findWorstEdge } from './edge-severity.ts';
 import { formatFailures, formatPercent, isComplete } from '../services/rates.ts';
-import type { ServiceMap, TimedServiceMap } from './service-map.ts';
+import { describeMapSample, isSampledMap, type ServiceMap, type TimedServiceMap } from './service-map.ts';
 import { formatNodeName, NodeName } from './edge-description.tsx';
 import type { Subgraph } from './subgraph.ts';
 
@@ -37,7 +37,7 @@ export function MapHeadline({ map, subgraph }: { readonly map: TimedServiceMap; 
   const dependencyCount = map.edges.filter(({ from }) => from === center).length;
   return (
     <>
-      {name} had {atLeast}
+      {name} had {isSampledMap(map) ? 'at least ' : atLeast}
       {pluralize(callerCount, 'known caller')} and {pluralize(dependencyCount, 'dependency', 'dependencies')}{' '}
       {periodLabel}.
     </>
@@ -46,12 +46,14 @@ export function MapHeadline({ map, subgraph }: { readonly map: TimedServiceMap; 
 
 /** Describes edges without failures. Only exact and complete counts prove that no call failed. */
 export function describeHealthyEdges(map: ServiceMap, edges: readonly MapEdge[]): string {
-  if (edges.length === 0) return 'No calls between services were found.';
+  if (isSampledMap(map)) return describeSampling(map);
   const isExact = isComplete(map) && edges.every(({ about: isEstimate }) => isEstimate !== true);
-  return isExact
-    ? 'None of the calls on this map failed.'
-    : 'No failures were found among the calls that were examined.';
+  if (!isExact) return 'Not all calls were examined, so calls and failures may be missing.';
+  return edges.length === 0 ? 'No calls between services were found.' : 'None of the calls on this map failed.';
 }
+
+const describeSampling = (map: ServiceMap): string =>
+  `The map is partly based on ${describeMapSample(map)}, so calls and failures may be missing.`;
 
 /** Returns `25% of calls`, `1 of 3 calls` or `An estimated 25% of calls`. */
 export const describeEdgeFailures = (map: ServiceMap, { errors, calls, about: isEstimate }: MapEdge): string =>
@@ -74,6 +76,7 @@ export function WorstEdge(props: {
         <>
           <a href={buildFailedLink(edge)}>{describeEdgeFailures(map, edge)}</a> from <NodeName name={edge.from} /> to{' '}
           <NodeName name={edge.to} /> failed.
+          {isSampledMap(map) ? <span class="quiet"> {describeSampling(map)}</span> : null}
         </>
       )}
     </p>

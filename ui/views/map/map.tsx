@@ -37,6 +37,7 @@ import { EdgeDescription, NodeName } from './edge-description.tsx';
 import { findBusiestService, selectSubgraph, type Subgraph } from './subgraph.ts';
 import { buildEdgeQuery } from './edge-query.ts';
 import { type Direction, type MapSelection, moveSelection } from './keyboard-navigation.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
 
 /** The node or edge that the user selected. Module-level, so that it survives navigating away and back. */
 const selectionSignal = signal<MapSelection | null>(null);
@@ -125,7 +126,8 @@ export function MapView() {
     },
   });
   useShortcuts({
-    copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.durationMs, period.endMs ?? Date.now()),
+    copyLink: () =>
+      copyPeriodLink((period.endMs ?? getServerTimeMs()) - period.durationMs, period.endMs ?? getServerTimeMs()),
     table: () => setDisplay(isTable ? 'graph' : 'table'),
     ...(subgraph === null || isTable
       ? {}
@@ -179,7 +181,7 @@ export function MapView() {
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {subgraph.nodes.length === 0 ? (
-        <NoSpans />
+        <NoSpans coverage={value} />
       ) : (
         <>
           <Card

@@ -4,6 +4,8 @@ import { getJson, type QueryParameters } from '../../api.ts';
 import { getEffectivePeriod, type ViewPeriod } from '../../shared/period.ts';
 import { fetchRates } from '../services/fetch-rates.ts';
 import { getCoveredMs, isComplete, trimRates } from '../services/rates.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
+import { formatCount, pluralize } from '../../format.ts';
 
 /** Response of `GET /api/v1/map` (docs/http.md). */
 export interface ServiceMap {
@@ -13,7 +15,17 @@ export interface ServiceMap {
   readonly more?: boolean;
   /** The time in ms from which the counts are complete, or null if all of them are. */
   readonly summarisedFrom?: number | null;
+  readonly hasExpired?: boolean;
+  /** How many spans were read to find the calls that only their parent spans identify. */
+  readonly sample?: { readonly spans: number; readonly of: number };
 }
+
+/** A sampled map can lack edges, even if those that it has are exact. */
+export const isSampledMap = ({ sample }: ServiceMap): boolean => sample !== undefined && sample.spans < sample.of;
+
+/** Returns `a sample of 6 of 256 spans`. */
+export const describeMapSample = ({ sample }: ServiceMap): string =>
+  `a sample of ${formatCount(sample?.spans ?? 0)} of ${pluralize(sample?.of ?? 0, 'span')}`;
 
 export const fetchServiceMap = async (parameters: QueryParameters, signal: AbortSignal): Promise<ServiceMap> =>
   dropApportionedErrors(await getJson<ServiceMap>('/api/v1/map', parameters, signal));
@@ -80,9 +92,10 @@ export async function fetchMap(
     fetchServiceMap({ ...period.getParameters(), ...neighborhood }, signal),
     fetchRates('/api/v1/services', period.getParameters(), signal),
   ]);
-  const rates = trimRates(untrimmedRates, Date.now(), period);
+  const rates = trimRates(untrimmedRates, getServerTimeMs(), period);
   return {
     ...map,
+    hasExpired: untrimmedRates.hasExpired === true,
     periodSeconds: (rates.firstMs === null ? period.durationMs : getCoveredMs(rates)) / 1_000,
     periodLabel: getEffectivePeriod(period, rates.firstMs).label,
   };

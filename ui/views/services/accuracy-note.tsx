@@ -17,6 +17,7 @@ export function AccuracyNote({ rates }: { readonly rates: TrimmedRates }) {
       {typeof accuracy === 'object' && 'atMost' in accuracy
         ? ` Some exports were resent, so the number of distinct spans is between ${formatCount(accuracy.atLeast)} and ${formatCount(accuracy.atMost)}.`
         : null}
+      {rates.hasExpired === true ? ' Older spans in this time range have expired.' : null}
       {isTruncated === true ? ' Some rows are omitted, because their names are too long or too numerous.' : null}
     </p>
   );

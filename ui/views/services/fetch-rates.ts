@@ -1,8 +1,9 @@
 /** Fetches call rates at a resolution that suits the time for which there is data. */
-import { getJson, type QueryParameters } from '../../api.ts';
+import { getRangeJson, type QueryParameters } from '../../api.ts';
 import { toNs } from '../../format.ts';
 import { type CallRates, findFirstActiveStep } from './rates.ts';
 import { minuteMs } from '../../../src/common/units.ts';
+import { canBePathSegment } from '../../match-path.ts';
 
 /**
  * Fetches call rates. If the first half of the period is empty, as on a new cluster, fetches the non-empty part again
@@ -13,11 +14,17 @@ export async function fetchRates(
   parameters: QueryParameters,
   signal: AbortSignal,
 ): Promise<CallRates & { readonly parameters: QueryParameters }> {
-  const rates = await getJson<CallRates>(path, parameters, signal);
+  const rates = await getRangeJson<CallRates>(path, parameters, signal);
   const { fromMs, stepMs, series } = rates;
   const firstStep = findFirstActiveStep(rates);
   const stepCount = series[0]?.calls.length ?? 0;
   if (firstStep === null || firstStep < stepCount / 2 || stepMs === minuteMs) return { ...rates, parameters };
   const narrowed = { ...parameters, from: toNs(fromMs + firstStep * stepMs) };
-  return { ...(await getJson<CallRates>(path, narrowed, signal)), parameters: narrowed };
+  return { ...(await getRangeJson<CallRates>(path, narrowed, signal)), parameters: narrowed };
 }
+
+/** Returns the request for one service's rates. Older nodes accept the name only in the path. */
+export const buildServiceRatesRequest = (service: string): { readonly path: string; readonly service?: string } =>
+  canBePathSegment(service)
+    ? { path: `/api/v1/services/${encodeURIComponent(service)}/red` }
+    : { path: '/api/v1/services/red', service };

@@ -2,7 +2,7 @@
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import { getServiceColor } from '../../colors.ts';
 import { pluralize } from '../../format.ts';
-import { countUnattributedCalls, type ServiceMap } from '../map/service-map.ts';
+import { countUnattributedCalls, type ServiceMap, describeMapSample, isSampledMap } from '../map/service-map.ts';
 import { buildTracesLink } from '../../shared/period.ts';
 import { buildEdgeQuery } from '../map/edge-query.ts';
 import { ErrorRateLink } from './error-rate-link.tsx';
@@ -53,6 +53,8 @@ export function Neighbors({ name, map, isCalled, isCalling }: NeighborsProps) {
     const edges = map.edges
       .filter((edge) => edge[endpoint === 'from' ? 'to' : 'from'] === name)
       .toSorted((a, b) => b.errors - a.errors);
+    if (edges.length === 0 && hasCalls && isSampledMap(map))
+      return <span class="quiet">Could not be determined from {describeMapSample(map)}</span>;
     if (edges.length === 0) return <span class="quiet">{describeMissingNeighbors(hasCalls, isComplete(map))}</span>;
     const unattributedCount = endpoint === 'from' ? countUnattributedCalls(map, name) : 0;
     return (

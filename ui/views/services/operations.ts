@@ -2,7 +2,7 @@
 import { getJson } from '../../api.ts';
 import { toNs } from '../../format.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
-import { fetchRates } from './fetch-rates.ts';
+import { fetchRates, buildServiceRatesRequest } from './fetch-rates.ts';
 import {
   type CallRates,
   formatOperationLabel,
@@ -15,6 +15,7 @@ import {
   mergeSeries,
   trimRates,
 } from './rates.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
 
 export interface ServiceRates {
   readonly rates: TrimmedRates;
@@ -25,8 +26,8 @@ export interface ServiceRates {
 }
 
 export async function fetchServiceRates(name: string, period: ViewPeriod, signal: AbortSignal): Promise<ServiceRates> {
-  const path = `/api/v1/services/${encodeURIComponent(name)}/red`;
-  const operationRates = await fetchRates(path, { ...period.getParameters(), by: 'call' }, signal);
+  const { path, service } = buildServiceRatesRequest(name);
+  const operationRates = await fetchRates(path, { ...period.getParameters(), service, by: 'call' }, signal);
   const { fromMs, stepMs, series } = operationRates;
   const stepCount = series[0]?.calls.length ?? 1;
   // Pin the steps of a relative period, in case a minute boundary passes between the two requests.
@@ -34,13 +35,13 @@ export async function fetchServiceRates(name: string, period: ViewPeriod, signal
     period.last === null
       ? operationRates.parameters
       : { from: toNs(fromMs), to: toNs(fromMs + stepCount * stepMs), step: stepMs };
-  const serviceRates = await getJson<CallRates>(path, { ...stepParameters, by: 'service' }, signal);
+  const serviceRates = await getJson<CallRates>(path, { ...stepParameters, service, by: 'service' }, signal);
   const [incomingSeries] = serviceRates.series;
   const isCalled = incomingSeries?.calls.some((count) => count > 0) === true;
   const combinedSeries = isCalled ? incomingSeries : mergeSeries(name, series);
   const { series: trimmedSeries, ...rates } = trimRates(
     { ...operationRates, series: [combinedSeries, ...series] },
-    Date.now(),
+    getServerTimeMs(),
     period,
   );
   const [overall = combinedSeries, ...operationSeries] = trimmedSeries;

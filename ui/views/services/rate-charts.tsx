@@ -31,6 +31,8 @@ export interface RateChartsProps {
 /** The error axis extends to at least this percentage, so that the bars stay low if only a few calls fail. */
 const minErrorAxisPercent = 10;
 
+const incompleteCaption = 'Not fully counted';
+
 const latencyLines = [
   { label: 'p50', quantile: 0.5, color: 'text' },
   { label: 'p95', quantile: 0.95, color: 'accent' },
@@ -43,6 +45,8 @@ const latencyLegend = [
 export function RateCharts({ series, rates, marks, cursor, callFilter }: RateChartsProps) {
   const { fromMs, stepMs } = rates;
   const { zone } = settings.value;
+  const countedFromMs = rates.summarisedFrom ?? fromMs;
+  const isCounted = (step: number): boolean => fromMs + step * stepMs >= countedFromMs;
   const stepCount = series.calls.length;
   const callRates = toRatesPerSecond(series.calls, rates);
   const peakCallRate = Math.max(0, ...callRates);
@@ -62,17 +66,25 @@ export function RateCharts({ series, rates, marks, cursor, callFilter }: RateCha
    * series.
    */
   const createCaptionFormatter =
-    (describeSeries: (slicedSeries: RateSeries) => string) =>
+    (describeSeries: (slicedSeries: RateSeries, isComplete: boolean) => string) =>
     (range: AxisRange | null): string =>
       range === null
-        ? describeSeries(series)
-        : `${describeRange(range)}: ${describeSeries(sliceSeries(series, range))}`;
+        ? describeSeries(series, isCounted(0))
+        : `${describeRange(range)}: ${describeSeries(sliceSeries(series, range), isCounted(range.from))}`;
   const describeCalls = ({ from, to }: AxisRange): string => {
     const callCount = sumValues(series.calls.slice(from, to));
+    if (!isCounted(from)) return incompleteCaption;
     const elapsedMs = Math.min(to * stepMs, rates.durationMs) - from * stepMs;
     return `${pluralize(callCount, 'call')}, ${formatRate((1_000 * callCount) / Math.max(1_000, elapsedMs))}/s`;
   };
-  const sharedProps = { fromMs, stepMs, steps: stepCount, marks, cursor };
+  const sharedProps = {
+    fromMs,
+    stepMs,
+    steps: stepCount,
+    marks,
+    cursor,
+    unsearched: [{ fromMs, toMs: countedFromMs }],
+  };
   const openTraces = (overrides: Partial<CallFilter>, selectedSteps: AxisRange, durations?: DurationRange): void =>
     navigate(buildStepTracesLink({ ...callFilter, ...overrides }, { fromMs, stepMs }, selectedSteps, durations));
   return (
@@ -150,15 +162,21 @@ const sliceSeries = (
   fineDurations: fineDurations.slice(from, to),
 });
 
-function describeErrors({ calls, errors }: RateSeries): string {
+function describeErrors({ calls, errors }: RateSeries, isComplete: boolean): string {
   const errorCount = sumValues(errors);
   return errorCount === 0
-    ? 'No errors'
+    ? isComplete
+      ? 'No errors'
+      : incompleteCaption
     : `${formatCount(errorCount)} of ${pluralize(sumValues(calls), 'call')} failed (${formatPercent(errorCount, sumValues(calls))})`;
 }
 
-function describeDurations({ fineDurations }: RateSeries): string {
+function describeDurations({ fineDurations }: RateSeries, isComplete: boolean): string {
   const mergedDurations = mergeDurations(fineDurations);
   const [p50Ns, p95Ns] = [computeQuantileNs(mergedDurations, 0.5), computeQuantileNs(mergedDurations, 0.95)];
-  return p50Ns === null || p95Ns === null ? 'No calls' : `p50 ${formatDuration(p50Ns)}, p95 ${formatDuration(p95Ns)}`;
+  return p50Ns === null || p95Ns === null
+    ? isComplete
+      ? 'No calls'
+      : incompleteCaption
+    : `p50 ${formatDuration(p50Ns)}, p95 ${formatDuration(p95Ns)}`;
 }

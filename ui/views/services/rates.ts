@@ -29,11 +29,15 @@ export interface CallRates {
   readonly summarisedFrom: number | null;
   /** Whether some series are missing, because their names are too long or too numerous. */
   readonly more?: boolean;
+  /** From the response headers: whether part of the period is no longer stored. */
+  readonly hasExpired?: boolean;
 }
 
+export type Coverage = Partial<Pick<CallRates, 'summarisedFrom' | 'more' | 'hasExpired'>>;
+
 /** Whether a response covers every span in its period. Only then can a view state that something did not happen. */
-export const isComplete = (coverage: { readonly summarisedFrom?: number | null; readonly more?: boolean }): boolean =>
-  coverage.summarisedFrom == null && coverage.more !== true;
+export const isComplete = (coverage: Coverage): boolean =>
+  coverage.summarisedFrom == null && coverage.more !== true && coverage.hasExpired !== true;
 
 export interface SeriesSummary extends RateSeries {
   /** Number of calls, and number of failed calls. */
@@ -87,7 +91,9 @@ export function trimRates(rates: CallRates, nowMs: number, period?: ViewPeriod):
   const elapsedMs = Math.max(1_000, Math.min(endMs - fromMs, stepCount * stepMs));
   const endStep = Math.ceil(elapsedMs / stepMs);
   const firstActiveStep = findFirstActiveStep(rates);
-  const startStep = Math.max(0, Math.min(firstActiveStep ?? endStep, endStep - minSteps));
+  // Steps that have not been counted stay in the chart, which hatches them.
+  const startStep =
+    rates.summarisedFrom != null ? 0 : Math.max(0, Math.min(firstActiveStep ?? endStep, endStep - minSteps));
   const trim = <Value>(values: readonly Value[]): readonly Value[] => values.slice(startStep, endStep);
   return {
     ...rates,

@@ -44,14 +44,15 @@ import { buildExceptionsLink, buildMapLink, buildServicesLink, buildServiceLink 
 import { getSortProps } from './sort-header.tsx';
 import { type CallFilter, buildCallQuery, buildStepTracesLink } from './call-query.ts';
 import { fetchVersionRates, findDeployments, getVersionLifetimes } from './versions.ts';
+import { IncompleteCount } from './no-spans.tsx';
 
 const pollIntervalMs = 30_000;
 /** The poll interval until the map has loaded. A busy node may time out on the first requests for it. */
 const mapRetryMs = 3_000;
 
 export function ServiceView({ path }: ViewProps) {
-  const name = path['name'] ?? '';
   const { parameters } = currentLocation.value;
+  const name = path['name'] ?? parameters['name'] ?? '';
   const { zone } = settings.value;
   const period = getPeriod(currentLocation.value);
   const { order, onSort } = getSortProps(seriesComparators, 'calls');
@@ -153,12 +154,16 @@ export function ServiceView({ path }: ViewProps) {
         />
         {error === null ? null : <ErrorMessage error={error} retry={retry} />}
         <Card>
-          <EmptyState title="No spans in this time range">
-            <p>Choose a longer time range, or check the name of the service.</p>
-            <a class="button" href={buildServicesLink()}>
-              View all services
-            </a>
-          </EmptyState>
+          {isComplete(rates) ? (
+            <EmptyState title="No spans in this time range">
+              <p>Choose a longer time range, or check the name of the service.</p>
+              <a class="button" href={buildServicesLink()}>
+                View all services
+              </a>
+            </EmptyState>
+          ) : (
+            <IncompleteCount coverage={rates} />
+          )}
         </Card>
       </div>
     );
@@ -304,7 +309,7 @@ function describeTraffic(
   isCalled: boolean,
 ): string {
   // Omitted operations do not affect the total of the incoming calls.
-  const isExact = isCalled ? rates.summarisedFrom === null : isComplete(rates);
+  const isExact = isComplete(isCalled ? { ...rates, more: false } : rates);
   const traffic = `${isExact ? '' : 'at least '}${formatTraffic(total, perSecond, isCalled ? 'call' : 'span')}`;
   const clause = `${isCalled ? 'handled' : 'recorded'} ${traffic} ${periodLabel}`;
   if (failed === 0) return isExact ? `${clause}, with no errors.` : `${clause}.`;

@@ -34,6 +34,7 @@ import { buildExceptionsLink, buildServiceLink } from './service-link.ts';
 import { getSortProps } from './sort-header.tsx';
 import { findMostFailing, findLargestSlowdown, hasHighestErrorRate } from './outliers.ts';
 import { buildCallQuery } from './call-query.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
 
 const pollIntervalMs = 30_000;
 /** Module-level, so that the selection survives navigating away and back. */
@@ -46,7 +47,7 @@ export function ServicesView() {
   const { value, error, retry } = useRequest(
     period.key,
     async (abortSignal) =>
-      trimRates(await fetchRates('/api/v1/services', period.getParameters(), abortSignal), Date.now(), period),
+      trimRates(await fetchRates('/api/v1/services', period.getParameters(), abortSignal), getServerTimeMs(), period),
     {
       keepsPrevious: true,
       pollIntervalMs: period.last === null ? 0 : pollIntervalMs,
@@ -98,7 +99,7 @@ export function ServicesView() {
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       <RecentChanges />
       {value === null ? null : summaries.length === 0 ? (
-        <NoSpans />
+        <NoSpans coverage={value} />
       ) : (
         <Card
           title="Services"
@@ -175,7 +176,7 @@ function Findings({
         isComplete(rates) ? (
           'No incoming calls failed.'
         ) : (
-          'None of the counted calls failed.'
+          'Not all calls were counted, so failures may be missing.'
         )
       ) : isComplete(rates) && failing.total >= minCallsForRate && hasHighestErrorRate(failing, summaries) ? (
         <>

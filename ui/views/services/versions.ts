@@ -3,9 +3,12 @@ import { getJson, type QueryParameters } from '../../api.ts';
 import type { ChartMark } from '../../charts/time-ticks.ts';
 import { truncateMiddle } from '../../format.ts';
 import { type CallRates, sumValues } from './rates.ts';
+import { buildServiceRatesRequest } from './fetch-rates.ts';
 
-export const fetchVersionRates = (service: string, period: QueryParameters, signal: AbortSignal): Promise<CallRates> =>
-  getJson(`/api/v1/services/${encodeURIComponent(service)}/red`, { ...period, by: 'version' }, signal);
+export function fetchVersionRates(name: string, period: QueryParameters, signal: AbortSignal): Promise<CallRates> {
+  const { path, service } = buildServiceRatesRequest(name);
+  return getJson(path, { ...period, service, by: 'version' }, signal);
+}
 
 /** The times between which each version was running. `value` is the version. */
 export interface VersionLifetimes {

@@ -7,6 +7,7 @@ import { formatQueryValue } from '../../search-box/query-syntax.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { correctFieldOperator, correctAttributeKey, extractAttributeKeys } from './key-correction.ts';
 import { findNearestName } from '../../../src/common/nearest-name.ts';
+import { type CallRates, isComplete } from '../services/rates.ts';
 
 const serviceConditionPattern = /(^|[\s({-])service([:=])(?:"([^"\\]+)"|([^\s"(){}*/]+))(?=$|[\s)}])/;
 
@@ -14,8 +15,8 @@ export function DidYouMean({ query }: { readonly query: string }) {
   const [, prefix = '', operator = '', quotedName, bareName = ''] = serviceConditionPattern.exec(query) ?? [];
   const name = quotedName ?? bareName;
   const { value: services } = useRequest(name || null, async (signal) => {
-    const { series } = await getJson<{ series: readonly { name: string }[] }>('/api/v1/services', {}, signal);
-    return series.map((entry) => entry.name);
+    const rates = await getJson<CallRates>('/api/v1/services', {}, signal);
+    return isComplete(rates) ? rates.series.map((entry) => entry.name) : null;
   });
   const { value: storedKeys } = useRequest(extractAttributeKeys(query).join(' ') || null, fetchAttributeKeys);
   const correctedQuery = correctFieldOperator(query);

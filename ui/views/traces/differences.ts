@@ -2,6 +2,7 @@
  * Differential analysis: what distinguishes a group of traces from the baseline of all other traces, and which findings
  * to report. In the API, `inside` fields describe the group and `outside` fields describe the baseline.
  */
+import { pluralize } from '../../format.ts';
 
 /** The number of times that the median trace of the group, and of the baseline, calls an operation. */
 export interface RepeatedCallCounts {
@@ -115,3 +116,7 @@ export const isMoreCommonInGroup = (
 /** Returns the possible causes that are more common in the group than in the baseline. */
 export const findCauses = (result: Differences): Difference[] =>
   result.differences.filter((difference) => isCause(difference) && isMoreCommonInGroup(difference, result));
+
+/** Returns `23 traces and 64 others`. */
+export const describeComparedTraces = ({ inside, outside }: GroupCounts): string =>
+  `${pluralize(inside, 'trace')} and ${pluralize(outside, 'other')}`;

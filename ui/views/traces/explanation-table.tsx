@@ -2,13 +2,13 @@
 import './explanation.css';
 import { replaceParameters, navigate } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { capitalize, pluralize } from '../../format.ts';
+import { capitalize } from '../../format.ts';
 import { Card } from '../../shared/layout.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { buildGroupsLink, parseConditionKey } from '../explore/explore-link.ts';
 import { isSampleTooSmall, type Difference, type Differences, hasEnoughToCompare } from './differences.ts';
-import { type PerOperationResult, compareByOperation } from './per-operation-differences.ts';
+import { type PerOperationResult, compareByOperation, describeEmptyComparison } from './per-operation-differences.ts';
 import { parseLastCondition, setLastCondition } from './search-period.ts';
 import type { SearchCriteria } from './search.ts';
 import { DifferenceText, type Explanation, noBaselineMessage } from './explanation.tsx';
@@ -37,15 +37,14 @@ export function ExplanationTable(props: Explanation & { readonly criteria: Searc
       onPartial,
     ),
   );
-  const { findings, comparedCount } = value ?? { findings: [], comparedCount: 0 };
+  const findings = value?.findings ?? [];
   const hasRows = comparison.differences.length + findings.length > 0;
   const describeStatus = (): string => {
     if (isLoading) return 'Comparing traces within each operation…';
-    if (error !== null) return 'Could not compare traces within each operation.';
+    if (error !== null || value === null) return 'Could not compare traces within each operation.';
     if (hasRows)
-      return `Counts are traces${comparison.sampled ? ' in a sample' : ''}. Attributes that differ only because some traces have more spans are omitted.`;
-    if (comparedCount > 0) return `No differences were found within ${pluralize(comparedCount, 'operation')}.`;
-    return hasEnoughToCompare(comparison) ? 'No differences were found.' : '';
+      return `Counts are traces${comparison.sampled || value.isPartial ? ' in a sample' : ''}. Attributes that differ only because some traces have more spans are omitted.`;
+    return describeEmptyComparison(comparison, value);
   };
   return (
     <Card

@@ -18,6 +18,7 @@ import {
   isMoreCommonInGroup,
   pickBestDifference,
   type RepeatedCallCounts,
+  describeComparedTraces,
 } from './differences.ts';
 import type { TraceGroupId } from './per-operation-differences.ts';
 import { ensureSpanCondition } from './search-period.ts';
@@ -140,15 +141,16 @@ export function ExplanationSummary({ comparison, group }: Explanation) {
   if (bestDifference === undefined)
     return (
       <p class="sentence quiet">
-        No attribute distinguishes {renderName(group.name)}
-        {comparison.sampled ? ' in this sample' : ''}. {renderToggle('Compare by operation')}
+        {comparison.sampled ? `A sample of ${describeComparedTraces(comparison)} does not show what` : 'No attribute'}{' '}
+        distinguishes {renderName(group.name)}. {renderToggle('Compare by operation')}
       </p>
     );
   return (
     <p class="sentence">
       {groupLabel} {isMoreCommonInGroup(bestDifference, comparison) ? 'more' : 'less'} often have{' '}
       <DifferenceText {...bestDifference} />: {bestDifference.inside} of {comparison.inside}, compared with{' '}
-      {bestDifference.outside} of {comparison.outside} others. {renderToggle('Show comparison')}
+      {bestDifference.outside} of {comparison.outside} others{comparison.sampled ? ' in a sample' : ''}.{' '}
+      {renderToggle('Show comparison')}
     </p>
   );
 }

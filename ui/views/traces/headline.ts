@@ -19,7 +19,17 @@ import { defaultPreset, type PeriodPreset, periodPresets } from '../../shared/pe
 import { isRootOnlyQuery, parseLastCondition } from './search-period.ts';
 import { isCappedList, type SearchState, type SearchCriteria } from './search.ts';
 
+/** The distinct count of the matching traces. */
+export interface TraceCount {
+  readonly count: number;
+  readonly isComplete: boolean;
+  readonly isApproximate: boolean;
+  /** Spans before this time have expired. 0 if none in the time range have. */
+  readonly expiredToMs: number;
+}
+
 export interface HeadlineInput {
+  readonly traceCount?: TraceCount | null;
   readonly criteria: SearchCriteria;
   /** The histogram of this query, or null while it is loading. */
   readonly histogram: TraceHistogram | null;
@@ -39,7 +49,7 @@ interface ListCounts {
   readonly isComplete: boolean;
 }
 
-function countListedTraces(
+export function countListedTraces(
   { traces, trailer }: Pick<SearchState, 'traces' | 'trailer'>,
   { order }: SearchCriteria,
   fromMs: number,
@@ -60,7 +70,7 @@ function countListedTraces(
 
 /**
  * Builds the headline, which counts traces rather than spans. The histogram counts traces only if the query selects
- * root spans. If the histogram counts other spans or a sample, the headline uses the list's count instead.
+ * root spans. If the histogram counts other spans or a sample, the headline uses the distinct count or the list.
  */
 export function buildTraceHeadline(input: HeadlineInput): string {
   const { criteria, histogram, search, hasFailed = false, firstMs, zone } = input;
@@ -78,13 +88,15 @@ export function buildTraceHeadline(input: HeadlineInput): string {
     sample === undefined
       ? countQualifier !== 'at most ' || !listCounts.isComplete
       : sample.traces === undefined && !listCounts.isComplete;
-  if (isRootOnlyQuery(q) && count > 0 && shouldUseHistogram)
+  const total = listCounts.isComplete ? null : formatTraceCount(input.traceCount, listCounts.count);
+  if (isRootOnlyQuery(q) && count > 0 && shouldUseHistogram && (sample === undefined || total === null))
     return sample === undefined
-      ? `${capitalize(countQualifier)}${pluralize(count, 'trace')} ${rangeDescription}, ${describeFailedCount(failedCount, count)} failed${firstSeenClause}.`
+      ? `${capitalize(countQualifier)}${pluralize(count, 'trace')} ${rangeDescription}${formatFailedClause(histogram, failedCount, count)}${firstSeenClause}.`
       : `About ${pluralize(roundEstimate(count), 'trace')} ${rangeDescription}, ${describeEstimatedFailures(failedCount, count)}${firstSeenClause}.`;
-  if (listCounts.count === 0) {
+  if (listCounts.count === 0 && total === null) {
     if (search.trailer === null) return pendingMessage;
     if (!listCounts.isComplete) return `No traces found so far ${rangeDescription}.`;
+    if (hasExpiredTime(input)) return `Traces ${rangeDescription} may have expired.`;
     // Without a time range, the list reaches further back than the chart.
     return `No traces ${rangeDescription}.${search.traces.length > 0 ? ' Older traces are listed below.' : ''}`;
   }
@@ -96,14 +108,39 @@ export function buildTraceHeadline(input: HeadlineInput): string {
   const errorClause = listCounts.isComplete
     ? `, ${describeFailedCount(listCounts.failedCount, listCounts.count)} with errors${firstSeenClause}`
     : '';
-  const traceCount = Math.max(listCounts.count, sample?.traces ?? 0);
-  return `${qualifier}${pluralize(traceCount, 'trace')} ${rangeDescription}${errorClause}${spanClause}.`;
+  const lowerBound = Math.max(
+    listCounts.count,
+    sample?.traces ?? 0,
+    listCounts.isComplete || input.traceCount?.isApproximate !== false ? 0 : input.traceCount.count,
+  );
+  return `${total ?? qualifier + pluralize(lowerBound, 'trace')} ${rangeDescription}${errorClause}${spanClause}.`;
+}
+
+/** Returns null unless the count covers the whole time range, and agrees with the list. */
+function formatTraceCount(traceCount: HeadlineInput['traceCount'], listedCount: number): string | null {
+  if (traceCount?.isComplete !== true || traceCount.count < Math.max(1, listedCount)) return null;
+  const { count, isApproximate } = traceCount;
+  return isApproximate ? `About ${pluralize(roundEstimate(count), 'trace')}` : pluralize(count, 'trace');
+}
+
+/** Whether part of the chart's range has expired. The list's flag does not show this, as it can reach further back. */
+export const hasExpiredTime = ({ histogram, traceCount }: HeadlineInput): boolean =>
+  histogram?.expired === true || (traceCount?.expiredToMs ?? 0) > 0;
+
+/** An incomplete count cannot show that none or all failed. */
+export function formatFailedClause(
+  { searchedTo, expired }: TraceHistogram,
+  failedCount: number,
+  count: number,
+): string {
+  if (searchedTo === null && expired !== true) return `, ${describeFailedCount(failedCount, count)} failed`;
+  return failedCount === 0 ? '' : `, ${formatCount(failedCount)} failed`;
 }
 
 /** Returns the prefix for an inexact count: older spans may be missing, and resent exports may be counted twice. */
-export function getCountQualifier({ counted: accuracy, searchedTo }: TraceHistogram) {
+export function getCountQualifier({ counted: accuracy, searchedTo, expired }: TraceHistogram) {
   const hasDuplicates = typeof accuracy === 'object' && 'atMost' in accuracy && accuracy.atLeast < accuracy.atMost;
-  if (searchedTo === null) return hasDuplicates ? 'at most ' : '';
+  if (searchedTo === null && expired !== true) return hasDuplicates ? 'at most ' : '';
   return hasDuplicates ? 'about ' : 'at least ';
 }
 
@@ -111,7 +148,7 @@ export function getCountQualifier({ counted: accuracy, searchedTo }: TraceHistog
 export const roundEstimate = (count: number): number => Number(count.toPrecision(2));
 
 /** Returns `none`, `all`, or the number of failures. */
-export const describeFailedCount = (failedCount: number, count: number): string =>
+const describeFailedCount = (failedCount: number, count: number): string =>
   failedCount === 0 ? 'none' : failedCount === count && count > 1 ? 'all' : formatCount(failedCount);
 
 /** A sample cannot show that none or all of the traces failed. */

@@ -22,7 +22,8 @@ export function describeSearchCoverage(
   else if (trailer.truncated === true && trailer.next === null)
     sentences.push('The search timed out, so results may be missing. Refresh or narrow the time range.');
   else if (skippedFileNames.length === 0) {
-    if (traces.length === 0) sentences.push(`No matching ${isSpanList ? 'spans' : 'traces'}.`);
+    if (trailer.next !== null && traces.length === 0) sentences.push('The search is incomplete.');
+    else if (traces.length === 0) sentences.push(`No matching ${isSpanList ? 'spans' : 'traces'}.`);
     else if (truncatedCount === 0) sentences.push('End of results.');
   }
   if (trailer.lost === true) sentences.push('An archive file of this period was lost.');

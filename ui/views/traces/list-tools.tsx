@@ -11,6 +11,7 @@ import { showToast } from '../../shell/clipboard.ts';
 import { CreateRuleButton } from '../alerts/create-rule-button.tsx';
 import { maxDownloadRows, downloadList } from './list-download.ts';
 import { parseColumns, type SearchCriteria } from './search.ts';
+import { teamSearches } from '../../team-settings.ts';
 
 /** The built-in fields that can be shown as columns. */
 const builtInFields = ['version', 'to'];
@@ -104,6 +105,8 @@ function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
   );
 }
 
+const openSearch = (q: string): void => navigate(formatUrl({ path: '/ui/', parameters: { q } }));
+
 function SavedSearchesMenu({ q }: { readonly q: string }) {
   return (
     <Menu label="Saved">
@@ -117,9 +120,19 @@ function SavedSearchesMenu({ q }: { readonly q: string }) {
           <button class="primary">Save search</button>
         </form>
       )}
+      {teamSearches.value.map((shared, index) => (
+        <div key={index} class="saved-search">
+          <MenuItem onSelect={() => openSearch(shared.q)}>
+            <span class="truncate" title={shared.q}>
+              {shared.name}
+            </span>
+          </MenuItem>
+          <span class="badge">Team</span>
+        </div>
+      ))}
       {savedSearches.value.map((saved) => (
         <div key={saved.q} class="saved-search">
-          <MenuItem onSelect={() => navigate(formatUrl({ path: '/ui/', parameters: { q: saved.q } }))}>
+          <MenuItem onSelect={() => openSearch(saved.q)}>
             <span class="truncate" title={saved.q}>
               {saved.name ?? <code>{saved.q}</code>}
             </span>

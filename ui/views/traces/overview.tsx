@@ -29,6 +29,10 @@ import { extractSingleService } from './query-service.ts';
 import { buildSpanHeadline } from './span-headline.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 import { type TraceGroup, isExplanationOpen, useExplanation, ExplanationSummary } from './explanation.tsx';
+import { getServerTimeMs } from '../../server-clock.ts';
+import { authError } from '../../token.ts';
+import { useTraceCount } from './use-trace-count.ts';
+import { getChartCoverage } from './chart-coverage.ts';
 
 const ExplanationTable = lazy(async () => (await import('./explanation-table.tsx')).ExplanationTable);
 const ReleaseMarkers = lazy(async () => (await import('./release-markers.tsx')).ReleaseMarkers);
@@ -68,7 +72,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
   const displayedHistogram = useMemo(
     () =>
       histogram !== null && isFullyCounted(histogram) && isDefaultPeriod
-        ? trimEmptySteps(histogram, minSteps, Date.now())
+        ? trimEmptySteps(histogram, minSteps, getServerTimeMs())
         : histogram,
     [histogram, isDefaultPeriod],
   );
@@ -85,12 +89,27 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
     : null;
   const { zone } = settings.value;
   const isHistogramFinal = !isStale && histogram?.isPart !== true;
+  const traceCount = useTraceCount(criteria, isHistogramFinal ? histogram : null, search);
+  const expiredToMs = traceCount?.expiredToMs ?? 0;
+  const coverage =
+    displayedHistogram === null || !isHistogramFinal
+      ? null
+      : getChartCoverage(displayedHistogram, search, expiredToMs, zone);
+  const completeFromMs = coverage?.completeFromMs ?? null;
+  const hatchedHistogram = useMemo(
+    () =>
+      displayedHistogram === null || completeFromMs === null
+        ? null
+        : { ...displayedHistogram, searchedTo: toNs(completeFromMs) },
+    [displayedHistogram, completeFromMs],
+  );
   const headline = (isSpanList ? buildSpanHeadline : buildTraceHeadline)({
     criteria,
     histogram: isHistogramFinal ? histogram : null,
     search,
     hasFailed,
-    firstMs,
+    firstMs: expiredToMs === 0 ? firstMs : null,
+    traceCount,
     zone,
   });
   const failedQuery = isHistogramFinal && histogram !== null ? buildFailedQuery(histogram, criteria) : null;
@@ -155,18 +174,19 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
   );
   return (
     <>
-      <PageHeader title={headline} actions={actions} />
+      <PageHeader title={hasFailed && authError.value !== null ? 'Traces' : headline} actions={actions} />
       {children}
       <Card title="Latency distribution" class="latency" actions={filterButtons}>
         {displayedHistogram === null ||
         (dots.length === 0 &&
+          completeFromMs === null &&
           isFullyCounted(displayedHistogram) &&
           displayedHistogram.counts.every((count) => count === 0)) ? (
           <p class="no-chart quiet">{displayedHistogram === null ? null : 'No data in this time range'}</p>
         ) : (
           <div class={isStale ? 'outdated' : ''} inert={isStale}>
             <Heatmap
-              histogram={displayedHistogram}
+              histogram={hatchedHistogram ?? displayedHistogram}
               dots={dots}
               unit={!isSpanList && isRootOnlyQuery(q) ? 'trace' : 'span'}
               label={`${headline} Heatmap by time and duration. Press Enter to open the newest trace in a cell, or Shift and an arrow key to select an area.`}
@@ -184,6 +204,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
             </Heatmap>
           </div>
         )}
+        {completeFromMs === null ? null : <p class="footnote">{coverage?.note}</p>}
         {explanation === null ? null : (
           <div class="insight">
             <ExplanationSummary {...explanation} />
@@ -200,11 +221,12 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
 }
 
 /** Whether the histogram counted every span. */
-const isFullyCounted = ({ sample, searchedTo }: TraceHistogram): boolean => sample === undefined && searchedTo === null;
+const isFullyCounted = ({ sample, searchedTo, expired }: TraceHistogram): boolean =>
+  sample === undefined && searchedTo === null && expired !== true;
 
 /** Plots the listed traces individually, because a sampled histogram can miss rare traces. */
 function buildDots(histogram: TraceHistogram, { traces }: SearchState): HeatmapDot[] {
-  if (isFullyCounted(histogram)) return [];
+  if (histogram.sample === undefined && histogram.searchedTo === null) return [];
   const { fromMs, stepMs, counts } = histogram;
   return traces
     .map((trace) => {

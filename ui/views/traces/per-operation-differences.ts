@@ -11,7 +11,10 @@ import {
   type Difference,
   type Differences,
   fetchUntilConclusive,
+  describeComparedTraces,
+  hasEnoughToCompare,
 } from './differences.ts';
+import { pluralize } from '../../format.ts';
 
 /** Differences within one operation that the overall comparison did not find. */
 export interface OperationDifferences extends Pick<Differences, 'inside' | 'outside'> {
@@ -23,8 +26,10 @@ export interface OperationDifferences extends Pick<Differences, 'inside' | 'outs
 
 export interface PerOperationResult {
   readonly findings: readonly OperationDifferences[];
-  /** Number of operations compared so far. */
+  /** Number of operations so far that had enough traces to compare. */
   readonly comparedCount: number;
+  /** Whether any operation was sampled or left out. */
+  readonly isPartial: boolean;
 }
 
 /** The API calls that the comparison makes. Tests supply a fake. */
@@ -62,7 +67,7 @@ export async function compareByOperation(
   { compare, fetchOperations }: ComparisonApi,
   onProgress: (result: PerOperationResult) => void,
 ): Promise<PerOperationResult> {
-  let result: PerOperationResult = { findings: [], comparedCount: 0 };
+  let result: PerOperationResult = { findings: [], comparedCount: 0, isPartial: false };
   const { groups } = await fetchOperations();
   // If there is only one operation, a per-operation comparison would repeat the overall comparison.
   if (groups.length < 2) return result;
@@ -78,13 +83,26 @@ export async function compareByOperation(
     );
     const finding = { operation, query, inside, outside, differences: causes.slice(0, maxCauses) };
     result = {
-      ...result,
       findings: causes.length === 0 ? result.findings : [...result.findings, finding],
-      comparedCount: result.comparedCount + 1,
+      comparedCount: result.comparedCount + (hasEnoughToCompare({ inside, outside }) ? 1 : 0),
+      isPartial: result.isPartial || response.sampled || candidates.length > maxOperations,
     };
     onProgress(result);
   }
   return result;
+}
+
+/** Describes a comparison without findings. Only a complete one shows that there are no differences. */
+export function describeEmptyComparison(
+  overall: Differences,
+  { comparedCount, isPartial }: PerOperationResult,
+): string {
+  if (!hasEnoughToCompare(overall)) return '';
+  if (overall.sampled)
+    return `The comparison is inconclusive: it covers a sample of ${describeComparedTraces(overall)}. Narrow the query or the time range.`;
+  if (isPartial)
+    return 'The comparison is inconclusive: not every operation was compared in full. Narrow the query or the time range.';
+  return `No differences were found between ${describeComparedTraces(overall)}${comparedCount > 0 ? `, or within ${pluralize(comparedCount, 'operation')}` : ''}.`;
 }
 
 /** Identifies a difference regardless of its counts. */

@@ -9,6 +9,8 @@ import { formatUrl } from '../../router.ts';
 import { settings } from '../../settings.ts';
 import { Card } from '../../shared/layout.tsx';
 import { useRequest } from '../../shared/use-request.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
+import { authError } from '../../token.ts';
 import './recent-changes.css';
 
 /** The poll interval while the node is still scanning recent data. */
@@ -27,12 +29,13 @@ export function RecentChanges({ service = null }: { readonly service?: string | 
   const [isExpanded, setIsExpanded] = useState(false);
   const fetchChanges = (abortSignal: AbortSignal): Promise<ChangesResponse> =>
     getJson<ChangesResponse>('/api/v1/changes', {}, abortSignal);
-  const { value } = useRequest('changes', fetchChanges, { pollIntervalMs });
+  const { value, error } = useRequest('changes', fetchChanges, { pollIntervalMs });
   useEffect(() => {
     setPollIntervalMs(value?.isReading === false ? idlePollMs : catchUpPollMs);
     if (value !== null) reportedChanges.value = value.changes;
   }, [value]);
-  if (value === null) return null;
+  if (value === null)
+    return error === null || authError.value !== null ? null : <p class="quiet">Could not check for recent changes.</p>;
   const { zone } = settings.value;
   const changes = value.changes.filter((change) => service === null || change.service === service);
   const notes = [describeScanProgress(value, zone), describeOmissions(value)].filter(Boolean).join(' ');
@@ -107,7 +110,7 @@ export function describeChangeContext({ service, operation, affects = [], altern
 export function describeScanProgress(
   { isReading: isScanning, looked: scannedRange }: ChangesResponse,
   zone: TimeZone,
-  nowMs = Date.now(),
+  nowMs = getServerTimeMs(),
 ): string | null {
   if (scannedRange === null) return 'Checking the last three hours for changes…';
   return isScanning && nowMs - scannedRange.toMs > maxNormalLagMs

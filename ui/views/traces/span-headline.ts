@@ -4,14 +4,16 @@ import { capitalize, pluralize } from '../../format.ts';
 import {
   getCountQualifier,
   describeEstimatedFailures,
-  describeFailedCount,
+  formatFailedClause,
+  hasExpiredTime,
   type HeadlineInput,
   roundEstimate,
   describeSearchRange,
 } from './headline.ts';
 import { setLastCondition } from './search-period.ts';
 
-export function buildSpanHeadline({ criteria, histogram, search, hasFailed = false, zone }: HeadlineInput): string {
+export function buildSpanHeadline(input: HeadlineInput): string {
+  const { criteria, histogram, search, hasFailed = false, zone } = input;
   const pendingMessage = hasFailed ? 'The spans could not be counted.' : 'Searching for spans…';
   if (histogram === null || search === null) return pendingMessage;
   const rangeDescription = describeSearchRange(criteria, zone);
@@ -23,6 +25,7 @@ export function buildSpanHeadline({ criteria, histogram, search, hasFailed = fal
     const lowerBound = Math.max(count, listedSpanCount);
     if (lowerBound > 0) return `At least ${pluralize(lowerBound, unit)}.`;
     if (search.trailer === null) return pendingMessage;
+    if (hasExpiredTime(input)) return `Spans ${rangeDescription} may have expired.`;
     const isComplete =
       histogram.sample === undefined
         ? histogram.searchedTo === null
@@ -30,6 +33,6 @@ export function buildSpanHeadline({ criteria, histogram, search, hasFailed = fal
     return `No ${unit}s ${isComplete ? '' : 'found so far '}${rangeDescription}.`;
   }
   if (histogram.sample === undefined)
-    return `${capitalize(getCountQualifier(histogram))}${pluralize(count, unit)} ${rangeDescription}, ${describeFailedCount(failedCount, count)} failed.`;
+    return `${capitalize(getCountQualifier(histogram))}${pluralize(count, unit)} ${rangeDescription}${formatFailedClause(histogram, failedCount, count)}.`;
   return `About ${pluralize(roundEstimate(count), unit)} ${rangeDescription}, ${describeEstimatedFailures(failedCount, count)}.`;
 }

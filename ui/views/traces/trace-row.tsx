@@ -5,6 +5,7 @@ import { formatCount, formatDuration, formatTime, toMs, type TimeZone } from '..
 import { Legend } from '../../shared/legend.tsx';
 import { settings } from '../../settings.ts';
 import { getRootDurationNs } from './trace-duration.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
 
 /**
  * Props shared by trace rows and span rows. Preact skips rerendering a component that reads a signal unless its props
@@ -36,7 +37,7 @@ interface StartTimeProps {
 
 export function StartTime({ startNs, zone }: StartTimeProps) {
   const startMs = toMs(startNs);
-  const isOverDayOld = Date.now() - startMs > 86_400_000;
+  const isOverDayOld = getServerTimeMs() - startMs > 86_400_000;
   return (
     <time class={isOverDayOld ? 'dated' : ''} dateTime={new Date(startMs).toISOString()}>
       {formatTime(startMs, zone, { date: isOverDayOld, fraction: !isOverDayOld })}

@@ -61,6 +61,7 @@ import {
 import type { TraceHistogram } from '../../charts/heatmap-grid.ts';
 import { type RequestState, useRequest } from '../../shared/use-request.ts';
 import { useSearch } from './use-search.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
 
 /** Loaded lazily, because they are rarely shown. */
 const DidYouMean = lazy(async () => (await import('./did-you-mean.tsx')).DidYouMean);
@@ -165,7 +166,7 @@ export function TracesView() {
           ? {}
           : {
               ...(lastCondition === null ? {} : { q: setLastCondition(q, null), from: toNs(histogram.fromMs) }),
-              to: toNs(search.requestedAtMs),
+              to: toNs(getServerTimeMs(search.requestedAtMs)),
             };
       const columnParameters = criteria.columns === '' ? {} : { columns: criteria.columns };
       const link = formatUrl(

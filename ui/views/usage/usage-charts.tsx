@@ -5,7 +5,7 @@ import { pushParameters } from '../../router.ts';
 import { drawBars } from '../../charts/draw-series.ts';
 import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
 import { buildValueAxis } from '../../charts/value-axis.ts';
-import { formatAxisDollars, formatCompact, formatClock, formatCount, formatDollars, toNs } from '../../format.ts';
+import { formatAxisDollars, formatCompact, formatClock, formatCount, formatDollars, toNs, toMs } from '../../format.ts';
 import { settings } from '../../settings.ts';
 
 interface ChartSpec {
@@ -25,13 +25,13 @@ const chartSpecs: readonly ChartSpec[] = [
 const minErrorAxisFraction = 0.1;
 
 export interface UsageChartsProps {
-  readonly response: Pick<UsageResponse, 'fromMs' | 'stepMs' | 'overTime'>;
+  readonly response: Pick<UsageResponse, 'fromMs' | 'stepMs' | 'overTime' | 'searchedTo'>;
   readonly cursor: Signal<ChartCursor | null>;
   /** The charts to show, in order. Defaults to all. */
   readonly metrics?: readonly ChartSpec['metric'][];
 }
 
-export function UsageCharts({ response: { fromMs, stepMs, overTime }, cursor, metrics }: UsageChartsProps) {
+export function UsageCharts({ response: { fromMs, stepMs, overTime, searchedTo }, cursor, metrics }: UsageChartsProps) {
   const { zone } = settings.value;
   const getStepStartMs = (step: number): number => fromMs + step * stepMs;
   const visibleCharts = metrics?.flatMap((name) => chartSpecs.filter(({ metric }) => metric === name)) ?? chartSpecs;
@@ -53,6 +53,7 @@ export function UsageCharts({ response: { fromMs, stepMs, overTime }, cursor, me
             key={metric}
             title={title}
             axis={axis.labels}
+            unsearched={searchedTo === null ? [] : [{ fromMs, toMs: toMs(searchedTo) }]}
             label={`${title} over time`}
             {...{ fromMs, stepMs, steps: values.length, cursor }}
             describe={(range) =>

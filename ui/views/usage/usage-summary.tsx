@@ -16,7 +16,8 @@ export function summarizeUsage(
   { periodLabel, isFiltered = false, isPartial = false }: UsageScope,
 ): string {
   const noun = `${isFiltered ? 'matching ' : ''}${kind === 'tool' ? 'tool' : 'model'} call`;
-  if (callCount === 0) return `No ${noun}s ${periodLabel}.`;
+  if (callCount === 0)
+    return isPartial ? `The ${noun}s ${periodLabel} could not all be counted.` : `No ${noun}s ${periodLabel}.`;
   const callsClause = `${isPartial ? 'At least ' : ''}${pluralize(callCount, noun)} ${periodLabel}`;
   const failureSentence = errorCount === 0 ? '' : ` ${formatCount(errorCount)} failed.`;
   if (kind === 'tool' || inputTokens + outputTokens === 0) return `${callsClause}.${failureSentence}`;

@@ -3,7 +3,7 @@ import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
-import { getJson } from '../../api.ts';
+import { getRangeJson } from '../../api.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { formatClock, toMs } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
@@ -27,7 +27,7 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
       q,
       kind,
       period,
-      response: await getJson<UsageResponse>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, signal),
+      response: await getRangeJson<UsageResponse>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, signal),
     }),
     { keepsPrevious: true },
   );
@@ -47,7 +47,7 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
   });
   const searchedTo = value?.response.searchedTo ?? null;
   const periodLabel =
-    searchedTo === null
+    searchedTo === null || rows.length === 0
       ? (value?.period ?? period).label
       : `since ${formatClock(toMs(searchedTo), settings.value.zone)}`;
   return (
@@ -59,7 +59,10 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
             ? summarizeUsage(value.kind, sumUsage(value.response.usage), {
                 periodLabel,
                 isFiltered: value.q !== '',
-                isPartial: value.response.more === true,
+                isPartial:
+                  value.response.more === true ||
+                  value.response.hasExpired === true ||
+                  (searchedTo !== null && rows.length === 0),
               })
             : error === null
               ? 'Loading usage…'

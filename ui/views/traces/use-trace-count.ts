@@ -1,0 +1,46 @@
+/** Counts the traces of a search, if neither its list nor its histogram gives their number. */
+import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
+import { getJson } from '../../api.ts';
+import type { TraceHistogram } from '../../charts/heatmap-grid.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import { countListedTraces, type TraceCount } from './headline.ts';
+import { getChartPeriod, isRootOnlyQuery } from './search-period.ts';
+import { getCountQuery, type SearchCriteria, type SearchState } from './search.ts';
+
+function needsCount(criteria: SearchCriteria, histogram: TraceHistogram | null, search: SearchState | null): boolean {
+  if (histogram === null || search?.trailer == null) return false;
+  if (criteria.isSpanList === true || countListedTraces(search, criteria, histogram.fromMs).isComplete) return false;
+  return !isRootOnlyQuery(criteria.q) || histogram.sample !== undefined;
+}
+
+/** Returns null if the count is unnecessary, pending or has failed. */
+export function useTraceCount(
+  criteria: SearchCriteria,
+  histogram: TraceHistogram | null,
+  search: SearchState | null,
+): TraceCount | null {
+  const { from, to, over, upTo } = criteria;
+  const isCounting = needsCount(criteria, histogram, search);
+  // Only an aggregation reports which time has expired. Counting spans is the cheapest one.
+  const needsExpiry = histogram?.expired === true || (search?.trailer?.expired === true && search.traces.length === 0);
+  const parameters = {
+    ...getChartPeriod({ q: getCountQuery(criteria), from, to }),
+    over,
+    upTo,
+    measure: isCounting ? 'traces' : 'count',
+  };
+  const key = isCounting || needsExpiry ? JSON.stringify([parameters, search?.requestedAtMs]) : null;
+  return useRequest(key, async (signal) => {
+    const { total, measures, isComplete, notSearched } = await getJson<AggregateResponse>(
+      '/api/v1/aggregate',
+      parameters,
+      signal,
+    );
+    return {
+      count: isCounting ? Number(total.values[0]) : 0,
+      isComplete,
+      isApproximate: measures[0]?.isApproximate === true,
+      expiredToMs: Math.max(0, ...notSearched.filter(({ reason }) => reason === 'expired').map(({ toMs }) => toMs)),
+    };
+  }).value;
+}
