@@ -73,6 +73,7 @@ test.each([
   [{}, false, true],
   [{}, true, false],
   [{ sampled: true }, false, false],
+  [{ hasExpired: true }, false, false],
   [{ inside: 2 }, false, false],
 ])(
   'with the comparison %j and partial operations (%s), claims no differences: %s',

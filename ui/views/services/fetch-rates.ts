@@ -20,7 +20,11 @@ export async function fetchRates(
   const stepCount = series[0]?.calls.length ?? 0;
   if (firstStep === null || firstStep < stepCount / 2 || stepMs === minuteMs) return { ...rates, parameters };
   const narrowed = { ...parameters, from: toNs(fromMs + firstStep * stepMs) };
-  return { ...(await getRangeJson<CallRates>(path, narrowed, signal)), parameters: narrowed };
+  return {
+    ...(await getRangeJson<CallRates>(path, narrowed, signal)),
+    parameters: narrowed,
+    ...(rates.hasExpired === true && { hasExpired: true }),
+  };
 }
 
 /** Returns the request for one service's rates. Older nodes accept the name only in the path. */

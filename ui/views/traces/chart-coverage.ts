@@ -21,7 +21,7 @@ function getListedFromMs(search: ListState | null): number {
 
 /** Listed traces are plotted individually, so a sampled chart is complete as far back as the list reaches. */
 export function getChartCoverage(
-  { fromMs, stepMs, counts, searchedTo, sample }: TraceHistogram,
+  { fromMs, stepMs, counts, searchedTo, sample, expired }: TraceHistogram,
   search: ListState | null,
   expiredToMs: number,
   zone: TimeZone,
@@ -35,7 +35,8 @@ export function getChartCoverage(
       sample === undefined ? 0 : getListedFromMs(search),
     ),
   );
-  if (completeFromMs <= fromMs) return { completeFromMs: null, note: '' };
+  if (completeFromMs <= fromMs)
+    return { completeFromMs: null, note: expired === true ? 'Part of this time range has expired.' : '' };
   const subject =
     completeFromMs === endMs ? 'This time range' : `The hatched time before ${formatClock(completeFromMs, zone)}`;
   const reason = expiredToMs >= completeFromMs ? ', because spans have expired' : '';

@@ -41,6 +41,8 @@ export interface Differences {
   readonly sampled: boolean;
   /** Set if the result is a sample only because the baseline reached its size limit. */
   readonly baselineCapped?: boolean;
+  /** From the response headers: whether part of the time range is no longer stored. */
+  readonly hasExpired?: boolean;
 }
 
 /** The node reports no differences if the group or the baseline has fewer traces than this. */

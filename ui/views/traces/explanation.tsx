@@ -3,7 +3,7 @@
  * group and rare in other traces.
  */
 import { replaceParameters, currentLocation } from '../../router.ts';
-import { getJson, type QueryParameters } from '../../api.ts';
+import { getRangeJson, type QueryParameters } from '../../api.ts';
 import type { DurationRange } from '../../charts/heatmap-grid.ts';
 import { capitalize, formatCount } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
@@ -61,7 +61,7 @@ export function useExplanation({ q, from, to }: SearchCriteria, groups: readonly
     group === undefined ? null : JSON.stringify(parameters),
     (signal) =>
       fetchUntilConclusive(async () => {
-        const response = await getJson<Differences>('/api/v1/traces/differences', parameters, signal);
+        const response = await getRangeJson<Differences>('/api/v1/traces/differences', parameters, signal);
         const differences = response.differences.filter(
           (difference) => group?.hasFailed !== true || isMoreCommonInGroup(difference, response),
         );
@@ -141,7 +141,9 @@ export function ExplanationSummary({ comparison, group }: Explanation) {
   if (bestDifference === undefined)
     return (
       <p class="sentence quiet">
-        {comparison.sampled ? `A sample of ${describeComparedTraces(comparison)} does not show what` : 'No attribute'}{' '}
+        {comparison.sampled || comparison.hasExpired === true
+          ? `A sample of ${describeComparedTraces(comparison)} does not show what`
+          : 'No attribute'}{' '}
         distinguishes {renderName(group.name)}. {renderToggle('Compare by operation')}
       </p>
     );

@@ -100,12 +100,13 @@ export function buildTraceHeadline(input: HeadlineInput): string {
     // Without a time range, the list reaches further back than the chart.
     return `No traces ${rangeDescription}.${search.traces.length > 0 ? ' Older traces are listed below.' : ''}`;
   }
-  const qualifier = listCounts.isComplete ? '' : search.trailer === null && !hasFailed ? 'So far, ' : 'At least ';
+  const isExact = listCounts.isComplete && (criteria.includesArchive === true || !hasExpiredTime(input));
+  const qualifier = isExact ? '' : search.trailer === null && !hasFailed ? 'So far, ' : 'At least ';
   const spanClause =
     isRootOnlyQuery(q) || count === 0 || sample?.traces !== undefined
       ? ''
       : `. ${capitalize(`${sample === undefined ? countQualifier : 'about '}${pluralize(sample === undefined ? count : roundEstimate(count), 'span matches', 'spans match')}`)}`;
-  const errorClause = listCounts.isComplete
+  const errorClause = isExact
     ? `, ${describeFailedCount(listCounts.failedCount, listCounts.count)} with errors${firstSeenClause}`
     : '';
   const lowerBound = Math.max(

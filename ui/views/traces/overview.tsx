@@ -204,7 +204,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
             </Heatmap>
           </div>
         )}
-        {completeFromMs === null ? null : <p class="footnote">{coverage?.note}</p>}
+        {coverage === null || coverage.note === '' ? null : <p class="footnote">{coverage.note}</p>}
         {explanation === null ? null : (
           <div class="insight">
             <ExplanationSummary {...explanation} />

@@ -98,7 +98,7 @@ export function describeEmptyComparison(
   { comparedCount, isPartial }: PerOperationResult,
 ): string {
   if (!hasEnoughToCompare(overall)) return '';
-  if (overall.sampled)
+  if (overall.sampled || overall.hasExpired === true)
     return `The comparison is inconclusive: it covers a sample of ${describeComparedTraces(overall)}. Narrow the query or the time range.`;
   if (isPartial)
     return 'The comparison is inconclusive: not every operation was compared in full. Narrow the query or the time range.';

@@ -22,7 +22,7 @@ export function useTraceCount(
   const { from, to, over, upTo } = criteria;
   const isCounting = needsCount(criteria, histogram, search);
   // Only an aggregation reports which time has expired. Counting spans is the cheapest one.
-  const needsExpiry = histogram?.expired === true || (search?.trailer?.expired === true && search.traces.length === 0);
+  const needsExpiry = histogram?.expired === true || search?.trailer?.expired === true;
   const parameters = {
     ...getChartPeriod({ q: getCountQuery(criteria), from, to }),
     over,
