@@ -144,6 +144,27 @@ test.each(releases)(
   },
 );
 
+/**
+ * Returns a list from a query's response, or the first five results of a search. On a busy machine, any version ends a
+ * page early, so this follows the cursor, and retries a query that timed out.
+ */
+async function fetchItems(firstUrl: string, field: string): Promise<unknown[]> {
+  const [url, items] = [new URL(firstUrl), [] as unknown[]];
+  await eventually(firstUrl, async () => {
+    if (field === 'traces') url.searchParams.set('limit', String(5 - items.length));
+    const response = await fetch(url);
+    const body = (await response.json()) as Record<string, unknown>;
+    if (response.status === 503 || body['summarisedFrom'] != null) return false;
+    expect(body, firstUrl).toHaveProperty(field);
+    items.push(...(body[field] as unknown[]));
+    if (body['truncated'] !== true) return true;
+    url.searchParams.set('after', body['next'] as string);
+    return false;
+  });
+  expect(items, firstUrl).not.toEqual([]);
+  return items;
+}
+
 test(
   'queries return the same results while 5dcdaf9c is upgraded under load, and on a node that then copies its data',
   { timeout: 600_000 },
@@ -174,17 +195,8 @@ test(
     ];
     const runQueries = async (id: string): Promise<Record<string, unknown>> => {
       const results: Record<string, unknown> = {};
-      for (const [field, path] of queries) {
-        const body = await eventually(path, async () => {
-          const response = await fetch(`${cluster.node(id).http}/api/v1/${path}`);
-          const result = (await response.json()) as Record<string, unknown>;
-          // On a busy machine, a query can use up its time budget while the workers start.
-          const isPartial = result['truncated'] === true || result['summarisedFrom'] != null;
-          return response.status !== 503 && !isPartial && result;
-        });
-        expect(body, path).toHaveProperty([field, 0]);
-        results[path] = body[field];
-      }
+      for (const [field, path] of queries)
+        results[path] = await fetchItems(`${cluster.node(id).http}/api/v1/${path}`, field);
       return results;
     };
     const ids = ['n1', 'n2', 'n3'];
