@@ -14,7 +14,7 @@ import { asIndex, type Entry } from '../../raft/types.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { describePack, type EntryRange } from '../../store/packs/pack-format.ts';
 import { writePackTask } from '../../store/packs/pack-tasks.ts';
-import { measureRawBytes, toBuiltSegment } from '../../store/segments/segment-cache.ts';
+import { measureRawBytes } from '../../store/segments/segment-cache.ts';
 import type { Segment } from '../../store/segments/segment.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
@@ -83,7 +83,8 @@ export class ScanDispatcher {
     request: TaskRequest<Params, Output>,
     groups: readonly (readonly CandidateBlock[])[],
   ): Promise<TaskResult<Output>[] | null> {
-    const units = (await Promise.all(groups.map((group) => this.findUnits(group)))).flat();
+    const units = await this.#findAllUnits(groups, request.deadlineMs);
+    if (units === null) return null;
     const batches = [...Map.groupBy(units, (unit) => `${getLane(unit)} ${unit.window.log}`).values()];
     const queueCount = tasksPerWorker * this.#view.compute.workerCount;
     const queues = Map.groupBy(batches.entries(), ([, batch]) => getLane(batch[0] as ScanUnit) % queueCount);
@@ -104,6 +105,26 @@ export class ScanDispatcher {
       // After a failure, the other queues must not start further tasks.
       isAbandoned = true;
     }
+  }
+
+  /**
+   * A conversion cannot be abandoned, so only a few run at once. Resolves with null if the deadline passes first.
+   */
+  async #findAllUnits(
+    groups: readonly (readonly CandidateBlock[])[],
+    deadlineMs = Infinity,
+  ): Promise<ScanUnit[] | null> {
+    const { clock, compute } = this.#view;
+    const [queue, units] = [groups.entries(), [] as ScanUnit[][]];
+    const drainQueue = async (): Promise<boolean> => {
+      for (const [position, group] of queue) {
+        if (clock.monotonicMs() >= deadlineMs) return false;
+        units[position] = await this.findUnits(group);
+      }
+      return true;
+    };
+    const outcomes = await Promise.all(Array.from({ length: tasksPerWorker * compute.workerCount }, drainQueue));
+    return outcomes.includes(false) ? null : units.flat();
   }
 
   /** Runs a single task. Resolves with null if it was abandoned. */
@@ -235,8 +256,6 @@ export class ScanDispatcher {
     // A concurrent query may have converted the same entries in the meantime.
     const existing = segments.findNextInMemory(log, first);
     if (existing !== null && existing.first <= first) return existing;
-    const built = toBuiltSegment(await compute.run(writePackTask, entries).catch(rejectCrash), purgeCount);
-    segments.add(log, built, null);
-    return built.segment;
+    return segments.build(log, first, purgeCount, () => compute.run(writePackTask, entries).catch(rejectCrash));
   }
 }

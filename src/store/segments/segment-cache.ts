@@ -72,6 +72,7 @@ export class SegmentCache {
   /** Both are in the order of eviction. */
   readonly #demandedPacks = new Map<Segment, MemoryPack>();
   readonly #preparedPacks = new Map<Segment, MemoryPack>();
+  readonly #pendingBuilds = new Map<string, Promise<Segment>>();
   #demandedBytes = 0;
   #preparedBytes = 0;
 
@@ -138,6 +139,19 @@ export class SegmentCache {
     });
     if (contentKey === null) this.#demandedBytes += bytes;
     else this.#preparedBytes += bytes;
+  }
+
+  /** Builds and adds a segment on demand. Concurrent queries that start one at the same entry share the work. */
+  build(log: string, first: number, purgeCount: number, writePack: () => Promise<WrittenPack>): Promise<Segment> {
+    const key = `${purgeCount} ${first} ${log}`;
+    const run = async (): Promise<Segment> => {
+      const built = toBuiltSegment(await writePack(), purgeCount);
+      this.add(log, built, null);
+      return built.segment;
+    };
+    const pending = this.#pendingBuilds.get(key) ?? run().finally(() => this.#pendingBuilds.delete(key));
+    this.#pendingBuilds.set(key, pending);
+    return pending;
   }
 
   /** Records that a pack has been installed. If `record` was prepared, its columns stay cached. */

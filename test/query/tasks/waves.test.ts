@@ -5,7 +5,11 @@ import { type Compute, TaskTimeoutError } from '../../../src/platform/compute.ts
 import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
+import { SpanScan } from '../../../src/query/scan/span-scan.ts';
 import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
+import { findBlocksTask } from '../../../src/query/tasks/scan-tasks.ts';
+import { allTime } from '../../../src/query/time-range.ts';
+import { SegmentCache } from '../../../src/store/segments/segment-cache.ts';
 import { createStoredWindows, createTestView } from '../stored-windows.ts';
 
 const startMs = 1_800_000_000_000;
@@ -55,4 +59,37 @@ test('a wave in which one task is abandoned adds nothing, and its groups are sca
   };
   expect(await groupOn({ ...view.compute, run })).toEqual(expected);
   expect(abandonedCount).toBeGreaterThan(0);
+});
+
+/** Plans a scan of eight unpacked groups without a cache. The clock counts the conversions. */
+async function planConversions() {
+  let conversionCount = 0;
+  const run: Compute['run'] = (task, input, options) => {
+    if (task.name === 'write-pack') conversionCount += 1;
+    return view.compute.run(task, input, options);
+  };
+  const clock = { ...view.clock, monotonicMs: () => conversionCount };
+  const scan = new SpanScan({ ...view, clock, compute: { ...view.compute, run } }, everySpan, allTime);
+  const segments = new SegmentCache(0);
+  const blocks = await Promise.all(stored.windows.map((window) => scan.findCandidates({ ...window, segments })));
+  return {
+    scan,
+    clock,
+    groups: blocks
+      .flat()
+      .slice(0, 8)
+      .map((block) => [block]),
+  };
+}
+
+test('concurrent scans share their conversions', async () => {
+  const { scan, clock, groups } = await planConversions();
+  await Promise.all([scan.dispatcher.findUnits(groups.flat()), scan.dispatcher.findUnits(groups.flat())]);
+  expect(clock.monotonicMs()).toBe(1);
+});
+
+test('a wave starts no conversion after its deadline', async () => {
+  const { scan, clock, groups } = await planConversions();
+  expect(await scan.dispatcher.runAll({ task: findBlocksTask, params: null, deadlineMs: 1 }, groups)).toBeNull();
+  expect(clock.monotonicMs()).toBe(2);
 });
