@@ -72,6 +72,8 @@ export async function startNode(config: NodeConfig, logger: Logger, signal?: Abo
 
 /** Below 2% of the main thread's time, scans and packing are not worth the memory of a thread. */
 const inlineBudgetMs = 200;
+/** A new worker must load and compile its code, and a stream of deletions would otherwise replace it every second. */
+const workerWarmUpMs = 10_000;
 
 function createWorkerPool({ clock, codec, executor }: Platform, config: NodeConfig, logger: Logger): WorkerPool {
   const workerCount = config.workerCount ?? computeWorkerCount(readAvailableCores(), readAvailableMemoryBytes());
@@ -81,6 +83,7 @@ function createWorkerPool({ clock, codec, executor }: Platform, config: NodeConf
     executor,
     workerCount,
     inlineBudgetMs,
+    warmUpMs: workerWarmUpMs,
     findTask: findWorkerTask,
     errorClasses: { CorruptionError, UnsupportedFormatError },
     startWorker(listener) {

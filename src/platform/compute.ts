@@ -50,6 +50,8 @@ export interface TaskOptions<Host extends TaskHost = TaskHost> {
 
 export interface Compute {
   readonly workerCount: number;
+  /** Whether workers have started since a recent reset. Another one should wait, so that they get some work done. */
+  readonly isWarmingUp?: boolean;
   /** Rejects with the task's error, a `TaskTimeoutError` or a `WorkerCrashError`. */
   run<Input, Output, Host extends TaskHost>(
     task: Task<Input, Output, Host>,

@@ -45,7 +45,7 @@ export interface TaskRunnerOptions {
   readonly findTask: (name: string) => AnyTask | undefined;
   readonly send: (response: RunnerResponse) => void;
   readonly onQuantumStart?: (taskId: number) => void;
-  readonly onQuantumEnd?: (elapsedMs: number) => void;
+  readonly onQuantumEnd?: () => void;
 }
 
 interface RunningTask {
@@ -152,9 +152,8 @@ export class TaskRunner {
       account.readyTasks.push(task);
       break;
     }
-    const elapsedMs = clock.monotonicMs() - startMs;
-    account.virtualTimeMs += elapsedMs;
-    onQuantumEnd?.(elapsedMs);
+    account.virtualTimeMs += clock.monotonicMs() - startMs;
+    onQuantumEnd?.();
   }
 
   /** Returns false if the task has ended or is waiting. */

@@ -43,6 +43,8 @@ export interface WorkerPoolOptions extends Pick<TaskRunnerOptions, 'codec' | 'ex
   readonly workerCount: number;
   /** The main-thread time per ten seconds beyond which the first worker starts. With 0, the first task starts it. */
   readonly inlineBudgetMs: number;
+  /** How long `isWarmingUp` holds after a reset. */
+  readonly warmUpMs?: number;
   readonly startWorker: (listener: WorkerListener) => WorkerHandle;
   /** The errors that keep their class when a task throws them, by name. */
   readonly errorClasses: Readonly<Record<string, { readonly prototype: Error }>>;
@@ -72,6 +74,7 @@ export class WorkerPool implements Compute {
   readonly #tasks = new Map<number, PendingTask>();
   #inlineWorker: WorkerHandle | null;
   #lastId = 0;
+  #lastResetMs = -Infinity;
   #isClosed = false;
 
   constructor(options: WorkerPoolOptions) {
@@ -97,10 +100,16 @@ export class WorkerPool implements Compute {
     }
   }
 
+  get isWarmingUp(): boolean {
+    const { clock, warmUpMs = 0 } = this.#options;
+    return this.#workers.size > 0 && clock.monotonicMs() - this.#lastResetMs < warmUpMs;
+  }
+
   /** Clearing the caches would not suffice, because scratch buffers and WebAssembly memories also hold spans. */
   async reset(): Promise<void> {
     await Promise.allSettled(Array.from(this.#tasks.values(), ({ result }) => result.promise));
     await this.#replaceWorkers();
+    this.#lastResetMs = this.#options.clock.monotonicMs();
   }
 
   /** Ends all workers. Pending and later tasks fail with a `WorkerCrashError`. */
@@ -169,20 +178,21 @@ export class WorkerPool implements Compute {
   }
 
   #createInlineWorker(): WorkerHandle {
-    const { clock, inlineBudgetMs } = this.#options;
+    const { clock, executor, inlineBudgetMs } = this.#options;
     let window = { startMs: -Infinity, usedMs: 0 };
-    const runner = new TaskRunner({
-      ...this.#options,
-      send: (response) => this.#receive(response),
-      onQuantumEnd: (elapsedMs) => {
-        const nowMs = clock.monotonicMs();
-        if (nowMs - window.startMs > inlineWindowMs) window = { startMs: nowMs, usedMs: 0 };
-        // A worker that fails to start is retried once per window.
-        const wasWithinBudget = window.usedMs <= inlineBudgetMs;
-        window.usedMs += elapsedMs;
-        if (wasWithinBudget && window.usedMs > inlineBudgetMs && !this.#isClosed) this.#getWorker(0);
-      },
-    });
+    // Waiting for a turn counts too, because a busy event loop takes many seconds to give tasks their budget.
+    const run: typeof executor.run = async (quantum) => {
+      const startMs = clock.monotonicMs();
+      const result = await executor.run(quantum);
+      const nowMs = clock.monotonicMs();
+      if (nowMs - window.startMs > inlineWindowMs) window = { startMs: nowMs, usedMs: 0 };
+      // A worker that fails to start is retried once per window.
+      const wasWithinBudget = window.usedMs <= inlineBudgetMs;
+      window.usedMs += nowMs - startMs;
+      if (wasWithinBudget && window.usedMs > inlineBudgetMs && !this.#isClosed) this.#getWorker(0);
+      return result;
+    };
+    const runner = new TaskRunner({ ...this.#options, executor: { run }, send: (response) => this.#receive(response) });
     return { send: (request) => runner.receive(request), terminate: async () => runner.stop() };
   }
 

@@ -1,15 +1,17 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { MiB } from '../../src/common/units.ts';
 import { TaskTimeoutError, WorkerCrashError } from '../../src/platform/compute.ts';
+import { runSync } from '../../src/platform/executor.ts';
 import { realClock } from '../../src/platform/real/clock.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../src/platform/real/executor.ts';
 import { computeWorkerCount, readAvailableCores } from '../../src/platform/real/worker-count.ts';
 import { startWorkerThread } from '../../src/platform/real/worker-threads.ts';
-import { WorkerPool } from '../../src/platform/worker-pool.ts';
+import { sleep } from '../../src/platform/timers.ts';
+import { type WorkerHandle, WorkerPool } from '../../src/platform/worker-pool.ts';
 import { CorruptionError } from '../../src/store/storage-errors.ts';
 import { SimCompute } from '../sim/platform/compute.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
@@ -54,6 +56,39 @@ test.each([0, Infinity])(
       expect(results).toEqual([2, undefined, 1]);
     }),
 );
+
+test('starts a worker if a short task waits for a busy event loop', async () => {
+  let nowMs = 0;
+  const startWorker = vi.fn<() => WorkerHandle>();
+  const pool = new WorkerPool({
+    clock: { ...realClock, monotonicMs: () => nowMs },
+    codec: realCodec,
+    executor: {
+      async run(job) {
+        nowMs += 100;
+        return runSync(job);
+      },
+    },
+    workerCount: 1,
+    inlineBudgetMs: 150,
+    findTask: () => countTask,
+    errorClasses: {},
+    startWorker,
+  });
+  for (let count = 0; count < 3; count += 1) await pool.run(countTask, 1);
+  expect(startWorker).toHaveBeenCalledOnce();
+});
+
+test('is warming up for a while after a reset, but only if a worker has started again', () =>
+  new SimulatedMachine(1).run(async ({ platform: { process, clock, random } }) => {
+    const pool = new SimCompute(process, clock, random, { warmUpMs: 1_000 });
+    await pool.reset();
+    expect(pool.isWarmingUp).toBe(false);
+    await pool.run(countTask, 1);
+    expect(pool.isWarmingUp).toBe(true);
+    await sleep(clock, 1_000);
+    expect(pool.isWarmingUp).toBe(false);
+  }));
 
 describe('real threads', () => {
   function createPool(file: string): WorkerPool {

@@ -208,6 +208,7 @@ export class TracePurger {
     )
       return;
     if (record.cleanTo < tombstoneIndex) {
+      if (platform.compute.isWarmingUp === true) return;
       if (!(await index.compactDroppedWindows())) return;
       // A crash may have occurred between deleting the expired entries and compacting them.
       if (pendingRemoval.baseIndex > emptyLog.index)

@@ -424,6 +424,8 @@ test('if a block expires during a purge, the purge stays incomplete until the bl
   disk.hasTrimmedLocalBlocks = true;
   expect(await pollOnce()).toBe(0);
   disk.hasTrimmedLocalBlocks = false;
+  vi.spyOn(machine.platform.compute, 'isWarmingUp', 'get').mockReturnValueOnce(true);
+  expect(await pollOnce()).toBe(0);
   expect(await pollOnce()).toBe(11);
   expect(disk.compacted).toContainEqual([0, 2]);
 });

@@ -87,7 +87,7 @@ export class SimCompute extends WorkerPool {
     process: SimProcess,
     clock: Clock,
     random: SimRandom,
-    { workerCount = 1 + random.below(3), inlineBudgetMs = 0 } = {},
+    { workerCount = 1 + random.below(3), inlineBudgetMs = 0, warmUpMs = 0 } = {},
   ) {
     const threads = new SimThreads(process, clock, random);
     super({
@@ -96,6 +96,7 @@ export class SimCompute extends WorkerPool {
       executor: new SimExecutor(process, random),
       workerCount,
       inlineBudgetMs,
+      warmUpMs,
       findTask: (name) => threads.tasks.get(name),
       startWorker: (listener) => threads.start(listener),
       errorClasses: { CorruptionError, UnsupportedFormatError },
