@@ -100,7 +100,12 @@ function withDeadline<Result>(
     let isExpired = false;
     const cancelTimer = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()) + graceMs, () => {
       isExpired = true;
-      reject(new QuorateError('unavailable', "timed out reading from this node's disk: try another node"));
+      reject(
+        new QuorateError(
+          'unavailable',
+          'the read timed out, because this node is busy or its disk is slow: try another node',
+        ),
+      );
     });
     promise.then(
       (result) => {

@@ -48,7 +48,7 @@ test('links the failure count to the failed traces', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByRole('button', { name: 'Show only failed' }).click();
   await page.getByText('1 trace in the last hour, 1 failed').waitFor();
-  expect(await page.getByRole('listitem').count()).toBe(1);
+  await expect.poll(() => page.getByRole('listitem').count()).toBe(1);
 });
 
 test.each(['mouse', 'keyboard'])('filters the list to a chart area selected by %s', async (inputDevice) => {
@@ -217,7 +217,7 @@ test("never shows the previous search's summary above new results", async () => 
   await page.getByRole('heading', { name: 'Searching for traces' }).waitFor();
   release();
   await page.getByText('5 traces in the last hour').waitFor();
-  expect(await page.getByRole('listitem').count()).toBe(5);
+  await expect.poll(() => page.getByRole('listitem').count()).toBe(5);
   await page.getByText('more often have card=amex: 5 of 5, compared with 0 of').waitFor();
 });
 

@@ -8,6 +8,7 @@ import { parseGroupKey } from '../../src/query/language/group-key.ts';
 import { everySpan, type TraceCondition } from '../../src/query/language/query.ts';
 import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import { allTime, type TimeRangeNs } from '../../src/query/time-range.ts';
+import { ScanDispatcher } from '../../src/query/scan/scan-dispatcher.ts';
 import { listBaseMetrics, measureTraces, SpanMetric } from '../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../src/query/traceql/parse.ts';
 import type { SearchPageRequest } from '../../src/service/searches.ts';
@@ -262,12 +263,18 @@ describe.each(seeds)('a packed and an unpacked node (seed %i)', (seed) => {
     ['TraceQL metrics', compareMetrics],
   ])('return the same %s from the columns', async (_, compareReads) => {
     const [open, rebuild] = [vi.spyOn(PackStore.prototype, 'open'), vi.spyOn(PackStore.prototype, 'rebuild')];
+    const scan = vi.spyOn(ScanDispatcher.prototype, 'run');
     onTestFinished(() => {
+      scan.mockRestore();
       open.mockRestore();
       rebuild.mockRestore();
     });
     await compareReads(pair, new SeededRandom(seed), queryCount);
-    expect(open.mock.calls.length).toBeGreaterThan(queryCount);
+    // Lookups open packs on the main thread, and scans pass them to workers.
+    const scannedPacks = scan.mock.calls
+      .flatMap(([, units]) => units)
+      .filter(({ segment }) => !(segment.source instanceof Uint8Array));
+    expect(open.mock.calls.length + scannedPacks.length).toBeGreaterThan(queryCount);
     // Statistics need the rollups of blocks with resent spans, and those are not stored in packs.
     const allowedIndexes = compareReads === compareStatistics ? pair.resentIndexes : [];
     expect(rebuild.mock.calls.map(([, index]) => index).filter((index) => !allowedIndexes.includes(index))).toEqual([]);

@@ -240,12 +240,16 @@ test.each([
   writeFileSync(auth, JSON.stringify({ tokens: [{ ...createTokenEntry(name, ['read', 'admin']), ...restriction }] }));
   const rejectingRoutes = Object.values<Route>(routes).filter(isRejected);
   expect(rejectingRoutes.length).toBeGreaterThan(5);
-  const restrictedNode = await TestNode.start({ auth, audit });
-  try {
-    for (const { method, path } of rejectingRoutes)
-      await (await fetch(restrictedNode.url + path, { method, headers: authHeaders(name) })).arrayBuffer();
-  } finally {
-    await restrictedNode.stop();
+  // A node logs only a limited number of distinct rejections per minute.
+  const routesPerNode = limits.auditRejectionsMax;
+  for (let start = 0; start < rejectingRoutes.length; start += routesPerNode) {
+    const restrictedNode = await TestNode.start({ auth, audit });
+    try {
+      for (const { method, path } of rejectingRoutes.slice(start, start + routesPerNode))
+        await (await fetch(restrictedNode.url + path, { method, headers: authHeaders(name) })).arrayBuffer();
+    } finally {
+      await restrictedNode.stop();
+    }
   }
   expect(readLines(audit)).toMatchObject(
     rejectingRoutes.map(({ method, path }) => ({

@@ -168,10 +168,10 @@ test('omits a trace that is deleted after it was evaluated', async () => {
   const [node] = cluster.nodes;
   await cluster.write(node, [1, 2, 3, 4]);
   const pages = find(getSearches(node), setTuning);
-  // The first page is ranked. The set search then returns the newest entries first.
-  for (const trace of [1, 4])
+  // The first page is ranked. The set search then evaluates all other traces, and returns them in log order.
+  for (const trace of [1, 2])
     expect((await cluster.scheduler.complete(pages.next())).value?.traceIds).toEqual(toIds(trace));
-  await deleteTraces(cluster, makeTraceId(2));
+  await deleteTraces(cluster, makeTraceId(4));
   expect((await collect(cluster, pages)).traceIds).toEqual(toIds(3));
 });
 
