@@ -256,7 +256,7 @@ const storageSettings = {
   },
   workers: {
     kind: 'scalar',
-    placeholder: 'N',
+    placeholder: 'NUMBER',
     description:
       "Maximum number of threads for scans and packing, from 1 to 48. They start when needed. The default is one less than the machine's cores or the container's CPU limit, from 1 to 16, and at most one per 384MiB of memory.",
     parse: (text: string) => parseCount(text, { min: 1, max: 48 }),

@@ -129,7 +129,7 @@ test('hatches the uncounted part of the chart, and plots the listed traces as cl
     await route.fulfill({ response, json: { ...histogram, ...counted, searchedTo, sample: {} } });
   });
   await page.goto(`${node.url}/ui/?q=service:web`);
-  await page.getByTitle('Not counted yet').waitFor();
+  await page.getByTitle('Not fully searched').waitFor();
   await expect.poll(() => page.locator('a.dot').count()).toBe(orderCount);
   await page.locator('a.dot').first().click();
   await page.getByRole('heading', { name: 'POST /order' }).first().waitFor();

@@ -47,7 +47,7 @@ const candidates: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^AGE/, ['7d', '30d']],
   [/^TIME/, ['2026-12-21T13:52Z', '2026-12-22 10:00 UTC']],
   [/SIZE|BYTES/, ['64KiB', '128KiB', '2MiB', '50MB']],
-  [/NUMBER|PORT|INDEX/, ['5', '100', '4000']],
+  [/NUMBER|PORT|INDEX/, ['5', '12', '100', '4000']],
   [/^ROLE/, ['read', 'write']],
   [/^[A-Z]/, ['cart', 'user.email', 'eu-west']],
 ];

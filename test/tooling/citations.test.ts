@@ -66,7 +66,11 @@ it('docs/architecture.md names only files and functions that exist', () => {
   const missing = steps.flatMap(([, file = '', functions = '']) =>
     [...functions.matchAll(/`#?(\w+)`/g)]
       .map(([, name = '']) => name)
-      .filter((name) => !existsSync(join(root, file)) || !new RegExp(String.raw`\b${name}[(<]`).test(read(file)))
+      .filter(
+        (name) =>
+          !existsSync(join(root, file)) ||
+          !new RegExp(String.raw`\b${name}[(<]|export const ${name}:`).test(read(file)),
+      )
       .map((name) => `${file}: ${name}`),
   );
   expect(missing).toEqual([]);
