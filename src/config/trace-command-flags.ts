@@ -89,6 +89,20 @@ function parseExpressions(text: string): string[] | InvalidValue {
   return expressions.length > 0 ? expressions : new InvalidValue('is empty');
 }
 
+/** Ignores text in quotes or parentheses, where a separator is part of a name. */
+const hasSeparator = (item: string): boolean =>
+  /[\s,;|\uFF0C]/.test(item.replaceAll(/"(?:[^"\\]|\\.)*"|\([^)]*\)/g, '').trim());
+
+function diagnoseExpressions(text: string): string[] {
+  const items = parseExpressions(text);
+  return Array.isArray(items) && items.some(hasSeparator)
+    ? ['has an item that looks like a list: separate items with commas']
+    : [];
+}
+
+const parseSingleValue = (text: string): string | InvalidValue =>
+  hasSeparator(text) ? new InvalidValue('must be a single value') : text;
+
 /** Settings of `quorate trace aggregate`. */
 export const aggregateSettings = defineSettings({
   measure: {
@@ -97,6 +111,7 @@ export const aggregateSettings = defineSettings({
     onRepeat: 'combine',
     description: `What to compute: ${measureSyntax}.`,
     parse: parseExpressions,
+    diagnose: diagnoseExpressions,
     default: 'count',
   },
   by: {
@@ -106,13 +121,14 @@ export const aggregateSettings = defineSettings({
     description:
       'Groups the spans by up to three keys: attributes, or `service`, `version`, `operation`, `to`, `kind` and `status`.',
     parse: parseExpressions,
+    diagnose: diagnoseExpressions,
     default: '<none>',
   },
   sort: {
     kind: 'scalar',
     placeholder: 'MEASURE',
     description: 'Ranks the groups by this one of the measures.',
-    parse: (text) => text,
+    parse: parseSingleValue,
     default: '<the first measure>',
   },
   order: createChoiceSetting(['desc', 'asc'], 'desc', 'Shows the groups with the highest or with the lowest values.'),
@@ -127,7 +143,7 @@ export const aggregateSettings = defineSettings({
     kind: 'scalar',
     placeholder: 'STEP',
     description: 'Prints a row for each time step of this length, such as 5m, 1d or `auto`.',
-    parse: (text) => text,
+    parse: parseSingleValue,
     default: '<none>',
   },
   from: { ...searchSettings.from, default: '<one hour before --to>' },
