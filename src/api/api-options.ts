@@ -3,6 +3,7 @@ import type { FastifyPluginAsync } from 'fastify';
 import type { Archive } from '../archive/archive.ts';
 import type { DeletionService } from '../service/deletion/deletions.ts';
 import type { ClusterAdmin } from '../replication/cluster-admin.ts';
+import type { TeamSettings } from '../common/api-types.ts';
 import type { ClientLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
@@ -20,7 +21,6 @@ import type { ServerMetrics } from './metrics/server-metrics.ts';
 import type { PriceList } from './prices/prices.ts';
 import type { SelfTracer } from './self-traces/self-traces.ts';
 import type { TenantRegistry } from './auth/tenant-registry.ts';
-import type { TeamSettingsLookup } from './ui/team-settings.ts';
 
 /** Dependencies of the HTTP and gRPC servers, on both a node and a gateway. */
 export interface ServerOptions {
@@ -83,7 +83,7 @@ export interface ApiOptions extends ServerOptions {
   /** Token prices of AI models. Undefined without `--prices`. */
   readonly prices?: PriceList | undefined;
   /** Undefined without `--team-settings`. */
-  readonly getTeamSettings?: TeamSettingsLookup | undefined;
+  readonly getTeamSettings?: ((tenants: ReadonlySet<string>) => TeamSettings) | undefined;
 }
 
 /** The source of trace data for read routes: the local store on a node, or the cells behind a gateway. */

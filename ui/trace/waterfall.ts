@@ -267,6 +267,7 @@ function drawEventMarkers(
     const marker = new Path2D(`M${x} ${top + 1}${shape}`);
     ctx.fillStyle = [palette.text, palette.warn][level] ?? palette.error;
     ctx.stroke(marker);
+    // oxlint-disable-next-line unicorn/no-array-fill-with-reference-type -- This fills a canvas, not an array.
     ctx.fill(marker);
   }
 }
