@@ -35,6 +35,7 @@ const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/ma
   --parts PARTS     the parts to run: ${packsParts.join(',')} for packs, and ${peersParts.join(',')} for peers; the default is all
   --recording FILE  a recording for the packs and peers sections to store instead of generated spans (see bench/README.md)
   --baseline DIR    another checkout for the packs, peers and tenants sections to compare with; for packs and tenants, the default is this one with packing off
+  --program FILE  the bin/quorate that the peers section measures, such as a package's (default: this checkout's)
   --victoria-traces FILE  a VictoriaTraces binary for the peers section to compare with
   --queries TEXT    runs only the queries of the peers section whose label contains the text
   --kills 10        the number of leaders to kill
@@ -52,6 +53,7 @@ const { values } = parseArgs({
     parts: { type: 'string' },
     recording: { type: 'string' },
     baseline: { type: 'string' },
+    program: { type: 'string' },
     'victoria-traces': { type: 'string' },
     queries: { type: 'string' },
     kills: { type: 'string', default: '10' },

@@ -60,6 +60,7 @@ interface Manifest {
 export function parsePeersFlags(flags: {
   parts: string;
   recording?: string;
+  program?: string;
   baseline?: string;
   'victoria-traces'?: string;
   queries?: string;
@@ -68,7 +69,7 @@ export function parsePeersFlags(flags: {
   if (victoriaTraces !== undefined && !existsSync(victoriaTraces))
     exitWithUsageError(`--victoria-traces: ${victoriaTraces} does not exist.`);
   const programs = {
-    Quorate: currentProgramPath,
+    Quorate: resolve(flags.program ?? currentProgramPath),
     ...(baseline !== undefined && { baseline: findProgram(baseline) }),
     ...(victoriaTraces !== undefined && { VictoriaTraces: resolve(victoriaTraces) }),
   };
@@ -156,14 +157,14 @@ async function withRunning<Result>(
 
 /** This checkout is loaded last, and has its default `--pack-after`. The measurement ends once it starts packing. */
 async function measureRecent(
-  { baseline }: PeersSettings['programs'],
+  { Quorate: measuredProgram = currentProgramPath, baseline }: PeersSettings['programs'],
   { bodies, passCount }: Workload,
   queries: readonly QueryCase[],
   { rounds, temporaryDirectory }: PeersOptions,
 ): Promise<Row[]> {
   const prepare = (name: StoreName, program: string, packAfter: string | null) =>
     QuorateStore.prepare(name, program, join(temporaryDirectory, `recent-${name}`), packAfter);
-  const quorate = await prepare('Quorate', currentProgramPath, null);
+  const quorate = await prepare('Quorate', measuredProgram, null);
   const stores = baseline === undefined ? [quorate] : [await prepare('baseline', baseline, 'off'), quorate];
   return withRunning(stores, async () => {
     logProgress('loading recent spans');
