@@ -46,10 +46,17 @@ export interface TaskOptions<Host extends TaskHost = TaskHost> {
   readonly account?: string;
   /** After this time, the task may be abandoned with a `TaskTimeoutError`. */
   readonly timeoutMs?: number;
+  /**
+   * The value of `Compute.generation` before the task's data was read. After a reset, that data may include purged
+   * traces, so the task runs on the main thread and caches nothing (rule S9).
+   */
+  readonly generation?: number;
 }
 
 export interface Compute {
   readonly workerCount: number;
+  /** The number of calls to `reset`. */
+  readonly generation: number;
   /** Whether workers have started since a recent reset. Another one should wait, so that they get some work done. */
   readonly isWarmingUp?: boolean;
   /** Rejects with the task's error, a `TaskTimeoutError` or a `WorkerCrashError`. */
@@ -73,18 +80,30 @@ export class TaskTimeoutError extends Error {
 
 /** Runs tasks on the calling thread, without timeouts. For programs that have no latency to protect. */
 export function createInlineCompute(codec: Codec, executor: Pick<Executor, 'run'>): Compute {
-  let caches = new WorkerCaches();
+  let sharedCaches = new WorkerCaches();
+  let resetCount = 0;
   return {
     workerCount: 1,
-    run: async (task, input, { host } = {}) =>
-      runWaitingJob(executor, task.run(input, { codec, host: host as NonNullable<typeof host>, caches })),
-    reset: async () => void (caches = new WorkerCaches()),
+    get generation() {
+      return resetCount;
+    },
+    async run(task, input, { host, generation = resetCount } = {}) {
+      const caches = generation === resetCount ? sharedCaches : new WorkerCaches();
+      return runWaitingJob(executor, task.run(input, { codec, host: host as NonNullable<typeof host>, caches }));
+    },
+    async reset() {
+      resetCount += 1;
+      sharedCaches = new WorkerCaches();
+    },
   };
 }
 
-/** Charges all tasks to one account. */
-export const withAccount = (compute: Compute, account: string): Compute => ({
+/** Overrides options of all tasks. */
+export const withTaskOptions = (compute: Compute, overrides: Pick<TaskOptions, 'account' | 'generation'>): Compute => ({
   workerCount: compute.workerCount,
-  run: (task, input, options) => compute.run(task, input, { ...options, account }),
+  get generation() {
+    return compute.generation;
+  },
+  run: (task, input, options) => compute.run(task, input, { ...options, ...overrides }),
   reset: () => compute.reset(),
 });

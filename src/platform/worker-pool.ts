@@ -3,7 +3,8 @@
  * start a worker and carry its messages.
  *
  * - A worker costs tens of megabytes, so tasks run on the main thread until they exceed a small share of its time. Once
- *   the first worker is ready, no task runs there again. Other workers start on first use.
+ *   the first worker is ready, only stale tasks run there. Other workers start on first use.
+ * - A task is *stale* if its data was read before a reset. No worker receives it (rule S9 in docs/protocol.md).
  * - After a crash, the worker's tasks run again on its replacement. The crash counts only against the task that was
  *   executing, which fails on its second one (rule F9 in docs/protocol.md).
  */
@@ -54,7 +55,8 @@ export interface WorkerPoolOptions extends Pick<TaskRunnerOptions, 'codec' | 'ex
 interface PendingTask {
   readonly request: RunnerRequest;
   readonly host: TaskHost;
-  readonly slot: number;
+  /** Null if the task is stale. It then has a runner of its own on the main thread. */
+  readonly slot: number | null;
   readonly result: PromiseWithResolvers<unknown>;
   /** The worker of the current attempt. */
   worker: WorkerHandle | null;
@@ -68,6 +70,7 @@ const maxTaskId = 2 ** 31 - 1;
 
 export class WorkerPool implements Compute {
   readonly workerCount: number;
+  generation = 0;
   readonly #options: WorkerPoolOptions;
   /** The workers that have been started, by slot. */
   readonly #workers = new Map<number, WorkerHandle>();
@@ -86,9 +89,9 @@ export class WorkerPool implements Compute {
   async run<Input, Output, Host extends TaskHost>(
     { name }: Task<Input, Output, Host>,
     input: Input,
-    { host, affinity, account = '', timeoutMs = Infinity }: TaskOptions<Host> = {},
+    { host, affinity, account = '', timeoutMs = Infinity, generation = this.generation }: TaskOptions<Host> = {},
   ): Promise<Output> {
-    const slot = affinity === undefined ? this.#findLeastBusySlot() : affinity % this.workerCount;
+    const slot = generation < this.generation ? null : (affinity ?? this.#findLeastBusySlot()) % this.workerCount;
     const id = this.#nextId();
     const abandon = (): void => this.#abandon(id, new TaskTimeoutError(`the task ${name} timed out`));
     const cancelTimer = timeoutMs === Infinity ? null : this.#options.clock.after(Math.max(0, timeoutMs), abandon);
@@ -107,6 +110,7 @@ export class WorkerPool implements Compute {
 
   /** Clearing the caches would not suffice, because scratch buffers and WebAssembly memories also hold spans. */
   async reset(): Promise<void> {
+    this.generation += 1;
     await Promise.allSettled(Array.from(this.#tasks.values(), ({ result }) => result.promise));
     await this.#replaceWorkers();
     this.#lastResetMs = this.#options.clock.monotonicMs();
@@ -132,11 +136,11 @@ export class WorkerPool implements Compute {
 
   #findLeastBusySlot(): number {
     const taskCounts = Array.from({ length: this.workerCount }, () => 0);
-    for (const { slot } of this.#tasks.values()) taskCounts[slot] = (taskCounts[slot] as number) + 1;
+    for (const { slot } of this.#tasks.values()) if (slot !== null) taskCounts[slot] = (taskCounts[slot] as number) + 1;
     return taskCounts.indexOf(Math.min(...taskCounts));
   }
 
-  #submit(request: RunnerRequest, slot: number, host: TaskHost = {}): Promise<unknown> {
+  #submit(request: RunnerRequest, slot: number | null, host: TaskHost = {}): Promise<unknown> {
     const task = { request, host, slot, result: Promise.withResolvers(), worker: null, crashCount: 0 };
     this.#tasks.set(request.id, task);
     this.#dispatch(task);
@@ -144,9 +148,13 @@ export class WorkerPool implements Compute {
   }
 
   #dispatch(task: PendingTask): void {
+    if (task.slot === null) void task.worker?.terminate();
     try {
       if (this.#isClosed) throw new WorkerCrashError('the worker threads have stopped');
-      task.worker = this.#inlineWorker ?? this.#getWorker(task.slot);
+      task.worker =
+        task.slot === null
+          ? this.#createLocalRunner(this.#options.executor)
+          : (this.#inlineWorker ?? this.#getWorker(task.slot));
       task.worker.send(task.request);
     } catch (error) {
       this.#remove(task.request.id)?.result.reject(error);
@@ -192,7 +200,11 @@ export class WorkerPool implements Compute {
       if (wasWithinBudget && window.usedMs > inlineBudgetMs && !this.#isClosed) this.#getWorker(0);
       return result;
     };
-    const runner = new TaskRunner({ ...this.#options, executor: { run }, send: (response) => this.#receive(response) });
+    return this.#createLocalRunner({ run });
+  }
+
+  #createLocalRunner(executor: WorkerPoolOptions['executor']): WorkerHandle {
+    const runner = new TaskRunner({ ...this.#options, executor, send: (response) => this.#receive(response) });
     return { send: (request) => runner.receive(request), terminate: async () => runner.stop() };
   }
 

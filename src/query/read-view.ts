@@ -13,7 +13,7 @@ import { limits } from '../common/limits.ts';
 import { BoundedCache } from '../platform/bounded-cache.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
-import { type Compute, createInlineCompute } from '../platform/compute.ts';
+import { type Compute, createInlineCompute, withTaskOptions } from '../platform/compute.ts';
 import type { Executor } from '../platform/executor.ts';
 import { type Limiter, unlimited } from '../platform/semaphore.ts';
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
@@ -106,6 +106,8 @@ export interface PackSource {
    * traces.
    */
   readonly open: (index: LogIndex) => Promise<Pack | null>;
+  /** Whether a result of `find` is known to have no deleted trace. */
+  readonly isPurged?: (range: EntryRange) => boolean;
   /** Reads the unverified pack of a result of `find`, including any deleted traces. Null if it is gone or unreadable. */
   readonly readWithDeleted: (range: EntryRange) => Promise<Uint8Array | null>;
   /**
@@ -238,14 +240,16 @@ export function createReadView(options: ReadViewOptions): ReadView {
   const { limiter = unlimited, isDeleted = () => false, getTombstones = () => null } = options;
   const logs = options.logs.map((log): ViewLog => ({
     ...log,
-    // A purge does not reach a view's own cache, so workers must keep nothing of its segments.
     segments: log.segments ?? new SegmentCache(limits.columnCacheBytesMin, { cachesColumns: false }),
   }));
   return {
     clock,
     codec,
     executor,
-    compute,
+    // A purge does not reach a view's own cache, whose segments can be as old as the view.
+    compute: options.logs.some(({ segments }) => segments === undefined)
+      ? withTaskOptions(compute, { generation: compute.generation })
+      : compute,
     deadlineMs,
     visibility,
     ...(remote && { remote }),

@@ -4,7 +4,7 @@
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { formatTenantHeader } from '../common/tenants.ts';
-import { withAccount } from '../platform/compute.ts';
+import { withTaskOptions } from '../platform/compute.ts';
 import { type Limiter, Semaphore } from '../platform/semaphore.ts';
 import { waitUntil } from '../platform/timers.ts';
 import { CalleeResolver } from '../query/analysis/callee-resolver.ts';
@@ -159,7 +159,7 @@ export class ReadViewFactory {
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
-        compute: withAccount(platform.compute, formatTenantHeader(visibility.tenants ?? new Set())),
+        compute: withTaskOptions(platform.compute, { account: formatTenantHeader(visibility.tenants ?? new Set()) }),
         executor: isAggregation ? resources.throttle.exempt : resources.throttle.forClient(visibility),
         deadlineMs: Math.min(platform.clock.monotonicMs() + timeBudgetMs, context.deadlineMs),
         visibility,
@@ -314,6 +314,8 @@ function pinRaftLog(
     packs: {
       find: (index) => packs.catalog.find(index),
       open: (index) => filteredLog.openPack(index, { limiter }),
+      isPurged: (range) =>
+        group.purger.state.cleanTo >= filteredLog.tombstoneIndex && packs.catalog.find(range.first) === range,
       readWithDeleted: (range) => limiter(() => filteredLog.readPackWithDeleted(range)),
       readIndexParts: (ranges, parts) => packs.readIndexParts(ranges, parts, limiter),
     },

@@ -1120,9 +1120,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a pack from a faulty writer replaces its entries without being verified',
     from: 'rule P2',
     file: packRound,
-    find: 'await runner.runTask(verifyPackTask, { record, entries }).catch(rejectAsWriterError);\n  return toCandidate(entries, record);',
+    find: 'await runner.runTask(verifyPackTask, { record, entries }, generation).catch(rejectAsWriterError);\n  return toCandidate(entries, record);',
     replace:
-      'return toCandidate(entries, (await runner.runTask(writePackTask, entries.map((entry) => ({ ...entry, timeMs: entry.timeMs + 1 })))).record);',
+      'return toCandidate(entries, (await runner.runTask(writePackTask, entries.map((entry) => ({ ...entry, timeMs: entry.timeMs + 1 })), generation)).record);',
     caughtBy: ['X13'],
   },
   {

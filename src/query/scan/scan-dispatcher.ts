@@ -28,8 +28,8 @@ export interface ScanUnit {
   readonly blocks: readonly CandidateBlock[];
   /** A window of the segment's log. */
   readonly window: ViewWindow;
-  /** The value of `SegmentCache.purgeCount` before the segment was found. */
-  readonly purgeCount: number;
+  /** The value of `Compute.generation` before the segment was found. */
+  readonly generation: number;
 }
 
 export interface TaskRequest<Params, Output> {
@@ -152,10 +152,8 @@ export class ScanDispatcher {
     units: readonly ScanUnit[],
   ): Promise<ScanOutcome<Output>> {
     const { clock, compute, getTombstones } = this.#view;
-    // A segment that was found before a purge may hold deleted traces, which no worker may cache again (rule S9).
     const cacheBytes = units.reduce(
-      (bytes, { window: { segments }, purgeCount }) =>
-        Math.min(bytes, purgeCount === segments.purgeCount ? segments.columnCapacityBytes : 0),
+      (bytes, { window }) => Math.min(bytes, window.segments.columnCapacityBytes),
       units.length === 0 ? 0 : Infinity,
     );
     const input: ScanInput<Params> = {
@@ -166,6 +164,7 @@ export class ScanDispatcher {
         first,
         last,
         mayHaveIndex: !(source instanceof Uint8Array) && window.packs?.readIndexParts !== undefined,
+        isPurged: !(source instanceof Uint8Array) && window.packs?.isPurged?.(source) === true,
         indexes: blocks.map(({ index }) => index),
         markedBlocks: this.#duplicates?.listMarkedBlocks(blocks) ?? [],
       })),
@@ -177,6 +176,7 @@ export class ScanDispatcher {
     try {
       return await compute.run(task, input, {
         host: { ...this.#createReaders(units), isBehind: async (fraction) => isBehind?.(fraction) ?? false },
+        generation: units.reduce((oldest, { generation }) => Math.min(oldest, generation), compute.generation),
         affinity: units[0] === undefined ? 0 : getLane(units[0]),
         timeoutMs: deadlineMs === undefined ? Infinity : deadlineMs - clock.monotonicMs(),
       });
@@ -219,11 +219,11 @@ export class ScanDispatcher {
     for (let remaining = blocks.toSorted((a, b) => a.index - b.index); remaining.length > 0;) {
       const block = remaining[0] as CandidateBlock;
       const { window } = block;
-      const { purgeCount } = window.segments;
+      const { generation } = this.#view.compute;
       const segment = (ignoresPacks ? null : findSegment(block)) ?? (await this.#convert(remaining));
       const last = segment?.last ?? block.index;
       const count = remaining.findLastIndex(({ index }) => index <= last) + 1;
-      if (segment !== null) units.push({ segment, blocks: remaining.slice(0, count), window, purgeCount });
+      if (segment !== null) units.push({ segment, blocks: remaining.slice(0, count), window, generation });
       remaining = remaining.slice(count);
     }
     return units;
@@ -234,7 +234,7 @@ export class ScanDispatcher {
     const { codec, compute } = this.#view;
     const { window, index: first } = blocks[0] as CandidateBlock;
     const { segments, log } = window;
-    const { purgeCount } = segments;
+    const [{ purgeCount }, { generation }] = [segments, compute];
     const nextFirst = segments.findNextInMemory(log, first)?.first ?? Infinity;
     let last = first;
     for (const { index } of blocks)
@@ -256,6 +256,8 @@ export class ScanDispatcher {
     // A concurrent query may have converted the same entries in the meantime.
     const existing = segments.findNextInMemory(log, first);
     if (existing !== null && existing.first <= first) return existing;
-    return segments.build(log, first, purgeCount, () => compute.run(writePackTask, entries).catch(rejectCrash));
+    return segments.build(log, first, purgeCount, () =>
+      compute.run(writePackTask, entries, { generation }).catch(rejectCrash),
+    );
   }
 }

@@ -28,6 +28,8 @@ export interface MarkedBlock {
 
 export interface TaskSegment extends SegmentIdentity {
   readonly mayHaveIndex: boolean;
+  /** Whether the segment is known to have no deleted trace, which saves reading its trace IDs. */
+  readonly isPurged: boolean;
   /** The blocks to scan. */
   readonly indexes: readonly LogIndex[];
   /** Empty unless the scan is distinct. */
@@ -42,7 +44,7 @@ export interface ScanInput<Params> {
   readonly selectsCopies: boolean;
   /** The newest deletion, or null if there is none. */
   readonly tombstoneIndex: number | null;
-  /** The capacity of the worker's column cache. If it is 0, the task leaves nothing behind. */
+  /** The capacity of the worker's column cache. If it is 0, the task caches nothing. */
   readonly cacheBytes: number;
   readonly maxOutputBytes: number;
 }

@@ -131,7 +131,7 @@ export class ScanSession {
     let verdicts = recentVerdicts.get(segment.id) ?? (yield* select(reader));
     if (verdicts === no) return null;
     recentVerdicts.set(segment.id, verdicts);
-    const deleted = yield* this.#readDeletedSlots(reader);
+    const deleted = segment.isPurged ? [] : yield* this.#readDeletedSlots(reader);
     const copies = yield* findCopies(reader, segment.markedBlocks, (index) => host.readMarks(position, index));
     if (selectsCopies && copies.length === 0) return null;
     if (deleted.length + copies.length > 0) {

@@ -68,15 +68,20 @@ export class BackgroundRunner {
     }
   }
 
+  /** Read this before the input of a task, and pass it to `runTask`. */
+  get generation(): number {
+    return this.#options.platform.compute.generation;
+  }
+
   /** Calls may overlap. Rejects like `Compute.run`, or with `StoppedError` after `stop`. */
-  async runTask<Input, Output>(task: Task<Input, Output>, input: Input): Promise<Output> {
+  async runTask<Input, Output>(task: Task<Input, Output>, input: Input, generation: number): Promise<Output> {
     const { platform, isUrgent } = this.#options;
     const { clock, compute } = platform;
     while (!this.#isStopped && !isUrgent() && this.#competesWithWrites() && clock.monotonicMs() < this.#nextTaskAtMs)
       await sleep(clock, maxDelayMs);
     if (this.#isStopped) throw new StoppedError('the node is stopping');
     const startMs = clock.monotonicMs();
-    const output = await compute.run(task, input);
+    const output = await compute.run(task, input, { generation });
     const endMs = clock.monotonicMs();
     this.#nextTaskAtMs = endMs + Math.min(maxTaskDelayMs, taskDelayFactor * (endMs - startMs));
     return output;

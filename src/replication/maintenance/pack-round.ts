@@ -65,6 +65,7 @@ export async function packRange(
   let isCorrupt = false;
   let roundBytes = 0;
   for (let first = range.first; first <= range.last && roundBytes < limits.packRoundBytes && blockedIndex === null;) {
+    const { generation } = deps.runner;
     // A run either matches the next existing pack exactly, or ends before that pack starts.
     const nextReceived = receivedPacks.findNext(first);
     const next = nextReceived ?? segments.findNextPrepared(first);
@@ -87,7 +88,7 @@ export async function packRange(
     const candidate =
       record !== null && nextReceived !== null
         ? Promise.resolve(toCandidate(run.entries, record))
-        : buildCandidate(run.entries, record, deps);
+        : buildCandidate(run.entries, record, generation, deps);
     pendingCandidates.push(candidate);
     outcomes.push(Promise.allSettled([candidate]));
     roundBytes += sumEntryBytes(run.entries);
@@ -156,6 +157,7 @@ function toCandidate(entries: readonly Entry[], record: Uint8Array): PackCandida
 async function buildCandidate(
   entries: readonly Entry[],
   preparedRecord: Uint8Array | null,
+  generation: number,
   deps: PackRoundDeps,
 ): Promise<PackCandidate> {
   const { limits, runner } = deps;
@@ -167,9 +169,10 @@ async function buildCandidate(
       cause: error,
     });
   };
-  const record = preparedRecord ?? (await runner.runTask(writePackTask, entries).catch(rejectAsWriterError)).record;
+  const record =
+    preparedRecord ?? (await runner.runTask(writePackTask, entries, generation).catch(rejectAsWriterError)).record;
   if (record.length > entryBytes * (1 - limits.packSavingsPercentMin / 100))
     return { info: { ...baseInfo, state: 'skipped' }, record: null, verify: async () => undefined };
-  await runner.runTask(verifyPackTask, { record, entries }).catch(rejectAsWriterError);
+  await runner.runTask(verifyPackTask, { record, entries }, generation).catch(rejectAsWriterError);
   return toCandidate(entries, record);
 }

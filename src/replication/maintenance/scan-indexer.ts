@@ -108,9 +108,10 @@ export class ScanIndexer {
   /** Resolves with null after a failure. The scrub repairs a corrupt pack. */
   async #build(info: PackInfo): Promise<BuiltScanIndex | null> {
     const { platform, packs, limits, logger } = this.#options;
+    const { generation } = platform.compute;
     try {
       const record = await packs.packStore.readVerifiedRecord(info);
-      return encodeIndexRecords(info, record, await this.#runner.runTask(buildScanIndexTask, record));
+      return encodeIndexRecords(info, record, await this.#runner.runTask(buildScanIndexTask, record, generation));
     } catch (error) {
       if (this.#isStopped || !packs.catalog.has(info)) return null;
       if (!this.#retryTimesMs.has(info))
@@ -129,6 +130,7 @@ export class ScanIndexer {
     const { platform, packs, logger } = this.#options;
     const { first, last, scanIndex } = info;
     if (scanIndex === undefined) return true;
+    const { generation } = platform.compute;
     const parts = await packs.readIndexParts([info], allIndexParts);
     if (!packs.catalog.has(info)) return true;
     if (!parts.every((part) => part !== null)) {
@@ -137,11 +139,13 @@ export class ScanIndexer {
     }
     const record = this.#takeTokens(info.bytes) ? await packs.readIntactPack(info) : null;
     if (record === null || !packs.catalog.has(info)) return true;
-    const isCorrect = await platform.compute.run(verifyScanIndexTask, { record, parts }).catch((error: unknown) => {
-      // The pack is then one of those whose checksums alone are verified in this pass.
-      if (error instanceof WorkerCrashError) return true;
-      throw error;
-    });
+    const isCorrect = await platform.compute
+      .run(verifyScanIndexTask, { record, parts }, { generation })
+      .catch((error: unknown) => {
+        // The pack is then one of those whose checksums alone are verified in this pass.
+        if (error instanceof WorkerCrashError) return true;
+        throw error;
+      });
     if (isCorrect) return true;
     logger.error(
       { first, last },

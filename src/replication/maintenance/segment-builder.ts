@@ -71,12 +71,12 @@ export class SegmentBuilder {
       const first = this.#findFirstRecentEntry();
       if (first === null) return;
       if (first > this.#run.first) this.#startRun(first);
-      const { purgeCount } = segments;
+      const [{ purgeCount }, { generation }] = [segments, this.#runner];
       const entries = await this.#readFullRun();
       if (entries === null) return;
       this.#startRun(this.#run.next);
       if (entries.some(({ index }) => isUnpurged(index))) continue;
-      const built = toBuiltSegment(await this.#runner.runTask(writePackTask, entries), purgeCount);
+      const built = toBuiltSegment(await this.#runner.runTask(writePackTask, entries, generation), purgeCount);
       if (built.segment.first > this.#options.packs.catalog.last)
         segments.add(raftLogName, built, computeContentKey(entries));
     }

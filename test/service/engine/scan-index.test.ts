@@ -73,6 +73,21 @@ test('after a restart, an aggregation opens no pack, and no index is built again
   expect([open.mock.calls, readRecord.mock.calls]).toEqual([[], []]);
 });
 
+test('an aggregation hides a deleted trace, and opens no pack once it has been purged', async () => {
+  const { cluster, node, getPacks, countUsers } = await startIndexedNode();
+  for (const [position, trace] of [5, 12].entries()) {
+    const resumePurges = cluster.suspendPurges();
+    const deletion = await cluster.deleteTraces(node, [toTraceId(trace)]);
+    expect(await countUsers()).toEqual({ ada: 19 - position });
+    resumePurges();
+    await cluster.runUntilDone(() => cluster.isPurged(node, deletion));
+    await cluster.settle();
+    const { readCount } = getPacks().packStore;
+    expect(await countUsers()).toEqual({ ada: 19 - position });
+    expect(getPacks().packStore.readCount).toBe(readCount);
+  }
+});
+
 test.each(['flipped', 'missing', 'misplaced'])(
   'a query ignores a %s part, and the index is rebuilt',
   async (damage) => {

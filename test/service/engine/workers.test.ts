@@ -9,9 +9,8 @@ import { SpanScan } from '../../../src/query/scan/span-scan.ts';
 import { assembleSpansTask } from '../../../src/query/tasks/scan-tasks.ts';
 import { allTime } from '../../../src/query/time-range.ts';
 import { findWorkerTask } from '../../../src/worker-tasks.ts';
-import { listColumnCaches } from '../../sim/observed-segments.ts';
 import { getPackingStatus } from '../packing-cluster.ts';
-import { EngineCluster, openNode, packingNode } from './engine-cluster.ts';
+import { EngineCluster, inMemoryNode, type NodeSettings, openNode, packingNode } from './engine-cluster.ts';
 import { countGroups, createSpan, listNumbers, minuteSteps, toTraceId } from './plain-spans.ts';
 
 test('every task is registered for the worker threads under a name of its own', async () => {
@@ -57,7 +56,7 @@ test("a query's tasks are charged to its tenant", async () => {
   expect(new Set(run.mock.calls.map(([, , options]) => options?.account))).toEqual(new Set(['acme']));
 });
 
-test('a scan that outlasts a purge neither returns the deleted trace nor brings it back to a cache', async () => {
+test('a scan that outlasts a purge neither returns the deleted trace nor brings it back to a worker', async () => {
   const cluster = await EngineCluster.launch([openNode]);
   const [node] = cluster.nodes;
   await cluster.send(node, [createSpan(1, { user: 'secret' }), createSpan(2, { user: 'ada' })]);
@@ -73,5 +72,35 @@ test('a scan that outlasts a purge neither returns the deleted trace nor brings 
   const result = await cluster.scheduler.complete(dispatcher.run({ task: assembleSpansTask, params: null }, units));
   const bytes = Buffer.from(result?.output.spans.bytes ?? []);
   expect([bytes.includes('ada'), bytes.includes('secret')]).toEqual([true, false]);
-  expect(listColumnCaches(cluster.getCompute(node))).toEqual([]);
+  expect(cluster.getCompute(node).threads.runners.size).toBe(0);
+});
+
+test.each<[string, string, NodeSettings]>([
+  ['write-pack', 'query', openNode],
+  ['summarize', 'query', openNode],
+  ['write-pack', 'segment builder', inMemoryNode],
+  ['write-pack', 'packer', { ...packingNode, columnCacheBytes: 0 }],
+  ['verify-pack', 'packer', packingNode],
+  ['build-scan-index', 'indexer', packingNode],
+  ['verify-scan-index', 'scrub', { ...packingNode, tuning: { ...packingNode.tuning, scrubRestMs: 1_000 } }],
+])('the task %s of the %s reaches no worker if a purge overtakes it', async (name, submitter, settings) => {
+  const cluster = await EngineCluster.launch([settings]);
+  const [node] = cluster.nodes;
+  const compute = cluster.getCompute(node);
+  const [run, purged] = [compute.run.bind(compute), Promise.withResolvers<void>()];
+  let lateResult: Promise<unknown> | undefined;
+  compute.run = (task, input, options) => {
+    if (task.name !== name || lateResult !== undefined) return run(task, input, options);
+    return (lateResult = purged.promise.then(() => run({ ...task, name: 'late' }, input, options)));
+  };
+  for (const trace of listNumbers(12)) await cluster.send(node, [createSpan(trace, { user: 'ada' })]);
+  if (submitter === 'query')
+    void node.runningStore.statistics.computeHistogram('stale', minuteSteps, parseQuery('user=ada').traces);
+  await cluster.runUntilDone(() => lateResult !== undefined);
+  const deletion = await cluster.deleteTraces(node, listNumbers(12).map(toTraceId));
+  await cluster.runUntilDone(() => cluster.isPurged(node, deletion));
+  const onWorkerTask = vi.spyOn(compute.threads, 'shouldCrash');
+  purged.resolve();
+  await cluster.scheduler.complete(lateResult as Promise<unknown>);
+  expect(onWorkerTask.mock.calls.map(([task]) => task.name)).not.toContain('late');
 });
