@@ -6,7 +6,7 @@
 import { constants, copyFile, link, mkdir, mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { DiskError } from '../disk-error.ts';
-import { trashSuffix } from './disk.ts';
+import { trashSuffix } from './trash.ts';
 import { openLevel } from './key-value.ts';
 import { toDiskError, ignoreNotFound } from './system-error.ts';
 

@@ -10,9 +10,7 @@ import { openLevel } from './key-value.ts';
 import { realRandom } from './random.ts';
 import { openRealSlotFile, syncDirectory } from './slot-file.ts';
 import { ignoreNotFound, withDiskErrors } from './system-error.ts';
-
-/** A store is renamed with this suffix before its removal, so that a partly removed store is never opened. */
-export const trashSuffix = '.gone';
+import { trashSuffix } from './trash.ts';
 
 /**
  * The range of memtable sizes for log stores. Blocks are large and already compressed, so these stores disable Snappy

@@ -11,6 +11,7 @@ import type { BatchOptions, KeyValueStore, KeyValueOperation, KeyValueRange } fr
 import { readFileSystemSpace } from './disk-space.ts';
 import { recordDiskRead, recordDiskWrite } from './heap-growth.ts';
 import { truncateInfoLog } from './leveldb-info-log.ts';
+import { type LockHolder, replaceLock } from './leveldb-lock.ts';
 import { LevelScheduler } from './leveldb-scheduler.ts';
 import { toDiskError, withDiskErrors } from './system-error.ts';
 
@@ -89,6 +90,7 @@ class LevelKeyValueStore implements KeyValueStore {
   /** Null unless a full disk has made the store read-only until it is reopened. */
   #suspension: { readonly cause: DiskError; readonly deferredBatches: KeyValueOperation[][] } | null = null;
   #failure: DiskError | null = null;
+  #lockHolder: LockHolder | null = null;
   #batchCount = 0;
   readonly #manifestBytesMin: number;
   #manifestBytesAtOpen: number;
@@ -151,14 +153,25 @@ class LevelKeyValueStore implements KeyValueStore {
       await withoutReads(async () => {
         // Flush the memtable first, because replaying the write-ahead log would silently skip corrupt records.
         await this.#store.compactRange(keyAfterAll, keyAfterAll);
-        await this.#store.close();
-        await this.#store.open({ createIfMissing: false });
+        // LevelDB reports a failed flush only to the next write.
+        if (!(await isFlushed(location))) return this.#write([{ type: 'del', key: keyAfterAll }], false, true);
+        // The rewrite can wait for the next size check.
+        const lockHolder = await replaceLock(location).catch(() => null);
+        if (lockHolder !== null) await this.#reopen(lockHolder);
       }).catch((error: unknown) => {
         throw this.#recordFailure(error);
       });
-      this.#manifestBytesAtOpen = await readManifestBytes(location);
     }
     this.#isManifestTooLarge = false;
+  }
+
+  async #reopen(lockHolder: LockHolder): Promise<void> {
+    const previousHolder = this.#lockHolder;
+    this.#lockHolder = lockHolder;
+    await this.#store.close();
+    await previousHolder?.close();
+    await this.#store.open({ createIfMissing: false });
+    this.#manifestBytesAtOpen = await readManifestBytes(this.#store.location);
   }
 
   /** Suspends the store, instead of rejecting, if a deferrable batch or a compaction may have run out of space. */
@@ -181,8 +194,7 @@ class LevelKeyValueStore implements KeyValueStore {
    */
   async #resume(deferredBatches: readonly KeyValueOperation[][]): Promise<void> {
     try {
-      await this.#store.close();
-      await this.#store.open();
+      await this.#reopen(await replaceLock(this.#store.location));
       for (const range of this.#unconfirmedCompactions) {
         await this.#store.batch(createBoundaryDeletions(range));
         await this.#store.compactRange(range.gte, range.lt);
@@ -244,7 +256,20 @@ class LevelKeyValueStore implements KeyValueStore {
   }
 
   close(): Promise<void> {
-    return this.#scheduler.write(() => withDiskErrors(this.#dataDir, () => this.#store.close()));
+    return this.#scheduler.write(() =>
+      withDiskErrors(this.#dataDir, () => this.#store.close().finally(() => this.#lockHolder?.close())),
+    );
+  }
+}
+
+/** Whether the write-ahead logs are known to be empty. */
+async function isFlushed(path: string): Promise<boolean> {
+  try {
+    for (const file of await readdir(path))
+      if (file.endsWith('.log') && (await stat(join(path, file))).size > 0) return false;
+    return true;
+  } catch {
+    return false;
   }
 }
 

@@ -5,7 +5,7 @@
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DiskError } from '../disk-error.ts';
-import { trashSuffix } from './disk.ts';
+import { trashSuffix } from './trash.ts';
 import { syncDirectory } from './slot-file.ts';
 import { withDiskErrors } from './system-error.ts';
 

@@ -1,0 +1,2 @@
+/** Marks an entry of the data directory that the next start deletes, such as a store that is being removed. */
+export const trashSuffix = '.gone';
