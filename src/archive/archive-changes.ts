@@ -2,7 +2,7 @@
  * Handles operator requests on the leader: skipping a range, stopping the archive, placing or releasing a hold, and
  * requesting a take-over.
  */
-import { QuorateError } from '../common/errors.ts';
+import { QuorateError, toError } from '../common/errors.ts';
 import { hourMs } from '../common/units.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { minFormatLevelForTakeOver } from '../raft/format-level.ts';
@@ -11,11 +11,14 @@ import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import { selectTraceHolds } from '../store/log/hold-list.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
-import type { ArchiveStep } from './archive-state.ts';
+import { type ArchiveStep, getAppliedArchiveState } from './archive-state.ts';
 import type { Archiver } from './archiver.ts';
 import { findHoldsInRange } from './hold-guard.ts';
 import { formatHoldConflict, planHoldChange, createNotHeldRejection, createRejection } from './legal-holds.ts';
+import { getOwnership, hasEverListedFiles } from './ownership.ts';
 
+/** A rejection must fit into a message between nodes. */
+const maxReasonLength = 300;
 const checkStatusHint = 'check `quorate archive` and retry if needed';
 const busyResult: ArchiveChangeResult = {
   outcome: 'waits',
@@ -46,9 +49,8 @@ export async function proposeArchiveChange(
   const { group, context } = node;
   const { archiveJournal, log, logger } = context;
   if (group?.replica.status.role !== 'leader') return noLeaderRejection;
-  const successor = change.what === 'hold' ? await archiver?.findSuccessor() : null;
-  if (successor != null)
-    return createRejection('conflict', `cluster ${successor} has taken over the archive: place the hold there`);
+  const ownerRejection = change.what === 'hold' && !hasPassedBarrier ? await checkOwner(node, archiver) : null;
+  if (ownerRejection !== null) return ownerRejection;
   const archive = getArchiveState(group.metadata.current, log.clusterId);
   const isTakeOver = change.what === 'take-over';
   if (isTakeOver && archiver === null)
@@ -118,6 +120,26 @@ export async function proposeArchiveChange(
   if (!isHoldChange && !isTakeOver) logger.warn({ ...step }, "abandoning unarchived entries at an operator's request");
   archiver?.wake();
   return { outcome: 'begun', index: group.replica.status.last };
+}
+
+/** Returns a rejection if another cluster may have taken over the files that a hold must protect (rule J10). */
+async function checkOwner(node: RaftNode, archiver: Archiver | null): Promise<ArchiveChangeResult | null> {
+  const { archiveJournal, log } = node.context;
+  const archive = getAppliedArchiveState(node);
+  if (archive?.holdsBack !== true) return null;
+  try {
+    await archiveJournal.loadThrough(archive);
+    if (!hasEverListedFiles(archiveJournal.entries) || getOwnership(archiveJournal.entries) !== 'owned') return null;
+    if (archiver === null) throw new Error('the leader is running without --archive');
+    const owner = await archiver.readOwner();
+    if (owner === log.clusterId) return null;
+    return createRejection('conflict', `cluster ${owner} has taken over the archive: place the hold there`);
+  } catch (error) {
+    return createRejection(
+      'unavailable',
+      `cannot confirm that this cluster still owns the archive (${toError(error).message.slice(0, maxReasonLength)}), so no hold was placed: ${checkStatusHint}`,
+    );
+  }
 }
 
 /**

@@ -73,8 +73,6 @@ export class Archiver {
   /** Makes all changes to files, so that the guard checks each one. */
   readonly #worker: ArchiveWorker;
   readonly #pollSleeper: Sleeper;
-  /** The last ownership marker that was read. It is obsolete once this cluster completes another take-over. */
-  #lastOwner: { readonly cluster: string; readonly takeOverIndex: number } | null = null;
   #isStopped = false;
   #loopPromise: Promise<void> | null = null;
   /** Null unless this node is the leader. */
@@ -141,36 +139,17 @@ export class Archiver {
     return { first: asIndex(this.#archivedThrough + 1), last: nextIndex };
   }
 
-  /**
-   * Returns the cluster that has taken over the archive from this one, or null. If the location is unreachable, the
-   * last known owner applies, so that holds can be placed during an outage.
-   */
-  async findSuccessor(): Promise<string | null> {
+  /** Returns the cluster that the ownership marker names. Rejects if the marker is missing or unreadable. */
+  async readOwner(): Promise<string | null> {
     const { log, platform } = this.#node.context;
-    if (!this.#expectsOwnMarker) return null;
-    await withTimeout(platform.clock, this.#refreshOwner(), {
+    const { control } = this.#options.worker;
+    if (control === undefined) return log.clusterId;
+    const owner = await withTimeout(platform.clock, control.readOwner({}), {
       timeoutMs: ownerCheckTimeoutMs,
       createError: () => new Error('timed out reading the ownership marker'),
-    }).catch(() => undefined);
-    const isCurrent = this.#lastOwner?.takeOverIndex === this.#takeOverIndex;
-    const owner = isCurrent ? (this.#lastOwner?.cluster ?? null) : null;
-    return owner === log.clusterId ? null : owner;
-  }
-
-  get #expectsOwnMarker(): boolean {
-    const isOwned = getOwnership(this.#node.context.archiveJournal.entries) === 'owned';
-    return this.#options.worker.control !== undefined && !this.#isNewArchive && isOwned;
-  }
-
-  get #takeOverIndex(): number {
-    return this.#node.context.archiveJournal.entries.findLast(({ what }) => what === 'taken-over')?.index ?? 0;
-  }
-
-  /** Never rejects. */
-  async #refreshOwner(): Promise<void> {
-    const takeOverIndex = this.#takeOverIndex;
-    const owner = await this.#options.worker.control?.readOwner({}).catch(() => null);
-    if (owner != null) this.#lastOwner = { cluster: owner.cluster, takeOverIndex };
+    });
+    if (owner === null) throw new Error('the ownership marker is missing');
+    return owner.cluster;
   }
 
   /** Polls immediately and resets the backoff. Called after an operator has changed something. */
@@ -236,8 +215,6 @@ export class Archiver {
     // An operator skipped the range that was being written, and it has expired.
     if (error instanceof NotInLogError) this.#splitter = null;
     const isNewError = this.#failure?.message !== error.message;
-    // The cause may be a fence.
-    if (isNewError && this.#expectsOwnMarker) void this.#refreshOwner();
     this.#failure = error;
     this.#failingSinceMs ??= this.#node.context.platform.clock.monotonicMs();
     if (isNewError)
@@ -549,8 +526,8 @@ export class Archiver {
   }
 }
 
-/** Well below the deadline of the request that waits for the check. */
-const ownerCheckTimeoutMs = 1_500;
+/** Most of the request's deadline, because the writing process may have to start first. */
+const ownerCheckTimeoutMs = 0.9 * limits.writeDeadlineMs;
 /** Maximum number of due ranges to find in advance. The rest of a long backlog is scanned later. */
 const maxLookaheadRanges = 8;
 /** The minimum time that a follower is given to write a range. */

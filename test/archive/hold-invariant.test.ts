@@ -161,16 +161,25 @@ test('a cluster whose archive was taken over rejects holds', async () => {
   expect(getLeader(cluster).archive.holds).toEqual([]);
 });
 
-test('a cluster that was fenced rejects holds even if the ownership marker becomes unreadable', async () => {
+test.each<[string, () => Promise<null>]>([
+  ['is missing', () => Promise.resolve(null)],
+  ['is unreadable', () => Promise.reject(new Error('access denied'))],
+  ['takes too long to read', () => new Promise(() => undefined)],
+])('a hold is rejected while the ownership marker %s', async (_, readOwner) => {
   const location = new MemoryLocation();
   const [cluster] = await startWithTrace(location);
   await cluster.runFor(archiveDelayMs);
-  const { owner } = location;
-  Object.assign(location, { owner: 'successor', failureMessage: 'fenced' });
-  await cluster.write(cluster.nodes[0], [2]);
-  await cluster.runFor(archiveDelayMs);
-  vi.spyOn(location.control, 'readOwner').mockReturnValueOnce(new Promise(() => undefined));
-  expect(await cluster.hold(1, 'case 12')).toContain('has taken over the archive');
-  location.owner = owner;
+  const spy = vi.spyOn(location.control, 'readOwner').mockImplementation(readOwner);
+  expect(await cluster.hold(1, 'case 12')).toEqual(expect.stringContaining('still owns the archive'));
+  expect(getLeader(cluster).archive.holds).toEqual([]);
+  spy.mockRestore();
   expect(await cluster.hold(1, 'case 12')).toBeNull();
+});
+
+test('a leader without --archive rejects holds, because it cannot rule out a take-over', async () => {
+  const [cluster] = await startWithTrace(new MemoryLocation());
+  await cluster.runFor(archiveDelayMs);
+  for (const node of cluster.nodes) node.archive = null;
+  await restartAll(cluster);
+  expect(await cluster.hold(1, 'case 12')).toContain('without --archive');
 });

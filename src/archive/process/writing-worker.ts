@@ -17,6 +17,7 @@ import {
   guardStore,
   listArchiveFileNames,
   readMarker,
+  readUnfencedMarker,
   openObjectStore,
 } from './object-store/store-ownership.ts';
 import type { ObjectStore } from './object-store/object-store.ts';
@@ -138,7 +139,7 @@ process.on('uncaughtException', (error) =>
 
 function controlLocation(store: ObjectStore, request: LocationRequest): Promise<unknown> {
   if (request.operation === 'survey') return surveyLocation(store, request.epoch);
-  if (request.operation === 'readOwner') return readMarker(store);
+  if (request.operation === 'readOwner') return readUnfencedMarker(store);
   if (request.operation === 'readOwnState') return readOwnState(store, request);
   // A take-over has to write the marker before this cluster owns the location.
   if (request.operation === 'fence') return fenceStore(unguardedStore, request);

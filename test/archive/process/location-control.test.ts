@@ -59,6 +59,14 @@ beforeEach(async () => {
   claim = { ...claim, isNew: false, newestFileName: file.name };
 });
 
+test('a marker that names a fenced cluster does not confirm its ownership', async () => {
+  const previousMarker = readFileSync(marker);
+  await takeOver();
+  expect(await control.readOwner({})).toMatchObject({ cluster: successor });
+  writeFileSync(marker, previousMarker);
+  await expect(control.readOwner({})).rejects.toThrow('take over');
+});
+
 describe('a fenced cluster changes nothing', () => {
   const changes: Record<string, () => Promise<unknown>> = {
     write: () => write(10),

@@ -63,6 +63,14 @@ export async function readMarker(store: ObjectStore): Promise<OwnershipMarker | 
   return { cluster, writer };
 }
 
+/** Like `readMarker`, but also throws if the cluster that the marker names has been fenced. */
+export async function readUnfencedMarker(store: ObjectStore): Promise<OwnershipMarker | null> {
+  const marker = await readMarker(store);
+  if (marker !== null && (await store.read(toFenceKey(getClusterEpoch(marker.cluster)), 0, maxMarkerBytes)) !== null)
+    throw new ObjectStoreError(`another cluster has begun to take over ${store.name}`);
+  return marker;
+}
+
 const putJson = (store: ObjectStore, key: string, value: object): Promise<void> =>
   store.putBytes(key, Buffer.from(`${JSON.stringify(value)}\n`));
 
