@@ -23,7 +23,8 @@ export interface Provenance {
 
 type Resource = Pick<Scope, 'resourceBytes'>;
 
-const [writerField, tenantField, stampField] = [536_870_001, 536_870_002, 536_870_003];
+const [writerField, tenantField] = [536_870_001, 536_870_002];
+export const stampField = 536_870_003;
 /** The encoded tags of the fields. */
 const writerTag = /* @__PURE__ */ Uint8Array.of(0x8a, 0xc7, 0xff, 0xff, 0x0f);
 const tenantTag = /* @__PURE__ */ Uint8Array.of(0x92, 0xc7, 0xff, 0xff, 0x0f);

@@ -4,10 +4,12 @@ import { QuorateError } from '../../common/errors.ts';
 import { defaultTenant } from '../../common/tenants.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import { enumValuesByName, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
+import { jsonStampField } from '../../otlp/json/json-fields.ts';
 import type { TranslatedLogs } from '../../otlp/logs/translate-logs.ts';
 import {
   type FieldSchema,
   type MessageSchema,
+  repeatedMessageField,
   resourceSpans,
   scopeSpans,
   span as spanSchema,
@@ -188,6 +190,8 @@ function collectValue(value: JsonValue | null, state: TranslationState): void {
 
 function addResourceSpans(value: JsonValue, state: TranslationState): void {
   const resource = canonicalize(resourceSpans, value, state);
+  const stamp = (value as JsonObject)[jsonStampField.name];
+  if (typeof stamp === 'string') resource[jsonStampField.name] = stamp;
   state.otlp.push(resource);
   if (state.replacedFields.size > 0) {
     const spans = ([resource['scopeSpans'] ?? []].flat() as JsonObject[]).flatMap((scope) => scope['spans'] ?? []);
@@ -261,9 +265,12 @@ function addJaegerTrace(trace: JaegerTrace, state: TranslationState): void {
   }
 }
 
+const stampedResourceSpans = { ...resourceSpans, fields: [jsonStampField, ...resourceSpans.fields] };
+const stampedTracesData = { ...tracesData, fields: [repeatedMessageField(1, 'resourceSpans', stampedResourceSpans)] };
+
 function encodeTraces(traces: JsonObject): Uint8Array {
   try {
-    return writeObject(tracesData, traces);
+    return writeObject(stampedTracesData, traces);
   } catch (error) {
     throw new RecordError(`invalid OTLP value (${(error as Error).message})`);
   }

@@ -3,15 +3,15 @@
  * 64-bit integers, NaN and the infinities are written as strings.
  */
 import { logRecord } from '../logs/log-schema.ts';
-import { readRecordedProvenance } from '../provenance.ts';
+import { readRecordedProvenance, readRedactionStamp } from '../provenance.ts';
 import { type MessageSchema, resourceSpans, scopeSpans, span } from '../schema.ts';
 import { cloneReader, makeMessageTag, iterateNestedMessages, readObject, type JsonObject } from '../read-object.ts';
 import { WireReader } from '../wire.ts';
 
 export interface JsonEncodeOptions {
   /**
-   * Adds `quorateTenant` and `quorateWriter` to the resources that have them. OTLP receivers must ignore unknown
-   * fields, but the clients of the Jaeger and Tempo APIs may reject them.
+   * Adds `quorateTenant`, `quorateWriter` and `quorateRedaction` to the resources that have them. OTLP receivers must
+   * ignore unknown fields, but the clients of the Jaeger and Tempo APIs may reject them.
    */
   readonly includesProvenance?: boolean;
 }
@@ -90,10 +90,13 @@ export class OtlpJsonEncoder {
 }
 
 function readProvenanceFields({ bytes, offset, end }: WireReader): JsonObject {
-  const { tenant, writer } = readRecordedProvenance(bytes.subarray(offset, end));
+  const resourceBytes = bytes.subarray(offset, end);
+  const { tenant, writer } = readRecordedProvenance(resourceBytes);
+  const stamp = readRedactionStamp({ resourceBytes });
   return {
     ...(tenant !== undefined && { quorateTenant: tenant }),
     ...(writer !== undefined && { quorateWriter: writer }),
+    ...(stamp !== '' && { quorateRedaction: stamp }),
   };
 }
 

@@ -4,7 +4,9 @@
  * the prediction.
  */
 import { createBugError } from '../../common/errors.ts';
-import { type FieldSchema, type MessageSchema, getWireType } from '../schema.ts';
+import { resourceLogs } from '../logs/log-schema.ts';
+import { stampField } from '../provenance.ts';
+import { type FieldSchema, type MessageSchema, getWireType, resourceSpans, scalarField } from '../schema.ts';
 import { makeTag } from '../wire.ts';
 
 export interface JsonField {
@@ -31,6 +33,9 @@ export interface JsonMessage {
 /** No name in the schema is longer, in lowerCamelCase or snake_case, so a longer key is unknown. */
 export const maxFieldNameBytes = 30;
 
+/** Carries the redaction stamp of a resource through JSON (rule C10 in docs/protocol.md). It is not part of OTLP. */
+export const jsonStampField = scalarField(stampField, 'quorateRedaction', 'string');
+
 const messagesBySchema = new Map<MessageSchema, JsonMessage>();
 
 /** Returns the field table of `schema`, which is built on first use. */
@@ -50,6 +55,9 @@ export function getJsonMessage(schema: MessageSchema): JsonMessage {
       throw createBugError(`field name ${field.name} is too long for the JSON name table`);
     if (snakeName !== field.name) fields.push({ ...entry, quotedName: Buffer.from(`"${snakeName}"`) });
   }
+  // A stamp is recognized only in front of the resource, so it sorts as field 0.
+  if (schema === resourceSpans || schema === resourceLogs)
+    fields.push({ ...createJsonField(jsonStampField), number: 0, bit: 1 });
   return message;
 }
 

@@ -6,6 +6,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { DeletionGapReason } from '../../../src/common/api-types.ts';
 import { computeRedactionHash, type RedactionRules } from '../../../src/otlp/redaction/redaction-rules.ts';
+import { translateRecords } from '../../../src/cli/import/to-otlp.ts';
+import { splitByScope } from '../../../src/otlp/logs/scoped-spans.ts';
+import { readRedactionStamp } from '../../../src/otlp/provenance.ts';
 import { ProxiedCells } from '../../gateway/proxied-cells.ts';
 import { deepTest } from '../../support/depth.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
@@ -161,9 +164,29 @@ describe('after changes of the flags and the key', () => {
 
     await copyTrace(node, target, 'ben');
     expect(await evaluate(target, 'login!=secret')).toEqual(['login!=secret', '', removed]);
-    // JSON does not carry the stamp.
     await copyTrace(node, target, 'bea', 'application/json');
     expect(await evaluate(target, 'user.id!=4711')).toEqual(['user.id!=4711', '', hashed]);
+  });
+
+  test('spans keep their stamp if their JSON is sent as an export', async () => {
+    const target = await TestNode.start();
+    onTestFinished(() => target.stop());
+    await copyTrace(node, target, 'ben', 'application/json');
+    expect(await evaluate(target, 'login!=secret')).toEqual(['login!=secret', '', removed]);
+  });
+
+  test.each([
+    ['spans', toTraceId('ben'), {}],
+    ['spans of a tenant', toTraceId('ben'), { quorateTenant: 'prod' }],
+    ['log records', `${toTraceId('joined')}/logs`, {}],
+  ])('an import of JSON keeps the stamp of %s, in any order of keys', async (_, path, fields) => {
+    const response = await fetch(`${node.url}/api/v1/traces/${path}`);
+    const lists = (await response.json()) as Record<string, Record<string, unknown>[]>;
+    const [list, [{ quorateRedaction, ...resource } = {}]] = Object.entries(lists)[0] ?? expect.fail('no data');
+    const bytes = Buffer.from(JSON.stringify({ [list]: [{ ...fields, ...resource, quorateRedaction }] }));
+    const { requests } = translateRecords([{ format: 'json', bytes } as Parameters<typeof translateRecords>[0][0]]);
+    const scopes = requests.flatMap((request) => [...splitByScope(request)]);
+    expect(scopes.map(({ scope }) => readRedactionStamp(scope))).toEqual([quorateRedaction]);
   });
 
   test('a gateway reports a trace that is unknown only when it is joined across cells', async () => {

@@ -43,6 +43,10 @@ const provenanceFields = object({
     string.optional(),
     'The authenticated client that sent the data, if one was recorded. Not part of OTLP; ignored on ingest.',
   ],
+  quorateRedaction: [
+    string.optional(),
+    'An opaque record of the redaction that applied to the data, if any. Not part of OTLP; kept on ingest.',
+  ],
 }).shape;
 
 export const traceData = object({
