@@ -115,12 +115,33 @@ export class DigestService {
 
   /** The digests do not cover the payloads of entries, so they would not reveal this corruption. */
   #requireIntactLog(): void {
-    const { corruptEntries } = this.#node.context.knownFaults;
+    const { corruptEntries, hasLostLocalBlocks } = this.#node.context.knownFaults;
     if (corruptEntries.length > 0)
       throw new QuorateError(
         'damaged',
         `this node has corrupt log entries (${corruptEntries.length} known, including entry ${corruptEntries[0]}): start all other nodes so that it can fetch intact copies, or restore a backup`,
       );
+    if (hasLostLocalBlocks)
+      throw new QuorateError(
+        'damaged',
+        "this node's local log had corrupt or missing blocks, so spans that it acknowledged in ap mode may be lost: check its disk. To accept the loss, stop the node and delete the file `faults` in its data directory",
+      );
+  }
+
+  /** No digest covers the unreplicated blocks, and no other node has them. */
+  async #verifyLocalLog(): Promise<void> {
+    const { readSource } = this.#node.requireGroup().localWrites;
+    if (readSource === null) return;
+    const { localLog, replicatedThrough } = readSource;
+    const lastIndex = localLog.end.index;
+    for (let block = Math.max(localLog.base, replicatedThrough) + 1; block <= lastIndex; block += 1) {
+      if (await localLog.isCorrupt(asIndex(block)))
+        throw new QuorateError(
+          'damaged',
+          `unreplicated block ${block} of this node's local log is corrupt: check its disk`,
+        );
+      this.#progressAtMs = this.#node.context.platform.clock.monotonicMs();
+    }
   }
 
   async #runScan(index: LogIndex, deletedThrough: LogIndex | null): Promise<StoreDigest> {
@@ -129,6 +150,7 @@ export class DigestService {
     this.#progressAtMs = platform.clock.monotonicMs();
     const resumePurge = deletedThrough === null ? null : await this.#holdPurge(deletedThrough);
     try {
+      await this.#verifyLocalLog();
       const base = log.base?.position ?? emptyLog;
       const deletionIndex = tombstones.newestIndex;
       const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;

@@ -292,7 +292,8 @@ export class LogGroup {
       ...computeWindowBounds(retention, limits.retentionWindowBytesMin),
     });
     const isLowOnSpace = (): boolean => diskMonitor.level !== 'ample';
-    const localWrites = new LocalWriteService({ ...context, metadata, isLowOnSpace });
+    const onBlockLost = (): void => context.knownFaults.recordLostLocalBlock();
+    const localWrites = new LocalWriteService({ ...context, metadata, isLowOnSpace, onBlockLost });
     await localWrites.open();
     const history = new ClusterHistory({ ...context, clock: platform.clock });
     const tombstoneTracker = new TombstoneTracker({ ...context, metadata });

@@ -24,6 +24,8 @@ export interface LocalLogReplicatorOptions {
   readonly clock: Clock;
   readonly executor: Executor;
   readonly logger: Logger;
+  /** Called when a corrupt block is skipped. */
+  readonly onBlockLost?: () => void;
   readonly fatal: (error: Error) => void;
 }
 
@@ -233,6 +235,7 @@ export class LocalLogReplicator {
           { block: blockIndex },
           'corrupt block in the local log; its spans, acknowledged in ap mode, are lost unless already replicated. Check the disk',
         );
+        this.#options.onBlockLost?.();
         for (const { resolve } of this.#waiters.splice(0)) resolve(false);
         this.#recordSent({ blockIndex, id: null, timeMs: 0, blocks: 0, spans: 0, bytes: 0 });
       } else {

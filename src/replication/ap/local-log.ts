@@ -44,6 +44,8 @@ export interface LocalLogOptions {
   readonly startCounter: number;
   /** The end of the local log as recorded in the hard state, or null if none is recorded. */
   readonly recordedEnd: LogPosition | null;
+  /** Called if the log ends before `recordedEnd`. */
+  readonly onBlockLost?: () => void;
   /** Whether disk space is low. */
   readonly isLowOnSpace: () => boolean;
   /** Stops the node after a failed write (rule A5). */
@@ -104,11 +106,13 @@ export class LocalLog {
     if (log.base === null)
       await log.bootstrap({ clusterId: placeholderId, configuration: createVoterConfiguration([]), formatLevel: 2 });
     const missingBlockCount = Math.max(0, (recordedEnd?.index ?? 0) - log.last.index);
-    if (missingBlockCount > 0)
+    if (missingBlockCount > 0) {
+      options.onBlockLost?.();
       logger.error(
         { blocks: missingBlockCount, end: log.last.index },
         'local log is missing its newest blocks; their spans, acknowledged in ap mode, are lost unless already replicated. Check the disk',
       );
+    }
     const readRange: BlockLog['readRange'] = (...args) => readRangeSkippingCorrupt(log, ...args);
     const index = await TraceIndexer.open({
       platform,
@@ -242,6 +246,18 @@ export class LocalLog {
       return await this.#log.read(blockIndex);
     } catch (error) {
       if (error instanceof CorruptEntryError) return null;
+      throw error;
+    }
+  }
+
+  /** Whether the copy of a durable entry on disk is corrupt. False if the entry has been trimmed. */
+  async isCorrupt(blockIndex: LogIndex): Promise<boolean> {
+    try {
+      await this.#log.readStoredEntry(blockIndex);
+      return false;
+    } catch (error) {
+      if (blockIndex <= this.base) return false;
+      if (error instanceof CorruptionError) return true;
       throw error;
     }
   }

@@ -27,6 +27,8 @@ export interface LocalWriteServiceOptions {
   readonly log: Pick<BlockLog, 'durableBase'>;
   readonly hardState: HardStateFile;
   readonly metadata: LogMetadataTracker;
+  /** Called when a block of the local log turns out to be corrupt or missing. */
+  readonly onBlockLost: () => void;
   /** Whether disk space is low. */
   readonly isLowOnSpace: () => boolean;
   /** Stops the node after a failed write or a violated invariant (rule A5). */

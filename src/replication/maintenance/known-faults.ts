@@ -1,7 +1,7 @@
 /**
- * Keeps the faults that this node has found across restarts: corrupt log entries, and faulty archive files (rule F5 in
- * docs/protocol.md). They have their own preallocated file, which can be written even if the disk is full or the log's
- * store is corrupt. The file only lists what to check again, so losing it never stops the node.
+ * Keeps the faults that this node has found across restarts: corrupt log entries, lost blocks of the local log, and
+ * faulty archive files (rule F5 in docs/protocol.md). They have their own preallocated file, which can be written even
+ * if the disk is full or the log's store is corrupt. Losing the file never stops the node.
  */
 import { type FileFault, fileProblems } from '../../common/archive-faults.ts';
 import { toError } from '../../common/errors.ts';
@@ -14,7 +14,7 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import { decodeJsonRecord, encodeJsonRecord, toDataView, validateFields } from '../../store/record.ts';
-import { list, logIndex, oneOf, type Read, shape, string } from '../../store/shape.ts';
+import { list, literal, logIndex, oneOf, optional, type Read, shape, string } from '../../store/shape.ts';
 import { ignoreCorruption } from '../../store/storage-errors.ts';
 
 /** Two copies that are written in turn, so that a crash leaves one intact. Each is a length and a JSON record. */
@@ -26,6 +26,7 @@ const maxStoredFiles = 100;
 const faultRecord = shape({
   entries: list(logIndex),
   files: list(shape({ name: string, problem: oneOf(fileProblems), reason: string })),
+  hasLostLocalBlocks: optional(literal(true)),
 });
 type FaultRecord = Read<typeof faultRecord>;
 
@@ -44,6 +45,7 @@ export class KnownFaults {
   /** Entries from the file that cannot be repaired yet, because they are not known to be committed. */
   #pendingEntries: readonly LogIndex[] = [];
   #savedJson = JSON.stringify({ entries: [], files: [] });
+  #hasLostLocalBlocks = false;
   #isClosed = false;
 
   constructor(options: KnownFaultsOptions) {
@@ -58,12 +60,23 @@ export class KnownFaults {
       if (record === undefined) return;
       this.#pendingEntries = record.entries;
       this.#archiveFaults = record.files;
+      this.#hasLostLocalBlocks = record.hasLostLocalBlocks === true;
       this.#savedJson = JSON.stringify(record);
     });
   }
 
   get corruptEntries(): readonly LogIndex[] {
     return [...this.#pendingEntries, ...this.#options.logReader.corruptIndexes];
+  }
+
+  /** Such a loss cannot be repaired, so it is reported until an operator deletes the file. */
+  get hasLostLocalBlocks(): boolean {
+    return this.#hasLostLocalBlocks;
+  }
+
+  recordLostLocalBlock(): void {
+    this.#hasLostLocalBlocks = true;
+    this.#saveChanges();
   }
 
   get archiveFaults(): readonly FileFault[] {
@@ -96,7 +109,11 @@ export class KnownFaults {
   }
 
   #saveChanges(): void {
-    const record = { entries: this.corruptEntries.slice(0, maxStoredEntries), files: this.#archiveFaults };
+    const record: FaultRecord = {
+      entries: this.corruptEntries.slice(0, maxStoredEntries),
+      files: this.#archiveFaults,
+      ...(this.#hasLostLocalBlocks && { hasLostLocalBlocks: true }),
+    };
     const json = JSON.stringify(record);
     if (json === this.#savedJson || !this.#isEnabled) return;
     this.#savedJson = json;
@@ -127,9 +144,10 @@ export class KnownFaults {
   }
 }
 
-function encodeSlot({ entries, files }: FaultRecord): Uint8Array {
-  const record = encodeJsonRecord({ entries, files });
-  if (lengthBytes + record.length > layout.slotBytes) return encodeSlot({ entries, files: files.slice(0, -1) });
+function encodeSlot(faults: FaultRecord): Uint8Array {
+  const record = encodeJsonRecord(faults);
+  if (lengthBytes + record.length > layout.slotBytes)
+    return encodeSlot({ ...faults, files: faults.files.slice(0, -1) });
   const slot = new Uint8Array(layout.slotBytes);
   toDataView(slot).setUint32(0, record.length);
   slot.set(record, lengthBytes);

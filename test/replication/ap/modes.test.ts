@@ -143,6 +143,39 @@ describe('in AP mode', () => {
     expect(n3.logLines.filter((line) => line.startsWith('error: corrupt block in the local log'))).toHaveLength(1);
   });
 
+  test.each(['flipBit', 'loseStore'] as const)(
+    'verification fails after a local block is lost through %s, until that is accepted (F5)',
+    async (damage) => {
+      const cluster = await startCluster('ap');
+      const [n1, n2, n3] = cluster.nodes;
+      const verify = () => cluster.scheduler.complete(n3.runningStore.cluster.computeDigest(asIndex(0)));
+      const failure = { code: 'damaged', message: expect.stringContaining('local log') };
+      const restart = async (...peers: ClusterNode[]): Promise<void> => {
+        await cluster.start(n3, ...peers);
+        await cluster.runFor(15_000);
+      };
+      for (const node of [n1, n2]) node.crash();
+      await cluster.runFor(3_000);
+      await write(cluster, n3, [1, 2, 3]);
+      await cluster.runFor(1_000);
+      await verify();
+      if (damage === 'flipBit') {
+        n3.disk.flipBit(localStoreNames.log, { gte: entryKey(2), lt: entryKey(3) });
+        await expect(verify()).rejects.toMatchObject(failure);
+      }
+      n3.crash();
+      if (damage === 'loseStore') n3.disk.loseStore(localStoreNames.log);
+      await restart(n1, n2);
+      n3.crash();
+      await restart();
+      await expect(verify()).rejects.toMatchObject(failure);
+      n3.crash();
+      n3.disk.slotFiles.delete('faults');
+      await restart();
+      await verify();
+    },
+  );
+
   test('reports blocks that the disk lost, and does not mistake later blocks for them (H4)', async () => {
     const cluster = await startCluster('ap');
     const [n1, n2, n3] = cluster.nodes;
