@@ -21,6 +21,7 @@ function toKeyword(gap: Gap): Keyword | null {
     case 'more-pages':
       return 'page';
     case 'expired':
+    case 'expiry-unknown':
     case 'lost':
       return 'expired';
     case 'archive-unreachable':

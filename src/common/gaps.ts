@@ -16,6 +16,8 @@ export type Gap =
   | { readonly kind: 'more-pages' }
   /** Retention has removed data from the places that the read covers. */
   | { readonly kind: 'expired' }
+  /** The node lacks its expiry markers, so the trace may be partly expired (rule P14). */
+  | { readonly kind: 'expiry-unknown' }
   /** An operator has accepted that archived data is gone. */
   | { readonly kind: 'lost' }
   /** The archive as a whole could not be read. */
@@ -103,6 +105,8 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
       case 'expired':
         // Spans that have left the log may be intact in the unreachable archive.
         return hasGap(gaps, 'archive-unreachable', 'lost') ? null : `Part of this ${subject} has expired.`;
+      case 'expiry-unknown':
+        return `Part of this ${subject} may have expired: retry when all nodes are reachable.`;
       case 'lost':
         return `${mayBeMissing}: an archive file was lost.`;
       case 'archive-unreachable':

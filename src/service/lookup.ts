@@ -74,6 +74,8 @@ export interface LookupOptions extends LogSource {
   readonly executor: Executor;
   readonly largeLookupSemaphore: Semaphore;
   readonly budget: LookupBudget;
+  /** A trace with a block at or below this index may have expired blocks that the index lacks (rule P14). */
+  readonly unmarkedThrough?: number;
 }
 
 export interface LookupRequest {
@@ -192,10 +194,13 @@ async function lookUpAfterBase(
     const laterBlocks =
       coveredBlocks.length === raftBlocks.length ? [] : [...new Set(raftBlocks).difference(new Set(coveredBlocks))];
     const lookup = new TraceLookup({ request, options, blocks: [...localBlocks, ...blocks] });
+    const page = await lookup.readPage();
+    const mayBeUnmarked =
+      page.trace !== null && blocks[0] !== undefined && blocks[0].index <= (options.unmarkedThrough ?? 0);
     return {
-      ...(await lookup.readPage()),
+      ...page,
       base,
-      gaps: expiredBlocks.length > 0 ? [{ kind: 'expired' }] : [],
+      gaps: expiredBlocks.length > 0 ? [{ kind: 'expired' }] : mayBeUnmarked ? [{ kind: 'expiry-unknown' }] : [],
       ...(expiredBlocks.length > 0 ? { expiredBlocks } : {}),
       ...(laterBlocks.length > 0 ? { laterBlocks: laterBlocks.map(({ index }) => index) } : {}),
     };

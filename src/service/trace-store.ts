@@ -365,6 +365,7 @@ export class TraceStore {
               log: { read: (block) => traceLog.read(block, deadlineMs, limiter), pin: () => log.pin() },
               openPack,
               index: { lookup: (fingerprint) => group.index.lookupWithDropped(fingerprint, limiter) },
+              unmarkedThrough: group.markerFetcher.unmarkedThrough,
               getLocalSource: () => (consistency === 'linearizable' ? null : getLocalSource(group, limiter)),
               largeLookupSemaphore: this.#largeLookupSemaphore,
               budget: { maxBlocks: limits.lookupBlocksMax, maxBytes: limits.lookupBytesMax },

@@ -262,3 +262,47 @@ test('partly expired traces stay marked on a node that is replaced, or rebuilds 
   await cluster.start(receiver);
   await expectMarked();
 });
+
+describe('a node that cannot fetch expiry markers', () => {
+  /** Trace 1 is partly expired, and all nodes are down. */
+  async function loseMarkers(configure?: (node: ClusterNode) => void) {
+    const cluster = await startPackingCluster({ retention: { ageMs: 60_000, bytes: null } }, configure);
+    const scenario = assignRoles(cluster);
+    await cluster.write(scenario.leader, [1]);
+    await cluster.runFor(55_000);
+    await cluster.write(scenario.leader, [1, 2]);
+    await cluster.runFor(15_000);
+    for (const node of cluster.nodes) node.crash();
+    scenario.receiver.disk.loseStore('index');
+    const readGaps = async (trace: number): Promise<string[]> =>
+      (await cluster.read(scenario.receiver, trace, 'stale')).gaps.map(({ kind }) => kind);
+    return { ...scenario, readGaps };
+  }
+
+  test('reports a gap for the older traces, also after a restart, until a peer has the markers', async () => {
+    const { cluster, leader, other, receiver, readGaps } = await loseMarkers();
+    for (let boot = 0; boot < 2; boot += 1) {
+      await cluster.start(receiver);
+      await cluster.runFor(1_000);
+      expect([await readGaps(1), await readGaps(9)]).toEqual([['expiry-unknown'], []]);
+      await cluster.scheduler.complete(receiver.stop());
+    }
+    other.disk.loseStore('index');
+    await cluster.start(receiver, other);
+    await cluster.runUntil(() => receiver.runningStore.ready);
+    await cluster.runFor(1_000);
+    await cluster.write(receiver, [3]);
+    expect([await readGaps(1), await readGaps(3)]).toEqual([['expiry-unknown'], []]);
+    await cluster.start(leader);
+    await cluster.runFor(5_000);
+    expect([await readGaps(1), await readGaps(2)]).toEqual([['expired'], []]);
+  });
+
+  test('reports no gap in a cluster of an older release, which cannot send any', async () => {
+    const formats = { oldest: 1, newest: minFormatLevelForStateTransfer - 1 };
+    const { cluster, readGaps } = await loseMarkers((node) => (node.formats = formats));
+    await cluster.start(...cluster.nodes);
+    await cluster.waitUntilCaughtUp();
+    expect(await readGaps(2)).toEqual([]);
+  });
+});

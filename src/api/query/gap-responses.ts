@@ -49,6 +49,7 @@ export function toGapError(gaps: readonly Gap[]): QuorateError | null {
           { limit: 'joinedRecordBytesMax' },
         );
       case 'expired':
+      case 'expiry-unknown':
       case 'lost':
       case 'cell-unreachable':
       case 'unreplicated':

@@ -6,6 +6,7 @@ import { archiveRepairHint } from '../client/fetch-json.ts';
 const outcomes: Readonly<Record<Gap['kind'], { readonly isFailure: boolean; readonly hint?: string }>> = {
   'more-pages': { isFailure: true },
   expired: { isFailure: false },
+  'expiry-unknown': { isFailure: false },
   lost: { isFailure: false },
   'archive-unreachable': { isFailure: true, hint: 'Retry later.' },
   'faulty-file': { isFailure: true, hint: archiveRepairHint },

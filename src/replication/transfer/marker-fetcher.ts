@@ -6,6 +6,7 @@ import { QuorateError, toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { waitUntil } from '../../platform/timers.ts';
+import { minFormatLevelForStateTransfer } from '../../raft/format-level.ts';
 import { asIndex, type NodeId, type ReplicaId, toNodeId } from '../../raft/types.ts';
 import { ExpiryMarkers } from '../../store/index/expiry-markers.ts';
 import { postingBucketCount } from '../../store/index/postings.ts';
@@ -17,7 +18,7 @@ export interface MarkerFetcherOptions {
   readonly platform: Pick<Platform, 'clock'>;
   readonly logger: Logger;
   readonly self: ReplicaId;
-  readonly replica: Pick<Replica, 'configuration'>;
+  readonly replica: Pick<Replica, 'configuration' | 'status' | 'isCaughtUp'>;
   readonly index: Pick<TraceIndexer, 'first' | 'generation' | 'lacksMarkers' | 'importMarkers'>;
   readonly transferClient: TransferClient;
 }
@@ -30,7 +31,12 @@ export class MarkerFetcher {
   readonly #options: MarkerFetcherOptions;
   /** When each donor that was tried may be tried again. Infinity once its markers are imported. */
   readonly #retryAtMs = new Map<NodeId, number>();
-  /** The generation of the index to which `#retryAtMs` applies. */
+  /**
+   * The end of the log when this node first caught up without markers. If a trace's first stored block is later, any
+   * older part had expired entirely before that block arrived, and need not be remembered.
+   */
+  #caughtUpIndex = Infinity;
+  /** The generation of the index to which `#retryAtMs` and `#caughtUpIndex` apply. */
   #generation = 0;
   #activeFetch: Promise<void> | null = null;
   #isStopped = false;
@@ -41,10 +47,18 @@ export class MarkerFetcher {
 
   /** Called several times per second. */
   poll(): void {
-    const { index, transferClient, platform, logger } = this.#options;
+    const { index, transferClient, replica, platform, logger } = this.#options;
     if (this.#isStopped || this.#activeFetch !== null || !index.lacksMarkers) return;
-    if (this.#generation !== index.generation) this.#retryAtMs.clear();
+    if (this.#generation !== index.generation) {
+      this.#retryAtMs.clear();
+      this.#caughtUpIndex = Infinity;
+    }
     this.#generation = index.generation;
+    // The configuration of a node that is catching up may lack the voters that have the markers.
+    if (replica.isCaughtUp) {
+      if (this.#hasAskedAllVoters) return index.importMarkers(new ExpiryMarkers(), { isComplete: true });
+      this.#caughtUpIndex = Math.min(this.#caughtUpIndex, replica.status.last);
+    }
     const getRetryAtMs = (node: NodeId): number => this.#retryAtMs.get(node) ?? 0;
     const [donor] = transferClient.donors
       .filter((node) => getRetryAtMs(node) <= platform.clock.monotonicMs())
@@ -58,8 +72,25 @@ export class MarkerFetcher {
       .finally(() => (this.#activeFetch = null));
   }
 
+  get #hasAskedAllVoters(): boolean {
+    const { replica, self } = this.#options;
+    return replica.configuration.configuration.voters.every(
+      (voter) => voter === self || this.#retryAtMs.get(toNodeId(voter)) === Infinity,
+    );
+  }
+
+  /** A trace whose first stored block is at or below this index may be partly expired without having a marker. */
+  get unmarkedThrough(): number {
+    const { index, replica, transferClient } = this.#options;
+    if (!index.lacksMarkers) return 0;
+    // Older releases keep no markers, so there is nothing to wait for until the upgrade is complete.
+    if (replica.status.formatLevel < minFormatLevelForStateTransfer && transferClient.donors.length === 0) return 0;
+    if (this.#generation !== index.generation) return Infinity;
+    return this.#hasAskedAllVoters ? 0 : this.#caughtUpIndex;
+  }
+
   async #fetch(donor: NodeId): Promise<void> {
-    const { index, transferClient, replica, self, logger } = this.#options;
+    const { index, transferClient, logger } = this.#options;
     const through = asIndex(index.first - 1);
     const buckets: Uint8Array[] = [];
     let isComplete = true;
@@ -71,17 +102,13 @@ export class MarkerFetcher {
     }
     if (this.#generation !== index.generation) return;
     this.#retryAtMs.set(donor, Infinity);
-    const { voters } = replica.configuration.configuration;
-    const hasAskedAll = voters
-      .map(toNodeId)
-      .every((node) => node === toNodeId(self) || this.#retryAtMs.get(node) === Infinity);
-    index.importMarkers(ExpiryMarkers.fromBuckets(buckets), { isComplete: isComplete || hasAskedAll });
+    index.importMarkers(ExpiryMarkers.fromBuckets(buckets), { isComplete });
     logger.info({ donor, through }, 'fetched the markers of partly expired traces');
   }
 
   /**
    * Resolves once the index has its markers, or every connected peer has been tried. A node without peers must still
-   * serve reads in AP mode. Rejects with `not-ready` if the fetch takes long.
+   * serve reads in AP mode, subject to `unmarkedThrough`. Rejects with `not-ready` if the fetch takes long.
    */
   async waitForMarkers(): Promise<void> {
     const { index, transferClient, platform } = this.#options;

@@ -106,7 +106,10 @@ export class AlertLog {
     if (source === undefined) return [];
     const group = this.#node.requireGroup();
     if (group.index.lacksMarkers) await group.markerFetcher.waitForMarkers();
+    const { unmarkedThrough } = group.markerFetcher;
     const indexes = await group.index.lookupWithDropped(computeFingerprint(traceId));
+    // The trace may lack its marker, so it counts as partly expired (rule P14).
+    if (indexes[0] !== undefined && indexes[0] <= unmarkedThrough) indexes.unshift(asIndex(0));
     return indexes.filter((index) => index <= this.lastIndex).map((index) => ({ source, index }));
   }
 

@@ -40,6 +40,14 @@ const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages'>, Row>> = {
     exitCode: 0,
     fields: { expired: true },
   },
+  // A client that reads only headers sees this gap as `expired`.
+  'expiry-unknown': {
+    gap: { kind: 'expiry-unknown' },
+    headers: { partial: 'expired' },
+    warning: /(has|may have) expired/,
+    strictStatus: 200,
+    exitCode: 0,
+  },
   lost: {
     gap: { kind: 'lost' },
     headers: { partial: 'expired', lost: 'true' },
