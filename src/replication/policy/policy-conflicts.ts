@@ -5,6 +5,8 @@ import {
   type PolicySetting,
   policySettings,
 } from '../../common/safety-policy.ts';
+import { sha256Hex } from '../../platform/digest.ts';
+import { safetyPolicy } from '../../store/log/policy-record.ts';
 import type { PolicyRecord, RecordedRedaction, SafetyPolicy } from '../../raft/types.ts';
 import type { PolicyReport } from '../transport/transport.ts';
 
@@ -47,6 +49,35 @@ export function listConflicts(
     const reason = explainWeakening(setting, policy, flags.policy);
     const confirmation = formatConfirmation(setting, versions[setting]);
     return reason === null || flags.confirmations.includes(confirmation) ? [] : [{ setting, reason, confirmation }];
+  });
+}
+
+/** Returns `SETTING:DIGEST` for each setting that is switched on. The rules themselves would not fit the hard state. */
+export function digestSettings(policy: SafetyPolicy): string[] {
+  return policySettings.flatMap((setting) => {
+    // The schema puts the keys in a fixed order.
+    const json = JSON.stringify(safetyPolicy(policy)[setting]);
+    return json === JSON.stringify(emptyPolicy[setting])
+      ? []
+      : [`${setting}:${sha256Hex(Buffer.from(json)).slice(0, 16)}`];
+  });
+}
+
+/**
+ * Returns the settings that this node has reported and then changed without confirmation, and that are not in its
+ * record. The cluster may have recorded them in an entry that this node lacks (rule SP6).
+ */
+export function listWithdrawnSettings(
+  reportedSettings: readonly string[],
+  { policy, versions }: Pick<PolicyRecord, 'policy' | 'versions'>,
+  flags: PolicyFlags,
+): PolicyConflict[] {
+  const known = new Set([...digestSettings(policy), ...digestSettings(flags.policy)]);
+  return policySettings.flatMap((setting) => {
+    const isWithdrawn = reportedSettings.some((digest) => digest.startsWith(`${setting}:`) && !known.has(digest));
+    const confirmation = formatConfirmation(setting, versions[setting] + 1);
+    const reason = `the cluster may have recorded this node's previous ${setting} setting, and no leader has ruled that out yet`;
+    return isWithdrawn && !flags.confirmations.includes(confirmation) ? [{ setting, reason, confirmation }] : [];
   });
 }
 

@@ -30,9 +30,11 @@ import type { Replica } from '../replica/replica.ts';
 import type { PolicyReport } from '../transport/transport.ts';
 import {
   archiveConflict,
+  digestSettings,
   emptyPolicy,
   formatConflicts,
   listConflicts,
+  listWithdrawnSettings,
   type PolicyConflict,
   type PolicyFlags,
 } from './policy-conflicts.ts';
@@ -51,6 +53,7 @@ export interface PolicyGuardOptions {
   readonly replica: Replica;
   readonly peers: PeerRegistry;
   readonly localWrites: LocalWriteService;
+  readonly fatal: (error: Error) => void;
 }
 
 /** The policy as the cluster status shows it. It omits the redaction rules, whose names can be sensitive. */
@@ -70,6 +73,11 @@ interface Evaluation {
   readonly flags: PolicyFlags;
   readonly record: PolicyRecord;
   readonly conflicts: readonly PolicyConflict[];
+  /** The digests of `flags`. */
+  readonly digests: string[];
+  /** The digests in the hard state, including a write in progress. */
+  readonly reportedSettings: readonly string[] | undefined;
+  readonly withdrawn: readonly PolicyConflict[];
 }
 
 const pollIntervalMs = 10;
@@ -90,16 +98,21 @@ export class PolicyGuard {
 
   constructor(options: PolicyGuardOptions) {
     this.#options = options;
+    this.#saveSettings();
   }
 
   get #evaluation(): Evaluation {
     const state = this.#options.metadata.current.policy;
     const flags = this.#options.getPolicyFlags();
     const cached = this.#cachedEvaluation;
-    if (cached !== null && cached.state === state && cached.flags === flags) return cached;
+    const reportedSettings = this.#options.hardState.requestedState?.reportedSettings;
+    if (cached?.flags === flags && cached.state === state && cached.reportedSettings === reportedSettings)
+      return cached;
     const record = this.#toRecord(state);
     const conflicts = listConflicts(record, flags);
-    return (this.#cachedEvaluation = { state, flags, record, conflicts });
+    const digests = digestSettings(flags.policy);
+    const withdrawn = listWithdrawnSettings(reportedSettings ?? [], record, flags);
+    return (this.#cachedEvaluation = { state, flags, record, conflicts, digests, reportedSettings, withdrawn });
   }
 
   /** Whether the cluster began below the format level for policies, and has not recorded one since. */
@@ -149,24 +162,54 @@ export class PolicyGuard {
 
   /** Returns the error for a request that depends on `settings`, or null if this node may serve it (rule SP2). */
   getError(settings: readonly PolicySetting[] = policySettings): QuorateError | null {
-    const { conflicts } = this.#evaluation;
+    const { self, replica } = this.#options;
+    const { conflicts, withdrawn } = this.#evaluation;
     if (hasConflictIn(conflicts, settings))
-      return new QuorateError('unavailable', formatConflicts(toNodeId(this.#options.self), conflicts));
-    return this.#options.replica.isCaughtUp || !this.#mayLackStricterPolicy(settings)
-      ? null
-      : new QuorateError('not-ready', "this node is fetching the cluster's safety policy: retry or try another node");
+      return new QuorateError('unavailable', formatConflicts(toNodeId(self), conflicts));
+    if (replica.isCaughtUp) return null;
+    if (hasConflictIn(withdrawn, settings))
+      return new QuorateError('unavailable', formatConflicts(toNodeId(self), withdrawn));
+    // Only exports depend on redaction, and they wait for `canWrite` instead.
+    if (settings.includes('tenants') && !settings.includes('redaction') && this.#isPolicyUnknown)
+      return new QuorateError(
+        'unavailable',
+        'this node is not a voter, and cannot reach one to learn the safety policy: retry or try another node',
+      );
+    return this.#mayLackStricterPolicy(settings)
+      ? new QuorateError('not-ready', "this node is fetching the cluster's safety policy: retry or try another node")
+      : null;
+  }
+
+  /** Whether this node has neither caught up nor applied its promotion. Earlier policies did not need its report. */
+  get #isJoining(): boolean {
+    if (this.#hasCaughtUp) return false;
+    const { self, replica } = this.#options;
+    const { configuration, index } = replica.committedConfiguration;
+    if (!configuration.voters.includes(self)) return true;
+    return index > replica.status.applied && !replica.base.configuration.voters.includes(self);
+  }
+
+  /** Whether neither this node's log nor a peer shows the policy (rule SP6). A peer of an older release rules one out. */
+  get #isPolicyUnknown(): boolean {
+    return (
+      this.#isJoining &&
+      this.#options.peers.connected.every(
+        ({ node, formats }) => formats.newest >= minFormatLevelForPolicy && this.#getReport(node)?.recorded == null,
+      )
+    );
   }
 
   /** Whether a newer `policy` entry exists, with which this node's flags may conflict (rule SP3). */
   #mayLackStricterPolicy(settings: readonly PolicySetting[]): boolean {
     // Every request for spans depends on tenants. The others remain available, so that operators can repair the node.
     if (this.#hasLostRecord && settings.includes('tenants')) return true;
-    const { record, flags } = this.#evaluation;
-    return this.#options.peers.connected.some(({ node }) => {
-      const report = this.#getReport(node);
-      if (report === null || report.durableIndex <= this.#appliedIndex) return false;
-      return hasConflictIn(listConflicts({ ...record, policy: report.policy }, flags), settings);
-    });
+    const reports = this.#options.peers.connected.flatMap(({ node }) => this.#getReport(node) ?? []);
+    return reports.some(
+      ({ recorded, durableIndex }) =>
+        recorded !== null &&
+        durableIndex > this.#appliedIndex &&
+        hasConflictIn(listConflicts(recorded, this.#evaluation.flags), settings),
+    );
   }
 
   /**
@@ -174,7 +217,11 @@ export class PolicyGuard {
    * mode it cannot wait for a leader, and relies on its disk and on its peers' reports (rule SP3).
    */
   get canWrite(): boolean {
-    return (this.#hasCaughtUp || this.#options.localWrites.canAckLocally) && this.getError() === null;
+    return (
+      (this.#hasCaughtUp || this.#options.localWrites.canAckLocally) &&
+      !this.#isPolicyUnknown &&
+      this.getError() === null
+    );
   }
 
   /** Resolves with `canWrite` once that is true, or once the write could no longer succeed. */
@@ -212,13 +259,37 @@ export class PolicyGuard {
   }
 
   get report(): PolicyReport {
-    const { getPolicyFlags, hasArchive } = this.#options;
+    const { getPolicyFlags, hasArchive, hardState } = this.#options;
+    const { record, digests } = this.#evaluation;
     return {
       ...getPolicyFlags(),
       hasArchive,
+      // A sole voter cannot miss an entry.
+      isDurable:
+        this.#isSoleVoter ||
+        [hardState.state, hardState.requestedState].every((state) =>
+          isDeepStrictEqual(state?.reportedSettings ?? [], digests),
+        ),
+      recorded: this.#isJoining ? null : { policy: record.policy, versions: record.versions },
       durableIndex: this.#durableIndex,
       hasPreUpgradeBlocks: this.#hasPreUpgradeBlocks,
     };
+  }
+
+  get #isSoleVoter(): boolean {
+    const { voters, outgoing } = this.#options.replica.configuration.configuration;
+    return [...voters, ...outgoing].every((voter) => voter === this.#options.self);
+  }
+
+  /** Stores the digests of this node's settings, unless the stored ones may stand for a missed entry (rule SP6). */
+  #saveSettings(): void {
+    const { hardState, replica, fatal } = this.#options;
+    const state = hardState.requestedState;
+    const { digests, reportedSettings = [], withdrawn } = this.#evaluation;
+    if (state === null || isDeepStrictEqual(digests, reportedSettings)) return;
+    if (state.formatLevelWritten < minFormatLevelForPolicy || this.#durableIndex < this.#appliedIndex) return;
+    if (withdrawn.length === 0 || replica.isCaughtUp)
+      hardState.write({ ...state, reportedSettings: digests }).catch(fatal);
   }
 
   get #hasPreUpgradeBlocks(): boolean {
@@ -248,6 +319,7 @@ export class PolicyGuard {
     if (isCaughtUp || isLeaderless) this.#logConflicts();
     if (status.formatLevel < minFormatLevelForPolicy) return;
     this.#upgradedAtMs ??= this.#options.clock.monotonicMs();
+    this.#saveSettings();
     if (status.role === 'leader') this.#proposeChanges();
   }
 

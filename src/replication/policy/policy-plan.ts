@@ -14,7 +14,7 @@ export function planPolicyRecord(
   const reports = voters.filter((flags) => flags !== null);
   const hadTenants = record.hadTenants || reports.some((flags) => flags.policy.tenants);
   const candidate = reports[0]?.policy;
-  if (candidate === undefined || reports.length < voters.length) return { ...record, hadTenants };
+  if (candidate === undefined || !voters.every((report) => report?.isDurable)) return { ...record, hadTenants };
   const weakened = new Set(reports.flatMap((flags) => listConflicts(record, flags)).map(({ setting }) => setting));
   let { policy, versions } = record;
   // Settings change independently, so that a disagreement about one does not leave the others unprotected.

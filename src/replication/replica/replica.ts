@@ -437,10 +437,12 @@ export class Replica {
     const isNewer =
       committedConfiguration.index <= commit && committedConfiguration.index > (recordedConfiguration?.index ?? 0);
     const policy = this.#applier.findUnsavedPolicy() ?? hardState.requestedState?.policy;
+    const reportedSettings = hardState.requestedState?.reportedSettings;
     // On disk, `promised` is the durable tail, and `own` is the end of the local log.
     return hardState.write({
       ...state,
       ...(policy !== undefined && { policy }),
+      ...(reportedSettings !== undefined && { reportedSettings }),
       term: this.#core.term,
       vote: this.#core.vote,
       promised: this.#getTailToRecord(),

@@ -36,7 +36,7 @@ import {
   boolean,
   string,
 } from '../../store/shape.ts';
-import { safetyPolicy } from '../../store/log/policy-record.ts';
+import { policyVersions, safetyPolicy } from '../../store/log/policy-record.ts';
 
 /** The version of the handshake. Later messages are versioned by the format level, so this number does not change. */
 export const protocolVersion = 1;
@@ -212,6 +212,10 @@ const policyReport = shape({
   /** The values of `--confirm-policy-change`. */
   confirmations: list(shortString),
   hasArchive: boolean,
+  /** Whether the node would remember these settings after a crash, so that the leader may record them (rule SP6). */
+  isDurable: boolean,
+  /** The policy according to the node's log. Null if the node is joining, and may not have reached it. */
+  recorded: nullable(shape({ policy: safetyPolicy, versions: policyVersions })),
   /** The `policy` entry that the node's hard state refers to, or 0. */
   durableIndex: logIndex,
   /** Whether a block that the node built below the format level for policies could still reach the log (rule SP4). */

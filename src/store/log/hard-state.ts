@@ -12,6 +12,7 @@ import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { decodeJsonRecord, encodeJsonRecord, validateFields, toDataView } from '../record.ts';
 import {
+  list,
   literal,
   logIndex,
   storedPosition,
@@ -59,6 +60,8 @@ const hardState = shape({
   formatLevelWritten: withDefault(wholeNumber, 1),
   /** The newest applied `policy` entry at or below `commit`, if there is one (rule SP3). */
   policy: optional(storedEntryRef),
+  /** Digests of the safety settings that the leader may record on this node's behalf (rule SP6). */
+  reportedSettings: optional(list(string)),
   /** Set while the log is being copied from a donor. The replica has not started yet (rule P10). */
   isTransferring: optional(literal(true)),
 });

@@ -33,15 +33,17 @@ export const safetyPolicy: Reader<SafetyPolicy> = shape({
   redaction: recordedRedaction,
 } satisfies ReadersOf<SafetyPolicy>);
 
+export const policyVersions = shape({
+  auth: wholeNumber,
+  'client-certificates': wholeNumber,
+  tenants: wholeNumber,
+  redaction: wholeNumber,
+});
+
 const recordFields = {
   epoch: string,
   policy: safetyPolicy,
-  versions: shape({
-    auth: wholeNumber,
-    'client-certificates': wholeNumber,
-    tenants: wholeNumber,
-    redaction: wholeNumber,
-  }),
+  versions: policyVersions,
   hadTenants: boolean,
   history: list(safetyPolicy),
   preUpgradeRedactions: nullable(list(recordedRedaction)),

@@ -1,5 +1,7 @@
 /** How a cluster records and enforces its safety policy (section SP of docs/protocol.md). */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { accessSettings } from '../../../src/common/safety-policy.ts';
+import { Replica } from '../../../src/replication/replica/replica.ts';
 import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { minFormatLevelForPolicy, supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { modes, type PolicyRecord } from '../../../src/raft/types.ts';
@@ -181,3 +183,66 @@ test('a recovered cluster records its policy afresh, and keeps the history', asy
   await restart(node, withKey('lost'));
   await expect(write(node)).rejects.toMatchObject(rejection('redaction:2'));
 });
+
+/** Keeps `policy` entries from reaching the node. */
+function withholdPolicy(node: ClusterNode): void {
+  const receive: Replica['receive'] = Reflect.get(Replica.prototype, 'receive');
+  const spy = vi.spyOn(Replica.prototype, 'receive').mockImplementation(function (this: Replica, message) {
+    const hasPolicy = message.type === 'append' && message.entries.some(({ kind }) => kind === 'policy');
+    if (!hasPolicy || !message.to.startsWith(node.id)) receive.call(this, message);
+  });
+  onTestFinished(() => spy.mockRestore());
+}
+
+test.each<[string, PolicyOptions]>([
+  ['auth', { hasAuth: true }],
+  ['client-certificates', { requiresClientCertificates: true }],
+  ['tenants', { hasTenants: () => true }],
+  ['redaction', withKey('first')],
+])('an isolated voter that missed the entry for %s cannot drop the setting unconfirmed', async (setting, flags) => {
+  const { nodes, write, restart } = await setUp({ mode: 'ap' });
+  const [n1, n2, n3] = nodes;
+  withholdPolicy(n3);
+  n3.crash();
+  for (const node of [n1, n2]) await restart(node, flags, 5_000);
+  await restart(n3, flags, 6_000);
+  expect([n1, n3].map((node) => getRecord(node)?.history.length)).toEqual([1, 0]);
+  for (const node of [n1, n2]) node.crash();
+  for (let boot = 0; boot < 2; boot += 1) {
+    await restart(n3, {});
+    await expect(write(n3)).rejects.toMatchObject(rejection(`${setting}:1`));
+  }
+  for (const allowed of [flags, { policyConfirmations: [`${setting}:1`] }]) {
+    await restart(n3, allowed);
+    await expect(write(n3)).resolves.toMatchObject({ mode: 'ap' });
+  }
+});
+
+test('a setting that was never recorded can be dropped once the node has caught up', async () => {
+  const { nodes, write, restart } = await setUp({ mode: 'ap' });
+  await restart(nodes[0], { hasAuth: true });
+  await restart(nodes[0], {}, 6_000);
+  for (const node of nodes) node.crash();
+  await restart(nodes[0], {});
+  await expect(write(nodes[0])).resolves.toMatchObject({ mode: 'ap' });
+});
+
+test.each(['are down', 'lack the flag too'])(
+  'a wiped node that has not reached the policy serves no spans if its peers %s',
+  async (peers) => {
+    const { nodes, restart } = await setUp({ mode: 'ap', policy: { hasAuth: true } });
+    const [n1, n2, n3] = nodes;
+    withholdPolicy(n3);
+    n3.crash();
+    n3.disk.wipe();
+    await restart(n3, {}, 6_000);
+    for (const node of [n1, n2])
+      if (peers === 'are down') node.crash();
+      else await restart(node, {});
+    await restart(n3, {});
+    expect(getRecord(n3)?.history).toEqual([]);
+    expect(n3.runningStore.cluster.policy?.getError(accessSettings)).toMatchObject({
+      code: peers === 'are down' ? 'unavailable' : 'not-ready',
+    });
+  },
+);
