@@ -91,7 +91,9 @@ test.each<[string, string, NodeSettings]>([
   let lateResult: Promise<unknown> | undefined;
   compute.run = (task, input, options) => {
     if (task.name !== name || lateResult !== undefined) return run(task, input, options);
-    return (lateResult = purged.promise.then(() => run({ ...task, name: 'late' }, input, options)));
+    const result = purged.promise.then(() => run({ ...task, name: 'late' }, input, options));
+    lateResult = result;
+    return result;
   };
   for (const trace of listNumbers(12)) await cluster.send(node, [createSpan(trace, { user: 'ada' })]);
   if (submitter === 'query')
