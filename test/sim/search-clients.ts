@@ -170,12 +170,13 @@ export class SearchClients {
     tenant: string,
     first: ClientTarget,
     getOtherTargets: () => readonly ClientTarget[],
+    minPageSize = 1,
   ): Promise<true | null> {
     const { random, filterExpired, reportViolation, sent, apObserver, tenants } = this.#options;
     // In the final check, the cluster may be in AP mode, but every local log has been replicated.
     const requestedConsistency = client === finalCheckClient && apObserver !== null ? null : 'linearizable';
     const committedBefore = this.#copyCommittedSpans(tenant);
-    const limit = 1 + random.below(8);
+    const limit = minPageSize + random.below(8);
     const result = await this.#search(client, first, anyTrace, {
       tenant,
       requestedConsistency,

@@ -180,7 +180,7 @@ const convergenceTimeoutMs = 25_000;
 const archivePurgeTimeoutMs = 60_000;
 /** Allows for two scrub passes, the delay between them, and a repair. */
 const scrubTimeoutMs = 25_000;
-/** Ten times the steps of a normal run. More indicates a livelock. */
+/** Several times the steps of a normal run. More indicates a livelock. */
 const maxSteps = 1_000_000;
 /** The minimum interval between transfers for disk health, on a clock that runs 10% fast. */
 const minHealthTransferGapMs = 0.9 * limits.diskTransferIntervalMs;
@@ -672,9 +672,11 @@ class Simulation {
       const { searches, countClients, changes, deletions, tenants } = this.#workload;
       // A node that is being replaced can leave the cluster now, and then rejects every page.
       const others = (): readonly ClientTarget[] => toTargets(nodes).filter((other) => this.#isMember(other));
+      // Any node may serve a later page, so one listing with small pages covers the cursors of all nodes.
+      const minPageSize = isWholeCluster && node !== nodes[0] ? 16 : 1;
       for (const tenant of tenants.names) {
         await this.#retryFinalCheck(node, 'search', (target) =>
-          searches.listAll(finalCheckClient, tenant, target, others),
+          searches.listAll(finalCheckClient, tenant, target, others, minPageSize),
         );
         await this.#retryFinalCheck(node, 'group spans', (target) =>
           searches.groupAll(finalCheckClient, tenant, target),
