@@ -34,7 +34,10 @@ export const isBooleanFlag = (argument: string, command: string | undefined): bo
  * than `command`. Client commands often share a server's environment, so their variables are allowed everywhere.
  */
 export function listVariableWarnings(environment: SettingSources['environment'], command?: string): string[] {
-  const warnings = describeUnknownVariables(environment, [...settingTables.flatMap(Object.keys), 'config']);
+  const stems = settingTables.flatMap((table) =>
+    Object.entries(table).map(([name, { variableStem }]) => variableStem ?? name),
+  );
+  const warnings = describeUnknownVariables(environment, [...stems, 'config']);
   if (command !== 'start' && command !== 'gateway') return warnings;
   const ownSettings = { ...connectionSettings, ...(command === 'start' ? startSettings : gatewaySettings) };
   const unusedVariables = Object.keys({ ...startSettings, ...gatewaySettings })

@@ -160,7 +160,8 @@ export const backupSettings = defineSettings({
     kind: 'scalar',
     placeholder: 'AGE',
     description:
-      "Removes log files older than this, for example 35d. Use at least the cluster's --retention, or a restore lacks the older spans. Deletions, legal holds and spans that await archiving are always kept.",
+      "Removes log files older than this, for example 35d. Use at least the cluster's --retention, or a restore lacks the older spans. Deletions, legal holds and spans that await archiving are always kept. Its environment variable is QUORATE_BACKUP_KEEP.",
+    variableStem: 'backup-keep',
     parse: parseDurationMs,
     default: '<keep everything>',
   },

@@ -23,6 +23,8 @@ export interface Setting<Value> extends SettingSyntax {
   readonly parse: (text: string) => Value | InvalidValue;
   /** A value in flag syntax, or a description in <angle brackets>. A setting without a default is required. */
   readonly default?: string;
+  /** Replaces the flag's name in its environment variable, if another command gives that name a different meaning. */
+  readonly variableStem?: string;
   /** Marks a command's flag as required. Completes the error message after `Specify --name`. */
   readonly requiredHint?: string;
   /**
@@ -194,9 +196,10 @@ function readVariableInputs(
   setting: Setting<unknown>,
   { environment, exists, warn }: SettingSources,
 ): SettingInput[] {
-  const rawText = readVariable(environment, name);
+  const { variableStem = name } = setting;
+  const rawText = readVariable(environment, variableStem);
   if (rawText === undefined) return [];
-  const variable = toVariableName(name);
+  const variable = toVariableName(variableStem);
   const origin = ` (from ${variable})`;
   if (exists?.(rawText) === true) return [{ text: rawText, origin }];
   const stripped = stripComments(rawText, setting);

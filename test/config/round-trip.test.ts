@@ -1,9 +1,10 @@
 /** For every setting of every command, a value is either read as it was meant or reported with its location. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { settingTables } from '../../src/config/command-flags.ts';
+import { listVariableWarnings, settingTables } from '../../src/config/command-flags.ts';
 import { configFileSetting } from '../../src/config/node-flags.ts';
 import { ConfigError, InvalidValue, readSettings, type Setting, toVariableName } from '../../src/config/settings.ts';
+import { backupSettings, recoverSettings } from '../../src/config/data-command-flags.ts';
 
 const sources = ['flag', 'variable', 'file'] as const;
 type Source = (typeof sources)[number];
@@ -18,7 +19,7 @@ function read(name: string, setting: Setting<unknown>, source: Source, inputs: r
       { [name]: { ...setting, requires: name } },
       {
         flags: { flag: { [name]: inputs }, variable: {}, file: { config: '/q.json' } }[source],
-        environment: source === 'variable' ? { [toVariableName(name)]: String(inputs[0]) } : {},
+        environment: source === 'variable' ? { [toVariableName(setting.variableStem ?? name)]: String(inputs[0]) } : {},
         readFile: () => `{${inputs.map((input) => `\n"${name}": ${JSON.stringify(input)}`).join()}}`,
         warn: (message) => void reports.push(message),
       },
@@ -29,7 +30,9 @@ function read(name: string, setting: Setting<unknown>, source: Source, inputs: r
     reports.push(error.message);
   }
   for (const report of reports)
-    expect(report).toContain({ flag: `--${name}`, variable: toVariableName(name), file: '/q.json, line ' }[source]);
+    expect(report).toContain(
+      { flag: `--${name}`, variable: toVariableName(setting.variableStem ?? name), file: '/q.json, line ' }[source],
+    );
   return { value, reports };
 }
 
@@ -107,4 +110,15 @@ describe.for(settings)('--$name $setting.placeholder', ({ name, setting }) => {
       options,
     );
   });
+});
+
+test.each([
+  ['QUORATE_KEEP', [undefined, '1d']],
+  ['QUORATE_BACKUP_KEEP', [86_400_000, undefined]],
+])('%s sets --keep for only one of backup and recover', (variable, expected) => {
+  const sources = { flags: {}, environment: { [variable]: '1d' }, readFile: () => '' };
+  expect(
+    [backupSettings, recoverSettings].map(({ keep }) => readSettings({ keep }, sources, configFileSetting).values.keep),
+  ).toEqual(expected);
+  expect(listVariableWarnings(sources.environment)).toEqual([]);
 });

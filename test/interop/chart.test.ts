@@ -196,7 +196,7 @@ test('applies env, volume, scheduling and auth values to members and gateways, a
 test("backup.to adds one monitored backup pod, with the members' credentials", async ({ skip }) => {
   const programs = await installKubernetes(skip);
   const flags = [
-    '--set=backup.to=s3://backups/quorate,settings.token-file=/secret/admin,serviceAccount.create=true',
+    '--set=backup.to=s3://backups/quorate,backup.keep=35d,settings.token-file=/secret/admin,serviceAccount.create=true',
     '--set=env[0].name=AWS_REGION,env[0].value=near,backup.env[0].name=AWS_REGION,backup.env[0].value=far',
   ];
   const objects = normalize(
@@ -204,6 +204,7 @@ test("backup.to adds one monitored backup pod, with the members' credentials", a
   );
   const env = Object.entries({
     AWS_REGION: 'far',
+    QUORATE_BACKUP_KEEP: '35d',
     QUORATE_CA_FILE: '/tls/ca.crt',
     QUORATE_CERTIFICATE: '/tls',
     QUORATE_EVERY: '1m',

@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { listVariableWarnings } from '../../src/config/command-flags.ts';
+import { listVariableWarnings, settingTables } from '../../src/config/command-flags.ts';
 import { configFileSetting, nodeSettings } from '../../src/config/node-flags.ts';
 import { toVariableName } from '../../src/config/settings.ts';
 
@@ -17,7 +17,12 @@ export async function listCommandLineContract(): Promise<string[]> {
     ...(await listDeclarations('cluster/bootstrap', 'cluster/bootstrap.ts')),
   ];
   const flags = lines.flatMap((line) => /^quorate .*--(\S+)/.exec(line)?.[1] ?? []);
-  const variables = flags.map(toVariableName).filter((name) => listVariableWarnings({ [name]: '' }).length === 0);
+  const stems = settingTables.flatMap((table) =>
+    Object.values(table).flatMap(({ variableStem }) => variableStem ?? []),
+  );
+  const variables = [...flags, ...stems]
+    .map(toVariableName)
+    .filter((name) => listVariableWarnings({ [name]: '' }).length === 0);
   const keys = Object.keys(nodeSettings).map((name) => `${configFileSetting.placeholder} of --config: "${name}"`);
   return [...lines, ...variables, ...keys];
 }

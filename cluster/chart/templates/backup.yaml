@@ -3,7 +3,10 @@
 {{- $labels := include "quorate.backup.labels" . }}
 {{- $url := printf "%s://%s:4318" (.Values.tls | ternary "https" "http") $name }}
 {{- /* A backup needs the admin role, which the members' token has. */}}
-{{- $settings := merge dict (omit .Values.backup "env" "resources") (pick .Values.settings "token-file") (dict "url" $url "every" "1m" "metrics" "[::]:4320") }}
+{{- $settings := merge dict (omit .Values.backup "env" "resources" "keep") (pick .Values.settings "token-file") (dict "url" $url "every" "1m" "metrics" "[::]:4320") }}
+{{- with .Values.backup.keep }}
+{{- $settings = merge $settings (dict "backup-keep" .) }}
+{{- end }}
 {{- if .Values.tls }}
 {{- $settings = merge $settings (dict "ca-file" "/tls/ca.crt" "certificate" "/tls") }}
 {{- end }}
