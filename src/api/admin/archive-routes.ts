@@ -9,12 +9,12 @@ import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { getActorName } from './ticket.ts';
 
-type Options = Pick<StatusOptions, 'archive' | 'clock'>;
+type Options = Pick<StatusOptions, 'archive' | 'clock' | 'cluster'>;
 
 /** The connection is idle while a large file is downloaded or rewritten. */
 const socketTimeoutMs = 300_000;
 
-export async function archiveRoutes(server: FastifyInstance, { archive, clock }: Options): Promise<void> {
+export async function archiveRoutes(server: FastifyInstance, { archive, clock, cluster }: Options): Promise<void> {
   const serve = createRouter(server, clock);
 
   serve(routes.changeArchive, async ({ body }) => {
@@ -22,7 +22,8 @@ export async function archiveRoutes(server: FastifyInstance, { archive, clock }:
     return archive.status;
   });
 
-  serve(routes.downloadArchiveJournal, async (_input, reply) => {
+  serve(routes.downloadArchiveJournal, async ({ query }, reply) => {
+    if (query.consistency === 'linearizable') await cluster.linearize();
     const journal = await archive.takeOverService.copyJournal();
     return reply.type('application/octet-stream').send(journal);
   });
@@ -36,7 +37,7 @@ export async function archiveRoutes(server: FastifyInstance, { archive, clock }:
     return archive.status;
   });
 
-  await server.register(integrityRoutes, { archive, clock });
+  await server.register(integrityRoutes, { archive, clock, cluster });
 }
 
 async function integrityRoutes(server: FastifyInstance, { archive, clock }: Options): Promise<void> {

@@ -15,6 +15,7 @@ export async function backupRoutes(server: FastifyInstance, { clock, cluster }: 
   const serve = createRouter(server, clock);
 
   serve(routes.downloadLog, async ({ query }, reply) => {
+    if (query.consistency === 'linearizable') await cluster.linearize();
     const { commit, segment: chunks } = await cluster.copyLog(query.after);
     // The spans are already compressed. `identity` disables response compression.
     void reply

@@ -69,6 +69,12 @@ const tombstoneCursor = {
   parse: getRawParameter,
 };
 
+/** Earlier releases ignore this parameter, so no value is an error. */
+const downloadConsistency = field(
+  optionalString,
+  'With `linearizable`, the node first waits until it has every committed entry.',
+  (value) => (value === 'linearizable' ? value : 'stale'),
+);
 const backupDefaults = { ...adminReadDefaults, requiresAllServices: allServicesReasons.log } as const;
 const deletionDefaults = {
   role: 'admin',
@@ -223,6 +229,7 @@ export const adminRoutes = {
     ...adminReadDefaults,
     path: '/api/v1/cluster/archive/journal',
     summary: 'Download the archive journal for a backup',
+    query: { consistency: downloadConsistency, cell },
     requiresAllServices: allServicesReasons.wholeTraces,
     skipsParameterCheck: true,
     response: { description: 'The journal, in the format of `quorate backup`.', binary: octetStream },
@@ -321,7 +328,7 @@ export const adminRoutes = {
         'Return the entries after this log index. By default, the response starts at the oldest retained entry.',
         () => '`after` must be a log index (a non-negative integer)',
       ),
-      consistency: ignoredField,
+      consistency: downloadConsistency,
       cell,
     },
     response: {

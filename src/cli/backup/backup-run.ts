@@ -67,7 +67,7 @@ export class BackupRun {
 
   async run(): Promise<void> {
     const [backup, { url, mustExist = false }] = [this.#backup, this.#options];
-    // `GET /api/v1/log` has no read barrier, so this linearizable read serves as one.
+    // On earlier releases, `GET /api/v1/log` has no read barrier, so this linearizable read serves as one.
     const { list, isCurrent } = await this.#deletionFetcher.fetch(url, 'the backup may lack recent spans');
     [this.#deletions, this.isCurrent] = [list, isCurrent];
     await backup.update(async () => {
@@ -88,14 +88,16 @@ export class BackupRun {
   async #copyLog(): Promise<void> {
     for (let targetIndex = Number.POSITIVE_INFINITY; ;) {
       const previousFile = this.#backup.listFiles().at(-1) ?? null;
-      const download = new LogDownload(this.#options.url, previousFile?.last ?? null);
+      // Behind a load balancer, each request can reach another node, and so needs its own read barrier.
+      const download = new LogDownload(this.#options.url, previousFile?.last ?? null, {
+        isLinearizable: this.isCurrent,
+      });
       const range = await this.#addFile(download, previousFile);
       // Entries that are committed during this run are left for the next one.
       targetIndex = Math.min(targetIndex, download.commitIndex);
       this.mode = download.mode;
       this.endTimeMs = range?.endTimeMs ?? this.endTimeMs;
       await this.#copyDeletions();
-      // That was a linearizable read, so the journal includes every hold that was placed before this run.
       await this.#copyJournal();
       if (range === null || range.last >= targetIndex) return;
       await this.#backup.commit();
@@ -171,7 +173,7 @@ export class BackupRun {
 
   async #copyJournal(): Promise<void> {
     const { url } = this.#options;
-    const bytes = await fetchArchiveJournal(url);
+    const bytes = await fetchArchiveJournal(url, this.isCurrent);
     this.isJournalMissing = bytes === null && (await fetchClusterStatus(url)).archive != null;
     const entries = bytes === null ? [] : decodeJournal(bytes, `the archive journal from ${url}`);
     const [newestEntry] = entries.toSorted((a, b) => b.index - a.index);

@@ -53,8 +53,11 @@ export class DeletionFetcher {
 }
 
 /** Returns no bytes if there is no archive, and null if the node is too old to provide the journal. */
-export const fetchArchiveJournal = (url: string): Promise<Uint8Array | null> =>
-  download(url, '/api/v1/cluster/archive/journal').then(({ body }) => body, ignoreUnknownRoute);
+export const fetchArchiveJournal = (url: string, isLinearizable: boolean): Promise<Uint8Array | null> =>
+  download(url, `/api/v1/cluster/archive/journal${isLinearizable ? '?consistency=linearizable' : ''}`).then(
+    ({ body }) => body,
+    ignoreUnknownRoute,
+  );
 
 /** Implements `quorate deletions --export`. */
 export async function exportDeletions(url: string, path: string): Promise<void> {

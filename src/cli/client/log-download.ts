@@ -8,8 +8,12 @@ export class LogDownload {
   mode = '';
 
   /** If `afterIndex` is null, the download starts at the first entry that has not expired. */
-  constructor(url: string, afterIndex: number | null) {
-    const path = `/api/v1/log${afterIndex === null ? '' : `?after=${afterIndex}`}`;
+  constructor(url: string, afterIndex: number | null, { isLinearizable = false } = {}) {
+    const query = new URLSearchParams({
+      ...(afterIndex !== null && { after: String(afterIndex) }),
+      ...(isLinearizable && { consistency: 'linearizable' }),
+    });
+    const path = `/api/v1/log${query.size === 0 ? '' : `?${query.toString()}`}`;
     this.chunks = fetchChunks(url, path, 'application/octet-stream', (headers) => {
       this.commitIndex = Number(headers.get('quorate-commit-index'));
       this.mode = headers.get('quorate-mode') ?? '';

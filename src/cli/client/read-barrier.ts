@@ -1,6 +1,6 @@
 /**
- * `GET /api/v1/log` has no read barrier. A linearizable read of the deletions, which requires the same client role,
- * serves as one.
+ * On earlier releases, `GET /api/v1/log` has no read barrier. A linearizable read of the deletions, which requires the
+ * same client role, serves as one.
  */
 import { fetchResponse, hasErrorCode, reportSkippedCells } from './fetch-json.ts';
 import { fetchLinearizableOrStale } from './linearizable-read.ts';

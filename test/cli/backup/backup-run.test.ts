@@ -28,6 +28,8 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { deleteKeywordTrace, sendKeywordTrace } from '../../support/keyword-traces.ts';
 import { runCli } from '../run-quorate.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
+import { ClusterAdmin } from '../../../src/replication/cluster-admin.ts';
+import { TakeOverService } from '../../../src/archive/take-over-service.ts';
 
 let node: TestNode;
 let keywordCount = 0;
@@ -352,4 +354,20 @@ test('every upload requests SSE-KMS if it is configured', async () => {
   };
   await addFile(new BucketBackup(store));
   expect([...algorithms]).toEqual(['aws:kms']);
+});
+
+test('each download has its own read barrier, because a load balancer can send it to a lagging node', async () => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  const calls = Object.entries({
+    barrier: vi.spyOn(ClusterAdmin.prototype, 'linearize'),
+    deletions: vi.spyOn(ClusterAdmin.prototype, 'copyDeletions'),
+    log: vi.spyOn(ClusterAdmin.prototype, 'copyLog'),
+    journal: vi.spyOn(TakeOverService.prototype, 'copyJournal'),
+  });
+  await backUp((await createDirectory()).open());
+  const names = calls
+    .flatMap(([name, { mock }]) => mock.invocationCallOrder.map((order) => ({ name, order })))
+    .toSorted((a, b) => a.order - b.order)
+    .map(({ name }) => name);
+  expect(names).toEqual(['deletions', 'log', 'deletions', 'journal'].flatMap((name) => ['barrier', name]));
 });
