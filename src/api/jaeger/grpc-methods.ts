@@ -43,22 +43,25 @@ const defaultSearchDepth = 100;
 /** Stays well below 4 MiB, the default message size limit of gRPC clients. */
 const maxMessageBytes = 1024 * 1024;
 
-const listServices: JaegerMethod = async function* (_request, reads, { clock }) {
-  yield writeObject(jaegerResponses.services, { services: await new JaegerListings(reads, clock).listServices() });
+const listServices: JaegerMethod = async function* (_request, reads, { clock, reportGaps }) {
+  yield writeObject(jaegerResponses.services, {
+    services: await new JaegerListings(reads, clock, reportGaps).listServices(),
+  });
 };
 
-const listOperations: JaegerMethod = async function* (request, reads, { clock }) {
+const listOperations: JaegerMethod = async function* (request, reads, { clock, reportGaps }) {
   const params = decodeRequest(jaegerRequests.operations, request);
   const [service, kind] = [getStringField(params, 'service'), getStringField(params, 'spanKind')];
-  const operations = service === '' ? [] : await new JaegerListings(reads, clock).listOperations(service, kind || null);
+  const operations =
+    service === '' ? [] : await new JaegerListings(reads, clock, reportGaps).listOperations(service, kind || null);
   yield writeObject(jaegerResponses.operations, { operations });
 };
 
-const listDependencies: JaegerMethod = async function* (request, reads, { clock }) {
+const listDependencies: JaegerMethod = async function* (request, reads, { clock, reportGaps }) {
   const params = decodeRequest(jaegerRequests.dependencies, request);
   const [fromNs, toNs] = [getTimeFieldNs(params, 'startTime'), getTimeFieldNs(params, 'endTime')];
   if (fromNs === null || toNs === null) throw badRequest('start_time and end_time are required');
-  const listings = new JaegerListings(reads, clock);
+  const listings = new JaegerListings(reads, clock, reportGaps);
   const dependencies = await listings.listDependencies(Number(fromNs / nsPerMs), Number(toNs / nsPerMs));
   yield writeObject(jaegerResponses.dependencies, { dependencies });
 };

@@ -29,6 +29,7 @@ import { findJaegerTraces, type JaegerSearch } from './search.ts';
 import { JaegerListings } from './listings.ts';
 import { parseJaegerTraceId } from './trace-id.ts';
 import { buildV1Body, type V1ResponseOptions, encodeV1Traces } from './v1-response.ts';
+import { markGaps } from '../query/gap-responses.ts';
 
 type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
 
@@ -54,7 +55,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
   await jaegerMonitorRoutes(server, { store, clock });
 
   const createListings = (principal: Principal, reply: FastifyReply): JaegerListings =>
-    new JaegerListings(store.getScopedReadApi(principal), clock, reply);
+    new JaegerListings(store.getScopedReadApi(principal), clock, (gaps) => markGaps(reply, gaps));
 
   server.get<CompatibilityRequest>('/api/services', readRoute, async ({ principal }, reply) =>
     buildV1Body(await createListings(principal, reply).listServices()),

@@ -28,6 +28,7 @@ import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
 import { padBase64Id, parseJaegerTraceId } from './trace-id.ts';
 import { warningsAttribute } from './v1-trace.ts';
+import { markGaps } from '../query/gap-responses.ts';
 
 type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
 
@@ -39,7 +40,9 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   );
 
   server.get<CompatibilityRequest>('/services', readRoute, async ({ principal }, reply) => ({
-    services: await new JaegerListings(store.getScopedReadApi(principal), clock, reply).listServices(),
+    services: await new JaegerListings(store.getScopedReadApi(principal), clock, (gaps) =>
+      markGaps(reply, gaps),
+    ).listServices(),
   }));
 
   server.get<CompatibilityRequest>('/operations', readRoute, async ({ query, principal }, reply) => {
@@ -47,7 +50,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     const kind = getStringParameter(parameters, 'spanKind');
     const service = getStringParameter(parameters, 'service');
     if (service === null) return { operations: [] };
-    const listings = new JaegerListings(store.getScopedReadApi(principal), clock, reply);
+    const listings = new JaegerListings(store.getScopedReadApi(principal), clock, (gaps) => markGaps(reply, gaps));
     const operations = await listings.listOperations(service, kind);
     // The UI rejects the whole response if any operation lacks a kind.
     return { operations: operations.map(({ name, spanKind }) => ({ name, spanKind: spanKind || 'internal' })) };

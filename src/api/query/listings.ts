@@ -20,7 +20,7 @@ import {
 } from '../../query/aggregate/call-rates.ts';
 import { createSingleStep } from '../../query/scan/time-steps.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { findCoverageGaps, type HeaderSink, markGaps } from './gap-responses.ts';
+import { findCoverageGaps } from './gap-responses.ts';
 
 export interface ListedOperation {
   readonly name: string;
@@ -44,14 +44,14 @@ export class ListingService {
   readonly #statistics: TraceReadApi['statistics'];
   readonly #searches: TraceReadApi['searches'];
   readonly #clock: Clock;
-  readonly #reply: HeaderSink | null;
+  readonly #markGaps: (gaps: readonly Gap[]) => void;
 
-  /** The `Quorate-Partial` header is set on `reply` if a list is incomplete. */
-  constructor({ statistics, searches }: TraceReadApi, clock: Clock, reply: HeaderSink | null = null) {
+  /** `markGaps` receives the reasons why a list is incomplete. */
+  constructor({ statistics, searches }: TraceReadApi, clock: Clock, markGaps: (gaps: readonly Gap[]) => void) {
     this.#statistics = statistics;
     this.#searches = searches;
     this.#clock = clock;
-    this.#reply = reply;
+    this.#markGaps = markGaps;
   }
 
   /** Returns the sorted service names, including an empty string if some spans have none. */
@@ -143,22 +143,18 @@ export class ListingService {
 
   /** Reads the statistics for all time. If that times out, falls back to the last day. */
   async #readAllTime<Result extends Parameters<typeof findCoverageGaps>[0]>(
-    read: (fromMs: number, toMs: number) => Promise<{ readonly result: Result }>,
+    read: (fromMs: number, toMs: number) => Promise<{ readonly result: Result; readonly gaps: readonly Gap[] }>,
   ): Promise<Result> {
     // Align the range with the hourly rollups.
     const hourStartMs = Math.floor(this.#clock.nowMs() / hourMs) * hourMs;
     const toMs = hourStartMs + 366 * dayMs;
-    const { result } = await read(0, toMs).catch(async (error: unknown) => {
+    const { result, gaps } = await read(0, toMs).catch(async (error: unknown) => {
       if (!(error instanceof QuorateError) || error.code !== 'unavailable') throw error;
       const recentResult = await read(Math.max(0, hourStartMs - dayMs), toMs);
       this.#markGaps([{ kind: 'not-searched', reason: 'time' }]);
       return recentResult;
     });
-    this.#markGaps(findCoverageGaps(result));
+    this.#markGaps([...gaps, ...findCoverageGaps(result)]);
     return result;
-  }
-
-  #markGaps(gaps: readonly Gap[]): void {
-    if (this.#reply !== null) markGaps(this.#reply, gaps);
   }
 }

@@ -85,7 +85,7 @@ export async function tagListingRoutes(
           ? [{ name, tags: [...tags].toSorted().slice(0, limit) }]
           : [],
       );
-      return { tagScopes };
+      return { tagScopes, gaps: hasNames ? (view.findRangeGaps?.(time) ?? []) : [] };
     });
     setReadHeaders(reply, store.id, result);
     return result.tagScopes.toSorted((a, b) => (a.name < b.name ? -1 : 1));
@@ -108,7 +108,7 @@ export async function tagListingRoutes(
     const result = await searches.withSearchView(limits.sampleMs, null, async (view) => {
       let values: readonly Scalar[] = [];
       for (const field of fields) if (values.length === 0) values = await listTagValues({ ...listing, field }, view);
-      return { values };
+      return { values, gaps: view.findRangeGaps?.(listing.time) ?? [] };
     });
     setReadHeaders(reply, store.id, result);
     return result.values;

@@ -17,6 +17,8 @@ import {
 import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import { findStoredServiceNames, findZipkinTraces, parseZipkinSearch } from './search.ts';
 import { encodeZipkinSpans } from './encode-spans.ts';
+import { isPermanentGap } from '../../common/gaps.ts';
+import { markGaps } from '../query/gap-responses.ts';
 
 /** The configuration that Lens fetches on startup. */
 const lensSettings = {
@@ -37,7 +39,7 @@ export async function zipkinRoutes(
 ): Promise<void> {
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
   const createListingService = (principal: Principal, reply: FastifyReply): ListingService =>
-    new ListingService(store.getScopedReadApi(principal), clock, reply);
+    new ListingService(store.getScopedReadApi(principal), clock, (gaps) => markGaps(reply, gaps));
   /** Lowercases, deduplicates and sorts the names, and drops empty ones. */
   const normalizeNames = (names: readonly string[]): string[] =>
     [...new Set(names.map((name) => name.toLowerCase()))].filter((name) => name !== '').toSorted();
@@ -97,7 +99,14 @@ export async function zipkinRoutes(
 
   server.get<CompatibilityRequest>('/api/v2/traces', readRoute, async ({ query, principal }, reply) => {
     const reads = store.getScopedReadApi(principal);
-    const search = await parseZipkinSearch(query, clock.nowMs(), new ListingService(reads, clock, reply));
+    // Lists cover all time, but the search reports expiry only within its own range.
+    const listings = new ListingService(reads, clock, (gaps) =>
+      markGaps(
+        reply,
+        gaps.filter((gap) => !isPermanentGap(gap)),
+      ),
+    );
+    const search = await parseZipkinSearch(query, clock.nowMs(), listings);
     const result = await findZipkinTraces(reads.searches, search);
     setReadHeaders(reply, store.id, result);
     return sendTraces(reply, openFoundTraces(reads, result));

@@ -1,6 +1,6 @@
 /** Every aggregation reports that part of its time range has expired (rule D7 in docs/protocol.md), and only then. */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { hourMs } from '../../../src/common/units.ts';
 import { runCli } from '../../cli/run-quorate.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
@@ -8,6 +8,9 @@ import { getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { trimLog } from '../../support/trim-log.ts';
 import { TestNode } from '../test-node.ts';
 import { fetchAggregate, overrideLimit } from './aggregate-client.ts';
+import { jaegerRequests } from '../../../src/api/jaeger/grpc-messages.ts';
+import { writeObject } from '../../../src/otlp/write-object.ts';
+import { GrpcClient } from '../../support/grpc-client.ts';
 
 let node: TestNode;
 let cells: FederatedCells;
@@ -51,6 +54,12 @@ const metricPaths = [
   ['query', 'query_range'].map((path) => `/tempo/api/metrics/${path}?q=${q}&step=60s&start=FROM000000&end=TO000000`),
 );
 
+const tagPaths = ['search/tags', 'v2/search/tags', 'search/tag/user/values', 'v2/search/tag/name/values'].map(
+  (path) => `/tempo/api/${path}?start=FROM000000&end=TO000000`,
+);
+/** It reads the list of services, which covers all time. */
+const zipkinSearchPath = `/zipkin/api/v2/traces?serviceName=shop&endTs=TO&lookback=${hourMs}`;
+
 describe.each(['node', 'gateway'])('on a %s', (target) => {
   const getUrl = (): string => (target === 'node' ? node : cells).url;
   async function read(path: string, fromMs = trimmedMs - hourMs / 2, accept = 'application/json') {
@@ -59,9 +68,31 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
     return { status: response.status, partial: response.headers.get('quorate-partial'), body: await response.text() };
   }
 
-  test.each([...paths, ...compatibilityPaths, ...metricPaths])('%s reports expiry in a header', async (path) => {
-    expect(await read(path)).toMatchObject({ status: 200, partial: expect.stringMatching(/^expired/) });
-    expect(await read(path, trimmedMs + 2 * hourMs)).toMatchObject({ status: 200, partial: null });
+  test.each([...paths, ...compatibilityPaths, ...metricPaths, ...tagPaths, zipkinSearchPath])(
+    '%s reports expiry in a header',
+    async (path) => {
+      expect(await read(path)).toMatchObject({ status: 200, partial: expect.stringMatching(/^expired/) });
+      expect(await read(path, trimmedMs + 2 * hourMs)).toMatchObject({ status: 200, partial: null });
+    },
+  );
+
+  test.each([
+    ...[
+      'services',
+      'services/shop/operations',
+      'operations?service=shop',
+      'v3/services',
+      'v3/operations?service=shop',
+    ].map((path) => `/jaeger/api/${path}`),
+    ...[
+      'services',
+      'spans?serviceName=shop',
+      'remoteServices?serviceName=shop',
+      'autocompleteKeys',
+      'autocompleteValues?key=user',
+    ].map((path) => `/zipkin/api/v2/${path}`),
+  ])('%s covers all time, and reports expiry in a header', async (path) => {
+    expect(await read(path)).toMatchObject({ status: 200, partial: 'expired' });
   });
 
   test('a TraceQL metric from rollups has a message for Grafana', async () => {
@@ -108,3 +139,20 @@ test.each(['services', 'trace search --by service', 'trace aggregate'])(
     expect(result).toMatchObject({ code: 0, stderr: expect.stringContaining('expired') });
   },
 );
+
+test.each([
+  ['GetServices', new Uint8Array(0)],
+  ['GetOperations', writeObject(jaegerRequests.operations, { service: 'shop' })],
+  [
+    'GetDependencies',
+    writeObject(jaegerRequests.dependencies, {
+      startTime: { seconds: '1600000000' },
+      endTime: { seconds: '4000000000' },
+    }),
+  ],
+])("Jaeger's %s reports expiry in its gRPC metadata", async (name, request) => {
+  const [grpc, onMetadata] = [new GrpcClient(node.grpcAddress), vi.fn<(metadata: object) => void>()];
+  onTestFinished(() => grpc.close());
+  await grpc.readStream(`/jaeger.api_v3.QueryService/${name}`, request, {}, onMetadata);
+  expect(onMetadata).toHaveBeenCalledWith(expect.objectContaining({ 'quorate-partial': 'expired' }));
+});
