@@ -43,6 +43,9 @@ interface Check {
   copyFailure: { readonly error: unknown; readonly retryAtMs: number } | null;
 }
 
+/** A gateway without a valid token gets no digests. */
+type VisibleSummary = Pick<CellSummary, 'isEmpty'> & Partial<CellSummary>;
+
 const retryMs = 1_000;
 const copyRetryMs = 30_000;
 const digestNames = ['tombstones', 'holds'] as const;
@@ -183,7 +186,7 @@ export class CellAdmission {
     await Promise.all(cells.all.map(({ members }) => Promise.race(members.map(({ lastProbe }) => lastProbe))));
     // A stale read, because an established cell in `ap` mode accepts exports without a quorum.
     const own = await fetchSummary(new CellClient(cell, credentials), 'stale');
-    const fetchAll = async (): Promise<(CellSummary | null)[]> => {
+    const fetchAll = async (): Promise<(VisibleSummary | null)[]> => {
       const results = await admin.runOnAllOrThrow('not all cells could be compared', (other) =>
         fetchSummary(other, 'linearizable'),
       );
@@ -199,7 +202,8 @@ export class CellAdmission {
     };
     const goneCells = cells.goneCellNames.filter((name) => !check.peerNames.includes(name));
 
-    if (this.#establishedNames?.has(cell.name) === true && own?.isEmpty !== true) {
+    const isEstablished = this.#establishedNames?.has(cell.name) === true;
+    if (isEstablished && own?.isEmpty !== true) {
       if (own === null)
         logger.warn(
           { cell: cell.name, fix: `if the cell is new, ${syncHint}` },
@@ -226,8 +230,12 @@ export class CellAdmission {
     }
 
     if (goneCells.length > 0) throw new GoneCellsError(goneCells);
-    const isCovered = (other: CellSummary | null): boolean =>
-      other !== null && digestNames.every((name) => other[name] === null || other[name] === own?.[name]);
+    const isCovered = (other: VisibleSummary | null): boolean => {
+      if (other === null) return false;
+      // Without digests, only a new installation can be admitted.
+      if (other.tombstones === undefined) return isEstablished && other.isEmpty;
+      return digestNames.every((name) => other[name] === null || other[name] === own?.[name]);
+    };
     if ((await fetchAll()).every(isCovered)) return;
     if (check.copyFailure !== null && clock.monotonicMs() < check.copyFailure.retryAtMs) throw check.copyFailure.error;
     try {
@@ -248,13 +256,13 @@ export class CellAdmission {
 }
 
 /** Returns null if a retry would not help, as when the cell runs an earlier release. */
-async function fetchSummary(cell: CellClient, consistency: 'linearizable' | 'stale'): Promise<CellSummary | null> {
+async function fetchSummary(cell: CellClient, consistency: 'linearizable' | 'stale'): Promise<VisibleSummary | null> {
   try {
     return await cell
       .requestJson<CellSummary>({ path: `${routes.getCellSummary.path}?consistency=${consistency}` })
       .catch(async (error: unknown) => {
         if (!isDenied(error)) throw error;
-        const body = await cell.requestJson<CellSummary | Readiness>({ path: `/readyz?cellSummary=${consistency}` });
+        const body = await cell.requestJson<VisibleSummary | Readiness>({ path: `/readyz?cellSummary=${consistency}` });
         // A member on an earlier release ignores the parameter.
         return 'isEmpty' in body ? body : null;
       });

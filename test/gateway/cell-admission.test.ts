@@ -87,7 +87,7 @@ test.each(['at startup', 'by a reload', 'as a read cell first', 'with spans of i
   },
 );
 
-test('a gateway that may not copy names the command, after which every gateway admits the cell', async () => {
+test('a gateway that may not copy names the command, after which those with a token admit the cell too', async () => {
   const [a, b] = await Promise.all([startUsedCell(), startArchivingCell()]);
   const gateways = await Promise.all(
     [null, 'gateway', 'legacy-admin'].map((name) => startCellGateway({ a: [a] }, withToken(name))),
@@ -112,6 +112,7 @@ test('a gateway that may not copy names the command, after which every gateway a
   expect(
     await runCli(['cluster', 'sync-cells', '--url', `${gateways[0]?.url}`, '--token-file', tokenFile]),
   ).toMatchObject({ code: 0, stderr: '' });
+  // The command ran against the gateway without a token.
   for (const { url } of gateways) await expectUpToDate(url);
 });
 
@@ -126,11 +127,33 @@ test('gateways without a valid token block a cell that is added at startup, unti
     [null, 'revoked'].map((name) => startCellGateway({ a: [a, 'read'], b: [b] }, withToken(name))),
   );
   for (const { url } of gateways) await expectBlocked(url, 'quorate cluster sync-cells');
-  const url = `${gateways[0]?.url}`;
-  expect(await getJson(`${url}/readyz`, { cellSummary: 'stale' })).not.toHaveProperty('holds');
-  expect(await post(`${url}/api/v1/cluster/sync-cells`, 'default', {})).toBe(200);
+  expect(await post(`${gateways[0]?.url}/api/v1/cluster/sync-cells`, 'default', {})).toBe(200);
   for (const gateway of gateways) await expectUpToDate(gateway.url);
 });
+
+test('an anonymous client cannot distinguish a cell with tenants, deletions and holds from one without', async () => {
+  const [a, b] = await Promise.all([startUsedCell(), startArchivingCell()]);
+  await send(b.url, 'own');
+  for (const { url } of [a, b]) {
+    for (const cellSummary of ['stale', 'linearizable'])
+      expect(await getJson(`${url}/readyz`, { cellSummary })).toEqual({ isEmpty: false });
+    expect((await fetch(`${url}/api/v1/cluster/cell-summary`)).status).toBe(401);
+  }
+});
+
+test.each([true, false])(
+  'a gateway without a token admits its cells if all or none have spans (%s)',
+  async (hasSpans) => {
+    const [a, b] = await Promise.all([startCell({ auth }), startCell({ auth })]);
+    if (hasSpans) for (const { url } of [a, b]) await send(url, 'own');
+    const { url } = await startCellGateway({ a: [a], b: [b] });
+    for (const cell of ['a', 'b'])
+      await eventually(
+        'admission',
+        async () => (await fetchMetric(url, `quorate_gateway_cell_admitted{cell="${cell}"}`)) === 1,
+      );
+  },
+);
 
 test.each(['at startup', 'by a reload'])('a cell that is added %s waits for a gone cell', async (how) => {
   const [a, b] = await Promise.all([startUsedCell(), startArchivingCell()]);

@@ -17,7 +17,7 @@ const digestSet = (items: readonly string[]): string | null =>
 
 export type CellSummary = ResponseBody<typeof routes.getCellSummary>;
 
-export function createCellSummarizer({
+function createCellSummarizer({
   archive,
   cluster,
   executor,

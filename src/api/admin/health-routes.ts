@@ -3,14 +3,13 @@
  * linearizable reads, and otherwise 503 with the reason. Proxies and load balancers probe with GET, HEAD or OPTIONS,
  * and many request `/` by default.
  *
- * On a node, `/readyz?cellSummary=CONSISTENCY` returns the cell's digests instead, so that a gateway without a token can
- * recognize a new cell. They contain no trace IDs, tenants or counts.
+ * On a node, `/readyz?cellSummary=CONSISTENCY` returns only whether the cluster has never stored a span, so that a
+ * gateway without a token can recognize a new cell. Even a digest would reveal deletions and holds to anyone.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ApiOptions } from '../api-options.ts';
 import { publicRoute } from '../auth/authorizer.ts';
-import { createCellSummarizer } from './cell-routes.ts';
 
 export interface Readiness {
   readonly ready: boolean;
@@ -19,10 +18,10 @@ export interface Readiness {
 }
 
 export async function healthRoutes(server: FastifyInstance, options: ApiOptions): Promise<void> {
-  const summarize = createCellSummarizer(options);
   server.addHook<{ Querystring: { cellSummary?: unknown } }>('preHandler', async ({ query, routeOptions }, reply) => {
     if (routeOptions.url !== '/readyz' || query.cellSummary === undefined) return undefined;
-    return reply.header('cache-control', 'no-store').send(await summarize(query.cellSummary === 'linearizable'));
+    if (query.cellSummary === 'linearizable') await options.cluster.linearize();
+    return reply.header('cache-control', 'no-store').send({ isEmpty: options.cluster.isEmpty });
   });
   serveHealthProbes(server, () => {
     const { ready, waiting } = options.cluster.status;
