@@ -151,6 +151,11 @@ export class Cell {
     );
   }
 
+  /** The time from which this gateway knows the routing history of every member. */
+  get routingKnownFromMs(): number {
+    return Math.max(...this.members.map((member) => member.routingKnownFromMs));
+  }
+
   /** Whether any member has trace alert rules or per-service `--archive-keep` rules. True until one has reported. */
   get mayNeedWholeTraces(): boolean {
     return this.#mayNeedWholeTraces;

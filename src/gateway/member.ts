@@ -16,7 +16,7 @@ import { createServicesMismatchError, strictServicesHeader } from '../api/auth/s
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
-import { routingHeader, type RoutingHistory } from '../common/routing-history.ts';
+import { parseKnownFromMs, routingHeader, type RoutingHistory } from '../common/routing-history.ts';
 import { defaultTenant, implicitTenantValue, strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { ConflictSetting } from '../common/safety-policy.ts';
@@ -105,6 +105,8 @@ export class Member {
   lastClusterId: string | null = null;
   /** The mode in the member's latest probe or response, or null if it has reported none. */
   mode: string | null = null;
+  /** The time from which this gateway knows the member's routing history. */
+  routingKnownFromMs = Infinity;
   /** Number of requests whose response has not finished. */
   inFlightCount = 0;
   readonly #options: MemberOptions;
@@ -195,6 +197,7 @@ export class Member {
       // error.
       response.body.on('error', () => undefined);
       this.mode = response.headers['quorate-mode']?.toString() ?? this.mode;
+      if (this.status === null) this.#mergeRoutingHistory(response.headers);
       if (response.statusCode === 503 && response.headers[busyHeader] === undefined) this.probeSoon();
       // This member is marked as down but has responded; it was picked because all members are down. Probe it now, or
       // requests would keep going to the members that are really down until its backoff ends.
@@ -336,7 +339,7 @@ export class Member {
       this.status = isDenied ? null : (JSON.parse(text) as MemberStatus);
       if (this.status !== null) this.lastClusterId = this.status.clusterId;
       this.mode = this.status?.mode ?? this.mode;
-      this.#options.routingHistory?.merge(String(headers[routingHeader] ?? ''));
+      this.#mergeRoutingHistory(headers);
       // A closed cell must not discover members, because nothing would close them.
       if (!this.#isClosed) onStatus(this);
       return limits.memberProbeMs;
@@ -349,6 +352,12 @@ export class Member {
     } finally {
       cancelTimer();
     }
+  }
+
+  #mergeRoutingHistory(headers: IncomingHttpHeaders): void {
+    const formatted = String(headers[routingHeader] ?? '');
+    this.#options.routingHistory?.merge(formatted);
+    this.routingKnownFromMs = Math.min(this.routingKnownFromMs, parseKnownFromMs(formatted));
   }
 
   #markDown(error: Error): void {

@@ -25,10 +25,11 @@ import { formatLayout, parseLayout } from './routing-layout.ts';
 import { createCellSelector } from './rendezvous-hash.ts';
 import { createSplitLimits, extractSpans, runExportJob } from './split-export.ts';
 import { awaitAllParts, isRetryable } from './upstream-errors.ts';
+import { unknownLayout } from '../common/routing-history.ts';
 
 export type RoutedCell = Pick<
   Cell,
-  'name' | 'weight' | 'canAcceptSpans' | 'inFlightCount' | 'mayNeedWholeTraces' | 'request'
+  'name' | 'weight' | 'canAcceptSpans' | 'inFlightCount' | 'mayNeedWholeTraces' | 'routingKnownFromMs' | 'request'
 >;
 
 /** Sends an export to one cell. `isFailover` is true if another cell may have stored these spans. */
@@ -63,6 +64,7 @@ const busyLoadFactor = 2;
 
 export class TraceRouter {
   readonly #options: TraceRouterOptions;
+  readonly #startMs: number;
   readonly #spanLimits: SpanLimits;
   /** Keyed by the name of the cell that owns the spans. */
   readonly #failoverSpanCounts = new Map<string, number>();
@@ -70,6 +72,7 @@ export class TraceRouter {
   constructor(options: TraceRouterOptions) {
     const { cells, metrics } = options;
     this.#options = options;
+    this.#startMs = options.clock.nowMs();
     this.#spanLimits = createSplitLimits(options.limits);
     metrics.registerGauge(
       'quorate_gateway_trace_routing',
@@ -109,9 +112,11 @@ export class TraceRouter {
     const { layout } = this;
     const { cells, clock } = this.#options;
     cells.routingHistory.record(layout, clock.nowMs());
-    return cells.all.length < 2
-      ? []
-      : [...cells.routingHistory.lastUsedMsByLayout].filter(([other]) => other !== layout);
+    if (cells.all.length < 2) return [];
+    const otherLayouts = [...cells.routingHistory.lastUsedMsByLayout].filter(([other]) => other !== layout);
+    // Any layout may have been used at a time that neither this gateway nor the nodes have a history of.
+    const knownFromMs = Math.max(...cells.all.map((cell) => cell.routingKnownFromMs));
+    return knownFromMs === 0 ? otherLayouts : [...otherLayouts, [unknownLayout, Math.min(knownFromMs, this.#startMs)]];
   }
 
   /**

@@ -1,24 +1,30 @@
 /** Counts, usage and deletions across cells equal those of one cluster, or have bounds that contain them. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import type { CountAccuracy } from '../../src/common/api-types.ts';
 import { limits } from '../../src/common/limits.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { sendLogs } from '../support/json-logs.ts';
-import { getJson, sendSpans } from '../support/json-spans.ts';
+import { getJson, postSpans, sendSpans } from '../support/json-spans.ts';
 import { agentPrices, createAgentRun, fetchUsage, runRange, usageQueries } from './agent-runs.ts';
 import { type CellList, startCell, startCellGateway } from './changing-cells.ts';
 import { createExport, createTraceId, requestJson } from './proxied-cells.ts';
+import { gatewayHeader } from '../../src/api/auth/authorizer.ts';
+import { routingHeader } from '../../src/common/routing-history.ts';
+import { TestNode } from '../api/test-node.ts';
+import { createTokenEntry, writeAuthFile } from '../support/secrets.ts';
+import { asClient } from '../support/tenants.ts';
 
 const spans = Array.from({ length: 20 }, (_, run) => createAgentRun(`run ${run}`)).flat();
 /** Each export has one span of every trace. */
 const exports = [...Map.groupBy(spans, ({ id }) => id).values()];
 
-async function countSpans(url: string, q = ''): Promise<{ total: number; counted: CountAccuracy }> {
+async function countSpans(url: string, q = '', headers = {}): Promise<{ total: number; counted: CountAccuracy }> {
   const { counts, counted } = await getJson<{ counts: number[]; counted: CountAccuracy }>(
     `${url}/api/v1/traces/histogram`,
     { ...runRange, q },
+    headers,
   );
   return { total: counts.reduce((a, b) => a + b, 0), counted };
 }
@@ -84,10 +90,10 @@ const changes: Readonly<Record<string, (a: Node, b: Node) => readonly [before: C
   ],
 };
 
-async function expectTrueBounds(url: string): Promise<void> {
+async function expectTrueBounds(url: string, headers = {}): Promise<void> {
   // The first count comes from rollups, and the second from a scan.
   for (const q of ['', '-user.id=grace']) {
-    const { total, counted } = await countSpans(url, q);
+    const { total, counted } = await countSpans(url, q, headers);
     const { atLeast, atMost } =
       typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: total, atMost: total };
     expect([atLeast <= spans.length, spans.length <= atMost], `${atLeast} to ${atMost}`).toEqual([true, true]);
@@ -125,6 +131,35 @@ test.each([
     }
   },
 );
+
+async function restartCell(node: TestNode): Promise<TestNode> {
+  await node.stopAndKeepData();
+  const restartedNode = await TestNode.start({}, node.dataDir);
+  onTestFinished(() => restartedNode.stop());
+  return restartedNode;
+}
+
+test('bounds contain the true count if the routing history is lost in a restart before a cell is added', async () => {
+  const [a, b] = await Promise.all([TestNode.start(), startCell()]);
+  await sendSpans((await startCellGateway({ a: [a] })).url, spans);
+  const { url } = await startCellGateway({ a: [await restartCell(a)], b: [b] });
+  await sendSpans(url, spans);
+  await expectTrueBounds(url);
+});
+
+test('bounds contain the true count if gateways have no token to read the routing history', async () => {
+  const auth = writeAuthFile(join(createTestDirectory('home-cells'), 'auth.json'), {
+    tokens: [createTokenEntry('client', ['read'])],
+    anonymous: ['write'],
+  });
+  const [a, b] = await Promise.all([startCell({ auth }), startCell({ auth })]);
+  const first = await startCellGateway({ a: [a], b: [b] });
+  const second = await startCellGateway({ a: [a], b: [b, 'write', 9] });
+  for (const { url } of [first, second]) await sendSpans(url, spans);
+  await expectTrueBounds(second.url, asClient('client'));
+  const { headers } = await postSpans(a.url, spans, { [gatewayHeader]: '1', [routingHeader]: 'trace:a=1' });
+  expect(headers.get(routingHeader)).toContain('trace:a=1@');
+});
 
 test('an export with more spans than the gateway may split is stored whole', async () => {
   const [a, b] = await Promise.all([startCell(), startCell()]);

@@ -65,6 +65,7 @@ function createRouter(
     canAcceptSpans: name !== down,
     inFlightCount: 0,
     mayNeedWholeTraces: false,
+    routingKnownFromMs: 0,
     request: () => expect.unreachable(),
   }));
   const routingHistory = new RoutingHistory();
@@ -192,21 +193,38 @@ test('fails an export with a retryable error if no cell stores one of its parts'
   await expect(write(createExport(traces))).rejects.toBe(unavailable);
 });
 
+function createExportForCellC(startMs: number): Uint8Array {
+  // The tag of start_time_unix_nano, and its value.
+  const startTime = Buffer.alloc(9, 0x39);
+  startTime.writeBigUInt64LE(BigInt(startMs) * 1_000_000n, 1);
+  const span = messageField(2, [
+    bytesField(1, toTraceId(owners.indexOf('c') + 1)),
+    bytesField(2, '12345678'),
+    startTime,
+  ]);
+  return messageField(1, [messageField(2, [span])]);
+}
+
+test.each(['unreadable', 'evicted'])('only older spans are flagged if routing history is %s', async (cause) => {
+  const { write, sent, clock, routingHistory, writable } = createRouter();
+  const startMs = clock.nowMs();
+  if (cause === 'unreadable') for (const cell of writable) cell.routingKnownFromMs = Infinity;
+  else {
+    routingHistory.record('trace:a=1', startMs);
+    for (let weight = 1; weight <= 8; weight += 1) routingHistory.record(`trace:c=${weight}`, startMs + weight);
+  }
+  clock.advance(limits.resendWindowMs);
+  for (const timeMs of [startMs, clock.nowMs()]) await write(createExportForCellC(timeMs));
+  expect(sent.map(({ isFailover }) => isFailover)).toEqual([true, false]);
+});
+
 test('after a cell is added, only the spans that moved to it and started before the change are flagged', async () => {
   const { write, sent, clock, routingHistory } = createRouter();
   routingHistory.record('trace:a=1,b=1', clock.nowMs());
   clock.advance(limits.resendWindowMs);
   await write(createExport(traces));
   expect(sent.filter(({ isFailover }) => isFailover).map(({ cell }) => cell)).toEqual(['c']);
-  // The tag of start_time_unix_nano, and its value.
-  const startTime = Buffer.alloc(9, 0x39);
-  startTime.writeBigUInt64LE(BigInt(clock.nowMs()) * 1_000_000n, 1);
-  const span = messageField(2, [
-    bytesField(1, toTraceId(owners.indexOf('c') + 1)),
-    bytesField(2, '12345678'),
-    startTime,
-  ]);
-  await write(messageField(1, [messageField(2, [span])]));
+  await write(createExportForCellC(clock.nowMs()));
   expect(sent.at(-1)).toMatchObject({ cell: 'c', isFailover: false });
 });
 

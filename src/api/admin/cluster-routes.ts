@@ -18,10 +18,19 @@ export async function clusterRoutes(
   { archive, cluster, clock, ingestPipeline, loopDelay, store }: StatusOptions,
 ): Promise<void> {
   const serve = createRouter(server, clock);
+  let hasCheckedForSpans = false;
+  /** A node that has caught up with an empty cluster has missed no export. */
+  const formatRoutingHistory = (): string => {
+    const [{ routingHistory }, { ready, replica }] = [ingestPipeline, cluster.status];
+    if (!hasCheckedForSpans && ready && replica !== null && replica.applied >= replica.commit) {
+      hasCheckedForSpans = true;
+      if (cluster.isEmpty) routingHistory.knownFromMs = 0;
+    }
+    return routingHistory.format();
+  };
 
   serve(routes.getClusterStatus, async ({ principal, request }, reply) => {
-    if (request.headers[routingHeader] !== undefined)
-      void reply.header(routingHeader, ingestPipeline.routingHistory.format());
+    if (request.headers[routingHeader] !== undefined) void reply.header(routingHeader, formatRoutingHistory());
     const { status } = cluster;
     const { id, mode, clusterId, formatLevel, ready, waiting, replica, members, applicants } = status;
     const { lastHandOver: lastTransfer, retention, clockAlarm, leaderSinceMs, stalledMs, acks, lastWrite } = status;

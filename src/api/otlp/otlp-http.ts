@@ -154,6 +154,9 @@ async function ingestExport(
     });
     metrics.countExport('http', encoding, acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial');
     const headers: Record<string, string | number> = { 'quorate-mode': acknowledgement.mode };
+    // A gateway without a token cannot read the history from the node's status.
+    if (origin !== null && routingHeader in request.headers)
+      headers[routingHeader] = ingestPipeline.routingHistory.format();
     const { unstoredRecords } = acknowledgement;
     if (unstoredRecords !== undefined) headers['quorate-unstored-records'] = unstoredRecords;
     return await finalizeResponse(request.headers, encoding, {

@@ -87,6 +87,7 @@ function createApiOptions(
     );
   const { tenants } = auth;
   const ingestPipeline = new IngestPipeline({ store, json, limits: config.limits, metrics, tenants, warnings });
+  ingestPipeline.routingHistory.knownFromMs = clock.nowMs();
   const canJoinTraces = (): boolean => config.selfTraces !== 'self' || !tenants.hasTenants;
   const write =
     config.selfTraces === null || config.selfTraces === 'self'
