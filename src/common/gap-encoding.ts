@@ -29,6 +29,8 @@ function toKeyword(gap: Gap): Keyword | null {
       return 'archive';
     case 'records-omitted':
       return 'limit';
+    case 'split-records':
+      return 'search';
     case 'not-searched':
       return gap.reason;
     case 'cell-unreachable':

@@ -30,6 +30,8 @@ export type Gap =
   | { readonly kind: 'unreplicated'; readonly member: string }
   /** The trace has more log records than can be joined to its spans. */
   | { readonly kind: 'records-omitted' }
+  /** Log records that an aggregation depends on may be in another cell than their spans (rule GW5). */
+  | { readonly kind: 'split-records' }
   | { readonly kind: 'not-searched'; readonly reason: NotSearchedReason };
 
 export const hasGap = (gaps: readonly Gap[], ...kinds: readonly Gap['kind'][]): boolean =>
@@ -93,6 +95,9 @@ const notSearchedMessages: Readonly<Record<NotSearchedReason, string>> = {
   time: 'The query timed out, so the earliest spans were not read: narrow the time range.',
 };
 
+export const splitRecordsMessage =
+  'The result may omit log records that are in another cell than their spans: narrow the time range.';
+
 /** Returns the warnings for protocols that report gaps as text. */
 export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time range' = 'trace'): string[] {
   const mayBeMissing = `Part of this ${subject} may be missing`;
@@ -119,6 +124,8 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
         return `${mayBeMissing}: ${members.join(', ')} may have spans that are not replicated yet.`;
       case 'records-omitted':
         return `This ${subject} has too many log records, so the later ones are omitted.`;
+      case 'split-records':
+        return splitRecordsMessage;
       case 'not-searched':
         return notSearchedMessages[gap.reason];
       default:

@@ -54,6 +54,7 @@ export function toGapError(gaps: readonly Gap[]): QuorateError | null {
       case 'cell-unreachable':
       case 'unreplicated':
       case 'more-pages':
+      case 'split-records':
       case 'not-searched':
         return null;
       default:

@@ -28,7 +28,7 @@ import {
 import { createSearchTimeoutError, reportSearchProgress } from './progress.ts';
 import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
-import { describeGaps, isPermanentGap, mergeGaps } from '../../common/gaps.ts';
+import { describeGaps, mergeGaps, selectGaps } from '../../common/gaps.ts';
 import { getGridTimeRange } from '../../query/traceql/metrics.ts';
 
 /** Maximum number of samples per series, and the target number if the request has no step. */
@@ -272,7 +272,7 @@ function reportCompleteness(
   if (isSample) markNotSearched(reply, 'sample');
   const metrics = reportSearchProgress(reply, result, { fromNs: time.startNs, toNs: time.endNs });
   const messages = warnings.map((warning) => warningMessages[warning]);
-  messages.push(...describeGaps(result.gaps.filter(isPermanentGap), 'time range'));
+  messages.push(...describeGaps(selectGaps(result.gaps, 'expired', 'lost', 'split-records'), 'time range'));
   if (searchedToNs !== null)
     messages.push('The query timed out, so the earliest spans were not counted: narrow the time range.');
   if (isSample) messages.push('The values are estimated from a sample of the spans.');

@@ -1,12 +1,17 @@
 /** Fetches counts over a time range. */
 import { parseGapHeaders } from '../../common/gap-encoding.ts';
-import { describeGaps, isPermanentGap } from '../../common/gaps.ts';
+import { describeGaps, isPermanentGap, selectGaps, splitRecordsMessage } from '../../common/gaps.ts';
 import { fetchResponse, parseJsonBody } from './fetch-json.ts';
 
-/** Like `fetchJson`, but warns on stderr if part of the time range has expired. */
+/** Like `fetchJson`, but warns on stderr if part of the time range has expired, or log records may be missing. */
 export async function fetchStatistics(url: string, path: string): Promise<unknown> {
   const { headers, body } = await fetchResponse(url, path);
-  for (const warning of describeGaps(parseGapHeaders(headers).filter(isPermanentGap), 'time range'))
-    process.stderr.write(`${warning}\n`);
+  const gaps = parseGapHeaders(headers);
+  for (const warning of describeGaps(gaps.filter(isPermanentGap), 'time range')) process.stderr.write(`${warning}\n`);
+  // In the header of a count, `search` stands for the gap `split-records`.
+  if (selectGaps(gaps, 'not-searched').some(({ reason }) => reason === 'search')) {
+    process.stderr.write(`${splitRecordsMessage}\n`);
+    process.exitCode = 1;
+  }
   return parseJsonBody(url, Buffer.from(body).toString());
 }

@@ -14,6 +14,7 @@ const outcomes: Readonly<Record<Gap['kind'], { readonly isFailure: boolean; read
   // Mode ap does not promise these spans to a read on another node.
   unreplicated: { isFailure: false },
   'records-omitted': { isFailure: true },
+  'split-records': { isFailure: true },
   'not-searched': { isFailure: true },
 };
 

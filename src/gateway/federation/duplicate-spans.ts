@@ -8,9 +8,9 @@
  */
 import { limits } from '../../common/limits.ts';
 import { findAgentKeyword } from '../../query/language/agent-keywords.ts';
-import { formatQuery } from '../../query/language/format-query.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
+import { formatCondition } from './cell-conditions.ts';
 
 /** Searches all cells in the time range of the deletion. */
 type SearchTraces = (
@@ -37,7 +37,7 @@ export async function* findDisputedTraces(
 ): Progress<string[]> {
   const selectCopies = (tests: SpanCondition[]): SpanCondition => ({
     kind: 'and',
-    operands: [relax(condition, null) ?? [], { kind: 'or' as const, operands: tests }].flat(),
+    operands: [relaxRecordTests(condition, null) ?? [], { kind: 'or' as const, operands: tests }].flat(),
   });
   const negatedTests = listRecordTests(condition, true);
   const falseMatches =
@@ -46,7 +46,7 @@ export async function* findDisputedTraces(
   if (testCount < 2) return falseMatches;
   const variants = Array.from(
     { length: Math.min(testCount, maxRacedSearches) },
-    (_, n) => relax(condition, n) ?? everySpan,
+    (_, n) => relaxRecordTests(condition, n) ?? everySpan,
   );
   const nearMatches = yield* findSmallestResult(variants, search);
   for (const traceId of matches.keys()) nearMatches.delete(traceId);
@@ -99,9 +99,6 @@ async function* findSmallestResult(
   }
 }
 
-const formatCondition = (spans: SpanCondition): string =>
-  formatQuery({ traces: { kind: 'some', spans }, lastMs: null }) || '{}';
-
 type Junction = Extract<SpanCondition, { readonly operands: readonly unknown[] }>;
 
 /** An agent keyword counts as one test, because its expansion can exceed the limits of a query. */
@@ -129,8 +126,12 @@ function countRequiredTests(condition: SpanCondition, isNegated = false): number
  * Weakens a condition, so that a span that meets it with all its records meets the result with at most one of them.
  * `variant` selects the record test that each conjunction keeps, and null keeps none. Returns null for "every span".
  */
-function relax(condition: SpanCondition, variant: number | null, isNegated = false): SpanCondition | null {
-  if (condition.kind === 'not') return relax(condition.operands, variant, !isNegated);
+export function relaxRecordTests(
+  condition: SpanCondition,
+  variant: number | null,
+  isNegated = false,
+): SpanCondition | null {
+  if (condition.kind === 'not') return relaxRecordTests(condition.operands, variant, !isNegated);
   const junction = asJunction(condition);
   if (junction === null) {
     if (toRecordCondition(condition) !== null && (isNegated || variant === null)) return null;
@@ -140,7 +141,7 @@ function relax(condition: SpanCondition, variant: number | null, isNegated = fal
   const candidates = junction.operands.filter((operand) => countRequiredTests(operand, isNegated) > 0);
   const keptOperand = candidates[(variant ?? 0) % candidates.length];
   const operands = junction.operands.flatMap(
-    (operand) => relax(operand, isDisjunction || operand === keptOperand ? variant : null, isNegated) ?? [],
+    (operand) => relaxRecordTests(operand, isDisjunction || operand === keptOperand ? variant : null, isNegated) ?? [],
   );
   if (isDisjunction) return operands.length < junction.operands.length ? null : { kind: 'or', operands };
   return operands.length === 0 ? null : { kind: 'and', operands };

@@ -56,7 +56,7 @@ import { createDeletionCursorCache } from './cell-tombstones.ts';
 import { deleteInCell, DeletionPlan } from './deletion-plan.ts';
 import { canDuplicatesChangeMatches, findDisputedTraces } from './duplicate-spans.ts';
 import { createStrictClient, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
-import { toQueryLanguageCondition } from './federated-searches.ts';
+import { toQueryLanguageCondition } from './cell-conditions.ts';
 import { evaluateJoinedTraces, type JoinedResult, selectPlaceholderSpans } from './split-records.ts';
 import type { CellClient } from './cell-client.ts';
 

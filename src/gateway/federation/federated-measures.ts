@@ -10,15 +10,16 @@ import { formatMeasure } from '../../common/measures.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { everySpan } from '../../query/language/query.ts';
 import { type MeasureQuery, planMeasures } from '../../query/measure/measure-plan.ts';
 import { MeasureTable } from '../../query/measure/measure-table.ts';
-import { tabulateSpans } from '../../query/measure/tabulate-spans.ts';
+import { selectMeasuredRecords, tabulateSpans } from '../../query/measure/tabulate-spans.ts';
 import { type AggregationResult, type Consistency, withFreshness } from '../../service/consistency.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
 import { CellFanOut, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
 import type { FederatedSearchService } from './federated-searches.ts';
+import { withSplitRecordGaps } from './unjoined-traces.ts';
 
 export interface MeasureOptions extends FanOutOptions {
   readonly executor: Pick<Executor, 'run'>;
@@ -30,7 +31,11 @@ export async function tabulateCells(
   consistency: Consistency | null,
   query: MeasureQuery,
 ): Promise<AggregationResult<RetainedTabulation>> {
-  if (hasOnlySpanConditions(query.traces)) return mergeCellTables(options, consistency, query);
+  if (hasOnlySpanConditions(query.traces)) {
+    const visitedRecords = selectMeasuredRecords(planMeasures(query));
+    const spans = { condition: getPrimarySpanCondition(query.traces), time: query.time, visitedRecords };
+    return withSplitRecordGaps(options, consistency, spans, mergeCellTables(options, consistency, query));
+  }
   const { tabulation, ...freshness } = await searches.withSearchView(
     limits.searchStreamMs,
     consistency,

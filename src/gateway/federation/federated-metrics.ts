@@ -20,6 +20,8 @@ import { isSameGrid, MetricSeries } from '../../query/traceql/series.ts';
 import { CellFanOut, type CellResponse, type CellParameters } from './fan-out.ts';
 import type { ClientOptionsProvider } from './federated-reads.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
+import { withSplitRecordGaps } from './unjoined-traces.ts';
+import { buildLogRecordCondition } from '../../query/traceql/field-projection.ts';
 
 export async function federatedMetricRoutes(
   server: FastifyInstance,
@@ -31,7 +33,8 @@ export async function federatedMetricRoutes(
   ): CountSpans => {
     const metrics = listBaseMetrics(metricRequest);
     return async ({ spans, metric }, getGrid) => {
-      if (getMetricSpanCondition(spans, metric) === null) {
+      const condition = getMetricSpanCondition(spans, metric);
+      if (condition === null) {
         const { searches } = options.store.getScopedReadApi(principal);
         const result = await searches.withSearchView(
           limits.searchStreamMs,
@@ -48,7 +51,10 @@ export async function federatedMetricRoutes(
         // Makes each cell return the raw counts of the metric with this index.
         counts: metrics.findIndex((candidate) => candidate.metric === metric),
       };
-      return CellFanOut.run(options.getClientOptions(principal), null, async (fanOut) => {
+      const clientOptions = options.getClientOptions(principal);
+      const visitedRecords = buildLogRecordCondition([metric.measuredField ?? [], metric.groupByFields].flat());
+      const time = getGridTimeRange(getGrid(false));
+      const aggregation = CellFanOut.run(clientOptions, null, async (fanOut) => {
         const fetchCounts = async (isByMinute: boolean): Promise<CellCounts[]> => {
           const parameters = { ...baseParameters, minutes: isByMinute ? 1 : 0 };
           const responses = await fanOut.fetchAll(routeOptions.url ?? '', parameters, {
@@ -75,6 +81,7 @@ export async function federatedMetricRoutes(
           repeated: responses.reduce((sum, { repeated: resentSpanCount = 0 }) => sum + resentSpanCount, 0),
         };
       });
+      return withSplitRecordGaps(clientOptions, null, { condition, time, visitedRecords }, aggregation);
     };
   };
   await server.register(tempoMetricRoutes, { ...options, prefix: '', createCounter, isGateway: true });

@@ -22,7 +22,6 @@ import {
   type TraceComparisonRequest,
   compareTraces,
 } from '../../query/analysis/compare-traces.ts';
-import { findAgentKeyword } from '../../query/language/agent-keywords.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
@@ -68,6 +67,7 @@ import { computeFederatedUsage } from './federated-usage.ts';
 import { selectPlaceholderSpans } from './split-records.ts';
 import { readAllPages, addCellToGaps } from './trace-pages.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
+import { toQueryLanguageCondition } from './cell-conditions.ts';
 
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
 const firstPageSize = 20;
@@ -395,39 +395,6 @@ async function fetchPage(
   if (status === null) return null;
   if ((parseJsonBody(status) as MemberStatus).archive?.holdsBack !== true) return logPage;
   throw createCellUnavailableError(cell, createArchiveUnreadableError());
-}
-
-/**
- * Weakens a condition to one that the query language can express. Every span that meets the original also meets the
- * result.
- */
-export function toQueryLanguageCondition(condition: SpanCondition): SpanCondition {
-  switch (condition.kind) {
-    case 'and':
-    case 'or': {
-      // Flatten chains, because TraceQL nests each operator, and the query language limits the depth of brackets.
-      // An agent keyword stays intact, because it is formatted as a single test.
-      const { kind } = condition;
-      const operands = condition.operands
-        .map(toQueryLanguageCondition)
-        .flatMap((operand) =>
-          operand.kind === kind && findAgentKeyword(operand) === null ? operand.operands : operand,
-        );
-      return { kind, operands };
-    }
-    case 'predicate':
-      return toQueryLanguageCondition(condition.operands);
-    case 'not':
-      return isExpressible(condition.operands) ? condition : everySpan;
-    default:
-      return condition;
-  }
-}
-
-function isExpressible(condition: SpanCondition): boolean {
-  if (condition.kind === 'predicate') return false;
-  if (condition.kind === 'not') return isExpressible(condition.operands);
-  return condition.kind === 'and' || condition.kind === 'or' ? condition.operands.every(isExpressible) : true;
 }
 
 /** A gateway has no logs of its own. */

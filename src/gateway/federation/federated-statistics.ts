@@ -32,7 +32,7 @@ import {
   type TimeSteps,
   createDefaultSteps,
 } from '../../query/scan/time-steps.ts';
-import type { TimeRangeMs, TimeRangeNs } from '../../query/time-range.ts';
+import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import type { Consistency, AggregationResult } from '../../service/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
@@ -46,6 +46,12 @@ import {
 } from './fan-out.ts';
 import type { FederatedSearchService } from './federated-searches.ts';
 import { type MeasureOptions, tabulateCells } from './federated-measures.ts';
+import { hasGap } from '../../common/gaps.ts';
+import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
+import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
+import { hasAttribute, toRecordCondition } from '../../query/language/record-condition.ts';
+import { relaxRecordTests } from './duplicate-spans.ts';
+import { withSplitRecordGaps } from './unjoined-traces.ts';
 
 /** Up to these sizes, the service map is built from complete traces, so it includes the calls that cross cells. */
 const maxExactMapSpans = 5_000;
@@ -54,6 +60,12 @@ const maxExactMapTraces = 500;
 const calleeCachePeriodMs = 5 * minuteMs;
 
 type NodeStatistics = TraceReadApi['statistics'];
+
+interface CountRequest {
+  readonly query: TraceCondition;
+  readonly steps: TimeSteps;
+  readonly visitedRecords?: SpanCondition | undefined;
+}
 
 export function createFederatedStatistics(
   options: MeasureOptions & { readonly calleeResolver: CalleeResolver; readonly visibility: Visibility },
@@ -77,11 +89,16 @@ export function createFederatedStatistics(
         return { operations: series.map(({ name, kind }) => ({ name, kind })), ...rest };
       }),
     computeBaselines: (consistency, time, query) =>
-      runAggregation(consistency, async (fanOut) => {
-        const q = formatQuery({ traces: query, lastMs: null });
-        const responses = await fanOut.fetchJson<BaselinesResult>('/api/v1/usual', { ...toRangeParameters(time), q });
-        return baselineAggregation.merge(responses, { time, query });
-      }),
+      withSplitRecordGaps(
+        options,
+        consistency,
+        { condition: getPrimarySpanCondition(query), time: toTimeRangeNs(time) },
+        runAggregation(consistency, async (fanOut) => {
+          const q = formatQuery({ traces: query, lastMs: null });
+          const responses = await fanOut.fetchJson<BaselinesResult>('/api/v1/usual', { ...toRangeParameters(time), q });
+          return baselineAggregation.merge(responses, { time, query });
+        }),
+      ),
     listAttributeNames: (consistency, time, service) =>
       runAggregation(consistency, async (fanOut) =>
         mergeAttributeNames(
@@ -107,14 +124,16 @@ export function createFederatedStatistics(
           limit,
         ),
       ),
-    groupSpans: (consistency, request, query) =>
-      runAggregation(consistency, async (fanOut) => {
-        const { key, steps } = request;
+    groupSpans: (consistency, request, query) => {
+      const { key, steps } = request;
+      const visitedRecords = 'attribute' in key ? hasAttribute(key.attribute) : undefined;
+      return runCount(consistency, { query, steps, visitedRecords }, async (fanOut) => {
         const q = formatQuery({ traces: query, lastMs: null });
         const parameters = { q, by: formatGroupKey(key), limit: limits.statisticsSeriesMax };
         const results = await fetchForSteps<SpanGroupsResult>(fanOut, '/api/v1/groups', steps, parameters);
         return groupAggregation.merge(results, request);
-      }),
+      });
+    },
     tabulateSpans: (consistency, query) => tabulateCells(options, searches, consistency, query),
     findUnaddressedCalls: (consistency, time) =>
       runAggregation(consistency, (fanOut) => fetchCallGraph(fanOut, consistency, time)),
@@ -133,15 +152,29 @@ export function createFederatedStatistics(
       );
     },
     computeHistogram: (consistency, steps, query) =>
-      runAggregation(consistency, async (fanOut) => {
-        const q = formatQuery({ traces: query, lastMs: null });
-        const results = await fetchForSteps<HistogramResult>(fanOut, '/api/v1/traces/histogram', steps, { q });
-        if (results.length === 0) throw createBugError('the gateway has no cells');
-        return histogramAggregation.merge(results, steps);
-      }),
+      runCount(consistency, { query, steps }, (fanOut) => fetchHistogram(fanOut, steps, query)),
   };
 
   return statistics;
+
+  /** If log records in other cells can change which spans match, the bounds allow for any outcome of their tests. */
+  async function runCount<Result extends Pick<HistogramResult, 'counted'>>(
+    consistency: Consistency | null,
+    { query, steps, visitedRecords }: CountRequest,
+    fetchResult: (fanOut: CellFanOut) => Promise<Result>,
+  ): Promise<AggregationResult<Result>> {
+    const condition = getPrimarySpanCondition(query);
+    const spans = { condition, time: steps.time, visitedRecords };
+    const count = await withSplitRecordGaps(options, consistency, spans, runAggregation(consistency, fetchResult));
+    const dependsOnRecords = toRecordCondition(condition, { includesNegated: true }) !== null;
+    if (!dependsOnRecords || !hasGap(count.gaps, 'split-records') || isEstimate(count.result)) return count;
+    const atMost = await CellFanOut.run(options, consistency, async (fanOut) => {
+      const fetchCounts = (relaxed: SpanCondition) => fetchHistogram(fanOut, steps, { kind: 'some', spans: relaxed });
+      const upper = await fetchCounts(relaxRecordTests(condition, null) ?? everySpan);
+      return sumCounts((isEstimate(upper) || upper.searchedTo !== null ? await fetchCounts(everySpan) : upper).counts);
+    });
+    return { ...count, result: { ...count.result, counted: { atLeast: 0, atMost } } };
+  }
 
   /** Computes exact calls from complete traces if there are few spans, and otherwise an estimate. */
   async function fetchCallGraph(
@@ -169,6 +202,16 @@ export function createFederatedStatistics(
     );
     return mergeCallGraphs(responses, estimateColocationProbability(spanCountsByCell));
   }
+}
+
+const isEstimate = ({ counted }: Pick<HistogramResult, 'counted'>): boolean =>
+  typeof counted === 'object' && 'share' in counted;
+
+async function fetchHistogram(fanOut: CellFanOut, steps: TimeSteps, query: TraceCondition): Promise<HistogramResult> {
+  const q = formatQuery({ traces: query, lastMs: null });
+  const results = await fetchForSteps<HistogramResult>(fanOut, '/api/v1/traces/histogram', steps, { q });
+  if (results.length === 0) throw createBugError('the gateway has no cells');
+  return histogramAggregation.merge(results, steps);
 }
 
 const countSpans = (responses: readonly SampledCallGraph[]): number =>

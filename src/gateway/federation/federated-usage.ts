@@ -36,11 +36,12 @@ import {
   formatRangeParameters,
   parseJsonBody,
 } from './fan-out.ts';
+import { findUnjoinedTraces, idsPerSearch, type SearchPage } from './unjoined-traces.ts';
+import { toRecordCondition } from '../../query/language/record-condition.ts';
 
 const traceConcurrency = 16;
 /** Their IDs must fit in a URL. */
 const maxJoinedTraces = 500;
-const idsPerSearch = 150;
 const maxPricedModels = 100;
 
 export async function computeFederatedUsage(
@@ -65,8 +66,18 @@ export async function computeFederatedUsage(
     const fetchUsage = (newParameters: CellParameters): Promise<UsageResponse[]> =>
       fanOut.fetchJson('/api/v1/usage', parameters, newParameters);
     const hasSeveralCells = fanOut.cellNames.length > 1;
-    let responses = await fetchUsage(hasSeveralCells ? { sources: 'true' } : {});
-    const splitIds = hasSeveralCells ? await findSplitTraces(responses, fanOut) : [];
+    const visitedRecords = (calls.traces && toRecordCondition(calls.traces, { includesNegated: true })) ?? undefined;
+    const [firstResponses, unjoinedIds] = await Promise.all([
+      fetchUsage(hasSeveralCells ? { sources: 'true' } : {}),
+      findUnjoinedTraces(
+        options,
+        consistency,
+        { condition: calls.condition, time: steps.time, visitedRecords },
+        maxJoinedTraces,
+      ),
+    ]);
+    let responses = firstResponses;
+    const splitIds = hasSeveralCells ? await findSplitTraces(responses, unjoinedIds, fanOut) : [];
     const accumulator = new UsageAccumulator(steps.count);
     let isApproximate = splitIds === null;
     if (splitIds === null) {
@@ -102,11 +113,15 @@ export async function computeFederatedUsage(
 }
 
 /** Returns the traces that no cell can count alone, or null if they are unknown or too many. */
-async function findSplitTraces(responses: readonly UsageResponse[], fanOut: CellFanOut): Promise<string[] | null> {
+async function findSplitTraces(
+  responses: readonly UsageResponse[],
+  unjoinedIds: readonly string[] | null,
+  fanOut: CellFanOut,
+): Promise<string[] | null> {
   const lists = responses.flatMap(({ sources }) => sources ?? []);
   const { cellNames } = fanOut;
-  if (lists.length < cellNames.length) return null;
-  const splitIds = new Set<string>();
+  if (unjoinedIds === null || lists.length < cellNames.length) return null;
+  const splitIds = new Set(unjoinedIds);
   const seenIds = new Set<string>();
   for (const id of lists.flatMap(({ traceIds }) => traceIds)) (seenIds.has(id) ? splitIds : seenIds).add(id);
   // Two instrumentations without a common parent span record one call in two traces, which can have different homes.
@@ -143,11 +158,6 @@ async function findSplitTraces(responses: readonly UsageResponse[], fanOut: Cell
   };
   const isComplete = (await Promise.all(cellNames.map(searchCell))).every(Boolean);
   return isComplete && splitIds.size <= maxJoinedTraces ? [...splitIds] : null;
-}
-
-interface SearchPage {
-  readonly traces: readonly { readonly traceId: string }[];
-  readonly next: string | null;
 }
 
 /** Counts as a node does, in a view whose searches consider only these traces. */

@@ -72,7 +72,7 @@ async function tabulateSegments(
 }
 
 /** Selects the log records that have any attribute which the plan reads. */
-function selectMeasuredRecords({ keys, numbers, distincts }: MeasurePlan): SpanCondition | undefined {
+export function selectMeasuredRecords({ keys, numbers, distincts }: MeasurePlan): SpanCondition | undefined {
   const inputs = [...keys, ...numbers, ...distincts.filter((operand) => operand !== null).map(parseGroupKey)];
   const attributes = inputs.flatMap((input) => ('attribute' in input ? (input.attribute ?? []) : []));
   return attributes.length === 0 ? undefined : { kind: 'or', operands: attributes.map(hasAttribute) };

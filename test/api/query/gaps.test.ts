@@ -30,8 +30,8 @@ interface Row {
   readonly fields?: object;
 }
 
-/** `more-pages` describes a single page, and is tested in trace-pages.test.ts. */
-const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages'>, Row>> = {
+/** `more-pages` is tested in trace-pages.test.ts, and `split-records` in split-aggregations.test.ts. */
+const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records'>, Row>> = {
   expired: {
     gap: { kind: 'expired' },
     headers: { partial: 'expired' },

@@ -139,8 +139,16 @@ export function formatFailedClause(
 }
 
 /** Returns the prefix for an inexact count: older spans may be missing, and resent exports may be counted twice. */
-export function getCountQualifier({ counted: accuracy, searchedTo, expired }: TraceHistogram) {
+export function getCountQualifier({ counted: accuracy, counts, sample, searchedTo, expired }: TraceHistogram) {
   const hasDuplicates = typeof accuracy === 'object' && 'atMost' in accuracy && accuracy.atLeast < accuracy.atMost;
+  // Log records in another cell than their spans can make a count too low as well.
+  if (
+    hasDuplicates &&
+    sample === undefined &&
+    accuracy.atLeast === 0 &&
+    accuracy.atMost > counts.reduce((a, b) => a + b, 0)
+  )
+    return 'about ';
   if (searchedTo === null && expired !== true) return hasDuplicates ? 'at most ' : '';
   return hasDuplicates ? 'about ' : 'at least ';
 }
