@@ -116,9 +116,9 @@ test.each([
   ['QUORATE_KEEP', [undefined, '1d']],
   ['QUORATE_BACKUP_KEEP', [86_400_000, undefined]],
 ])('%s sets --keep for only one of backup and recover', (variable, expected) => {
-  const sources = { flags: {}, environment: { [variable]: '1d' }, readFile: () => '' };
+  const inputs = { flags: {}, environment: { [variable]: '1d' }, readFile: () => '' };
   expect(
-    [backupSettings, recoverSettings].map(({ keep }) => readSettings({ keep }, sources, configFileSetting).values.keep),
+    [backupSettings, recoverSettings].map(({ keep }) => readSettings({ keep }, inputs, configFileSetting).values.keep),
   ).toEqual(expected);
-  expect(listVariableWarnings(sources.environment)).toEqual([]);
+  expect(listVariableWarnings(inputs.environment)).toEqual([]);
 });

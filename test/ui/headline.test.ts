@@ -1,7 +1,7 @@
 /** Tests the headline of the traces view, which must count traces, like the list below it. */
 import type { RankedTrace } from '../../src/common/api-types.ts';
 import { expect, test, vi } from 'vitest';
-import { buildTraceHeadline, type HeadlineInput } from '../../ui/views/traces/headline.ts';
+import { buildTraceHeadline, getCountQualifier, type HeadlineInput } from '../../ui/views/traces/headline.ts';
 
 // Times are formatted relative to the current day.
 vi.setSystemTime('2026-12-24T12:30:00Z');
@@ -165,4 +165,9 @@ test('does not report that there were no traces in a range that has expired', ()
   const input = createInput('error', 0, { traces: [], trailer: lastPage });
   const histogram = input.histogram && { ...input.histogram, expired: true as const };
   expect(buildTraceHeadline({ ...input, histogram })).toContain('expired');
+});
+
+test('a count below its upper bound is not presented as a maximum', () => {
+  const { histogram } = createInput('', 5, null);
+  expect(histogram && getCountQualifier({ ...histogram, counted: { atLeast: 0, atMost: 9 } })).toBe('about ');
 });
