@@ -257,7 +257,10 @@ class LevelKeyValueStore implements KeyValueStore {
 
   close(): Promise<void> {
     return this.#scheduler.write(() =>
-      withDiskErrors(this.#dataDir, () => this.#store.close().finally(() => this.#lockHolder?.close())),
+      withDiskErrors(this.#dataDir, async () => {
+        await this.#store.close();
+        await this.#lockHolder?.close();
+      }),
     );
   }
 }
