@@ -21,13 +21,17 @@ import { FieldBuffer } from './field-buffer.ts';
 import type { Pack } from './pack.ts';
 import { PackedBlock } from './packed-block.ts';
 
-/** Receives each rebuilt frame before it is compressed. Its slices are raw[0, end), and `raw` is reused afterward. */
+/**
+ * Receives each rebuilt frame. Its slices are raw[0, end), and `raw` is reused afterward. It may return bytes that
+ * decompress to `raw`, which saves compressing the frame.
+ */
 export type FrameListener = (frame: {
+  readonly frameIndex: number;
   readonly raw: Uint8Array;
   readonly end: number;
   readonly firstRow: number;
   readonly scopes: readonly BlockScope[];
-}) => void;
+}) => Uint8Array | void;
 
 /** Reuses its buffers, so its jobs must not overlap. */
 export class EntryRebuilder {
@@ -91,8 +95,9 @@ export class EntryRebuilder {
       }
       const raw = frame.bytes.subarray(0, frame.length);
       summarizer?.add(raw, end, scopes);
-      onFrame?.({ raw, end, scopes, firstRow: block.getRows(frameIndex).start });
-      closedFrames.push({ rawBytes: raw.length, compressed: codec.compress(raw), sliceCount: ends.length });
+      const firstRow = block.getRows(frameIndex).start;
+      const compressed = onFrame?.({ frameIndex, raw, end, scopes, firstRow }) ?? codec.compress(raw);
+      closedFrames.push({ rawBytes: raw.length, compressed, sliceCount: ends.length });
       yield;
     }
     const rows = block.getRows();

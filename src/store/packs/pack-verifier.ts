@@ -10,6 +10,7 @@
  *   must find exactly the rows of each trace.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { limits } from '../../common/limits.ts';
 import { KiB } from '../../common/units.ts';
 import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
@@ -49,12 +50,19 @@ export function* verifyPack(record: Uint8Array, entries: readonly Entry[], codec
     pack.throwCorrupt('wrong range of entries');
   const rebuilder = new EntryRebuilder(codec);
   const checkRows = createRowChecker(pack);
+  const scratch = new Uint8Array(limits.frameRawBytesTarget + 1);
   yield;
   for (const [position, original] of entries.entries()) {
+    const reader = original.kind === 'block' ? new BlockReader(original.payload, codec) : null;
     let contentChecksum = 0;
     const rebuilt = yield* rebuilder.rebuild(pack, original.index, (frame) => {
       checkRows(frame);
       contentChecksum = crc32(frame.raw, contentChecksum);
+      // Decompressing the original frame is several times faster than compressing the rebuilt one.
+      const { frameIndex, raw } = frame;
+      const isSame =
+        reader !== null && frameIndex < reader.frameCount && isEqual(raw, reader.frame(frameIndex, scratch).raw);
+      return isSame ? reader.getClosedFrame(frameIndex).compressed : undefined;
     });
     // The rebuilder checks this checksum only if the payload hash differs, as after a zstd upgrade. Verify it now,
     // while the original still exists.
@@ -66,7 +74,7 @@ export function* verifyPack(record: Uint8Array, entries: readonly Entry[], codec
     const block = PackedBlock.open(pack, original.index);
     if ((block !== null) !== (original.kind === 'block'))
       pack.throwCorrupt(`entry ${original.index} has the wrong kind`);
-    if (block !== null && position % lookupInterval === 0) checkLookup(block, new BlockReader(original.payload, codec));
+    if (block !== null && reader !== null && position % lookupInterval === 0) checkLookup(block, reader);
   }
   checkRowsByTrace(pack);
   yield* checkColumnLevels(pack);
