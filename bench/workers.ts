@@ -1,6 +1,6 @@
 /**
- * Measures how much work stays on the main thread of a single node, compared with an earlier release. One store per
- * program serves all measurements. CPU times are meaningful on few cores, but throughput and latency do not show scaling.
+ * Measures how much work stays on the main thread of a single node, compared with an earlier release. CPU
+ * times are meaningful on few cores, but throughput and latency do not show scaling.
  */
 import { readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,6 +20,8 @@ import type { QuorateUnderTest } from './harness/system-under-test.ts';
 import { formatFigure, formatTable, formatVerdict } from './harness/table.ts';
 import { Testbed } from './harness/testbed.ts';
 import { openLoop, peakLoad, spansPerBatch } from './load/load-messages.ts';
+import { waitUntilIdle } from './peers/stores.ts';
+import { runSearch } from './search/search-client.ts';
 
 /** `maxRatio` is the highest ratio to the baseline that meets the target. */
 type Row = readonly [label: string, value: number, maxRatio?: number];
@@ -69,6 +71,8 @@ async function measureIngest(quorate: QuorateUnderTest, node: LocalNode): Promis
     const isIndexed = async (): Promise<boolean> =>
       !/^quorate_packs_unindexed\S* [1-9]/m.test(await (await fetch(`${node.http}/metrics`)).text());
     await eventually('the scan indexes', isIndexed, { timeoutMs: hourMs, intervalMs: 500 });
+    // Duplicate marking can outlast packing.
+    await waitUntilIdle({ name: 'Quorate', pid: getPid(node) });
   });
   baselinePeakBytesPerSecond ??= peakBytesPerSecond;
   return [
@@ -108,6 +112,21 @@ async function measureAcks(quorate: QuorateUnderTest, node: LocalNode): Promise<
   ];
 }
 
+/** Searches directly after a burst of writes, before the node has converted all of them to columns. */
+async function measureFirstSearches(testbed: Testbed, program: string): Promise<Row[]> {
+  const quorate = await testbed.startQuorate({}, { program: resolve(program) });
+  await quorate.setBatchSize(spansPerBatch);
+  await quorate.runLoad({ ...openLoop((baselinePeakBytesPerSecond ?? 0) / 2), seconds: 3 });
+  const rows: Row[] = [];
+  for (const query of ['service:frontend', 'text:zzq']) {
+    const { elapsedMs } = await withClient(quorate.cluster.node('n1').http, (client) => runSearch(client, query));
+    rows.push([`First search of unpacked spans for ${query}: ms`, elapsedMs]);
+  }
+  quorate.generator.stop();
+  await testbed.removeCluster(quorate.cluster);
+  return rows;
+}
+
 async function measureProgram(testbed: Testbed, program: string): Promise<Row[]> {
   logProgress(`measuring ${program}`);
   const environment = { QUORATE_PACK_AFTER: '1s', QUORATE_SCRUB_BYTES_PER_SECOND: '0' };
@@ -129,7 +148,7 @@ async function measureProgram(testbed: Testbed, program: string): Promise<Row[]>
   rows.push(...(await measureScans(quorate, node, 'Uncached group-by')), ...(await measureAcks(quorate, node)));
   quorate.generator.stop();
   await testbed.removeCluster(quorate.cluster);
-  return rows;
+  return [...rows, ...(await measureFirstSearches(testbed, program))];
 }
 
 await Testbed.run({ parentDirectory: values.dir, nodeCount: 1 }, async (testbed) => {

@@ -47,7 +47,7 @@ async function sendExports(url: string, path: string, bodies: IterableIterator<B
 }
 
 /** Resolves once the process uses almost no CPU time. */
-export async function waitUntilIdle(store: Store): Promise<void> {
+export async function waitUntilIdle(store: Pick<Store, 'name' | 'pid'>): Promise<void> {
   const isIdle = async (): Promise<boolean> => {
     const readUsedUs = startCpuMeter([store.pid]);
     await delay(idleWindowMs);
