@@ -29,6 +29,23 @@ export function toFineBucket(ns: number): number {
   return Math.min(fineBucketCount - 1, ((exponent + 1) << subBucketBits) | subBucket);
 }
 
+/**
+ * Like `toFineBucket`, for many whole numbers. The top 16 bits of a double are its exponent and four bits of its
+ * mantissa, which is a bucket apart from the exponent's bias. An upper bound has no further bits, and belongs below.
+ */
+export function toFineBuckets(durationsNs: Float64Array): Uint16Array {
+  const words = new Int32Array(durationsNs.buffer, durationsNs.byteOffset, 2 * durationsNs.length);
+  const buckets = new Uint16Array(durationsNs.length);
+  for (let position = 0, { length } = buckets; position < length; position += 1) {
+    const low = words[2 * position] as number;
+    const high = words[2 * position + 1] as number;
+    const bucket = (high >> 16) - 1_022 * 16 - ((low | (high & 0xffff)) === 0 ? 1 : 0);
+    // Outside 2^5 to 2^52, buckets are narrower than 1 ns, or doubles are further apart.
+    buckets[position] = bucket >= 6 * 16 && bucket < 53 * 16 ? bucket : toFineBucket(durationsNs[position] as number);
+  }
+  return buckets;
+}
+
 /** Returns the bucket's inclusive upper bound. Its lower bound is at least 16/17 of that. */
 export function getBucketUpperBoundNs(bucket: number): number {
   const octave = bucket >>> subBucketBits;

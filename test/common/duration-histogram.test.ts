@@ -1,7 +1,12 @@
 /** Compares the bucketed duration histogram with the exact durations. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { getBucketUpperBoundNs, toFineBucket } from '../../src/common/duration-buckets.ts';
+import {
+  getBucketUpperBoundNs,
+  toFineBucket,
+  toFineBuckets,
+  fineBucketCount,
+} from '../../src/common/duration-buckets.ts';
 import {
   type DurationHistogram,
   fromPowerOfTwoBuckets,
@@ -11,6 +16,12 @@ import {
 
 const createHistogram = (ns: readonly number[]): DurationHistogram =>
   mergeDurations(ns.map((durationNs) => ({ longestNs: durationNs, buckets: [toFineBucket(durationNs)], counts: [1] })));
+
+test('a column of durations gets the same buckets as single durations, on both sides of every bound', () => {
+  const boundsNs = Array.from({ length: fineBucketCount + 16 }, (_, bucket) => getBucketUpperBoundNs(bucket));
+  const durationsNs = boundsNs.flatMap((ns) => [ns - 1, ns, ns + 1]);
+  expect([...toFineBuckets(Float64Array.from(durationsNs))]).toEqual(durationsNs.map(toFineBucket));
+});
 
 test('the median of a single duration is exact, and an empty histogram has none', () => {
   for (const ms of [300, 120, 0.004]) expect(computeQuantileNs(createHistogram([ms * 1e6]), 0.5)).toBe(ms * 1e6);

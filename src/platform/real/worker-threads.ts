@@ -1,5 +1,6 @@
 /** Both ends of a worker thread in a `WorkerPool`. */
 import { getPriority, platform, setPriority } from 'node:os';
+import { setFlagsFromString } from 'node:v8';
 import { parentPort, Worker, workerData } from 'node:worker_threads';
 import { createBugError, toError } from '../../common/errors.ts';
 import { type RunnerRequest, type RunnerResponse, TaskRunner, type TaskRunnerOptions } from '../task-runner.ts';
@@ -12,6 +13,11 @@ import { openRealExecutor } from './executor.ts';
 const workerNice = 5;
 /** A task that exceeds this ends its thread instead of the process. Buffers, including cached columns, do not count. */
 const maxHeapMb = 1_024;
+/**
+ * All threads share the growth factor that heap-headroom.ts chooses for the main thread. Without this floor, a worker's
+ * small heap would spend a fifth of a cold scan in full collections.
+ */
+const initialHeapMb = 40;
 
 /** Starts a thread whose entry point calls `serveTasks`. It does not keep the process alive. */
 export function startWorkerThread(url: URL, { onMessage, onCrash }: WorkerListener): WorkerHandle {
@@ -20,6 +26,8 @@ export function startWorkerThread(url: URL, { onMessage, onCrash }: WorkerListen
   const reportCrash = (error: unknown): void => onCrash(toError(error), executingTask[0] || null);
   let worker: Worker | undefined;
   try {
+    // `resourceLimits` lacks this setting. The flag applies to every thread that starts later.
+    setFlagsFromString(`--initial-old-space-size=${initialHeapMb}`);
     const resourceLimits = { maxOldGenerationSizeMb: maxHeapMb };
     worker = new Worker(url, { name: 'compute', workerData: executingTask, resourceLimits });
     worker.on('message', onMessage).on('error', reportCrash).on('messageerror', reportCrash);

@@ -4,8 +4,9 @@
  * Columns are evicted in LRU order, but a scan never evicts a column that was used since it started. A repeated scan
  * that exceeds the capacity therefore keeps its first part cached, where plain LRU would keep nothing of use.
  */
-import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
+import { MiB } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
+import { crc32 } from '../../platform/digest.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
 import { concatUnpooled } from './columns.ts';
 import type { Column, ScanColumnCache } from './segment.ts';
@@ -22,6 +23,8 @@ interface CachedColumn {
 const overheadBytes = 1_024;
 /** The share of the capacity for the table of interned scopes. */
 const scopeShare = 1 / 32;
+/** With less room than the scopes of one segment need, a scan would evaluate each scope again in every segment. */
+const minScopeBytes = 4 * MiB;
 
 export class ColumnCache {
   readonly capacityBytes: number;
@@ -30,13 +33,14 @@ export class ColumnCache {
   readonly #columnsBySegment = new Map<number, Map<string, CachedColumn>>();
   /** Ordered from least to most recently used. */
   readonly #columns = new Set<CachedColumn>();
-  readonly #scopes: BoundedCache<string, BlockScope>;
+  /** Keyed by checksum. A scope replaces one with which it collides. */
+  readonly #scopes: BoundedCache<number, BlockScope>;
   /** A logical clock that advances with each scan. */
   #scanCount = 0;
 
   constructor(capacityBytes: number) {
     this.capacityBytes = capacityBytes;
-    this.#scopes = new BoundedCache(capacityBytes * scopeShare);
+    this.#scopes = new BoundedCache(Math.max(minScopeBytes, capacityBytes * scopeShare));
   }
 
   list(): Column[] {
@@ -53,13 +57,18 @@ export class ColumnCache {
   }
 
   #internScope({ resourceBytes, scopeBytes }: BlockScope): BlockScope {
-    const key = `${resourceBytes.length} ${decodeLatin1(resourceBytes)}${decodeLatin1(scopeBytes)}`;
+    const key = (crc32(resourceBytes) + 31 * crc32(scopeBytes)) | 0;
     let scope = this.#scopes.get(key);
-    if (scope !== undefined) return scope;
+    if (
+      scope !== undefined &&
+      Buffer.compare(scope.resourceBytes, resourceBytes) === 0 &&
+      Buffer.compare(scope.scopeBytes, scopeBytes) === 0
+    )
+      return scope;
     const bytes = concatUnpooled([resourceBytes, scopeBytes]);
     const { length } = resourceBytes;
     scope = { resourceBytes: bytes.subarray(0, length), scopeBytes: bytes.subarray(length) };
-    this.#scopes.set(key, scope, 2 * key.length + overheadBytes / 2);
+    this.#scopes.set(key, scope, bytes.length + overheadBytes);
     return scope;
   }
 

@@ -1,5 +1,5 @@
 /** The columns of a segment that hold one number per span or trace, and the text of its dictionaries. */
-import { toFineBucket } from '../../common/duration-buckets.ts';
+import { toFineBuckets } from '../../common/duration-buckets.ts';
 import { nsPerSecond } from '../../common/units.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { decodeScopes } from '../blocks/frame-writer.ts';
@@ -175,8 +175,7 @@ export function listDurations(pack: Pack): Float64Array {
 }
 
 function toDurationColumn(durationsNs: Float64Array): DurationColumn {
-  const buckets = new Uint16Array(durationsNs.length);
-  for (let slot = 0; slot < buckets.length; slot += 1) buckets[slot] = toFineBucket(durationsNs[slot] as number);
+  const buckets = toFineBuckets(durationsNs);
   return { durationsNs, buckets, memoryBytes: durationsNs.byteLength + buckets.byteLength };
 }
 
