@@ -34,6 +34,11 @@ export interface BlockEvent {
   readonly id: string;
   /** The CloudEvent, as single-line JSON. */
   readonly json: string;
+  /**
+   * Present on alert events. Returns the transitions from `offset` on, in parts that have at most `maxBytes` or a single
+   * transition. The ID of each part but the last ends in `.N`, where N is the offset at which the next part starts.
+   */
+  readonly split?: (maxBytes: number, offset: number) => BlockEvent[];
 }
 
 export interface SpansEvent extends BlockEvent {

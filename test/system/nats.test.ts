@@ -5,10 +5,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { jetstream, jetstreamManager, type JetStreamManager, RetentionPolicy } from '@nats-io/jetstream';
+import { DiscardPolicy, jetstream, jetstreamManager, type JetStreamManager, RetentionPolicy } from '@nats-io/jetstream';
 import { connect, headers, type NatsConnection } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import type { NatsConfig } from '../../src/config/nats-flags.ts';
+import type { AlertTransition } from '../../src/common/alert-types.ts';
 import type { Logger } from '../../src/common/logger.ts';
 import { recoverDirectory } from '../../src/cli/offline/recover-directory.ts';
 import { readRecoverySource } from '../../src/cli/offline/recovery-source.ts';
@@ -17,6 +18,7 @@ import { encodeProvenance, readProvenance } from '../../src/otlp/provenance.ts';
 import { encodeResourceSpans } from '../../src/otlp/regroup-spans.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { TestNode } from '../api/test-node.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { createSpan, paymentRules, writeTestFile } from '../support/alerts.ts';
 import { deriveTraceId, sendSpans } from '../support/json-spans.ts';
 import { NatsServer } from '../support/nats-server.ts';
@@ -319,4 +321,33 @@ test('publishes alert events with their transitions', async () => {
       type: 'io.quorate.alerts.changed',
       data: { transitions: [{ state: 'firing', traceId: deriveTraceId('a') }] },
     });
+});
+
+test('splits an oversized alert event, and resumes between its parts after a deletion and a restart', async () => {
+  const { manager, config } = await startFixture('max_payload: 2048\n');
+  // The stream is full after the block's event and two parts.
+  const capacity = { max_msgs: 3, discard: DiscardPolicy.New };
+  await manager.streams.add({ name: 'EVENTS', subjects: [subject], duplicate_window: 1e8, ...capacity });
+  const readFiredTraces = async (): Promise<string[]> => {
+    const { state } = await manager.streams.info('EVENTS');
+    const traceIds: string[] = [];
+    for (let seq = 1; seq <= state.last_seq; seq += 1) {
+      const message = await manager.streams.getMessage('EVENTS', { seq });
+      const event = message?.json<{ data: { transitions?: Required<AlertTransition>[] } | null }>();
+      traceIds.push(...(event?.data?.transitions ?? []).map(({ traceId }) => traceId));
+    }
+    return traceIds;
+  };
+  let node = await TestNode.start({ nats: config, alertRules: writeTestFile(paymentRules) });
+  onTestFinished(() => node.stop());
+  const spans = Array.from({ length: 60 }, (_, trace) => createSpan('payment', String(trace)));
+  const traceIds = spans.map(({ trace }) => deriveTraceId(trace)).toSorted();
+  await sendSpans(node.url, spans);
+  await expect.poll(async () => (await manager.streams.info('EVENTS')).state.messages).toBeGreaterThan(1);
+  expect(await readFiredTraces()).toContain(traceIds[0]);
+  expect(await runCli(['trace', 'delete', traceIds[0] as string, '--url', node.url])).toMatchObject({ code: 0 });
+  await node.stopAndKeepData();
+  await manager.streams.update('EVENTS', { max_msgs: -1 });
+  node = await TestNode.start({ nats: config }, node.dataDir);
+  await expect.poll(readFiredTraces).toEqual(traceIds);
 });

@@ -18,7 +18,7 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { BlockEvent } from '../../service/block-event.ts';
 import type { EventFeed } from '../../service/events.ts';
 import { NatsBroker, type NatsBrokerOptions } from './broker.ts';
-import { otherClustersHeader, SubjectReader } from './stream-end.ts';
+import { compareStreamCursors, otherClustersHeader, parseStreamCursor, SubjectReader } from './stream-end.ts';
 import { turnPauseMs, TurnScheduler, turnDurationMs } from './turn-scheduler.ts';
 
 export interface PublisherOptions extends NatsBrokerOptions {
@@ -35,8 +35,8 @@ const ackTimeoutMs = 5_000;
  * per turn (see turn-scheduler.ts).
  */
 const contentionTimeoutMs = 2 * turnDurationMs;
-/** The text of an oversized change event is truncated to this length. */
-const maxChangeTextLength = 200;
+/** The text of an oversized change or alert event is truncated to this length. */
+const maxTextLength = 200;
 /** Bytes reserved for the message headers other than `otherClustersHeader`. */
 const reservedHeaderBytes = 256;
 
@@ -85,7 +85,7 @@ export class EventPublisher {
 
   /** Publishes events for as long as this node is the leader. */
   async #publish(): Promise<void> {
-    const { isLeader, subject } = this.#options;
+    const { events, isLeader, subject } = this.#options;
     const connection = await this.#broker.connect();
     const manager = await jetstreamManager(connection);
     const client = jetstream(connection);
@@ -93,12 +93,15 @@ export class EventPublisher {
     if (streamEnd === null) return;
     const { otherClusters, maxMessageBytes: maxBytes } = streamEnd;
     let { position: afterIndex, sequence } = streamEnd;
+    const getPublishedOffset = ({ id }: BlockEvent): number =>
+      events.parseId(id) === streamEnd.position + 1 ? streamEnd.offset : 0;
     while (isLeader() && !this.#broker.isClosed) {
       this.#publishedIndex = afterIndex;
       const { events: batch, lastIndex } = await this.#readEvents(afterIndex);
-      for (const event of batch) {
-        const maxPayloadBytes =
-          Math.min(maxBytes, connection.info?.max_payload ?? Infinity) - reservedHeaderBytes - otherClusters.length;
+      const maxPayloadBytes =
+        Math.min(maxBytes, connection.info?.max_payload ?? Infinity) - reservedHeaderBytes - otherClusters.length;
+      const parts = batch.flatMap((event) => event.split?.(maxPayloadBytes, getPublishedOffset(event)) ?? event);
+      for (const event of parts) {
         const messageHeaders = headers();
         messageHeaders.set(otherClustersHeader, otherClusters);
         const ack = await client.publish(subject, fitEventToSize(event, maxPayloadBytes), {
@@ -123,7 +126,7 @@ export class EventPublisher {
   /** Rejects if a deduplicated event is missing because it was deleted from the stream after its first publication. */
   async #assertStored(manager: JetStreamManager, { id }: BlockEvent): Promise<void> {
     const streamEnd = await this.#subjectReader.findEnd(manager);
-    if (streamEnd === null || streamEnd.position >= (this.#options.events.parseId(id) ?? 0)) return;
+    if (streamEnd === null || compareStreamCursors(streamEnd, parseStreamCursor(id)) >= 0) return;
     throw new Error(
       'cannot republish events that were deleted from the stream, because JetStream rejects them as duplicates until the duplicate window has passed (2 minutes by default): no action is needed',
     );
@@ -153,16 +156,21 @@ export class EventPublisher {
 
 /**
  * Shrinks an event to at most `maxBytes`. A block event first loses its trace IDs, then its services, and then its list
- * of tenants. A change event keeps only the beginning of its text. Throws if even the smallest form is too large.
+ * of tenants. A change event keeps only the beginning of its text, and an alert event also keeps its transitions.
+ * Throws if even the smallest form is too large.
  */
 export function fitEventToSize({ json }: Pick<BlockEvent, 'json'>, maxBytes: number): string {
   const isWithinLimit = (text: string): boolean => Buffer.byteLength(text) <= maxBytes;
   if (isWithinLimit(json)) return json;
-  const event = JSON.parse(json) as { readonly text?: string; readonly data: { readonly tenants?: readonly object[] } };
+  const event = JSON.parse(json) as {
+    readonly text?: string;
+    readonly data: { readonly tenants?: readonly object[]; readonly transitions?: readonly object[] };
+  };
   const serializeWith = (overrides: object): string => {
     const tenants = event.data.tenants?.map((totals) => ({ ...totals, ...overrides }));
     return JSON.stringify({ ...event, data: { ...event.data, tenants, ...overrides } });
   };
+  const requiredData = event.data.transitions === undefined ? null : { ...event.data, rules: null };
   const candidates =
     event.text === undefined
       ? [
@@ -170,7 +178,7 @@ export function fitEventToSize({ json }: Pick<BlockEvent, 'json'>, maxBytes: num
           serializeWith({ traceIds: null, services: null }),
           serializeWith({ traceIds: null, services: null, tenants: null }),
         ]
-      : [JSON.stringify({ ...event, text: event.text.slice(0, maxChangeTextLength), data: null })];
+      : [JSON.stringify({ ...event, text: event.text.slice(0, maxTextLength), data: requiredData })];
   const fittingJson = candidates.find(isWithinLimit);
   if (fittingJson !== undefined) return fittingJson;
   throw new Error(

@@ -12,9 +12,14 @@ import type { EventFeed } from '../../service/events.ts';
 import { findStream } from './broker.ts';
 import type { TurnScheduler } from './turn-scheduler.ts';
 
-interface StreamEnd {
+interface StreamCursor {
   /** The stream contains this cluster's events up to this log index. */
   readonly position: LogIndex;
+  /** It also contains the next entry's event up to this offset (see `BlockEvent.split`). */
+  readonly offset: number;
+}
+
+interface StreamEnd extends StreamCursor {
   /** The sequence number of the last message on the subject, or 0 if there is none. */
   readonly sequence: number;
   /** The value of `otherClustersHeader`: the last event ID of each other cluster, or `noOtherClusters`. */
@@ -42,8 +47,17 @@ const maxScannedMessages = 100_000;
 const scanBatchSize = 64;
 
 const getMessageId = (message: StoredMsg): string => message.header.get('Nats-Msg-Id');
-/** An event ID consists of the cluster epoch, which identifies the cluster, and a log index. */
-const parseClusterEpoch = (id: string): string | undefined => /^([\da-f]{8})-\d+$/.exec(id)?.[1];
+/** An event ID consists of the cluster epoch, which identifies the cluster, and a log index. A part adds an offset. */
+const parseClusterEpoch = (id: string): string | undefined => /^([\da-f]{8})-\d+(?:\.\d+)?$/.exec(id)?.[1];
+
+/** Returns the cursor that follows the event or part with this ID, in the log of the cluster that published it. */
+export function parseStreamCursor(id: string): StreamCursor {
+  const [, index = 0, offset = 0] = id.split(/[-.]/).map(Number);
+  return { position: asIndex(offset === 0 ? index : index - 1), offset };
+}
+
+export const compareStreamCursors = (a: StreamCursor, b: StreamCursor): number =>
+  a.position - b.position || a.offset - b.offset;
 
 export class SubjectReader {
   readonly #options: SubjectReaderOptions;
@@ -83,46 +97,47 @@ export class SubjectReader {
     if (newestEvent === null) {
       // A stream that was deleted and recreated restarts its sequence numbers at 1.
       this.#lastScannedSequence = 0;
-      return { ...streamState, otherClusters: noOtherClusters, position: await this.#findStartPosition(manager, info) };
+      return { ...streamState, otherClusters: noOtherClusters, ...(await this.#findStart(manager, info)) };
     }
     const newestEventId = getMessageId(newestEvent);
     const otherClusters = newestEvent.header.get(otherClustersHeader);
-    const position = events.parseId(newestEventId);
-    if (position !== null) return { ...streamState, otherClusters: otherClusters || noOtherClusters, position };
+    const isOwn = (eventId: string): boolean => events.parseId(eventId.replace(/\.\d+$/, '')) !== null;
+    if (isOwn(newestEventId))
+      return { ...streamState, otherClusters: otherClusters || noOtherClusters, ...parseStreamCursor(newestEventId) };
     const ancestors = await events.listAncestors();
     const clusterId = /"source":"\/clusters\/([^"]+)"/.exec(newestEvent.string())?.[1] ?? newestEventId;
     const isAncestor = ancestors.has(parseClusterEpoch(newestEventId) ?? '');
     const isLegacy = otherClusters === '';
     if (!scheduler.isOurTurn({ sequence: newestEvent.seq, cluster: clusterId, isLegacy, isAncestor })) return null;
-    const resolvePosition = (eventId: string): LogIndex | null => {
-      const [epoch = '', index] = eventId.split('-');
-      const lastSharedIndex = ancestors.get(epoch);
-      return (
-        events.parseId(eventId) ??
-        (lastSharedIndex === undefined ? null : asIndex(Math.min(lastSharedIndex, Number(index))))
-      );
+    const resolveCursor = (eventId: string): StreamCursor | null => {
+      if (isOwn(eventId)) return parseStreamCursor(eventId);
+      const lastSharedIndex = ancestors.get(parseClusterEpoch(eventId) ?? '');
+      if (lastSharedIndex === undefined) return null;
+      const cursor = parseStreamCursor(eventId);
+      return cursor.position < lastSharedIndex ? cursor : { position: lastSharedIndex, offset: 0 };
     };
     const lastEventIds = [newestEventId, ...otherClusters.split(',')].filter(
       (eventId) => parseClusterEpoch(eventId) !== undefined,
     );
-    const positions = lastEventIds.map(resolvePosition).filter((index) => index !== null);
-    if (positions.length === 0) {
+    const cursors = lastEventIds.map(resolveCursor).filter((cursor) => cursor !== null);
+    if (cursors.length === 0) {
       // Version 0.3.0 does not list other clusters, but the stream may still contain an event of this one.
       const thisClusterMessage = await this.#findNewestMessage(
         manager,
         info,
         newestEvent,
-        (eventId) => resolvePosition(eventId) !== null,
+        (eventId) => resolveCursor(eventId) !== null,
         this.#lastScannedSequence,
       );
       if (thisClusterMessage === null) this.#lastScannedSequence = newestEvent.seq;
-      positions.push(
-        (thisClusterMessage && resolvePosition(getMessageId(thisClusterMessage))) ??
-          (await this.#findStartPosition(manager, info)),
+      cursors.push(
+        (thisClusterMessage && resolveCursor(getMessageId(thisClusterMessage))) ??
+          (await this.#findStart(manager, info)),
       );
     }
-    const otherIds = lastEventIds.filter((eventId) => events.parseId(eventId) === null).slice(0, maxOtherClusters);
-    return { ...streamState, otherClusters: otherIds.join(), position: asIndex(Math.max(...positions)) };
+    const otherIds = lastEventIds.filter((eventId) => !isOwn(eventId)).slice(0, maxOtherClusters);
+    const cursor = cursors.reduce((a, b) => (compareStreamCursors(a, b) < 0 ? b : a));
+    return { ...streamState, otherClusters: otherIds.join(), ...cursor };
   }
 
   /**
@@ -158,14 +173,15 @@ export class SubjectReader {
    * Returns the position to start from if the stream has no event of this cluster. It skips events that are older than
    * what the stream retains, because they would expire immediately, or evict the events of other clusters.
    */
-  async #findStartPosition(manager: JetStreamManager, { config, state }: StreamInfo): Promise<LogIndex> {
+  async #findStart(manager: JetStreamManager, { config, state }: StreamInfo): Promise<StreamCursor> {
     const { events, clock } = this.#options;
     const { max_age: maxAgeNs, max_msgs: maxMessages, max_bytes: maxBytes } = config;
     const isFull =
       (maxMessages > 0 && state.messages >= maxMessages) || (maxBytes > 0 && state.bytes >= maxBytes * 0.9);
     const oldestMessage = isFull ? await manager.streams.getMessage(config.name, { seq: state.first_seq }) : null;
-    return events.findIndexBefore(
+    const position = await events.findIndexBefore(
       Math.max(maxAgeNs === 0 ? 0 : clock.nowMs() - maxAgeNs / 1e6, oldestMessage?.time.getTime() ?? 0),
     );
+    return { position, offset: 0 };
   }
 }

@@ -66,13 +66,29 @@ export function createAlertEvent(
 ): BlockEvent | null {
   const stored = visibility.includesAllServices ? decodeStoredEvent(entry) : null;
   if (stored === null) return null;
-  const transitions = stored.transitions.filter(
-    ({ tenant, traceId }) =>
-      visibility.allowsTenant(tenant) &&
-      (traceId === undefined || tombstones?.has(Buffer.from(traceId, 'hex'), 0, tenant) !== true),
-  );
-  if (transitions.length === 0) return null;
-  const lines = transitions.slice(0, maxTextLines).map((transition) => formatTransition(transition, stored.url));
+  const isVisible = ({ tenant, traceId }: AlertTransition): boolean =>
+    visibility.allowsTenant(tenant) &&
+    (traceId === undefined || tombstones?.has(Buffer.from(traceId, 'hex'), 0, tenant) !== true);
+  // Offsets count hidden transitions too, so that a deletion does not shift them.
+  const eventEnd = 1 + stored.transitions.findLastIndex(isVisible);
+  const split = (maxBytes: number, start: number, end = eventEnd): BlockEvent[] => {
+    const transitions = stored.transitions.slice(start, end).filter(isVisible);
+    if (transitions.length === 0) return [];
+    const part = formatEvent(entry, { ...stored, transitions }, { id: end === eventEnd ? id : `${id}.${end}`, source });
+    if (transitions.length === 1 || Buffer.byteLength(part.json) <= maxBytes) return [part];
+    const middle = (start + end) >> 1;
+    return [...split(maxBytes, start, middle), ...split(maxBytes, middle, end)];
+  };
+  const [event] = split(Infinity, 0);
+  return event === undefined ? null : { ...event, split };
+}
+
+function formatEvent(
+  entry: Entry,
+  { url, rules, transitions }: StoredAlertEvent,
+  { id, source }: EventIdentity,
+): BlockEvent {
+  const lines = transitions.slice(0, maxTextLines).map((transition) => formatTransition(transition, url));
   if (transitions.length > maxTextLines) lines.push(`and ${transitions.length - maxTextLines} more`);
   const event = {
     specversion: '1.0',
@@ -84,7 +100,7 @@ export function createAlertEvent(
     datacontenttype: 'application/json',
     // Chat webhooks display this field.
     text: lines.join('\n'),
-    data: { index: entry.index, transitions, rules: selectRules(stored.rules, transitions) },
+    data: { index: entry.index, transitions, rules: selectRules(rules, transitions) },
   };
   return { id, json: JSON.stringify(event) };
 }

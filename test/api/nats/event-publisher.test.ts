@@ -23,6 +23,13 @@ test('shrinks an oversized change event to the start of its text', () => {
   });
 });
 
+test('drops the rules of an oversized alert event, but never its transitions', () => {
+  const data = { transitions: [{ alert: 'a'.repeat(99) }], rules: [{ labels: { team: 'b'.repeat(999) } }] };
+  const json = JSON.stringify({ text: 'firing', data });
+  expect(JSON.parse(fitEventToSize({ json }, 300))).toEqual({ text: 'firing', data: { ...data, rules: null } });
+  expect(() => fitEventToSize({ json }, 100)).toThrow('--max-msg-size');
+});
+
 test('shrinks the totals of each tenant along with those of the block', () => {
   const totals = { services: ['shop'.repeat(9)], traceIds: ['ab'.repeat(16)] };
   const json = JSON.stringify({ data: { ...totals, tenants: [{ tenant: 'prod', ...totals }] } });

@@ -126,6 +126,18 @@ test.each<[string, readonly Message[], { readonly position: number; readonly oth
   expect(await findEnd()).toMatchObject(expected);
 });
 
+test.each<[Message, number, number]>([
+  [{ id: `${ownEpoch}-20.8` }, 19, 8],
+  [{ id: `${otherEpoch}-9.3`, otherClusters: `${ownEpoch}-20.8,${ancestorEpoch}-20.4` }, 19, 8],
+  [{ id: `${ancestorEpoch}-50.8` }, 49, 8],
+  [{ id: `${ancestorEpoch}-51.8` }, 50, 0],
+])('the part %j of a split event leads to position %d and offset %d', async (message, position, offset) => {
+  const { clock, findEnd } = setUp([message]);
+  await findEnd();
+  clock.advance(turnDurationMs);
+  expect(await findEnd()).toMatchObject({ position, offset });
+});
+
 test("publishes no events older than the contents of a full stream, so that clusters do not evict each other's events", async () => {
   const foreignMessages = [
     { id: `${otherEpoch}-8`, subject: 'x' },
