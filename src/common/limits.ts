@@ -462,7 +462,7 @@ export const limits = {
   /** Maximum number of transitions in one alert event. Further ones follow in the next event. */
   alertTransitionsMax: 1_000,
   /** The interval at which the leader evaluates alert rules. */
-  alertRoundMs: 10_000,
+  alertRoundMs: 5_000,
   /** How long alert rules wait after an outage, so that exporters can resend their spans. */
   alertGraceMs: 60_000,
   /** How long a closed alert keeps its slot and is resent to Alertmanager. */

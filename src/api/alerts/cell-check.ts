@@ -50,7 +50,7 @@ export function createCellCheck(options: CellCheckOptions): CellCheck {
           refutedIds.add(id);
       return refutedIds;
     } catch (error) {
-      retryAtMsByTenant.set(tenant, clock.monotonicMs() + limits.alertRoundMs);
+      retryAtMsByTenant.set(tenant, clock.monotonicMs() + 2 * limits.alertRoundMs);
       logger.warn({ tenant, error: toError(error).message }, 'failed to confirm alerts through --alert-gateway');
       return null;
     }

@@ -9,7 +9,7 @@
  *
  * One tenant's scans must not starve the others. While the shared bucket is empty, a tenant whose own queries have
  * used less than the minimum share draws on a reserve bucket. There is only one reserve, so the CPU share of queries at
- * most doubles, however many tenants there are.
+ * most doubles, however many tenants there are. Alert rules count as one more tenant.
  */
 import { limits } from '../../common/limits.ts';
 import { formatTenantHeader, maxTenants } from '../../common/tenants.ts';
@@ -69,6 +69,8 @@ const createAccount = (tenantBucket: TimeBucket | null): QueryAccount => ({
 export class QueryThrottle {
   /** Runs jobs without delays, but does not count them as load. For queries that are always cheap. */
   readonly exempt: Pick<Executor, 'run'> = { run: (job) => this.#runExempt(job) };
+  /** May use the reserve, so that searches and change detection cannot starve alert rules. */
+  readonly alertRules: Pick<Executor, 'run'> = { run: (job) => this.#run(job, this.#alertAccount) };
   readonly #options: QueryThrottleOptions;
   readonly #estimator: LoadEstimator | null;
   readonly #sharedBucket = new TimeBucket();
@@ -76,6 +78,7 @@ export class QueryThrottle {
   /** Keyed by the set of tenants that a request selected. */
   readonly #tenantBuckets = new Map<string, TimeBucket>();
   readonly #nodeAccount = createAccount(null);
+  readonly #alertAccount = createAccount(new TimeBucket());
 
   constructor(options: QueryThrottleOptions) {
     const { clock, eventLoopMeter } = options;

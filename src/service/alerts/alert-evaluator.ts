@@ -160,7 +160,12 @@ export class AlertEvaluator {
     if (hasTriggers && round.nowMs - log.lastTimeMs > limits.alertRoundMs / pollsPerRound)
       await this.#append(group, draft, () => group.replica.controlProposer.proposeNoop());
     const hasTraceWork =
-      traceRules.length > 0 && (await AlertLog.use(views, (alertLog) => runTraceRules(round, traceRules, alertLog)));
+      traceRules.length > 0 &&
+      (await AlertLog.use(
+        views,
+        (alertLog) => runTraceRules(round, traceRules, alertLog),
+        views.resources.throttle.alertRules,
+      ));
     if (round.transitions.length > 0) await this.#commit(group, draft, round, ruleSet);
     const thresholdRules = rules.filter((rule) => rule.kind === 'threshold');
     const hasThresholdWork = await runThresholdRules(round, thresholdRules, this.#options);

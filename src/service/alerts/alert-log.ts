@@ -4,6 +4,7 @@
  */
 import { QuorateError } from '../../common/errors.ts';
 import { KiB, minuteMs } from '../../common/units.ts';
+import type { Limiter } from '../../platform/semaphore.ts';
 import type { BlockAddress, ReadView, ScanWindow } from '../../query/read-view.ts';
 import { OpenBlockCache } from '../../query/scan/block-cache.ts';
 import { estimateBlockBytes } from '../../query/scan/candidate-blocks.ts';
@@ -24,26 +25,32 @@ export class AlertLog {
   readonly blockCache: OpenBlockCache;
   readonly lastIndex: LogIndex;
   readonly #node: RaftNode;
+  readonly #limiter: Limiter;
   readonly #windows: Readonly<Record<'spans' | 'records', readonly ScanWindow[]>>;
   readonly #indexByTime = new Map<number, number>();
 
-  private constructor(node: RaftNode, { view, snapshot }: OpenView) {
+  private constructor(node: RaftNode, { view, snapshot, limiter }: OpenView, executor = view.executor) {
     this.#node = node;
-    this.view = view;
+    this.#limiter = limiter;
+    this.view = { ...view, executor };
     this.blockCache = new OpenBlockCache(view.codec);
     this.lastIndex = snapshot.lastIndex;
     this.#windows = { spans: view.windows(allTime), records: view.windows(allTime, 'records') };
   }
 
-  /** Runs `read` on the entries that this node has applied. */
-  static async use<Result>(views: ReadViewFactory, read: (log: AlertLog) => Promise<Result>): Promise<Result> {
+  /** Runs `read` on the entries that this node has applied. By default, it is throttled like a search. */
+  static async use<Result>(
+    views: ReadViewFactory,
+    read: (log: AlertLog) => Promise<Result>,
+    executor?: ReadView['executor'],
+  ): Promise<Result> {
     const group = views.node.requireGroup();
     const deadlineMs = views.node.context.platform.clock.monotonicMs() + viewDeadlineMs;
     // `linearizable` only serves to exclude the local log of ap mode.
     const context = { group, consistency: 'linearizable', applied: group.index.applied, deadlineMs } as const;
     const openView = await views.open(context, { kind: 'search' });
     try {
-      return await read(new AlertLog(views.node, openView));
+      return await read(new AlertLog(views.node, openView, executor));
     } finally {
       openView.release();
     }
@@ -63,9 +70,9 @@ export class AlertLog {
     const { filteredLog, log, packs } = this.#node.context;
     if (index <= this.baseIndex) return log.base?.timeMs ?? 0;
     // Reading a packed entry would rebuild and compress its block.
-    const pack = await packs.openPack(asIndex(index));
+    const pack = await packs.openPack(asIndex(index), { limiter: this.#limiter });
     if (pack !== null) return pack.frameTable.timesMs[index - pack.first] as number;
-    return (await filteredLog.read(asIndex(index), this.view.deadlineMs)).timeMs;
+    return (await filteredLog.read(asIndex(index), this.view.deadlineMs, this.#limiter)).timeMs;
   }
 
   /** Returns the last entry that is older than `timeMs`, or the base. Entry times never decrease (rule E3). */
@@ -107,7 +114,7 @@ export class AlertLog {
     const group = this.#node.requireGroup();
     if (group.index.lacksMarkers) await group.markerFetcher.waitForMarkers();
     const { unmarkedThrough } = group.markerFetcher;
-    const indexes = await group.index.lookupWithDropped(computeFingerprint(traceId));
+    const indexes = await group.index.lookupWithDropped(computeFingerprint(traceId), this.#limiter);
     // The trace may lack its marker, so it counts as partly expired (rule P14).
     if (indexes[0] !== undefined && indexes[0] <= unmarkedThrough) indexes.unshift(asIndex(0));
     return indexes.filter((index) => index <= this.lastIndex).map((index) => ({ source, index }));

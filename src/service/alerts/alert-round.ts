@@ -19,6 +19,11 @@ export interface ScheduledRound extends Round {
 
 /** The time for each kind of rule. Transitions are committed, and so delivered, only afterward. */
 const roundBudgetMs = 3_000;
+/**
+ * A trace rule mostly waits: for a worker, for the trace index, and for its turn on a busy event loop. These waits
+ * overlap across rules, while the throttle limits their combined CPU time.
+ */
+const maxConcurrentRules = 8;
 const maxErrorLength = 300;
 
 /** Lets an edited threshold take effect before its next window is due, which can be hours away. */
@@ -48,33 +53,37 @@ export async function runTraceRules(
 ): Promise<boolean> {
   const { clock, nowMs } = round;
   const isOver = startBudget(round);
-  const shareMs = roundBudgetMs / rules.length;
+  const concurrency = Math.min(maxConcurrentRules, rules.length);
+  const shareMs = (roundBudgetMs * concurrency) / rules.length;
   const queue = listInTurn(rules, round.state).map(({ rule, state }) => ({
     rule,
     state,
     steps: new TraceEvaluation(round, log, rule, state).run(shareMs),
     usedMs: 0,
   }));
-  while (!isOver()) {
-    // Round robin keeps the rules on the same cached blocks. A rule that has used its share waits for the others.
-    const [task] = queue.splice(
-      Math.max(
-        0,
-        queue.findIndex(({ usedMs }) => usedMs < shareMs),
-      ),
-      1,
-    );
-    if (task === undefined) break;
-    const startMs = clock.monotonicMs();
-    task.state.evaluatedAtMs = nowMs;
-    try {
-      if ((await task.steps.next()).done !== true) queue.push(task);
-      task.state.error = null;
-    } catch (error) {
-      task.state.error = describeFailure(error);
+  const drainQueue = async (): Promise<void> => {
+    while (!isOver()) {
+      // Round robin keeps the rules on the same cached blocks. A rule that has used its share waits for the others.
+      const [task] = queue.splice(
+        Math.max(
+          0,
+          queue.findIndex(({ usedMs }) => usedMs < shareMs),
+        ),
+        1,
+      );
+      if (task === undefined) break;
+      const startMs = clock.monotonicMs();
+      task.state.evaluatedAtMs = nowMs;
+      try {
+        if ((await task.steps.next()).done !== true) queue.push(task);
+        task.state.error = null;
+      } catch (error) {
+        task.state.error = describeFailure(error);
+      }
+      task.usedMs += clock.monotonicMs() - startMs;
     }
-    task.usedMs += clock.monotonicMs() - startMs;
-  }
+  };
+  await Promise.all(Array.from({ length: concurrency }, drainQueue));
   for (const { rule, state } of queue) {
     const oldestMs = await log.readTimeMs(Math.min(log.lastIndex, state.cursor.index + 1)).catch(() => 0);
     state.caughtUpAtMs = Math.max(state.caughtUpAtMs, Math.min(nowMs, oldestMs + rule.afterMs));

@@ -3,6 +3,7 @@
  * triggers that are due (rules AL2 to AL4 in docs/protocol.md).
  *
  * Invariant: each change of the state is made together with its transitions, so the round can end or fail anywhere.
+ * Rules run concurrently, so the round can become full during any `await`.
  */
 import type { AlertTransition } from '../../common/alert-types.ts';
 import type { Limits } from '../../common/limits.ts';
@@ -101,6 +102,7 @@ export class TraceEvaluation {
         lastMatches.set(trace, { rule, index: this.#log.lastIndex });
         continue;
       }
+      if (isRoundFull(this.#round)) return;
       trace.closedAtMs = Math.max(nowMs, firedAtMs);
       // A deleted trace is closed without an event.
       if (result !== null) this.#emit({ state: isResolved ? 'resolved' : 'expired', traceId });
@@ -117,6 +119,7 @@ export class TraceEvaluation {
     }
     const caveats = verdict.isMatching ? await this.#confirm(traceId) : this.#round.caveats;
     if (caveats === null) return true;
+    if (isRoundFull(this.#round)) return false;
     this.#emit({ state: 'firing', timeMs: verdict.deadlineMs, traceId, ...caveats });
     const lastIndex = state.cursor.batch?.lastIndex ?? state.cursor.index;
     if (!verdict.isMatching) this.#emit({ state: 'resolved', traceId });

@@ -192,6 +192,11 @@ test("does not delay a tenant's search for the time that another tenant has used
   expect(await node.search(20, 'quiet')).toBeLessThan(20 / 0.15);
 });
 
+test('does not delay alert rules for the time that searches have used', async () => {
+  const node = await createSaturatedNode();
+  expect(await node.time(node.throttle.alertRules.run(node.work(20)))).toBeLessThan(20 / 0.15);
+});
+
 test.each([
   [1, 0.09],
   [50, 0.18],

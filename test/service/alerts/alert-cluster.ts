@@ -1,4 +1,4 @@
-/** A simulated cluster with alert rules, whose rounds are 20 times as frequent as in production. */
+/** A simulated cluster with alert rules, whose rounds are ten times as frequent as in production. */
 import { parseRulesFile } from '../../../src/api/alerts/rules-file.ts';
 import type { AlertRuleStatus, AlertTransition } from '../../../src/common/alert-types.ts';
 import type { RuleSet } from '../../../src/service/alerts/alert-rule.ts';
@@ -105,14 +105,17 @@ export class AlertCluster extends StoreCluster {
     await this.runFor(1_500);
   }
 
-  async readTransitions({ events }: Pick<TraceStore, 'events'> = this.store): Promise<AlertTransition[]> {
-    const transitions: AlertTransition[] = [];
+  async readTransitions(store?: Pick<TraceStore, 'events'>): Promise<AlertTransition[]> {
+    return (await this.readEvents(store)).flat();
+  }
+
+  /** Returns the transitions of each event. */
+  async readEvents({ events }: Pick<TraceStore, 'events'> = this.store): Promise<AlertTransition[][]> {
+    const transitions: AlertTransition[][] = [];
     for (let index = events.baseIndex; index < events.appliedIndex;) {
       const page = await this.scheduler.complete(events.read(index, { services: null, onlyErrors: false }));
       for (const { json } of page.events)
-        transitions.push(
-          ...((JSON.parse(json) as { data: { transitions?: AlertTransition[] } }).data.transitions ?? []),
-        );
+        transitions.push((JSON.parse(json) as { data: { transitions?: AlertTransition[] } }).data.transitions ?? []);
       index = page.lastIndex;
     }
     return transitions;

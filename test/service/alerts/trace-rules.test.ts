@@ -6,10 +6,13 @@ import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts'
 import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
 import { restoreBackup } from '../../../src/cli/offline/restore-backup.ts';
 import { dayMs, hourMs } from '../../../src/common/units.ts';
+import type { Clock } from '../../../src/platform/clock.ts';
+import { sleep } from '../../../src/platform/timers.ts';
 import { OpenBlockCache } from '../../../src/query/scan/block-cache.ts';
 import { SpanScan } from '../../../src/query/scan/span-scan.ts';
 import { minFormatLevelForAlerts, supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { asIndex } from '../../../src/raft/types.ts';
+import { AlertLog } from '../../../src/service/alerts/alert-log.ts';
 import { readSegment } from '../../../src/store/log/log-segment.ts';
 import { decodeTrim } from '../../../src/store/log/trim-record.ts';
 import { bootPlatform, createBackup, startSingleNode } from '../../cli/offline/simulated-recovery.ts';
@@ -254,4 +257,27 @@ test('a window is pruned once, however many batches it has', async () => {
   onTestFinished(() => prune.mockRestore());
   expect(await cluster.backtest()).toMatchObject([{ fired: 2, skipped: [] }]);
   expect(new Set(prune.mock.calls.flat()).size).toBe(prune.mock.calls.length);
+});
+
+test('the lookups of several rules overlap, and their events keep to the limit', async () => {
+  const rules = ['A', 'B', 'C', 'D', 'E', 'F'].map((alert) => ({ ...paymentRule, alert }));
+  const cluster = await new AlertCluster(rules, { tuning: { alertTransitionsMax: 3 } }).startAll();
+  const { findBlocks } = AlertLog.prototype;
+  let [pendingCount, maxPendingCount] = [0, 0];
+  const spy = vi.spyOn(AlertLog.prototype, 'findBlocks').mockImplementation(function (this: AlertLog, traceId) {
+    maxPendingCount = Math.max(maxPendingCount, (pendingCount += 1));
+    return sleep(this.view.clock as Clock, 20)
+      .then(() => findBlocks.call(this, traceId))
+      .finally(() => (pendingCount -= 1));
+  });
+  onTestFinished(() => spy.mockRestore());
+  await pay(cluster, 1);
+  await cluster.send('ledger', [1]);
+  await cluster.runFor(2_000);
+  expect(maxPendingCount).toBeGreaterThan(1);
+  const sizes = (await cluster.readEvents()).map(({ length }) => length);
+  expect(Math.max(...sizes)).toBeLessThanOrEqual(3);
+  expect((await cluster.readTransitions()).map(({ alert, state }) => `${alert} ${state}`).toSorted()).toEqual(
+    rules.flatMap(({ alert }) => [`${alert} firing`, `${alert} resolved`]),
+  );
 });
