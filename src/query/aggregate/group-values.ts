@@ -8,7 +8,7 @@ import {
   kindTag,
   nameTag,
   readServiceVersion,
-  type SpanFields,
+  SpanFields,
   statusTag,
 } from '../../otlp/span-fields.ts';
 import type { SpanProjection } from '../../store/segments/class-column.ts';
@@ -42,6 +42,13 @@ const fieldsLostInOverflow: ReadonlySet<GroupField> = new Set(['operation', 'ver
 
 export const createGroupValueReader = (key: GroupKey): GroupValueReader =>
   'field' in key ? createFieldReader(key.field) : new AttributeValueReader(key.attribute);
+
+/** Serializes what a scope contributes to the values of its spans, which are the values of an empty span. */
+export function formatScopeValues(readers: readonly GroupValueReader[], scope: BlockScope): string {
+  const [bytes, fields] = [Buffer.alloc(0), new SpanFields()];
+  fields.read(bytes, 0, 0);
+  return JSON.stringify(readers.map((reader) => reader.read(scope, bytes, fields)));
+}
 
 /** Returns the attributes of a resource or scope on which the key's values can depend. */
 export const listGroupScopeKeys = (key: GroupKey): readonly string[] =>

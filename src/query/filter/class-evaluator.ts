@@ -12,15 +12,24 @@ const maxRememberedSpanBytes = 2 * KiB;
 const maxMemoryBytes = 8 * MiB;
 const entryOverheadBytes = 96;
 
+interface ClassEvaluatorOptions {
+  readonly isCheap?: boolean;
+  /** Scopes with the same key share their results, so it must cover everything that the function reads from a scope. */
+  readonly getScopeKey?: (scope: BlockScope) => string;
+}
+
 export class ClassEvaluator<Result> {
   readonly #evaluate: ClassFunction<Result>;
   readonly #fields = new SpanFields();
   /** Null if the function is cheaper than a lookup. Scopes are interned, so they are compared by identity. */
   readonly #resultsByScope: Map<BlockScope, Map<string, Result>> | null;
+  readonly #resultsByScopeKey = new Map<string, Map<string, Result>>();
+  readonly #getScopeKey: ClassEvaluatorOptions['getScopeKey'];
   #memoryBytes = 0;
 
   /** `evaluate` must be pure, and must not return undefined. */
-  constructor(evaluate: ClassFunction<Result>, { isCheap = false } = {}) {
+  constructor(evaluate: ClassFunction<Result>, { isCheap = false, getScopeKey }: ClassEvaluatorOptions = {}) {
+    this.#getScopeKey = getScopeKey;
     this.#evaluate = evaluate;
     this.#resultsByScope = isCheap ? null : new Map();
   }
@@ -44,11 +53,15 @@ export class ClassEvaluator<Result> {
     if (this.#resultsByScope === null) return null;
     if (this.#memoryBytes > maxMemoryBytes) {
       this.#resultsByScope.clear();
+      this.#resultsByScopeKey.clear();
       this.#memoryBytes = 0;
     }
     let results = this.#resultsByScope.get(scope);
     if (results === undefined) {
-      this.#resultsByScope.set(scope, (results = new Map<string, Result>()));
+      const key = this.#getScopeKey?.(scope);
+      results = (key === undefined ? null : this.#resultsByScopeKey.get(key)) ?? new Map<string, Result>();
+      if (key !== undefined) this.#resultsByScopeKey.set(key, results);
+      this.#resultsByScope.set(scope, results);
       this.#memoryBytes += scope.resourceBytes.length + scope.scopeBytes.length;
     }
     return results;

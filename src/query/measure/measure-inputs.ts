@@ -9,7 +9,7 @@ import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { type ClassCodes, defineClassColumn } from '../../store/segments/class-column.ts';
 import { durationColumn, scopeColumn } from '../../store/segments/columns.ts';
 import type { Column, ColumnSpec, SegmentReader } from '../../store/segments/segment.ts';
-import { createGroupValueReader } from '../aggregate/group-values.ts';
+import { createGroupValueReader, formatScopeValues } from '../aggregate/group-values.ts';
 import { ClassEvaluator, type ClassFunction } from '../filter/class-evaluator.ts';
 import { parseGroupKey } from '../language/group-key.ts';
 import { AttributeNumberReader, type ClassNumbers } from './attribute-numbers.ts';
@@ -101,20 +101,33 @@ const createTraceInput = (getSketch: (tally: Tally) => DistinctSketch): MeasureI
   addSpan: (tally, _scope, bytes, { traceIdOffset }) =>
     addSpanHashes(getSketch(tally), [computeFingerprint(bytes, traceIdOffset)]),
   *readColumn(reader) {
-    const { traces, fingerprints } = yield* reader.read(slotTraceColumn);
-    const column: HashColumn = {
-      codes: traces,
-      codeCount: fingerprints.length,
-      getHashes: (trace) => [fingerprints[trace] as number],
-    };
-    return (slotTallies, tallies) => addHashes(column, slotTallies, tallies.map(getSketch));
+    const column = yield* reader.read(slotTraceColumn);
+    return (slotTallies, tallies) => addTraces(column, slotTallies, tallies.map(getSketch));
   },
 });
+
+function addTraces(
+  { traces, fingerprints }: SlotTraceColumn,
+  slotTallies: Int32Array,
+  sketches: readonly DistinctSketch[],
+): void {
+  // Most spans of a trace go to the same tally as the last one.
+  const lastPositions = new Int32Array(fingerprints.length).fill(-1);
+  for (let slot = 0; slot < traces.length; slot += 1) {
+    const position = slotTallies[slot] as number;
+    if (position < 0) continue;
+    const trace = traces[slot] as number;
+    const sketch = sketches[position] as DistinctSketch;
+    sketch.spanCount += 1;
+    if (lastPositions[trace] !== position) sketch.add(fingerprints[trace] as number);
+    lastPositions[trace] = position;
+  }
+}
 
 function createValueInput(operand: string, getSketch: (tally: Tally) => DistinctSketch): MeasureInput {
   const valueReader = createGroupValueReader(parseGroupKey(operand));
   const readHashes: ClassFunction<number[]> = (...span) => valueReader.read(...span)?.map(hashText) ?? [];
-  const evaluator = new ClassEvaluator(readHashes);
+  const evaluator = new ClassEvaluator(readHashes, { getScopeKey: (scope) => formatScopeValues([valueReader], scope) });
   const classColumn = defineClassColumn(valueReader.projection);
   return {
     addSpan: (tally, ...span) => addSpanHashes(getSketch(tally), readHashes(...span)),
@@ -132,7 +145,7 @@ function createValueInput(operand: string, getSketch: (tally: Tally) => Distinct
 
 function addSpanHashes(sketch: DistinctSketch, hashes: readonly number[]): void {
   if (hashes.length > 0) sketch.spanCount += 1;
-  for (const hash of hashes) sketch.add(hash);
+  for (let i = 0; i < hashes.length; i += 1) sketch.add(hashes[i] as number);
 }
 
 interface HashColumn {
@@ -146,7 +159,8 @@ function addHashes(
   slotTallies: Int32Array,
   sketches: readonly DistinctSketch[],
 ): void {
-  const hashesByCode = Array.from<readonly number[] | undefined>({ length: codeCount });
+  // oxlint-disable-next-line unicorn/no-new-array -- `Array.from` is many times slower.
+  const hashesByCode = new Array<readonly number[] | undefined>(codeCount);
   // Most repetitions of a value go to the same tally as the last one.
   const lastPositions = new Int32Array(codeCount).fill(-1);
   for (let slot = 0; slot < codes.length; slot += 1) {

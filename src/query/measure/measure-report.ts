@@ -79,7 +79,9 @@ export class MeasureReport {
       compareValues(a.value, b.value, order === 'asc' ? 1 : -1) || compareStrings(a.id, b.id);
     let top: RankedGroup[] = [];
     for (const group of groups) {
-      const total = yield* this.#sum(group.rows.flatMap((row) => [...row.values()]));
+      const tallies: Tally[] = [];
+      for (const row of group.rows) for (const tally of row.values()) tallies.push(tally);
+      const total = yield* this.#sum(tallies);
       group.value = (this.#readers[sortPosition] as MeasureReader).read(total, 1);
       if (top.push(group) >= 2 * limit) top = top.toSorted(compare).slice(0, limit);
     }

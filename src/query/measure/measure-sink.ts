@@ -13,12 +13,18 @@ import { scopeColumn } from '../../store/segments/columns.ts';
 import type { ColumnSpec } from '../../store/segments/segment.ts';
 import type { Group } from '../aggregate/aggregator.ts';
 import { CellSummarizer } from '../aggregate/cell-summarizer.ts';
-import { createGroupValueReader, type SpanGroupValues } from '../aggregate/group-values.ts';
+import { createGroupValueReader, formatScopeValues, type SpanGroupValues } from '../aggregate/group-values.ts';
 import { ClassEvaluator, type ClassFunction } from '../filter/class-evaluator.ts';
 import type { SlotVerdicts } from '../filter/slot-verdicts.ts';
 import type { ColumnSink, SpanSink } from '../scan/span-scan.ts';
 import type { SpanVisitor } from '../scan/span-slice.ts';
-import { findGridStep, readSegmentSteps, type SegmentSteps, type StepGrid } from '../scan/step-grid.ts';
+import {
+  findGridStep,
+  readSegmentSteps,
+  type SegmentSteps,
+  type StepGrid,
+  toSingleStepGrid,
+} from '../scan/step-grid.ts';
 import { defineColumnTask } from '../tasks/scan-tasks.ts';
 import { restrictToBlocks, type Selection } from '../tasks/selection.ts';
 import { type ColumnKernel, createMeasureInputs, type MeasureInput } from './measure-inputs.ts';
@@ -68,14 +74,15 @@ export class MeasureSink implements SpanSink {
     this.#grid = table.plan.grid;
     this.#inputs = createMeasureInputs(table.plan);
     this.#classColumn = defineClassColumn(this.projection);
-    this.#evaluator = new ClassEvaluator(this.classify);
+    this.#evaluator = new ClassEvaluator(this.classify, { getScopeKey: (scope) => formatScopeValues(readers, scope) });
   }
 
   get columns(): ColumnSink<MeasurePlan, EncodedMeasureTable> {
     const table = this.#table;
     return {
       task: measureTask,
-      params: table.plan,
+      // Once the table has stopped separating steps, the workers need not separate them either.
+      params: table.hasSteps ? table.plan : { ...table.plan, grid: toSingleStepGrid(this.#grid.time) },
       *merge(outputs) {
         for (const output of outputs) yield* table.merge(output);
       },
@@ -126,8 +133,10 @@ export class MeasureSink implements SpanSink {
       if (size === 0) continue;
       const { rowId, isError } = this.#evaluator.evaluate(scopes, classes, cells.getGroup(cell));
       const tally = this.#table.addSpans(rowId, steps.first + cells.getStep(cell), size, isError);
-      if (!positions.has(tally)) positions.set(tally, positions.size);
-      cellTallies[cell] = positions.get(tally) as number;
+      if (kernels.length > 0) {
+        if (!positions.has(tally)) positions.set(tally, positions.size);
+        cellTallies[cell] = positions.get(tally) as number;
+      }
       cellCount += 1;
       if (cellCount % workPerYield === 0) yield;
     }

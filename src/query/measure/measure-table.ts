@@ -16,6 +16,9 @@ import { type NumberState, NumberSummary } from './number-summary.ts';
 
 type TallyState = readonly [spans: number, errors: number, readonly NumberState[], readonly DistinctState[]];
 
+/** Shared, because a plan that only counts can have many thousands of tallies. */
+const noSummaries: readonly never[] = [];
+
 /** The summaries of some spans, in the order of the plan. */
 export class Tally {
   spans = 0;
@@ -24,11 +27,13 @@ export class Tally {
   readonly distincts: readonly DistinctSketch[];
 
   constructor({ numbers, distincts }: MeasurePlan) {
-    this.numbers = numbers.map(({ hasDistribution }) => new NumberSummary(hasDistribution));
-    this.distincts = distincts.map(() => new DistinctSketch());
+    this.numbers =
+      numbers.length === 0 ? noSummaries : numbers.map(({ hasDistribution }) => new NumberSummary(hasDistribution));
+    this.distincts = distincts.length === 0 ? noSummaries : distincts.map(() => new DistinctSketch());
   }
 
   get state(): TallyState {
+    if (this.numbers.length + this.distincts.length === 0) return [this.spans, this.errors, noSummaries, noSummaries];
     return [this.spans, this.errors, this.numbers.map(({ state }) => state), this.distincts.map(({ state }) => state)];
   }
 
@@ -60,6 +65,9 @@ export const hashGroupKey = (key: GroupKeyValues): number => hashText(JSON.strin
 
 /** Returns the groups of a span, or null if it is in too many. */
 export function listGroupKeys(values: readonly SpanGroupValues[]): GroupKeyValues[] | null {
+  // Fast path: nearly every span is in exactly one group.
+  if (values.every((options) => options === null || options.length === 1))
+    return [values.map((options) => options?.[0] ?? null)];
   let keys: GroupKeyValues[] = [[]];
   for (const options of values) {
     if (keys.length * (options?.length ?? 1) > limits.statisticsSeriesMax) return null;
@@ -141,6 +149,7 @@ export class MeasureTable {
 
   measureBytes(): number {
     let bytes = this.#rowIdBytes;
+    if (this.plan.numbers.length + this.plan.distincts.length === 0) return bytes + this.#tallyCount * objectBytes;
     for (const row of this.rows.values()) for (const tally of row.values()) bytes += tally.memoryBytes;
     return bytes;
   }
