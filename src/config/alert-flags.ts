@@ -1,7 +1,6 @@
-/** The flags for alert rules: those of a node, and those of `quorate alert`. */
-import { connectionSettings, jsonSetting } from './client-flags.ts';
-import { createFileSetting, parseTime, parseUrl } from './flag-values.ts';
-import { defineSettings, type Settings } from './settings.ts';
+/** A node's flags for alert rules. */
+import { createFileSetting, parseUrl } from './flag-values.ts';
+import type { Settings } from './settings.ts';
 
 export const alertSettings = {
   'alert-rules': createFileSetting(
@@ -25,23 +24,3 @@ export const alertSettings = {
     'File with a token for --alert-gateway that can read all services in the tenants of the rules.',
   ),
 } as const satisfies Settings;
-
-export const alertListSettings = defineSettings({ json: jsonSetting, ...connectionSettings });
-
-export const alertTestSettings = defineSettings({
-  from: {
-    kind: 'scalar',
-    placeholder: 'TIME',
-    description: 'Start of the time range: an age such as 24h, or a timestamp such as "2026-12-21 13:52".',
-    parse: parseTime,
-    default: '<one hour before the end>',
-  },
-  to: {
-    kind: 'scalar',
-    placeholder: 'TIME',
-    description: 'End of the time range, in the same format as --from.',
-    parse: parseTime,
-    default: '<now>',
-  },
-  ...alertListSettings,
-});

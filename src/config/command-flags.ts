@@ -5,6 +5,7 @@ import { nodeSettings, startSettings } from './node-flags.ts';
 import { ConfigError, readSettings, describeUnknownVariables, toVariableName } from './settings.ts';
 import type { Settings, SettingSources, SettingValues } from './settings.ts';
 import { connectionSettings } from './client-flags.ts';
+import * as alertTables from './alert-command-flags.ts';
 import * as archiveTables from './archive-command-flags.ts';
 import * as authTables from './auth-command-flags.ts';
 import * as clusterTables from './cluster-command-flags.ts';
@@ -17,7 +18,14 @@ export const settingTables: readonly Settings[] = [
   nodeSettings,
   gatewaySettings,
   connectionSettings,
-  ...Object.values({ ...traceTables, ...clusterTables, ...dataTables, ...archiveTables, ...authTables }),
+  ...Object.values({
+    ...traceTables,
+    ...clusterTables,
+    ...dataTables,
+    ...archiveTables,
+    ...authTables,
+    ...alertTables,
+  }),
 ];
 
 /**

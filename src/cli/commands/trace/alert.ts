@@ -4,7 +4,7 @@ import type { AlertBacktest, AlertRuleStatus, AlertsResponse, AlertTestResponse 
 import { formatCount, pluralize } from '../../../common/format.ts';
 import { limits } from '../../../common/limits.ts';
 import { defaultTenant } from '../../../common/tenants.ts';
-import { alertListSettings, alertTestSettings } from '../../../config/alert-flags.ts';
+import { alertListSettings, alertTestSettings } from '../../../config/alert-command-flags.ts';
 import { describeFileError } from '../../../config/settings.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import { type AlertRule, getRuleKey, type RuleIdentity } from '../../../service/alerts/alert-rule.ts';
