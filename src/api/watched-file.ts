@@ -9,6 +9,25 @@ import type { Clock } from '../platform/clock.ts';
 import { decodeTextFile } from '../platform/text-file.ts';
 import type { ServerMetrics } from './metrics/server-metrics.ts';
 
+export const watchedFileFlags = [
+  'auth',
+  'oidc',
+  'cells',
+  'prices',
+  'team-settings',
+  'change-webhook',
+  'alert-rules',
+  'alertmanager',
+  'alert-webhook',
+  'alert-gateway-token',
+] as const;
+export type WatchedFileFlag = (typeof watchedFileFlags)[number];
+
+export const describeFileMetric = (flag: WatchedFileFlag): { readonly name: string; readonly help: string } => ({
+  name: `quorate_${flag.replaceAll('-', '_')}_file_refused`,
+  help: `1 while the --${flag} file is invalid or unreadable. The last valid version stays in effect, and the cause is logged.`,
+});
+
 const pollIntervalMs = 1_000;
 const maxLoggedWarnings = 50;
 
@@ -17,7 +36,7 @@ export interface WatchedFileOptions {
   readonly logger: Logger;
   readonly metrics: Pick<ServerMetrics, 'registerGauge'>;
   /** The flag that names the file, such as `auth`. */
-  readonly flag: string;
+  readonly flag: WatchedFileFlag;
   /** Parses and applies the content. If it is invalid, changes nothing and throws an error that gives the reason. */
   readonly load: (content: string, warn: Warn) => void;
   /** Returns true if a file that this one refers to has changed since the last `load`. */
@@ -40,11 +59,8 @@ export class WatchedFile {
     this.#content = content;
     this.#options = options;
     this.#load(content);
-    metrics.registerGauge(
-      `quorate_${flag.replaceAll('-', '_')}_file_refused`,
-      `1 while the --${flag} file is invalid or unreadable. The last valid version stays in effect, and the cause is logged.`,
-      () => (this.#lastError === '' ? 0 : 1),
-    );
+    const { name, help } = describeFileMetric(flag);
+    metrics.registerGauge(name, help, () => (this.#lastError === '' ? 0 : 1));
   }
 
   /** Reads and loads the file. Rejects with a one-line error if it is invalid. */

@@ -329,7 +329,7 @@ export interface ChangesResponse {
   readonly unconfirmed?: number;
 }
 
-/** docs/deletion.md explains each reason. Clients must accept reasons that they do not know. */
+/** docs/gaps.md explains each reason. Clients must accept reasons that they do not know. */
 export type DeletionGapReason =
   | 'hashed-attribute'
   | 'hash-key'

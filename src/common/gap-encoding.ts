@@ -1,5 +1,5 @@
 /**
- * Gaps as HTTP response headers, and as fields of a search response (docs/http.md).
+ * Gaps as HTTP response headers, and as fields of a search response (docs/gaps.md).
  *
  * Each item of `Quorate-Partial` is a keyword or the name of a cell that did not respond. A cell whose name is also a
  * keyword appears twice, as in `archive, cell:archive`. Released clients take any unknown item for a cell, so a new

@@ -81,10 +81,14 @@ export const limits = {
   searchWorkMs: 400,
   /** Longer time budget for a search that has no results yet, streams NDJSON, or comes from Grafana. */
   searchStreamMs: 4_000,
-  /** Time budget for one page of a search that includes the archive, after which the page is returned with a link to the next one. */
+  /** Deadline for one page of a search that includes the archive; the page is normally returned after half of this time, with a link to the next one. */
   archiveSearchMs: 20_000,
   /** Maximum size of a trace returned to Grafana; larger traces are truncated. The response then includes a note about the truncation. */
   tempoTraceBytesMax: 32 * MiB,
+  /** Maximum number of spans that an MCP tool or `/api/v1/turns` reads from one trace. Building a tree from this many blocks the event loop for about 50 ms. */
+  decodedSpansMax: 5_000,
+  /** An MCP tool or `/api/v1/turns` stops reading a trace after this many bytes. The limit is generous, because each call to an AI model repeats the history of its conversation. */
+  decodedBytesMax: 32 * MiB,
   /** Maximum number of spans in a Grafana search response: the trace limit multiplied by the spans per trace. */
   tempoSpansMax: 100_000,
   /** Total size of the span blocks in a time range above which a Grafana metrics query with a step of a minute or more uses per-minute rollups where possible. */
@@ -636,6 +640,8 @@ export const documentedLimits = [
   'searchResultsMax',
   'searchWorkMs',
   'searchStreamMs',
+  'archiveSearchMs',
+  'archiveReadMs',
   'queryCharactersMax',
   'queryDepthMax',
   'eventLinkPairsMax',
@@ -650,6 +656,8 @@ export const documentedLimits = [
   'aggregateBytesMax',
 
   'tempoTraceBytesMax',
+  'decodedSpansMax',
+  'decodedBytesMax',
   'countedBytesMax',
   'metricPointsMax',
   'comparedSpansMax',
@@ -668,6 +676,7 @@ export const documentedLimits = [
   'alertTestMs',
 
   'deletionTracesMax',
+  'holdsMax',
   'votersMax',
   'transferDeadlineMs',
   'stopPermitMs',

@@ -190,7 +190,7 @@ const redactionSettings = {
   },
   'redact-cards': createBooleanSetting('Masks payment card numbers in all strings before spans are stored.'),
   'redact-prompts': createBooleanSetting(
-    'Removes all text from GenAI spans and from all log records before they are stored, including error messages and custom attributes. Numeric values are kept, as are the names of models, agents, tools, users and conversations. See agents.md.',
+    'Removes all text from GenAI spans and from all log records before they are stored, including error messages and custom attributes. Numeric values are kept, as are the names of models, agents, tools, users and conversations. See redaction.md.',
   ),
   'redact-keep': createAttributeNamesSetting(
     'Additional attributes that --redact-prompts keeps on GenAI spans and log records, for example tenant.id,app.*.',

@@ -9,7 +9,6 @@ import { startNode } from '../../src/node.ts';
 import { LeakDetector } from '../support/secrets.ts';
 import { extendRequestDeadlines } from '../support/time-limits.ts';
 
-const unreachableUrl = 'http://127.0.0.1:1';
 const createConfigSources = (flags: object) => ({
   flags: { http: '127.0.0.1:0', grpc: '127.0.0.1:0', ...flags },
   environment: {},
@@ -20,6 +19,12 @@ export class InProcessCluster {
   readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-promises-'));
   readonly #logger = new LeakDetector().logger;
   readonly #servers: { stop(): Promise<void> }[] = [];
+  readonly #sinkAddress: string;
+
+  /** The integrations, such as NATS, connect to `sinkAddress`, which need not respond. */
+  constructor(sinkAddress = '127.0.0.1:1') {
+    this.#sinkAddress = sinkAddress;
+  }
 
   /** Starts a node and returns its URL. */
   async addNode(id: string, extraFlags: object): Promise<string> {
@@ -32,8 +37,8 @@ export class InProcessCluster {
     const featureFlags = {
       ...switches,
       'alert-rules': rules,
-      'self-traces': unreachableUrl,
-      nats: 'nats://127.0.0.1:1',
+      'self-traces': `http://${this.#sinkAddress}`,
+      nats: `nats://${this.#sinkAddress}`,
     };
     const { config } = readNodeConfig(createConfigSources({ id, ...extraFlags, ...files, ...featureFlags, archive }));
     return this.#register(await startNode(config, this.#logger));
@@ -41,7 +46,11 @@ export class InProcessCluster {
 
   async addGateway(extraFlags: object): Promise<string> {
     const config = readGatewayConfig(
-      createConfigSources({ ...extraFlags, 'metrics-to': unreachableUrl, 'logs-to': unreachableUrl }),
+      createConfigSources({
+        ...extraFlags,
+        'metrics-to': `http://${this.#sinkAddress}`,
+        'logs-to': `http://${this.#sinkAddress}`,
+      }),
     );
     return this.#register(await startGateway(config, this.#logger));
   }

@@ -19,8 +19,12 @@ export const separateSuites = ['system', 'browser', 'containers', 'interop', 'pa
 
 /** The share of the CPU time of all files that `make test` spends. */
 const quickFraction = 0.25;
-/** `make test` runs these at any cost: the simulator, and a real three-node cluster that loses its leader. */
-export const essentialFiles: readonly string[] = ['test/sim/campaign.test.ts', 'test/stories/leader-killed.test.ts'];
+/** `make test` runs these at any cost: the simulator, a real cluster that loses its leader, and the check for stale pages. */
+export const essentialFiles: readonly string[] = [
+  'test/sim/campaign.test.ts',
+  'test/stories/leader-killed.test.ts',
+  'test/tooling/generated-pages.test.ts',
+];
 
 /** Lists the files of `make test FULL=1`. */
 export const listTestFiles = (): string[] =>

@@ -7,8 +7,10 @@ import { limits, settableLimits, documentedLimits } from '../../src/common/limit
 import { readLimitComments, renderGeneratedPages } from './generated-pages.ts';
 
 const root = join(import.meta.dirname, '../..');
+const pages = await renderGeneratedPages();
+const sources = globSync('src/**/*.ts', { cwd: root }).map((path) => readFileSync(join(root, path), 'utf8'));
 
-for (const { path, text } of renderGeneratedPages()) {
+for (const { path, text } of pages) {
   it(`${path} is up to date (if not, run make docs)`, () => {
     expect(readFileSync(join(root, path), 'utf8')).toBe(text);
   });
@@ -22,7 +24,6 @@ it('every limit has a comment', () => {
 
 it('every limit that an error can name has a flag or is listed in docs/limits.md', () => {
   const publicLimits: readonly string[] = [...settableLimits, ...documentedLimits];
-  const sources = globSync('src/**/*.ts', { cwd: root }).map((path) => readFileSync(join(root, path), 'utf8'));
   const referenced = sources.flatMap((source) =>
     [...source.matchAll(/\blimit: '(\w+)'/g)].map(([, name = '']) => name),
   );
@@ -41,7 +42,14 @@ it('every flag of quorate start is in exactly one group', () => {
 });
 
 it('docs/configuration.md lists every gateway flag', () => {
-  const page = renderGeneratedPages().find(({ path }) => path === 'docs/configuration.md')?.text;
+  const page = pages.find(({ path }) => path === 'docs/configuration.md')?.text;
   const section = page?.split(/^## /m).find((text) => text.startsWith('quorate gateway')) ?? '';
   expect(Object.keys(gatewaySettings).filter((name) => !section.includes(`\`--${name}`))).toEqual([]);
+});
+
+it('docs/metrics.md lists every metric in the source, including those of optional features', () => {
+  const page = pages.find(({ path }) => path === 'docs/metrics.md')?.text ?? '';
+  const names = sources.flatMap((source) => source.match(/(?<=[' ])(?:quorate|traces)_\w+(?='|: \[)/g) ?? []);
+  expect(names.length).toBeGreaterThan(100);
+  expect(names.filter((name) => !page.includes(`| \`${name}\` |`))).toEqual([]);
 });

@@ -9,20 +9,29 @@ import { connectionSettings } from '../../src/config/client-flags.ts';
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { credentialSettings } from '../../src/config/node-credentials.ts';
 import { flagGroups, nodeSettings, startSettings } from '../../src/config/node-flags.ts';
-import type { Setting, Settings } from '../../src/config/settings.ts';
+import type { Settings } from '../../src/config/settings.ts';
 import { limits, documentedLimits } from '../../src/common/limits.ts';
 import { renderChartSchema } from './chart-schema.ts';
+import { renderCommandsPage } from './references/commands.ts';
+import { renderGapsPage } from './references/gaps.ts';
+import { formatCode, formatFlagList, formatNotice, renderSettingsTable, renderTable } from './references/markdown.ts';
+import { renderMetricsPage } from './references/metrics.ts';
+import { inspectServers } from './references/server-inventory.ts';
+import { renderToolsPage } from './references/tools.ts';
 
 const root = join(import.meta.dirname, '../..');
-const formatNotice = (source: string): string =>
-  `<!-- Generated from ${source} by \`make docs\`. Edit the source, not this page. -->`;
 
 /** Returns the content of every generated file, with its path relative to the repository root. */
-export function renderGeneratedPages(): { readonly path: string; readonly text: string }[] {
+export async function renderGeneratedPages(): Promise<{ readonly path: string; readonly text: string }[]> {
+  const inventory = await inspectServers();
   return [
     { path: 'cluster/chart/values.schema.json', text: renderChartSchema() },
     { path: 'cluster/k8s/monitoring/alerts.yaml', text: renderPrometheusRule() },
     { path: 'docs/configuration.md', text: renderConfigurationPage() },
+    { path: 'docs/commands.md', text: renderCommandsPage() },
+    { path: 'docs/gaps.md', text: renderGapsPage() },
+    { path: 'docs/metrics.md', text: renderMetricsPage(inventory) },
+    { path: 'docs/tools.md', text: renderToolsPage(inventory.tools) },
     { path: 'docs/limits.md', text: renderLimitsPage() },
     { path: 'docs/openapi.json', text: `${JSON.stringify(buildOpenApiDocument(), null, 2)}\n` },
   ];
@@ -61,7 +70,7 @@ QUORATE_LOG_LEVEL=debug QUORATE_REDACT_CARDS=true quorate start --config /etc/qu
 
 - A flag takes precedence over its environment variable. An unknown \`QUORATE_\` variable is ignored with a warning, as is a node's variable on a gateway, and vice versa.
 - An empty variable normally counts as unset, but **it enables a boolean flag**, including \`--force\` and \`--yes\`. Set the variable to \`false\` to disable the flag.
-- \`quorate COMMAND --help\` lists the flags of any command.
+- This page covers nodes and gateways. For other flags, see the [command reference](commands.md), or run \`quorate COMMAND --help\`.
 
 ## How values are read
 
@@ -101,7 +110,7 @@ To connect to the cluster, it uses these [client flags](#other-commands): ${form
 
 ## Other commands
 
-Every command that connects to a cluster accepts these flags:
+The [commands](commands.md) that connect to a cluster share these flags:
 
 ${renderSettingsTable(connectionSettings)}
 `;
@@ -118,23 +127,6 @@ const pickSettings = (table: Settings, names: readonly string[]): Settings =>
       return setting === undefined ? [] : [[name, setting] as const];
     }),
   );
-
-const formatFlagList = (names: readonly string[]): string => names.map((name) => formatCode(`--${name}`)).join(', ');
-
-function renderSettingsTable(table: Settings): string {
-  const rows = Object.entries(table).map(([name, setting]) => [
-    formatCode(`--${name} ${setting.placeholder}`.trimEnd()),
-    formatDefault(setting),
-    setting.description.replaceAll(/\b([a-z-]+)\.md\b/g, '[$1]($1.md)'),
-  ]);
-  return renderTable(['Flag', 'Default', 'Description'], rows);
-}
-
-function formatDefault({ placeholder, default: text }: Setting<unknown>): string {
-  if (text === undefined) return 'required';
-  if (text === '<none>' || placeholder === '') return '';
-  return /^<(.*)>$/.exec(text)?.[1] ?? formatCode(text);
-}
 
 /**
  * Returns the comment on each entry in src/common/limits.ts. A comment applies until the next comment or blank line.
@@ -169,7 +161,7 @@ function renderLimitsPage(): string {
 
 The limits on this page are fixed. Limits on the size of requests and spans are [configurable](configuration.md): for example, \`--request-bytes-max\` sets \`requestBytesMax\`.
 
-\`/metrics\` counts rejected requests and connections by limit (\`quorate_limits_met_total\`), and rejected spans by reason
+[\`/metrics\`](metrics.md) counts rejected requests and connections by limit (\`quorate_limits_met_total\`), and rejected spans by reason
 (\`quorate_otlp_spans_rejected_total\`).
 
 ${renderTable(['Limit', 'Value', 'Description'], rows)}
@@ -190,11 +182,4 @@ function formatLimit(name: string, value: number): string {
   if (name.includes('Percent')) return `${value}%`;
   if (/Ms(?:Max|Min)?$/.test(name)) return value % 1_000 === 0 ? `${value / 1_000} s` : `${value} ms`;
   return String(value);
-}
-
-const formatCode = (text: string): string => `\`${text}\``;
-
-function renderTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
-  const lines = [header, header.map(() => '---'), ...rows];
-  return lines.map((cells) => `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`).join('\n');
 }

@@ -7,7 +7,7 @@ import type { AlertService } from '../../service/alerts/alert-service.ts';
 import { findRuleState, type RuleState } from '../../service/alerts/alert-state.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import { noPrices, type PriceList } from '../prices/prices.ts';
-import { WatchedFile } from '../watched-file.ts';
+import { type WatchedFileFlag, WatchedFile } from '../watched-file.ts';
 import { parseSignedTarget, startWebhookDelivery } from './alert-webhook.ts';
 import { parseAlertmanagerTargets, startAlertmanagerDelivery } from './alertmanager.ts';
 import { createCellCheck } from './cell-check.ts';
@@ -31,7 +31,7 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
   const files: WatchedFile[] = [];
   let deliveryDeps: DeliveryDeps | null = null;
   let loops: Readonly<Record<'alertmanager' | 'webhook', readonly DeliveryLoop[]>> = { alertmanager: [], webhook: [] };
-  const watch = async <Value>(flag: string, path: string, parse: (content: string, warn: Warn) => Value) => {
+  const watch = async <Value>(flag: WatchedFileFlag, path: string, parse: (content: string, warn: Warn) => Value) => {
     let value: Value;
     const load = (content: string, warn: Warn): void => {
       value = parse(content, warn);

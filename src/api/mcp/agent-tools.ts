@@ -132,7 +132,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
         .describe(
           'Selects the calls to count, in the query syntax of find_traces. agent:, conversation: and said: select whole traces.',
         ),
-      by: z.enum(usageKeys).default('model'),
+      by: z.enum(usageKeys).default('model').describe('Key to group the calls by'),
     },
     async ({ query: queryString, by: groupKey }, _, noteGaps) => {
       const query = parseQueryParameter(queryString);

@@ -207,7 +207,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     'Searches for traces and returns a one-line summary of each, newest first.',
     {
       query: z.string().describe(queryHelp),
-      limit: z.number().int().min(1).max(maxTraces).default(defaultTraceLimit),
+      limit: z.number().int().min(1).max(maxTraces).default(defaultTraceLimit).describe('Maximum number of traces'),
       after: z.string().optional().describe('Cursor from the previous result, to continue a search'),
     },
     async ({ query: queryString, limit, after: cursor = null }) => {

@@ -77,7 +77,7 @@ export class LabeledHistogram {
   }
 }
 
-interface MetricDescriptor {
+export interface MetricDescriptor {
   readonly name: string;
   readonly help: string;
   readonly type: 'gauge' | 'counter' | 'histogram';
@@ -98,9 +98,10 @@ export function registerMetric(
 /** Registers a histogram whose series are read at each scrape. */
 export function registerHistogram(
   registry: Pick<Registry, 'registerMetric'>,
-  { name, help, read }: Pick<MetricDescriptor, 'name' | 'help'> & { readonly read: () => readonly Series[] },
+  { read, ...metric }: Omit<MetricDescriptor, 'type'> & { readonly read: () => readonly Series[] },
 ): void {
-  registerMetric(registry, { name, help, type: 'histogram' }, () => read().flatMap(toSamples));
+  const { name } = metric;
+  registerMetric(registry, { ...metric, type: 'histogram' }, () => read().flatMap(toSamples));
 
   function toSamples({ labels, durations, exemplars }: Series): object[] {
     let cumulativeCount = 0;

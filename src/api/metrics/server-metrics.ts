@@ -113,11 +113,13 @@ export class ServerMetrics {
       registerHistogram(registry, {
         name: httpDurationMetric,
         help: 'Duration of HTTP requests in seconds, from the request headers to the end of the response, by method, route and status.',
+        labelNames: this.#httpDurations.labelNames,
         read: () => this.#httpDurations.series,
       });
     registerHistogram(this.registry, {
       name: 'rpc_server_call_duration_seconds',
       help: 'Duration of gRPC exports in seconds, by method and status.',
+      labelNames: this.#grpcDurations.labelNames,
       read: () => this.#grpcDurations.series,
     });
   }

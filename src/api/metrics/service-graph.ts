@@ -278,7 +278,7 @@ export class ServiceGraph implements LogConsumer {
     const { metrics } = this.#options;
     const { registry } = metrics;
     const addHistogram = (name: string, help: string, histogram: LabeledHistogram): void =>
-      registerHistogram(registry, { name, help, read: () => histogram.series });
+      registerHistogram(registry, { name, help, labelNames: histogram.labelNames, read: () => histogram.series });
     const addCounter = (name: string, help: string, { labelNames, series }: LabeledHistogram): void =>
       registerMetric(registry, { name, help, type: 'counter', labelNames }, () => {
         this.#flushUnpairedCalls();

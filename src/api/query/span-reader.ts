@@ -10,11 +10,6 @@ import type { PermitOwner, Semaphore } from '../../platform/semaphore.ts';
 import type { FullTraceReader } from './full-trace-reader.ts';
 import { createLargeLookupSemaphore } from '../../service/lookup.ts';
 
-/** Building a tree from this many spans blocks the event loop for about 50 ms. */
-const maxSpans = 5_000;
-/** The limit is generous, because each call to an AI model repeats the long history of its conversation. */
-export const maxReadBytes = 32 * 1024 * 1024;
-
 export interface DecodedSpans {
   readonly spans: readonly DecodedSpan[];
   /** The encoded size of the pages that were read. */
@@ -72,7 +67,7 @@ export class TraceSpanReader {
         trace.release();
         await this.acquirePermit();
       }
-      isTruncated = spans.length >= maxSpans || (bytes >= maxReadBytes && !trace.isLastPage);
+      isTruncated = spans.length >= limits.decodedSpansMax || (bytes >= limits.decodedBytesMax && !trace.isLastPage);
       if (isTruncated || trace.isLastPage) break;
       for (const span of spans.slice(previousCount)) seenKeys.add(getSpanKey(span));
     }
@@ -95,14 +90,14 @@ export class TraceSpanReader {
   }
 }
 
-/** Appends the spans of a page, up to `maxSpans` in total. Yields after each span. */
+/** Appends the spans of a page, up to `limits.decodedSpansMax` in total. Yields after each span. */
 function* appendSpans(
   page: Uint8Array,
   spans: DecodedSpan[],
   seenKeys: ReadonlySet<string>,
 ): Generator<void, void, void> {
   for (const span of iterateSpans(page)) {
-    if (spans.length >= maxSpans) return;
+    if (spans.length >= limits.decodedSpansMax) return;
     // A resent span can appear on two pages.
     if (seenKeys.size === 0 || !seenKeys.has(getSpanKey(span))) spans.push(span);
     yield;

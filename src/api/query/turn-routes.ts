@@ -14,7 +14,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendJsonStream } from '../http/streaming.ts';
 import { setReadHeaders } from './freshness.ts';
 import { findOrderedTraces } from './ordered-traces.ts';
-import { maxReadBytes, type TraceSpanReader, type SpanReaderFactory, type DecodedSpans } from './span-reader.ts';
+import type { TraceSpanReader, SpanReaderFactory, DecodedSpans } from './span-reader.ts';
 import { toTraceOverview } from './search-routes.ts';
 import { openFoundTraces } from './full-trace-reader.ts';
 import { createRouter, bindParameters } from '../v1/route.ts';
@@ -79,7 +79,7 @@ async function* serializePage(
     yield* json.toChunks(serializeTurn(summary, { ...decoded, isTruncated: isIncomplete }, conversationReader));
     separator = ',';
     totalBytes += decoded.bytes;
-    if (totalBytes >= maxReadBytes) break;
+    if (totalBytes >= limits.decodedBytesMax) break;
   }
   const nextOffset = offset + traceCount;
   const hasMore = nextOffset < traces.length;

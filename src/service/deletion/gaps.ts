@@ -1,6 +1,6 @@
 /**
  * Coverage gaps of a deletion: the locations that it did not reach, and the reasons why it may have missed a match.
- * docs/deletion.md lists them.
+ * docs/gaps.md lists them.
  *
  * A response without `gaps` comes from a release that does not report them, so it never counts as complete.
  */

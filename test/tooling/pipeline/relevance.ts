@@ -46,7 +46,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/system/release-': ['test/releases/'],
   'test/system/systemd': ['cluster/systemd/'],
   'test/tooling/citations': ['*.md', 'src/'],
-  'test/tooling/generated-pages': ['docs/'],
+  'test/tooling/generated-pages': ['docs/', 'src/'],
   'test/tooling/links': ['*.md'],
   'test/tooling/manual': ['*.md'],
   'test/tooling/plants': ['src/'],

@@ -1,0 +1,227 @@
+/** The meaning and remedy of every gap. The tables are keyed by the gap types, so a new gap does not compile without an entry. */
+import type { DeletionGapReason } from '../../../src/common/api-types.ts';
+import type { Gap, NotSearchedReason } from '../../../src/common/gaps.ts';
+
+export interface GapDescription {
+  readonly meaning: string;
+  readonly remedy: string;
+}
+
+export interface ReadGapDescription<Example extends Gap = Gap> extends GapDescription {
+  readonly title: string;
+  /** The gap from which the headers, errors and exit code are computed. */
+  readonly example: Example;
+  /** The interfaces in which the gap does not occur. */
+  readonly absentFrom?: readonly ('lookups' | 'cli')[];
+}
+
+type ReadGapDescriptions = {
+  readonly [Kind in Exclude<Gap['kind'], 'not-searched'>]: ReadGapDescription<Extract<Gap, { kind: Kind }>>;
+} & { readonly [Reason in NotSearchedReason]: ReadGapDescription<{ kind: 'not-searched'; reason: Reason }> };
+
+export const readGapDescriptions: ReadGapDescriptions = {
+  'more-pages': {
+    title: 'More pages',
+    example: { kind: 'more-pages' },
+    absentFrom: ['lookups', 'cli'],
+    meaning: 'The trace is too large for one response.',
+    remedy:
+      'Follow the [`Link` header](http.md#look-up-a-trace). The Tempo API has no pages, so open the trace in the web UI instead.',
+  },
+  expired: {
+    title: 'Expired',
+    example: { kind: 'expired' },
+    meaning:
+      '[Retention](retention.md) has deleted earlier spans of the trace or, for a search, list or statistic, part of the time range. In an archive search, this includes spans that were never archived, and spans that expired under the `--archive-keep` rule of any service or tenant.',
+    remedy: 'A retry does not help. If the search did not include the [archive](archive.md), add `archive=true`.',
+  },
+  'expiry-unknown': {
+    title: 'Possibly expired',
+    example: { kind: 'expiry-unknown' },
+    meaning:
+      'A node that has joined or rebuilt its index cannot rule out yet that the trace is [partly expired](retention.md#partly-expired-traces).',
+    remedy: 'Retry when all nodes are reachable.',
+  },
+  lost: {
+    title: 'Lost archive file',
+    example: { kind: 'lost' },
+    meaning:
+      'Spans may have been in an archive file that an operator [accepted as lost](commands.md#quorate-archive-accept).',
+    remedy: 'None. The loss is permanent.',
+  },
+  'archive-unreachable': {
+    title: 'Unreachable archive',
+    example: { kind: 'archive-unreachable' },
+    meaning: 'The archive as a whole could not be read.',
+    remedy: 'Retry later. If the gap persists, check the archive with `quorate archive`.',
+  },
+  'faulty-file': {
+    title: 'Faulty archive file',
+    example: { kind: 'faulty-file', fault: { name: 'FILE', problem: 'corrupt', reason: '' } },
+    meaning:
+      'An archive file that may contain more spans is corrupt, missing or otherwise unreadable. The header lists up to five files. If no span of the trace is readable, the response is 503, and `error.skippedFiles` lists the files.',
+    remedy: '[Repair or accept the file](archive-reference.md#repair-or-accept-a-file).',
+  },
+  'cell-unreachable': {
+    title: 'Unreachable cell',
+    example: { kind: 'cell-unreachable', cell: 'CELL' },
+    meaning:
+      'A gateway served a stale read without the data of this [cell](cells.md). If the name of the cell is also a keyword of the header, it appears twice, as in `archive, cell:archive`.',
+    remedy: 'Retry when the cell is reachable.',
+  },
+  unreplicated: {
+    title: 'Unreplicated spans',
+    example: { kind: 'unreplicated', member: 'NODE' },
+    meaning:
+      'The named node may have acknowledged spans in [`ap` mode](modes.md) that the read did not cover. That can happen after a switch to `cp` mode, or in `ap` mode if a [gateway](gateway.md) could not query the node.',
+    remedy: 'Retry when the node has reconnected and replicated its spans.',
+  },
+  'records-omitted': {
+    title: 'Too many log records',
+    example: { kind: 'records-omitted' },
+    absentFrom: ['cli'],
+    meaning:
+      'The trace has more log records than can be joined to its spans ([`joinedRecordBytesMax`](limits.md)), so the later ones are omitted.',
+    remedy: 'Read the spans from `/api/v1/traces/TRACE_ID`, and the records from `/api/v1/traces/TRACE_ID/logs`.',
+  },
+  'split-records': {
+    title: 'Log records in another cell',
+    example: { kind: 'split-records' },
+    absentFrom: ['lookups'],
+    meaning:
+      'A count, aggregation or metric through a gateway depends on log records that may be in another [cell](cells.md) than their spans.',
+    remedy: 'Narrow the time range.',
+  },
+  search: {
+    title: 'Search timeout',
+    example: { kind: 'not-searched', reason: 'search' },
+    absentFrom: ['lookups', 'cli'],
+    meaning:
+      'A search in an API without pages, such as those of [Jaeger and Zipkin](integrations.md), timed out, so more traces may match.',
+    remedy: 'Narrow the time range.',
+  },
+  limit: {
+    title: 'Truncated list',
+    example: { kind: 'not-searched', reason: 'limit' },
+    absentFrom: ['lookups', 'cli'],
+    meaning: 'A list in the Jaeger, Zipkin or Tempo API has more items than the response contains.',
+    remedy: 'Raise the limit or add a filter, if the route accepts one.',
+  },
+  sample: {
+    title: 'Sample',
+    example: { kind: 'not-searched', reason: 'sample' },
+    absentFrom: ['lookups', 'cli'],
+    meaning: 'A list in the Jaeger, Zipkin or Tempo API, or a TraceQL metric, is based on a sample of the spans.',
+    remedy: 'Narrow the time range, if the route accepts one.',
+  },
+  time: {
+    title: 'Recent spans only',
+    example: { kind: 'not-searched', reason: 'time' },
+    absentFrom: ['lookups'],
+    meaning:
+      'An [aggregation](explore.md), or a query in the Jaeger, Zipkin or Tempo API, covers only the most recent spans, usually because it timed out.',
+    remedy: 'Narrow the time range, if the route accepts one.',
+  },
+};
+
+export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDescription>> = {
+  'archive-not-adopted': {
+    meaning:
+      "A [recovered](recover.md) or restored cluster has not fully taken over its archive. The files are not rewritten, and those that are newer than the cluster's Raft log are not searched.",
+    remedy:
+      'Run `quorate archive take-over`, then repeat the deletion. If the take-over cannot adopt some files, repair or remove them, and run it again.',
+  },
+  'archive-stopped': {
+    meaning: 'After `quorate archive stop`, the archive is neither searched nor rewritten.',
+    remedy: 'Start the nodes with `--archive` and repeat the deletion, or remove the files yourself.',
+  },
+  'archive-unreadable': {
+    meaning:
+      'An archive file is corrupt, truncated, missing or in cold storage. It is skipped, and the other files are processed.\n\nThe search does not read a file whose spans are still in the Raft log, so it reports such a file only if the node already knows that it is unreadable. Otherwise, `quorate deletions` reports the file later, when its rewrite fails.',
+    remedy: '[Restore the file](archive-reference.md#repair-or-accept-a-file), then repeat the deletion.',
+  },
+  backups: {
+    meaning: '[Backups](backup.md) are not searched, and each keeps the deleted traces until its next run.',
+    remedy:
+      'Run `quorate backup` for each backup, unless `--every` does so automatically. A backup can contain traces that have expired from the cluster: delete those by ID.',
+  },
+  cell: {
+    meaning: 'A gateway applies a deletion to every [cell](cells.md), but the deletion is incomplete in this one.',
+    remedy: 'Resolve the cause that the message gives, then repeat the deletion through the gateway.',
+  },
+  expired: {
+    meaning:
+      'Spans in the time range may have expired. A trace is not found if all of its matching spans have expired.',
+    remedy: 'Select the rest of such a trace by another attribute or by its ID.',
+  },
+  'hash-key': {
+    meaning:
+      'The condition uses `=` or `!=` on an attribute of `--redact-hash`, so the search matched both the value and its hash.',
+    remedy: 'None is needed.',
+  },
+  'hashed-attribute': {
+    meaning: [
+      'The condition cannot be evaluated on a value that `--redact-hash` has hashed, so the trace is not deleted. There are three causes:\n',
+      "- The test is a pattern, prefix, comparison, `text:`, `to:`, or an unquoted number such as `007` or `1.50`. If the hex digits of a span's hash could satisfy the test by chance, the span is not selected, even if another of its values matches. A broad pattern such as `*=/\\d+/`, or a `text:` value of fewer than three hex digits, could match any hash, so it selects no span that has a hashed value.",
+      '- The value was hashed with a key that the node does not have, or a map was replaced by a single hash.',
+      '- The value looks like a hash, but arrived without a [redaction stamp](deletion.md#why-a-match-can-be-missed), because it came from another program or format, or predates stamps. If it was hashed again, the result of the test is unknown unless it matches. Otherwise, `=` and `!=` treat it as a plain value, and report the gap if a scan of the newest spans finds such a value within 4 seconds.',
+    ].join('\n'),
+    remedy:
+      'Use `key="exact value"`. If the key has changed, repeat the deletion on a node with the old `--redact-key-file`. Otherwise, select the traces by another attribute.',
+  },
+  'masked-value': {
+    meaning:
+      '`--redact-cards` may have masked a value that the condition would match. This applies to card numbers, comparisons, patterns that can match a digit, and prefixes or `text:` values that could overlap a card number.',
+    remedy: 'The rest of the trace is still stored. Select it by another attribute or by its ID.',
+  },
+  'node-behind': {
+    meaning:
+      'A connected node has not applied the deletion after 7 seconds. Stale reads on that node return the traces until it catches up.',
+    remedy: 'Run `quorate deletions` until the node has applied the deletion.',
+  },
+  'node-down': {
+    meaning:
+      'A node is down or partitioned. In `cp` mode, every span that it has acknowledged is also stored on other nodes, so the search misses nothing. The gap does not change the exit code, although **stale reads on that node can return the traces** until it reconnects.',
+    remedy: 'Reconnect the node, which then applies the deletion. If you remove the node instead, erase its disk.',
+  },
+  'old-version': {
+    meaning:
+      'The server or a cell is older than 0.7.0, and does not report gaps. As an exception, a deletion by ID exits with code 0 if you send it directly to the older node and the cluster has no archive.',
+    remedy: '[Upgrade](upgrade.md), then repeat the deletion.',
+  },
+  'other-tenants': {
+    meaning:
+      'A token for all [tenants](tenants.md) (`*`) selected none, so only `default` was searched. Another tenant has data in the time range or, for a deletion by ID, in that trace.\n\nIf a gateway grants a token `*`, but the nodes restrict it to listed tenants, deletions and `quorate tenants` report this gap even with `--all-tenants`.',
+    remedy:
+      "Use `--all-tenants`, or select a tenant with `--tenant` or the `X-Scope-OrgID` header. `--tenant default` limits the deletion deliberately. If the nodes restrict the token, select a tenant, or grant it `*` in the nodes' `--auth` file.",
+  },
+  'pattern-limit': {
+    meaning:
+      'The search encountered a value that is too long for a complex pattern, and matched only its start. A pattern is complex if it uses `{n}`, or has more than 12 wildcards, classes and alternatives in total. A deletion examines 16 times as many bytes of each value as an [ordinary search](limits.md) does, up to 256 KiB.',
+    remedy: 'Simplify the pattern. A simple pattern is matched against the entire value.',
+  },
+  'removed-attribute': {
+    meaning:
+      '`--redact` or `--redact-prompts` may have removed data that the condition refers to. This includes an entry at any depth of a map or array. `text:`, `said:` and `*=` refer to all attributes.',
+    remedy: 'The rest of the trace is still stored. Select it by another attribute or by its ID.',
+  },
+  'stale-read': {
+    meaning:
+      'The node is in `ap` mode and cannot reach a leader, so its Raft log may be out of date. In `cp` mode, the request fails with 503 instead.',
+    remedy: 'Repeat the deletion once the cluster has a quorum.',
+  },
+  'time-range': {
+    meaning: 'Because of `--from`, `--to` or `last:`, only spans that started in that range count as matches.',
+    remedy: 'To search all spans, omit the range.',
+  },
+  'uncopied-spans': {
+    meaning:
+      'A node may have unreplicated spans, which are not searched. In [`ap` mode](modes.md), this is any node that is down, is partitioned, or has not replicated its acknowledged spans within 5 seconds. After a switch to `cp` mode, it is any node that still has unreplicated spans.',
+    remedy:
+      'Repeat the `--where` deletion once every node is connected and has replicated its spans. Deleting by ID does cover these spans, and exits with code 0.',
+  },
+  'unknown-tenant': {
+    meaning: 'The selected tenant has no data, and has never deleted any spans.',
+    remedy: 'Check its name with `quorate tenants`.',
+  },
+};
