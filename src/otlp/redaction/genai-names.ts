@@ -3,7 +3,7 @@
  * keeps. Text is removed unless its name is listed here, so a new content attribute of an SDK needs no change. A
  * trailing `*` matches any suffix.
  *
- * docs/agents.md describes these lists to operators.
+ * docs/redaction.md describes these lists to operators.
  */
 import { addressKeys } from '../address-keys.ts';
 import { genAiKeys, callKindKeys } from '../agents/genai-keys.ts';
