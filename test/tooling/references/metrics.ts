@@ -24,7 +24,7 @@ const sections: readonly { readonly title: string; readonly pattern: RegExp; rea
   {
     title: 'Tenants and clients',
     pattern: /^(tenant|client)_/,
-    note: 'The tenant counters require [tenants](tenants.md), and the client counters require `--auth`. Each server counts only the requests that it received itself.',
+    note: 'The tenant counters require [tenants](tenants.md), and the client counters require `--auth`. Each server counts only the requests that it received itself. A read that selects several tenants counts once for each. Rejected spans and log records are not counted if the whole export is rejected. Rate limits apply to the received bytes.',
   },
   {
     title: 'Security',
