@@ -82,12 +82,18 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
     if (callSelection === null) return [];
     const steps = createSingleStep(0, clock.nowMs() + dayMs);
     const request = { calls: callSelection, steps, by: 'model', estimateCost } as const;
-    const { usage, searchedToNs } = await reads.searches.aggregateUsage(request, null);
+    const { usage, searchedToNs, gaps } = await reads.searches.aggregateUsage(request, null);
     const sinceClause = searchedToNs === null ? '' : ` since ${formatIsoTime(searchedToNs)}`;
     const lines = usage.map((entry) => `- ${quoteName(entry.model ?? 'unknown')}: ${formatUsage(entry, 'model')}`);
+    const gapNotes = describeGaps(gaps, 'time range');
     return lines.length === 0
-      ? []
-      : [`Usage for the whole conversation${sinceClause}, by model:`, ...lines, ...describeMissingPrices(usage)];
+      ? gapNotes
+      : [
+          `Usage for the whole conversation${sinceClause}, by model:`,
+          ...lines,
+          ...describeMissingPrices(usage),
+          ...gapNotes,
+        ];
   };
 
   addTool(

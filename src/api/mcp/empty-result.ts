@@ -2,6 +2,7 @@
  * Explains an empty result. An agent interprets a response literally, so the explanation states which time range was
  * searched, which names do not exist, and what to try next.
  */
+import { isPermanentGap } from '../../common/gaps.ts';
 import { findNearestName } from '../../common/nearest-name.ts';
 import { hourMs, nsPerMs } from '../../common/units.ts';
 import { allCalls } from '../../query/analysis/agent-usage.ts';
@@ -74,8 +75,15 @@ interface KnownNames {
 type Lookback = { readonly lastMs: number; readonly nowMs: number };
 
 async function listServiceNames({ statistics }: TraceReadApi, { lastMs, nowMs }: Lookback): Promise<KnownNames> {
-  const { result } = await statistics.computeCallRates(null, createSingleStep(nowMs - lastMs, nowMs), serviceGrouping);
-  return { names: result.series.map(({ name }) => name), isComplete: result.summarisedFrom === null && !result.more };
+  const { result, gaps } = await statistics.computeCallRates(
+    null,
+    createSingleStep(nowMs - lastMs, nowMs),
+    serviceGrouping,
+  );
+  return {
+    names: result.series.map(({ name }) => name),
+    isComplete: result.summarisedFrom === null && !result.more && gaps.every(isPermanentGap),
+  };
 }
 
 async function listCallNames(
@@ -85,10 +93,10 @@ async function listCallNames(
 ): Promise<KnownNames> {
   const steps = createSingleStep(nowMs - lastMs, nowMs);
   const request = { calls: allCalls, steps, by: groupKey, estimateCost: () => null };
-  const { usage, searchedToNs, hasMore } = await searches.aggregateUsage(request, null);
+  const { usage, searchedToNs, hasMore, gaps } = await searches.aggregateUsage(request, null);
   return {
     names: [...new Set(usage.flatMap(({ value }) => value ?? []))],
-    isComplete: searchedToNs === null && !hasMore,
+    isComplete: searchedToNs === null && !hasMore && gaps.every(isPermanentGap),
   };
 }
 

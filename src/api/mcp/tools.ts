@@ -334,12 +334,11 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
 
   const loadTrace = async (id: string, reader: TraceSpanReader): Promise<LoadedTrace> => {
     const traceId = parseTraceId(id);
-    const trace = await FullTraceReader.open(reads, traceId, null);
-    if (trace === null)
-      throw new QuorateError(
-        'not-found',
-        `Trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted.`,
-      );
+    const trace = await FullTraceReader.openOrListGaps(reads, traceId, null);
+    if (!(trace instanceof FullTraceReader)) {
+      const message = `Trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted.`;
+      throw new QuorateError('not-found', [message, ...describeGaps(trace)].join(' '));
+    }
     const { spans, bytes, isTruncated } = await reader.read(trace);
     return {
       spans,
@@ -375,7 +374,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       }
       const span = spans.find((candidate) => candidate.spanId.startsWith(spanId.toLowerCase()));
       if (span === undefined) return [...notes, `The trace has no span ${toSingleLine(spanId)}.`].join('\n');
-      if (attribute !== undefined) return formatAttributePage(span, attribute, from);
+      if (attribute !== undefined) return [...notes, formatAttributePage(span, attribute, from)].join('\n');
       const descendants = findDescendants(spans, span);
       return [
         ...notes,

@@ -53,9 +53,19 @@ export class FullTraceReader {
     traceId: string,
     consistency: Consistency | null,
   ): Promise<FullTraceReader | null> {
+    const result = await FullTraceReader.openOrListGaps(source, traceId, consistency);
+    return result instanceof FullTraceReader ? result : null;
+  }
+
+  /** Like `open`, but returns the gaps of the lookup instead of null, because the trace may be in one of them. */
+  static async openOrListGaps(
+    source: TraceSource,
+    traceId: string,
+    consistency: Consistency | null,
+  ): Promise<FullTraceReader | readonly Gap[]> {
     const id = Buffer.from(traceId, 'hex');
     const firstPage = await source.read(id, consistency, { contents: 'both' });
-    if (firstPage.trace === null) return null;
+    if (firstPage.trace === null) return firstPage.gaps;
     const reader = new FullTraceReader(source, id, firstPage);
     try {
       await reader.#readLogRecords();

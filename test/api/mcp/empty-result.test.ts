@@ -2,12 +2,17 @@
 import { expect, test } from 'vitest';
 import { explainUnknownName } from '../../../src/api/mcp/empty-result.ts';
 import type { ModelUsage } from '../../../src/common/api-types.ts';
+import type { Gap } from '../../../src/common/gaps.ts';
 import type { TraceReadApi } from '../../../src/service/trace-store.ts';
 
 /** Returns fake reads whose usage report lists `tools`. A non-null `searchedToNs` marks the scan as incomplete. */
-const createReads = (tools: readonly string[], searchedToNs: bigint | null): TraceReadApi => {
+const createReads = (
+  tools: readonly string[],
+  searchedToNs: bigint | null,
+  gaps: readonly Gap[] = [],
+): TraceReadApi => {
   const usage = tools.map((value) => ({ value }) as ModelUsage);
-  const searches = { aggregateUsage: () => Promise.resolve({ usage, searchedToNs, hasMore: false }) };
+  const searches = { aggregateUsage: () => Promise.resolve({ usage, searchedToNs, hasMore: false, gaps }) };
   return { searches } as unknown as TraceReadApi;
 };
 const explain = (text: string, tools: readonly string[], searchedToNs: bigint | null = null): Promise<string | null> =>
@@ -27,4 +32,11 @@ test('reports that a name does not exist only after a complete scan, and suggest
   );
   expect(await explain('pay_credit', ['pay_credit'])).toBeNull();
   expect(await explain('pay', ['pay_credit'])).toContain('Did you mean tool:"pay_credit"?');
+});
+
+test.each(['service', 'tool'] as const)('does not rule out a %s if the list of names has a gap', async (keyword) => {
+  const gaps = [{ kind: 'cell-unreachable', cell: 'eu' }] as const;
+  const statistics = { computeCallRates: async () => ({ result: { series: [], summarisedFrom: null }, gaps }) };
+  const reads = { ...createReads([], null, gaps), statistics } as unknown as TraceReadApi;
+  expect(await explainUnknownName(reads, { keyword, text: 'refund' }, { lastMs: 60_000, nowMs: 60_000 })).toBeNull();
 });
