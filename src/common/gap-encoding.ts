@@ -84,6 +84,10 @@ const isFetchHeaders = (headers: ResponseHeaders): headers is Headers => typeof 
 export const listMissingCells = (headers: ResponseHeaders): string[] =>
   selectGaps(parseGapHeaders(headers), 'cell-unreachable').map(({ cell }) => cell);
 
+/** Valid only for the response to a count, in which `search` stands for the gap `split-records`. */
+export const hasSplitRecordsHeader = (headers: ResponseHeaders): boolean =>
+  selectGaps(parseGapHeaders(headers), 'not-searched').some(({ reason }) => reason === 'search');
+
 /** The gaps that a search discovers while it runs, when a streamed response has already sent its headers. */
 export interface GapFields {
   readonly expired?: true;

@@ -11,6 +11,8 @@ import { createPage } from './render.ts';
 import { NoSpans } from '../../ui/views/services/no-spans.tsx';
 import { Neighbors } from '../../ui/views/services/neighbors.tsx';
 import { describeEmptyComparison } from '../../ui/views/traces/per-operation-differences.ts';
+import { ExplanationTable } from '../../ui/views/traces/explanation-table.tsx';
+import type { SearchCriteria } from '../../ui/views/traces/search.ts';
 import { getChartCoverage } from '../../ui/views/traces/chart-coverage.ts';
 
 test.each([
@@ -103,4 +105,20 @@ test.each([
     'utc',
   );
   expect(coverage.completeFromMs).toBe(expectedMs);
+});
+
+test.each([
+  [{}, false],
+  [{ 'quorate-partial': 'search' }, true],
+])('with the headers %j, the comparison table warns of log records in another cell: %s', async (headers, hasGap) => {
+  const table = h(ExplanationTable, {
+    comparison: { query: '', inside: 50, outside: 50, differences: [], sampled: false },
+    parameters: {},
+    group: { id: 'found', name: 'matching traces', parameters: {} },
+    groups: [],
+    criteria: { q: 'log.severity=error' } as SearchCriteria,
+  });
+  const text = await createPage(() => ({ groups: [] }), headers).show(table);
+  expect(text.includes('in another cell')).toBe(hasGap);
+  expect(text.includes('No differences were found')).toBe(!hasGap);
 });

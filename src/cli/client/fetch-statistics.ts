@@ -1,6 +1,6 @@
 /** Fetches counts over a time range. */
-import { parseGapHeaders } from '../../common/gap-encoding.ts';
-import { describeGaps, isPermanentGap, selectGaps, splitRecordsMessage } from '../../common/gaps.ts';
+import { hasSplitRecordsHeader, parseGapHeaders } from '../../common/gap-encoding.ts';
+import { describeGaps, isPermanentGap, splitRecordsMessage } from '../../common/gaps.ts';
 import { fetchResponse, parseJsonBody } from './fetch-json.ts';
 
 /** Like `fetchJson`, but warns on stderr if part of the time range has expired, or log records may be missing. */
@@ -8,8 +8,7 @@ export async function fetchStatistics(url: string, path: string): Promise<unknow
   const { headers, body } = await fetchResponse(url, path);
   const gaps = parseGapHeaders(headers);
   for (const warning of describeGaps(gaps.filter(isPermanentGap), 'time range')) process.stderr.write(`${warning}\n`);
-  // In the header of a count, `search` stands for the gap `split-records`.
-  if (selectGaps(gaps, 'not-searched').some(({ reason }) => reason === 'search')) {
+  if (hasSplitRecordsHeader(headers)) {
     process.stderr.write(`${splitRecordsMessage}\n`);
     process.exitCode = 1;
   }

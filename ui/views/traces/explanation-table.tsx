@@ -1,7 +1,10 @@
 /** A table of everything that distinguishes a group of traces from the rest, overall and within each operation. */
 import './explanation.css';
+import type { GroupsResponse } from '../../../src/common/api-types.ts';
+import { hasSplitRecordsHeader } from '../../../src/common/gap-encoding.ts';
+import { splitRecordsMessage } from '../../../src/common/gaps.ts';
 import { replaceParameters, navigate } from '../../router.ts';
-import { getJson } from '../../api.ts';
+import { buildRequestPath, getJson, sendRequest } from '../../api.ts';
 import { capitalize } from '../../format.ts';
 import { Card } from '../../shared/layout.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
@@ -31,8 +34,21 @@ export function ExplanationTable(props: Explanation & { readonly criteria: Searc
             { ...parameters, q: setLastCondition(query, parseLastCondition(criteria.q)) },
             signal,
           ),
-        fetchOperations: () =>
-          getJson('/api/v1/groups', { q: parameters['q'], by: 'operation', from, to, over, upTo }, signal),
+        fetchOperations: async () => {
+          const path = buildRequestPath('/api/v1/groups', {
+            q: parameters['q'],
+            by: 'operation',
+            from,
+            to,
+            over,
+            upTo,
+          });
+          const response = await sendRequest(path, { signal });
+          return {
+            ...((await response.json()) as GroupsResponse),
+            hasSplitRecords: hasSplitRecordsHeader(response.headers),
+          };
+        },
       },
       onPartial,
     ),
@@ -99,6 +115,7 @@ export function ExplanationTable(props: Explanation & { readonly criteria: Searc
       </table>
       <p class="quiet" role="status">
         {describeStatus()}
+        {value?.hasSplitRecords === true ? ` ${splitRecordsMessage}` : null}
       </p>
     </Card>
   );

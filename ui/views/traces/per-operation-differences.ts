@@ -30,13 +30,15 @@ export interface PerOperationResult {
   readonly comparedCount: number;
   /** Whether any operation was sampled or left out. */
   readonly isPartial: boolean;
+  /** Whether the list of operations has the gap `split-records`. */
+  readonly hasSplitRecords?: boolean;
 }
 
 /** The API calls that the comparison makes. Tests supply a fake. */
 export interface ComparisonApi {
   /** `query` selects one operation. */
   readonly compare: (query: string) => Promise<Differences>;
-  readonly fetchOperations: () => Promise<Pick<GroupsResponse, 'groups'>>;
+  readonly fetchOperations: () => Promise<Pick<GroupsResponse, 'groups'> & Pick<PerOperationResult, 'hasSplitRecords'>>;
 }
 
 /**
@@ -67,8 +69,13 @@ export async function compareByOperation(
   { compare, fetchOperations }: ComparisonApi,
   onProgress: (result: PerOperationResult) => void,
 ): Promise<PerOperationResult> {
-  let result: PerOperationResult = { findings: [], comparedCount: 0, isPartial: false };
-  const { groups } = await fetchOperations();
+  const { groups, hasSplitRecords = false } = await fetchOperations();
+  let result: PerOperationResult = {
+    findings: [],
+    comparedCount: 0,
+    isPartial: hasSplitRecords,
+    ...(hasSplitRecords && { hasSplitRecords }),
+  };
   // If there is only one operation, a per-operation comparison would repeat the overall comparison.
   if (groups.length < 2) return result;
   const reportedKeys = new Set(overallComparison.differences.map(getDifferenceKey));
@@ -83,6 +90,7 @@ export async function compareByOperation(
     );
     const finding = { operation, query, inside, outside, differences: causes.slice(0, maxCauses) };
     result = {
+      ...result,
       findings: causes.length === 0 ? result.findings : [...result.findings, finding],
       comparedCount: result.comparedCount + (hasEnoughToCompare({ inside, outside }) ? 1 : 0),
       isPartial: result.isPartial || response.sampled || candidates.length > maxOperations,
