@@ -117,9 +117,9 @@ export const limits = {
   patternCharactersMax: 1_024,
   /** Maximum length of one regular expression after its repetitions are expanded. */
   patternSizeMax: 500,
-  /** A complex regular expression is matched against at most this many bytes of a value. */
+  /** A deletion matches a complex regular expression against at most 16 times this many bytes of a value. Other queries match the whole value. */
   patternTextBytesMax: 16 * KiB,
-  /** Work budget for one regular expression match: input bytes multiplied by compiled instructions. The input is truncated to fit, so that no match can stall the node. */
+  /** Work budget for one regular expression match: input bytes multiplied by compiled instructions. A longer input is passed to the bit-parallel matcher. */
   patternWorkMax: 512 * KiB,
   /** Maximum number of services or operations in one statistics response. */
   statisticsSeriesMax: 1_000,

@@ -3,6 +3,7 @@ import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/cli
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import { Shop } from '../../demo/shop.ts';
 import { methodRoles } from '../../src/api/otlp/grpc-server.ts';
+import { searchPage } from '../../src/api/v1/schemas/traces.ts';
 import { errorCodes } from '../../src/common/errors.ts';
 import { SignalProxy } from '../../src/gateway/signal-proxy.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
@@ -28,6 +29,8 @@ export async function listHttpContract(
   for (const method of Object.keys(methodRoles)) lines.add(`gRPC ${method}`);
   for (const method of new SignalProxy({ metrics: '', logs: '' }).grpcHandlers.keys())
     lines.add(`gateway gRPC ${method}`);
+  // No response here has this field: a gateway passes it on from older cells (see test/api/query/gaps.test.ts).
+  lines.add(`GET /api/v1/traces 200 patternBytes: ${typeof searchPage.shape.patternBytes.parse(1)}`);
   const describeMetrics = recordMetrics();
   let serverPrefix = '';
   recordRoutes(lines, () => serverPrefix);

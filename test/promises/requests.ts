@@ -32,7 +32,6 @@ export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
     'order=longest&limit=1',
     'order=oldest&limit=1&columns=service&matching=1',
     'q=servce:payment',
-    'q=http.route=/o{1}/',
   ],
   '/api/v1/traces/differences': [
     `q=service:payment&failed=true&${rangeParams}`,

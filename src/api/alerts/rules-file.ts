@@ -203,12 +203,8 @@ function parseRuleQuery(text: string): TraceCondition {
   // YAML keeps these quotes, so the rule would search for its own text.
   if (/^[\u2018\u201C].*[\u2019\u201D]$/s.test(text))
     throw new Error('replace the typographic quotes with single quotes');
-  const { traces, lastMs, patternBytes } = parseQuery(text);
+  const { traces, lastMs } = parseQuery(text);
   if (lastMs !== null) throw new Error('a rule cannot use `last:`. Use `after` or `window` instead');
-  if (patternBytes !== undefined)
-    throw new Error(
-      `a pattern is so complex that only ${patternBytes} bytes of each value would be tested: simplify it, and avoid counts such as {3}`,
-    );
   return traces;
 }
 

@@ -50,7 +50,7 @@ export async function searchRoutes(
     const { searches } = reads;
     if (order !== 'newest') {
       const { traces, end, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
-      const pageEnd = toPageEnd(end, search);
+      const pageEnd = toPageEnd(end);
       setReadHeaders(reply, store.id, freshness);
       const rankedTraces = traces.map(formatTrace);
       if (!isStreaming) return { traces: rankedTraces, ...pageEnd };
@@ -72,7 +72,7 @@ export async function searchRoutes(
       reply,
       pageEnd.gaps.filter((gap) => !isPermanentGap(gap)),
     );
-    return { traces: traces.map(formatTrace), ...toPageEnd(pageEnd, search) };
+    return { traces: traces.map(formatTrace), ...toPageEnd(pageEnd) };
   });
   serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal, request }) => {
     // An estimate does not need a quorum.
@@ -108,17 +108,13 @@ function sendLines(
     void results.return({ next: null, searchedToNs: null, isTruncated: true, gaps: [] }).catch(() => undefined);
   if (search.archive === undefined) onDisconnect(reply, cancel);
   else search.archive.addEventListener('abort', cancel);
-  return sendStream(reply, formatLines(results, search, formatTrace));
+  return sendStream(reply, formatLines(results, formatTrace));
 }
 
-async function* formatLines(
-  results: TraceStream,
-  search: SearchPageRequest,
-  formatTrace: TraceFormatter,
-): AsyncGenerator<string, void, void> {
+async function* formatLines(results: TraceStream, formatTrace: TraceFormatter): AsyncGenerator<string, void, void> {
   for (;;) {
     const step = await results.next();
-    yield `${JSON.stringify(step.done === true ? toPageEnd(step.value, search) : formatTrace(step.value))}\n`;
+    yield `${JSON.stringify(step.done === true ? toPageEnd(step.value) : formatTrace(step.value))}\n`;
     if (step.done === true) return;
   }
 }
@@ -142,10 +138,13 @@ export function toTraceOverview(summary: TraceSummary): TraceOverview {
   };
 }
 
-function toPageEnd(
-  { next, searchedToNs, isTruncated, gaps }: SearchPageEnd,
-  { query: { patternBytes } }: SearchPageRequest,
-): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {
+function toPageEnd({
+  next,
+  searchedToNs,
+  isTruncated,
+  gaps,
+  patternBytes,
+}: SearchPageEnd): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {
   return {
     searchedTo: searchedToNs === null ? null : String(searchedToNs),
     next,

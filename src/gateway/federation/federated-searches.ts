@@ -86,6 +86,7 @@ interface CellPage extends GapFields {
   /** The time, in nanoseconds, down to which the cell has searched. */
   readonly searchedTo: string | null;
   readonly next: string | null;
+  readonly patternBytes?: number;
 }
 
 /** What a search collects from the cells besides traces. */
@@ -95,6 +96,8 @@ interface SearchState {
   readonly tokenSnapshot?: ReadonlyMap<string, LogIndex> | undefined;
   /** The gaps that any cell has reported. */
   gaps: readonly Gap[];
+  /** See `SearchPageEnd.patternBytes`. */
+  patternBytes?: number | undefined;
   /** The IDs of traces found in a cell's archive. Null if archives are not searched. */
   readonly archivedTraceIds: Set<string> | null;
 }
@@ -242,7 +245,8 @@ export class FederatedSearchService implements NodeSearches {
         { traces, time, limit: request.limit, after: continuation?.position ?? null },
         { ...options, ...(request.visit && { visit: request.visit }) },
       );
-      const { next, ...end } = yield* markArchived(results, state.archivedTraceIds ?? new Set());
+      const { next, ...progress } = yield* markArchived(results, state.archivedTraceIds ?? new Set());
+      const end = { ...progress, patternBytes: state.patternBytes };
       if (next === null) return { ...end, next, gaps: state.gaps };
       const token = encodePageToken(request.query, { snapshot: emptyReadSnapshot, time, position: next });
       return { ...end, next: encodeFederatedToken(token, state.snapshot), gaps: selectGaps(state.gaps, 'faulty-file') };
@@ -340,7 +344,8 @@ async function* findCandidatesInCell(
     const request = { ...parameters, limit, after };
     const response = await retryWhileBehind(() => fetchPage(cell, request, fanOut, state), minIndex, fanOut.clock);
     if (response === null) return;
-    const { traces, searchedTo, next, ...gapFields } = parseJsonBody(response) as CellPage;
+    const { traces, searchedTo, next, patternBytes, ...gapFields } = parseJsonBody(response) as CellPage;
+    state.patternBytes ??= patternBytes;
     // The cell's search covered the log at least up to this index. Spans that arrive later appear on no page.
     if (!state.snapshot.has(cell)) state.snapshot.set(cell, getAppliedIndex(response));
     state.gaps = mergeGaps(state.gaps, addCellToGaps(cell, parseGapFields(gapFields).filter(isRelevant)));

@@ -19,7 +19,7 @@ export function compileStringTest(test: StringTest): StringPredicate {
 function compilePatternTest({ pattern, prefixLimit }: PatternTest): StringPredicate {
   const compiled = compilePattern(pattern);
   const { requiredSubstring } = compiled;
-  const maxBytes = compiled.maxBytes * (prefixLimit?.workFactor ?? 1);
+  const maxBytes = prefixLimit === undefined ? Infinity : compiled.maxBytes * prefixLimit.workFactor;
   // These assertions can match at the truncation point although they do not match in the whole string.
   const dependsOnEnd = /\$|\\[zbB]/.test(pattern);
   return (bytes, start, end) => {

@@ -58,10 +58,10 @@ const maxAttemptedCharacters = 2 * limits.queryCharactersMax;
 
 /** Throws a `QueryError`, and no other error, if `text` is not a valid query. */
 export function parseQuery(text: string): Query {
-  const maxBytesByPattern = new Map<string, number>();
+  const validPatterns = new Set<string>();
   const tryParse = (candidate: string): Query | ParseError => {
     try {
-      return new QueryParser(candidate, maxBytesByPattern).parse();
+      return new QueryParser(candidate, validPatterns).parse();
     } catch (error) {
       if (error instanceof ParseError) return error;
       throw error;
@@ -104,8 +104,8 @@ class QueryParser {
   #tokens: readonly QueryToken[];
   #position = 0;
 
-  constructor(text: string, maxBytesByPattern: Map<string, number>) {
-    this.#source = new QuerySource(text, maxBytesByPattern);
+  constructor(text: string, validPatterns: Set<string>) {
+    this.#source = new QuerySource(text, validPatterns);
     if (text.length > limits.queryCharactersMax)
       throw new ParseError(
         { start: limits.queryCharactersMax, end: text.length },
@@ -118,9 +118,7 @@ class QueryParser {
     const [lookbackToken, duplicateToken] = this.#extractTopLevel('last');
     if (duplicateToken !== undefined)
       throw new ParseError(duplicateToken, '`last:` can appear only once.', [this.#source.removeRange(duplicateToken)]);
-    const { minPatternBytes } = this.#source;
-    const ast = { traces: this.#parseTraces(), lastMs: lookbackToken?.ms ?? null };
-    return minPatternBytes === Infinity ? ast : { ...ast, patternBytes: minPatternBytes };
+    return { traces: this.#parseTraces(), lastMs: lookbackToken?.ms ?? null };
   }
 
   #parseTraces(): TraceCondition {
@@ -312,7 +310,7 @@ class QueryParser {
 /** Wraps span conditions in braces. Each trace-scoped keyword gets its own pair. */
 function wrapInBraces(unbracedConditions: string): string {
   try {
-    const ast = new QueryParser(unbracedConditions, new Map()).parse();
+    const ast = new QueryParser(unbracedConditions, new Set()).parse();
     if (ast.traces.kind === 'some') return `{${unbracedConditions}}`;
     return ast.traces.kind === 'or' ? `(${formatQuery(ast)})` : formatQuery(ast);
   } catch (error) {

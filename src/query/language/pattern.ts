@@ -1,13 +1,14 @@
 /**
- * Compiles RE2 patterns. A simple pattern costs less than 0.1 µs per byte, and is tested against whole strings. The
- * cost of a complex pattern can grow with the product of string length and pattern size, so both are limited to keep a
- * single test from taking seconds.
+ * Compiles RE2 patterns. A simple pattern typically costs less than 0.1 µs per byte. The cost of a complex pattern can
+ * grow with the product of string length and pattern size, so its size is limited, and long strings are passed to
+ * `BitParallelMatcher`.
  */
 import { RE2JS } from 're2js';
 import { limits } from '../../common/limits.ts';
+import { BitParallelMatcher, type Instruction, opcodes, type PatternProgram } from './bit-parallel-matcher.ts';
 
 export interface Pattern {
-  /** The maximum number of leading bytes of a string to test, or Infinity. Larger patterns have lower limits. */
+  /** The length above which a string is long, or Infinity if the pattern is simple. It is lower for larger patterns. */
   readonly maxBytes: number;
   /** Whether the pattern matches anywhere in the string. */
   readonly test: (text: string) => boolean;
@@ -40,11 +41,14 @@ export function compilePattern(pattern: string): Pattern {
       `Invalid regular expression (RE2 syntax): ${reason}. To match literal text, put it in quotes.`,
     );
   }
+  const maxBytes = isSimple(pattern)
+    ? Infinity
+    : Math.min(limits.patternTextBytesMax, Math.floor(limits.patternWorkMax / compiled.programSize()));
+  let longStringMatcher: BitParallelMatcher | undefined;
   return {
-    maxBytes: isSimple(pattern)
-      ? Infinity
-      : Math.min(limits.patternTextBytesMax, Math.floor(limits.patternWorkMax / compiled.programSize())),
-    test: (text) => compiled.test(text),
+    maxBytes,
+    test: (text) =>
+      (text.length <= maxBytes ? compiled : (longStringMatcher ??= new BitParallelMatcher(compiled))).test(text),
     requiredSubstring: findRequiredLiteral(compiled),
   };
 }
@@ -69,21 +73,10 @@ function findRequiredLiteral(compiled: RE2JS): Buffer | null {
   return longest;
 }
 
-/** An instruction of the NFA that RE2JS compiles. */
-interface Instruction {
-  readonly op: number;
-  readonly out: number;
-  readonly arg: number;
-  matchRune(codePoint: number): boolean;
-}
-
-/** Opcodes of RE2JS instructions, which the library does not export. `alternations` branch to `out` and `arg`. */
-const opcodes = { alternations: [1, 2], fail: 5, match: 6, characters: [8, 9] };
-
 /** Returns false only if a valid pattern cannot match any string that consists of the characters in `alphabet`. */
 export function mayMatchAlphabet(pattern: string, alphabet: string): boolean {
   if (estimateExpandedSize(pattern) > limits.patternSizeMax) return true;
-  const program = RE2JS.compile(pattern).re2().prog as { readonly start: number; readonly inst: Instruction[] };
+  const program = RE2JS.compile(pattern).re2().prog as PatternProgram;
   const codePoints = Array.from(alphabet, (character) => character.codePointAt(0) ?? 0);
   // Iteration also visits the elements that are added to the set.
   const reachable = new Set([program.start]);
@@ -128,15 +121,28 @@ function compileNameList(pattern: string): Pattern | null {
     inner = anchored ?? plain ?? inner;
   }
   if (!alternativesPattern.test(inner) || (!isAnchored && pattern.length <= limits.patternSizeMax)) return null;
+  // A run of wildcards is traversed at every position of any string, whereas a literal usually fails at once.
+  if (!isAnchored && (inner.match(/\.(?=\.)/g)?.length ?? 0) > limits.patternSizeMax) return null;
   const source = inner.replaceAll(/\\(.)|\./g, (_, escaped?: string) =>
     escaped === undefined ? '[^\\n]' : `\\x${escaped.charCodeAt(0).toString(16)}`,
   );
   const compiled = new RegExp(isAnchored ? `^(?:${source})$` : source, flags);
+  if (inner.split('|').some((name) => name.length > limits.patternSizeMax) && !canExecute(compiled)) return null;
   const maxBytes = Math.min(
     limits.patternTextBytesMax,
     Math.floor((nativeSpeedup * limits.patternWorkMax) / pattern.length),
   );
   return { maxBytes: isAnchored ? Infinity : maxBytes, test: (text) => compiled.test(text), requiredSubstring: null };
+}
+
+/** V8 compiles an expression on first use, separately for Latin-1 and other text. A huge name overflows its stack. */
+function canExecute(expression: RegExp): boolean {
+  try {
+    for (const text of ['a', '\u0100']) expression.test(text);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /**

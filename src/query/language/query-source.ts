@@ -50,15 +50,13 @@ export const quoteForMessage = (text: string): string => `\`${text.length > 60 ?
 
 export class QuerySource {
   readonly text: string;
-  readonly #maxBytesByPattern: Map<string, number>;
+  readonly #validPatterns: Set<string>;
   #patternCharacters = 0;
-  /** The lowest `maxBytes` among the patterns read so far. */
-  minPatternBytes = Infinity;
 
-  /** `maxBytesByPattern` caches the `maxBytes` of the patterns that have compiled, across attempts to parse. */
-  constructor(text: string, maxBytesByPattern: Map<string, number>) {
+  /** `validPatterns` caches the patterns that have compiled, across attempts to parse. */
+  constructor(text: string, validPatterns: Set<string>) {
     this.text = text;
-    this.#maxBytesByPattern = maxBytesByPattern;
+    this.#validPatterns = validPatterns;
   }
 
   /** Reads the value at `start`, whose term begins at `termStart`. */
@@ -156,17 +154,15 @@ export class QuerySource {
         value,
         `The regular expressions in this query are too long. The combined limit is ${limits.patternCharactersMax} characters.`,
       );
-    let maxBytes = this.#maxBytesByPattern.get(value.text);
     try {
-      maxBytes ??= compilePattern(value.text).maxBytes;
+      if (!this.#validPatterns.has(value.text)) compilePattern(value.text);
     } catch (error) {
       if (!(error instanceof PatternError)) throw error;
       throw new ParseError(value, error.message, [
         this.replaceRange(value, quoteQueryString(this.text.slice(value.start, value.end))),
       ]);
     }
-    this.#maxBytesByPattern.set(value.text, maxBytes);
-    this.minPatternBytes = Math.min(this.minPatternBytes, maxBytes);
+    this.#validPatterns.add(value.text);
   }
 
   /** Reads the quoted string at `start`, or returns null if there is no quote. */

@@ -15,8 +15,6 @@ export interface Query {
   readonly traces: TraceCondition;
   /** `last:1h` selects only spans that started within the last hour. If null, the request's time range applies. */
   readonly lastMs: number | null;
-  /** Present if a pattern is tested against only this many leading bytes of each value (see pattern.ts). */
-  readonly patternBytes?: number;
 }
 
 export type TraceCondition =
@@ -153,9 +151,9 @@ export type StringTest =
 export interface PatternTest {
   readonly kind: 'pattern';
   readonly pattern: string;
-  /** Lets the caller detect when a complex pattern was tested against only a prefix of a string (see pattern.ts). */
+  /** If present, a complex pattern is tested against only a prefix of a long string (see pattern.ts). */
   readonly prefixLimit?: {
-    /** Multiplies the default limit on the bytes that are tested. */
+    /** The length of the prefix, as a multiple of `Pattern.maxBytes`. */
     readonly workFactor: number;
     /** Called if the result depends on the untested remainder of a string. Returns the result to assume. */
     readonly onUndecided: () => boolean;

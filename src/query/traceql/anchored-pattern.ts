@@ -37,9 +37,8 @@ function parseLiterals(source: string): string[] | null {
   return literals;
 }
 
-/** Only a prefix of a very long string is tested (see pattern.ts). */
 export function matchesAnchoredPattern({ literals, compiled }: AnchoredPattern, text: string): boolean {
-  return literals === null ? compiled.test(text.slice(0, compiled.maxBytes)) : literals.has(text);
+  return literals === null ? compiled.test(text) : literals.has(text);
 }
 
 /** Returns bytes that the UTF-8 source of every matching string contains, or null if none are known. */

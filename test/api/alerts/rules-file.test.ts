@@ -24,6 +24,10 @@ test('applies the defaults, and keeps the spelling of labels', () => {
   ]);
 });
 
+test('accepts a complex pattern', () => {
+  expect(parseRulesFile(withFields(String.raw`query: card=/\d{16}/`)).rules).toHaveLength(1);
+});
+
 test('comments and line endings do not change the rules or their digest', () => {
   expect(parseRulesFile(`# Payments\n${paymentRules}`.replaceAll('\n', '\r\n'))).toEqual(parseRulesFile(paymentRules));
 });
@@ -42,7 +46,6 @@ test.for([
   [["query: '!{service:a}'"], 'positive group'],
   [["query: '{service:a} or {service:b} !{error}'"], '`or`'],
   [['query: error last:1h'], 'last:'],
-  [[String.raw`query: card=/\d{16}/`], 'simplify'],
   [['query:'], 'positive group'],
   [[], 'query is required'],
   [['threshold: p99 > 300'], 'with a unit'],

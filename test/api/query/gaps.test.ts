@@ -3,7 +3,7 @@
  * node's store. The tests in test/service cover the conditions that cause them.
  */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { jaegerRequests } from '../../../src/api/jaeger/grpc-messages.ts';
 import { TracePager } from '../../../src/cli/client/trace-pages.ts';
 import { showTrace } from '../../../src/cli/commands/trace/trace-get.ts';
@@ -272,3 +272,10 @@ test.each(['/api/v1/traces', '/jaeger/api/traces', '/jaeger/api/v3/traces', '/zi
     expect([status, headers.get('quorate-mode')]).toEqual([404, 'cp']);
   },
 );
+
+test('a gateway reports that an older cell tested a pattern against only the start of each value', async () => {
+  const body = { traces: [], searchedTo: null, next: null, patternBytes: 16_384 };
+  setup.cells.b.fault = ({ url = '' }) => (url.startsWith('/api/v1/traces?') ? { status: 200, body } : null);
+  onTestFinished(() => void (setup.cells.b.fault = null));
+  expect(JSON.parse((await get(`${urls.gateway}/api/v1/traces?q=page=/x{2}/`)).text)).toMatchObject(body);
+});

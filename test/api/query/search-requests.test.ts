@@ -2,7 +2,7 @@
  * Search requests as users typically write them either find every matching span, or return a message that explains what
  * to change.
  */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestNode } from '../test-node.ts';
 
 const hourMs = 3_600_000;
@@ -78,12 +78,29 @@ test('finds a trace by its ID, also in combination with other conditions', async
 });
 
 // See jaegertracing/jaeger-ui#4165: agent messages are lists of maps.
-test('searches long values and maps in full, or reports how many bytes a pattern covered', async () => {
+test('searches long values and maps in full', async () => {
   for (const q of ['prompt=/a parcel$/', '*=/(?i)PARCEL/', 'messages=user', '*=user'])
     expect(await findTraceIds({ q }), q).toEqual([ids.now]);
-  expect(await fetchJson('/api/v1/traces?q=prompt=/parcel/')).not.toHaveProperty('patternBytes');
-  // A pattern with a counted repetition is tested against only the first `patternBytes` bytes of a value.
-  expect(await fetchJson('/api/v1/traces?q=prompt=/parce{1}l/')).toMatchObject({ traces: [], patternBytes: 16_384 });
+});
+
+describe.each([
+  ['prompt=/parce{1}l/', '.prompt =~ ".*parce{1}l"', true],
+  ['prompt!=/parce{1}l/', '.prompt !~ ".*parce{1}l"', false],
+  // Only the last word has a `c`, so a prefix of the value would match.
+  ['prompt=/^[^c]{2,}$/', '.prompt =~ "[^c]{2,}"', false],
+])('the complex pattern in %s is tested against the whole value', (q, filter, isMatch) => {
+  test.each([
+    ['/api/v1/traces', { q }, ids.now],
+    ['/api/v1/aggregate', { q, by: 'operation' }, '"ask"'],
+    ['/api/v1/groups', { q, by: 'operation' }, '"ask"'],
+    ['/tempo/api/search', { q: `{ ${filter} }` }, ids.now],
+    ['/tempo/api/metrics/query', { q: `{ ${filter} } | count_over_time() by (name)`, since: '1h' }, '"ask"'],
+  ])('by %s', async (path, parameters, expected) => {
+    const body = await fetchJson(`${path}?${String(new URLSearchParams(parameters))}`);
+    expect(body).not.toHaveProperty('error');
+    expect(JSON.stringify(body).includes(expected)).toBe(isMatch);
+    expect(body).not.toHaveProperty('patternBytes');
+  });
 });
 
 test('marks a value list as incomplete if it omits long values or maps', async () => {

@@ -162,7 +162,7 @@ test('a search for agent keywords is not expanded beyond the limit for patterns'
 });
 
 test('a deletion preview matches that of a single node for long values, long conditions and time ranges', async () => {
-  // The token is beyond the part of a value that a search tests against a complex pattern.
+  // The token is beyond `limits.patternTextBytesMax`.
   const body = `${'item '.repeat(4_000)}tok_${'0a'.repeat(12)}`;
   const timing = { startNs: at(-60_000), endNs: at(-59_000) };
   for (const { url: nodeUrl } of [setup.cells.a.node, reference])

@@ -233,19 +233,18 @@ describe('regular expressions', () => {
   const operation = (pattern: string): SpanCondition => ({ kind: 'operation', test: { kind: 'pattern', pattern } });
   const exportWithName = (name: string): Uint8Array => encodeSpansAsExport(encodeSpanFields(bytesField(5, name)));
 
-  test('tests a simple pattern against the whole string, and one with repetitions against the first 16 KiB', () => {
-    const text = `${'x'.repeat(limits.patternTextBytesMax - 1)}yz`;
-    for (const pattern of ['yz', '(?i)Y.$', String.raw`^x.*\wz$`])
-      expect(matchSpans(exportWithName(text), operation(pattern))).toEqual([true]);
-    expect(matchSpans(exportWithName(text), operation('xy{1}'))).toEqual([true]);
-    expect(matchSpans(exportWithName(text), operation('y{1}z'))).toEqual([false]);
-  });
+  const names = Array.from({ length: 200 }, (_, n) => `name${n}`).join('|');
 
-  test('tests a larger pattern against a shorter prefix, to bound the time', () => {
-    const text = `${'x'.repeat(3_000)}z`;
-    expect(matchSpans(exportWithName(text), operation('x{100}z'))).toEqual([true]);
-    expect(matchSpans(exportWithName(text), operation('x{400}z'))).toEqual([false]);
-    expect(matchSpans(exportWithName(text.slice(-1_000)), operation('x{400}z'))).toEqual([true]);
+  test.each([
+    ['a simple pattern', String.raw`^x.*\wz$`, true],
+    ['a counted repetition', 'y{1}z', true],
+    ['a large pattern', 'x{400}yz', true],
+    ['a pattern that matches only a prefix', 'x{2}$', false],
+    ['a long list of names', `${names}|yz`, true],
+    ['a long list of other names', names, false],
+  ])('tests %s against the whole of a long string', (_, pattern, isMatch) => {
+    const text = `${'x'.repeat(limits.patternTextBytesMax)}yz`;
+    expect(matchSpans(exportWithName(text), operation(pattern))).toEqual([isMatch]);
   });
 
   test.each(['a{1000}b', '((a{9}b{9}){9}c{9}){9}', String.raw`\\x{999}yz`, '(abc)(?i){500}'])(

@@ -52,3 +52,10 @@ test.each([
 ])('whether /%s/ may match a hex string is %s', (pattern, expected) => {
   expect(mayMatchAlphabet(pattern, '0123456789abcdef')).toBe(expected);
 });
+
+test.each([
+  ['that the built-in engine cannot compile', `^(${'.'.repeat(16_000)}x|y)$`],
+  ['whose wildcards would make it slow on long strings', `${'.'.repeat(350)}x|${'.'.repeat(350)}y`],
+])('rejects a list %s', (_, pattern) => {
+  expect(() => compilePattern(pattern)).toThrow('too large');
+});

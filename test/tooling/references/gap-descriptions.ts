@@ -197,8 +197,9 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
   },
   'pattern-limit': {
     meaning:
-      'The search encountered a value that is too long for a complex pattern, and matched only its start. A pattern is complex if it uses `{n}`, or has more than 12 wildcards, classes and alternatives in total. A deletion examines 16 times as many bytes of each value as an [ordinary search](limits.md) does, up to 256 KiB.',
-    remedy: 'Simplify the pattern. A simple pattern is matched against the entire value.',
+      'The search encountered a value that is too long for a complex pattern, and matched only its start. A pattern is complex if it uses `{n}`, or has more than 12 wildcards, classes and alternatives in total. A deletion examines up to 256 KiB of each value, or less if the pattern is large.',
+    remedy:
+      'Simplify the pattern. A simple pattern is matched against the entire value. Alternatively, find the traces with a search, which has no such limit, and delete them by ID.',
   },
   'removed-attribute': {
     meaning:

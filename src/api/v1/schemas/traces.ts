@@ -81,7 +81,10 @@ export const searchEnd = object({
   expired: [marker, 'Present if retention has deleted a part of the time range.'],
   lost: [marker, 'Present with `expired` if an archive file of the time range was lost.'],
   skippedFiles: [z.array(fileFault).optional(), 'Unreadable archive files. If present, the result is incomplete.'],
-  patternBytes: [integer.optional(), 'Present if a pattern was matched against only this many bytes of each value.'],
+  patternBytes: [
+    integer.optional(),
+    'Present if a node of version 1.0.0-rc.2 or older matched a pattern against only this many bytes of each value.',
+  ],
 });
 
 export const searchPage = object({ traces: [z.array(searchHit), 'The matching traces.'] }).extend(searchEnd.shape);
