@@ -1,9 +1,11 @@
 /** `quorate backup --every`: repeats the backup until the process is stopped, and retries failures. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { toError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { dayMs } from '../../common/units.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import type { Address } from '../../platform/pipe.ts';
+import { controlHeapHeadroom } from '../../platform/real/heap-headroom.ts';
 import { reloadCredentials } from '../client/credentials.ts';
 import { CommandError } from '../command.ts';
 import { createLogger } from '../log.ts';
@@ -25,6 +27,8 @@ export async function backUpContinuously(
   backup: BackupStore,
   { intervalMs, metricsAddress, ...options }: ContinuousBackupOptions,
 ): Promise<never> {
+  // With V8's default headroom, the garbage of more than a hundred runs would double the memory of the process.
+  controlHeapHeadroom(limits.heapGrowingPercentReading);
   const log = createLogger({ id: 'backup', level: 'info' });
   const metrics = createBackupMetrics();
   metrics.interval.set(intervalMs / 1000);
