@@ -44,7 +44,7 @@ const config: KnipConfig = {
     'test/tooling/*.ts',
     'test/tooling/pipeline/run-{all,ci}.ts',
     // Loaded by --import.
-    'test/model/preload.ts',
+    'test/{model,soak}/preload.ts',
     'test/system/fake-node.ts',
     // Run as a child process.
     'test/sim/worker.ts',

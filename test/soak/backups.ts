@@ -1,10 +1,14 @@
-/** Takes incremental backups. Each series of them is verified, restored, compared with the oracle and then removed. */
+/**
+ * Takes incremental backups to a directory. Each series of them is verified, restored, compared with the oracle and
+ * then removed. The continuous backup gets the same checks after each series, while it keeps running.
+ */
 import { rmSync } from 'node:fs';
 import { toError } from '../../src/common/errors.ts';
-import { restoredNodeId, retentionMs, retry, TransientError } from './deployment.ts';
+import { bucketLocation, type ContinuousBackup, permanentBackupError } from './continuous-backup.ts';
+import { restoredNodeId, retry, TransientError } from './deployment.ts';
 import type { SoakRun } from './run.ts';
 import { checkTrace } from './traffic.ts';
-import { getRound, roundMs, type TraceRef } from './workload.ts';
+import { getRound, retentionMs, roundMs, type TraceRef } from './workload.ts';
 
 const backupIntervalMs = 30_000;
 const backupsPerSeries = 8;
@@ -15,7 +19,7 @@ interface ExpectedTrace {
   readonly isDeleted: boolean;
 }
 
-export async function backUpUntilEnd(run: SoakRun): Promise<void> {
+export async function backUpUntilEnd(run: SoakRun, continuousBackup: ContinuousBackup): Promise<void> {
   const directory = run.deployment.getPath('backup');
   for (let isRunning = true; isRunning;) {
     await backUp(run, directory);
@@ -28,11 +32,14 @@ export async function backUpUntilEnd(run: SoakRun): Promise<void> {
       expected = selectExpectedTraces(run, firstRound);
       await backUp(run, directory);
     }
-    // A restore omits the entries that had expired when the last backup was taken.
-    const firstRetainedRound = Math.ceil((run.elapsedMs - retentionMs) / roundMs) + 1;
-    const retained = expected.filter(({ trace, isDeleted }) => isDeleted || getRound(trace) >= firstRetainedRound);
-    await checkRestore(run, directory, retained);
+    await checkRestore(run, directory, expected);
     rmSync(directory, { recursive: true });
+    run.count('directory backups verified and restored');
+
+    expected = selectExpectedTraces(run, Math.floor((run.elapsedMs - retentionMs) / roundMs));
+    await continuousBackup.waitForNextRun();
+    await checkRestore(run, bucketLocation, expected);
+    run.count('bucket backups verified and restored');
   }
 }
 
@@ -41,7 +48,7 @@ async function backUp(run: SoakRun, directory: string): Promise<void> {
   await retry('a backup', () =>
     deployment.runCommand('backup', '--url', deployment.pickNode().http, '--to', directory).catch((error: unknown) => {
       const { message } = toError(error);
-      throw /corrupt|damaged|differs|expired|internal/.test(message) ? error : new TransientError(message);
+      throw permanentBackupError.test(message) ? error : new TransientError(message);
     }),
   );
   run.count('backups');
@@ -60,14 +67,19 @@ function selectExpectedTraces(run: SoakRun, firstRound: number): ExpectedTrace[]
   return [...listSince('deleted'), ...sample].map((trace) => ({ trace, isDeleted: run.oracle.has(trace, 'deleted') }));
 }
 
-async function checkRestore(run: SoakRun, directory: string, expected: readonly ExpectedTrace[]): Promise<void> {
+async function checkRestore(run: SoakRun, location: string, expected: readonly ExpectedTrace[]): Promise<void> {
   const { deployment } = run;
   const data = deployment.getPath('restored');
-  await deployment.runCommand('backup', 'verify', directory);
-  await deployment.runCommand('restore', '--from', directory, '--data', data, '--id', restoredNodeId);
+  await deployment.runCommand('backup', 'verify', location);
+  await deployment.runCommand('restore', '--from', location, '--data', data, '--id', restoredNodeId);
+  // A restore omits the entries that had expired when the last backup was taken.
+  const firstRetainedRound = Math.ceil((run.elapsedMs - retentionMs) / roundMs) + 1;
+  const retained = expected.filter(({ trace, isDeleted }) => isDeleted || getRound(trace) >= firstRetainedRound);
   const cluster = await deployment.prepareRestoredCluster(data);
   await cluster.startAll();
-  for (const { trace, isDeleted } of expected) {
+  // Otherwise the node, which has no `--archive`, would reject the lookups that might need one.
+  await deployment.runCommand('archive', 'stop', '--url', cluster.node(restoredNodeId).http, '--yes');
+  for (const { trace, isDeleted } of retained) {
     await checkTrace(run, trace, { node: cluster.node(restoredNodeId), wasDeleted: isDeleted }).catch(
       (error: unknown) => {
         throw new Error(`the restored backup is incorrect: ${toError(error).message}`);
@@ -77,5 +89,4 @@ async function checkRestore(run: SoakRun, directory: string, expected: readonly 
   }
   await cluster.stop();
   rmSync(data, { recursive: true });
-  run.count('backups verified and restored');
 }

@@ -1,22 +1,25 @@
-/** The processes of a soak run: three nodes with every feature enabled, and a NATS server. All listen on loopback. */
+/** The processes of a soak run: three nodes with every feature enabled, a NATS server and a bucket, on loopback. */
 import { execFile } from 'node:child_process';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
+import { build } from 'rolldown';
 import { createNodeIds, LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { ClusterStatus } from '../../src/cli/client/cluster-api.ts';
 import { toError } from '../../src/common/errors.ts';
 import { anyTenant } from '../../src/common/tenants.ts';
+import { createBucketEnvironment, MockBucket } from '../archive/process/object-store/mock-bucket.ts';
 import { TestAuthority, trustAuthorities, writeCertificates } from '../support/certificates.ts';
 import { type BufferedResponse, HttpClient } from '../support/http.ts';
 import { NatsServer } from '../support/nats-server.ts';
 import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
 import { asClient } from '../support/tenants.ts';
-import { type Tenant, tenants } from './workload.ts';
+import { alertRules } from './alert-oracle.ts';
+import { retentionMs, type Tenant, tenants } from './workload.ts';
 
-export const retentionMs = 120_000;
 export const natsSubjects = { spans: 'otel.spans', events: 'quorate.events.committed' };
 /** How long an operation is retried. It is several times the longest fault. */
 const retryDeadlineMs = 120_000;
@@ -68,6 +71,7 @@ interface DeploymentOptions {
 
 export class Deployment {
   readonly nats: NatsServer;
+  readonly bucket = new MockBucket();
   readonly nodes: readonly LocalNode[];
   /** This node is paused but never killed, so anything that it leaks accumulates for the whole run. */
   readonly survivor: LocalNode;
@@ -84,7 +88,7 @@ export class Deployment {
     this.survivor = cluster.node(`n${1 + (options.seed % nodeIds.length)}`);
   }
 
-  /** Starts the NATS server, but not the nodes. All processes are killed when this one exits. */
+  /** Starts the NATS server and the bucket, but not the nodes. All processes are killed when this one exits. */
   static async prepare(options: DeploymentOptions): Promise<Deployment> {
     const getPath = (name: string): string => join(options.directory, name);
     const authority = await TestAuthority.create();
@@ -98,6 +102,10 @@ export class Deployment {
         ...tenants.map((tenant) => createTokenEntry(tenant, ['admin', 'read', 'write'], { tenants: [tenant] })),
       ],
     });
+    writeFileSync(getPath('rules.yaml'), JSON.stringify({ rules: alertRules }));
+    // Loading TypeScript would add a compiler to the memory of every thread.
+    const preloadPath = getPath('preload.mjs');
+    await build({ input: join(import.meta.dirname, 'preload.ts'), platform: 'node', output: { file: preloadPath } });
     const nats = await NatsServer.start(options.directory);
     process.on('exit', () => void nats.kill());
     const cluster = await prepareCluster(options, nodeIds, options.directory, {
@@ -108,8 +116,26 @@ export class Deployment {
       QUORATE_NATS: `nats://${nats.address}`,
       QUORATE_NATS_SUBJECT: natsSubjects.events,
       QUORATE_NATS_INGEST: natsSubjects.spans,
+      QUORATE_ALERT_RULES: getPath('rules.yaml'),
+      QUORATE_WORKERS: '2',
+      // A large cache that filled up slowly would look like a leak.
+      QUORATE_COLUMN_CACHE: '8MB',
+      NODE_OPTIONS: `--import=${pathToFileURL(preloadPath).href}`,
     });
-    return new Deployment(options, nats, cluster);
+    const deployment = new Deployment(options, nats, cluster);
+    deployment.bucket.pageSize = 1_000;
+    await deployment.bucket.listen(options.directory);
+    return deployment;
+  }
+
+  /** Gives a command the administrator's token, and access to the bucket. */
+  get commandEnvironment(): Record<string, string> {
+    return {
+      ...createBucketEnvironment(`http://127.0.0.1:${this.bucket.port}`),
+      QUORATE_TOKEN_FILE: this.getPath('admin.token'),
+      QUORATE_CA_FILE: this.getPath('tls-n1/ca.crt'),
+      TMPDIR: this.#options.directory,
+    };
   }
 
   get archivePath(): string {
@@ -120,7 +146,7 @@ export class Deployment {
     return join(this.#options.directory, name);
   }
 
-  /** Prepares a single-node cluster on a restored data directory, with no retention, archive or NATS. */
+  /** Prepares a single-node cluster on a restored data directory, with no retention, archive, NATS or rules. */
   prepareRestoredCluster(data: string): Promise<LocalCluster> {
     return prepareCluster(this.#options, [restoredNodeId], () => data, {});
   }
@@ -158,8 +184,7 @@ export class Deployment {
   async runCommand(...args: readonly string[]): Promise<void> {
     const env = {
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_'))),
-      QUORATE_TOKEN_FILE: this.getPath('admin.token'),
-      QUORATE_CA_FILE: this.getPath('tls-n1/ca.crt'),
+      ...this.commandEnvironment,
     };
     const { stdout, stderr, failed } = await promisify(execFile)(this.#options.program, args, {
       env,

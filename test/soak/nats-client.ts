@@ -1,23 +1,38 @@
 /** Publishes exports to NATS, and checks the events that the cluster publishes there. */
 import { jetstream, jetstreamManager, type JetStreamManager, RetentionPolicy } from '@nats-io/jetstream';
 import { connect, type NatsConnection } from 'nats';
+import type { AlertTransition } from '../../src/common/alert-types.ts';
 import { defaultTenant } from '../../src/common/tenants.ts';
 import { nsPerMinute } from '../../src/common/units.ts';
 import { natsSubjects, rethrowAsTransient, retry, TransientError } from './deployment.ts';
 import type { SoakRun } from './run.ts';
 
-interface EventData {
+interface AlertEventData {
+  readonly index: number;
+  readonly transitions: readonly AlertTransition[];
+}
+
+interface BlockEventData {
   readonly index: number;
   readonly traceIds: readonly string[];
   readonly tenants?: readonly { readonly tenant: string; readonly traceIds: readonly string[] }[];
 }
 
+function recordTransitions(run: SoakRun, { index, transitions }: AlertEventData, timeMs: number): void {
+  run.deployment.log(`alert event ${index}: ${JSON.stringify(transitions)}`);
+  for (const transition of transitions) {
+    run.alerts.record(transition, timeMs);
+    if (transition.state !== 'gap') run.count(`${transition.state} transitions`);
+  }
+}
+
 export class NatsClient {
-  /** The log index of the newest event that was read. */
-  lastEventIndex = 0;
+  /** The log index of the newest event that listed stored traces. */
+  lastBlockIndex = 0;
   readonly #connection: NatsConnection;
   readonly #manager: JetStreamManager;
   #lastSequence = 0;
+  #lastIndex = 0;
 
   private constructor(connection: NatsConnection, manager: JetStreamManager) {
     this.#connection = connection;
@@ -53,12 +68,16 @@ export class NatsClient {
       for (let seq = this.#lastSequence + 1; seq <= state.last_seq; seq += 1) {
         const message = await streams.getMessage('EVENTS', { seq }).catch(rethrowAsTransient);
         if (message === null) throw new TransientError(`message ${seq} is not in the stream`);
-        const { index, traceIds, tenants } = message.json<{ data: EventData }>().data;
-        if (index <= this.lastEventIndex)
-          throw new Error(`the NATS event of entry ${index} follows that of entry ${this.lastEventIndex}`);
-        for (const part of tenants ?? [{ tenant: defaultTenant, traceIds }])
-          for (const traceId of part.traceIds) run.oracle.recordEvent(part.tenant, traceId);
-        [this.#lastSequence, this.lastEventIndex] = [seq, index];
+        const { time, data } = message.json<{ time: string; data: AlertEventData | BlockEventData }>();
+        if (data.index <= this.#lastIndex)
+          throw new Error(`the NATS event of entry ${data.index} follows that of entry ${this.#lastIndex}`);
+        if ('transitions' in data) recordTransitions(run, data, Date.parse(time));
+        else {
+          for (const part of data.tenants ?? [{ tenant: defaultTenant, traceIds: data.traceIds }])
+            for (const traceId of part.traceIds) run.oracle.recordEvent(part.tenant, traceId);
+          this.lastBlockIndex = data.index;
+        }
+        [this.#lastSequence, this.#lastIndex] = [seq, data.index];
         run.count('NATS events');
       }
     });

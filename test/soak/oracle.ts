@@ -75,12 +75,12 @@ export class Oracle {
   }
 
   recordEvent(tenant: string, traceId: string): void {
-    this.mark(this.#findSentTrace('a NATS event', tenant, traceId), 'announced');
+    this.mark(this.findSentTrace('a NATS event', tenant, traceId), 'announced');
   }
 
   /** Call this only after all deletions have been purged. A retried export may be archived twice. */
   recordArchived(item: Item, signal: Signal): void {
-    const trace = this.#findSentTrace('the archive', item.tenant, item.traceId);
+    const trace = this.findSentTrace('the archive', item.tenant, item.traceId);
     if (this.has(trace, 'deleted')) throw new Error(`the archive contains the deleted ${this.formatTrace(trace)}`);
     const position = parsePosition(item.spanId);
     const [firstBit, count] = signal === 'spans' ? [0, spansPerTrace] : [spansPerTrace, recordsPerTrace];
@@ -100,7 +100,7 @@ export class Oracle {
     }
   }
 
-  #findSentTrace(source: string, tenantName: string, traceId: string): TraceRef {
+  findSentTrace(source: string, tenantName: string, traceId: string): TraceRef {
     const tenant = tenants.find((name) => name === tenantName);
     const trace = tenant === undefined ? null : { tenant, number: parseTraceNumber(traceId) };
     if (trace === null || !this.has(trace, 'sent') || this.workload.getTraceId(trace) !== traceId)

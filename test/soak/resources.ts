@@ -3,6 +3,7 @@ import { appendFileSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { KiB, MiB } from '../../src/common/units.ts';
+import type { ContinuousBackup } from './continuous-backup.ts';
 import { assessPlateau, type PlateauRule, plateauRules, type Sample } from './plateau.ts';
 import type { SoakRun } from './run.ts';
 
@@ -59,13 +60,19 @@ export class ResourceMonitor {
     declareProcess(`${survivor.id} archive reader`, true);
     // The archive writer process exits while its node is a follower, so its restarts are expected.
     declareProcess(`${survivor.id} archive writer`, false);
+    declareProcess('backup', true);
+    declare('bucket: files, MiB', plateauRules.disk);
     declare('archive: bytes per row', plateauRules.archive);
   }
 
-  async sampleUntilEnd(): Promise<void> {
+  async sampleUntilEnd(backup: ContinuousBackup): Promise<void> {
     const { deployment } = this.#run;
     while (await this.#run.sleep(sampleIntervalMs)) {
       for (const node of deployment.nodes) this.#sampleNode(node);
+      if (backup.process?.pid !== undefined) this.#sampleProcess('backup', backup.process.pid);
+      // Old manifests remain, because the mock bucket does not return the version ID of a write.
+      const files = deployment.bucket.versions.filter(({ key }) => key.includes('/files/'));
+      this.#add('bucket: files, MiB', files.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0) / MiB);
       const { spans = 0, logRecords = 0 } = deployment.lastStatus?.archive ?? {};
       if (spans > 0)
         this.#add('archive: bytes per row', measureDirectoryBytes(deployment.archivePath) / (spans + logRecords));

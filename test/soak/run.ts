@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { AlertOracle } from './alert-oracle.ts';
 import type { Deployment } from './deployment.ts';
 import { Oracle } from './oracle.ts';
 import { roundMs, type Signal, tracesPerRound, Workload } from './workload.ts';
@@ -17,6 +18,14 @@ const features = [
   'traces looked up after they expired from the log',
   'deleted traces looked up',
   'searches',
+  'aggregations',
+  'column scans on a worker',
+  'span scans on a worker',
+  'packs written on a worker',
+  'packs verified on a worker',
+  'firing transitions',
+  'resolved transitions',
+  'expired transitions',
   'reads of a foreign tenant rejected',
   'NATS events',
   'packs read',
@@ -27,7 +36,10 @@ const features = [
   'archived spans audited',
   'archived records audited',
   'backups',
-  'backups verified and restored',
+  'directory backups verified and restored',
+  'bucket backups verified and restored',
+  'bucket files rewritten by a purge',
+  'bucket files pruned',
   'traces looked up in a restored backup',
   'deleted traces looked up in a restored backup',
   'leaders killed',
@@ -52,6 +64,7 @@ export class SoakRun {
   readonly deployment: Deployment;
   readonly options: SoakOptions;
   readonly oracle: Oracle;
+  readonly alerts: AlertOracle;
   readonly durationMs: number;
   readonly roundCount: number;
   readonly counts = new Map<Feature, number>(features.map((feature) => [feature, 0]));
@@ -64,6 +77,7 @@ export class SoakRun {
     this.durationMs = options.durationMs;
     this.roundCount = Math.ceil(options.durationMs / roundMs);
     this.oracle = new Oracle(new Workload(options.seed, Date.now()), this.roundCount * tracesPerRound);
+    this.alerts = new AlertOracle(this.oracle);
     this.#endSignal = AbortSignal.timeout(options.durationMs);
     setMaxListeners(0, this.#endSignal);
   }

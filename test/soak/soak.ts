@@ -1,24 +1,27 @@
 /**
  * The phases of a soak run: traffic under faults, then a wait for background work, and finally an audit of the archive.
  */
+import type { AlertsResponse } from '../../src/common/alert-types.ts';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { HttpClient } from '../support/http.ts';
 import { auditArchive } from './archive-audit.ts';
 import { backUpUntilEnd } from './backups.ts';
+import { ContinuousBackup } from './continuous-backup.ts';
 import { type Deployment, retry, TransientError } from './deployment.ts';
 import { injectFaultsUntilEnd } from './faults.ts';
 import { NatsClient } from './nats-client.ts';
 import { ResourceMonitor } from './resources.ts';
 import { type SoakOptions, SoakRun } from './run.ts';
 import { Traffic } from './traffic.ts';
+import { aggregateUntilEnd, watchWorkersUntilEnd } from './workers.ts';
 import { tenants } from './workload.ts';
 
 const statusIntervalSeconds = 2;
 const progressIntervalMs = 60_000;
 
 /**
- * Returns a message for each resource that has not leveled off and each feature that was not exercised. Any other
- * failure rejects the promise, or is passed to `onFailure`.
+ * Returns a message for each resource that has not leveled off, each stalled alert rule and each feature that was not
+ * exercised. Any other failure rejects the promise, or is passed to `onFailure`.
  */
 export async function runSoak(
   deployment: Deployment,
@@ -27,23 +30,30 @@ export async function runSoak(
 ): Promise<string[]> {
   const nats = await NatsClient.connect(deployment.nats.address);
   await Promise.all(deployment.nodes.map((node) => node.start()));
+  await waitForAlertRules(deployment);
   const run = new SoakRun(deployment, options);
+  const backup = await ContinuousBackup.start(run, onFailure);
   const traffic = new Traffic(run, nats);
   const resources = new ResourceMonitor(run);
   await Promise.all([
     traffic.exportUntilEnd(onFailure),
     traffic.probeUntilEnd(),
     traffic.deleteUntilEnd(),
-    backUpUntilEnd(run),
+    aggregateUntilEnd(run),
+    watchWorkersUntilEnd(run),
+    backUpUntilEnd(run, backup),
+    watchBackupUntilEnd(run, backup),
     injectFaultsUntilEnd(run),
-    resources.sampleUntilEnd(),
+    resources.sampleUntilEnd(backup),
     watchStatusUntilEnd(run),
     readEventsUntilEnd(run, nats),
     printProgressUntilEnd(run),
   ]);
   const failures = resources.report();
 
-  console.log('\nWaiting for the archive and the purges, and then auditing the archive.');
+  console.log('\nWaiting for the alerts, the archive and the purges, and then auditing the archive.');
+  await waitForAlerts(run, nats);
+  failures.push(...run.alerts.listStalledRules(run.durationMs));
   await waitForEventsAndArchive(run, nats);
   // Delete one more trace before the audit, because its purge also removes the orphaned archive files that a killed
   // leader wrote but never recorded in the log.
@@ -52,10 +62,11 @@ export async function runSoak(
   await checkAccessControl(run);
   await checkMetrics(run);
   await deployment.runCommand('verify', '--url', deployment.survivor.http);
+  await backup.waitForNextRun();
   const { archive } = await deployment.fetchStatus();
-  for (const node of deployment.nodes) {
-    const exitStatus = await node.stop();
-    if (exitStatus !== 'exit code 0') throw new Error(`${node.id} did not shut down cleanly (${exitStatus})`);
+  for (const child of [backup, ...deployment.nodes]) {
+    const exitStatus = await child.stop();
+    if (exitStatus !== 'exit code 0') throw new Error(`${child.id} did not shut down cleanly (${exitStatus})`);
   }
   await auditArchive(run, archive?.files ?? 0);
   run.oracle.checkCompleteness();
@@ -66,6 +77,21 @@ export async function runSoak(
     if (count === 0) failures.push(`the run had no ${feature}`);
   }
   return failures;
+}
+
+/** A new rule starts at the end of the log, so it would miss earlier traffic. */
+function waitForAlertRules(deployment: Deployment): Promise<void> {
+  return retry('the first evaluation of the alert rules', async () => {
+    // Only followers are certain to report the committed state.
+    for (const node of deployment.nodes) {
+      const { rules } = await deployment.sendForJson<AlertsResponse>('/api/v1/alerts', { node, client: 'staging' });
+      if (rules.some(({ state }) => state === 'waiting')) throw new TransientError(JSON.stringify(rules));
+    }
+  });
+}
+
+async function watchBackupUntilEnd(run: SoakRun, backup: ContinuousBackup): Promise<void> {
+  while (await run.sleep(30_000)) await backup.waitForNextRun();
 }
 
 async function watchStatusUntilEnd(run: SoakRun): Promise<void> {
@@ -96,6 +122,14 @@ async function printProgressUntilEnd(run: SoakRun): Promise<void> {
   }
 }
 
+function waitForAlerts(run: SoakRun, nats: NatsClient): Promise<void> {
+  return retry('the evaluation of the alert rules', async () => {
+    await nats.readEvents(run);
+    const missing = run.alerts.findMissingTransition();
+    if (missing !== null) throw new TransientError(missing);
+  });
+}
+
 async function waitForEventsAndArchive(run: SoakRun, nats: NatsClient): Promise<void> {
   const { deployment, oracle } = run;
   await retry('the publication and archiving of all exports', async () => {
@@ -109,8 +143,8 @@ async function waitForEventsAndArchive(run: SoakRun, nats: NatsClient): Promise<
     // Log records are exported before their spans, so an archive that reaches the log index of the last NATS event also
     // contains every record.
     const { archive } = await deployment.fetchStatus();
-    if ((archive?.archivedTo ?? 0) < nats.lastEventIndex)
-      throw new TransientError(`the archive ends before entry ${nats.lastEventIndex}: ${JSON.stringify(archive)}`);
+    if ((archive?.archivedTo ?? 0) < nats.lastBlockIndex)
+      throw new TransientError(`the archive ends before entry ${nats.lastBlockIndex}: ${JSON.stringify(archive)}`);
   });
 }
 

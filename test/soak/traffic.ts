@@ -1,21 +1,27 @@
 /**
  * The clients of a soak run. They export, look up, search and delete traces at fixed rates, and retry during faults.
  */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { DeletionCoverage } from '../../src/common/api-types.ts';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { realClock } from '../../src/platform/real/clock.ts';
 import { Semaphore } from '../../src/platform/semaphore.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
-import { retentionMs, retry, TransientError } from './deployment.ts';
+import { retry, TransientError } from './deployment.ts';
 import type { NatsClient } from './nats-client.ts';
 import type { SoakRun } from './run.ts';
 import {
   decodeLookup,
   encodeExport,
   getRound,
+  hasLateSpans,
+  type Item,
+  lateExportDelayMs,
+  lateService,
   listRoundTraces,
   natsTenant,
+  retentionMs,
   roundMs,
   type Signal,
   type Tenant,
@@ -25,6 +31,7 @@ import {
 } from './workload.ts';
 
 const probeIntervalMs = 2_000;
+const maxSearchPages = 5;
 const deletionIntervalMs = 15_000;
 /** The first lookup of a trace happens at a random age below this, so that it covers packed and unpacked traces. */
 const maxLookupDelayMs = 0.75 * retentionMs;
@@ -140,8 +147,9 @@ export class Traffic {
 
   async #runRound(round: number, lookupDelayMs: number): Promise<void> {
     const run = this.#run;
-    await limitRounds(() => Promise.all(tenants.map((tenant) => this.#export(tenant, round))));
-    await run.sleep(lookupDelayMs);
+    await limitRounds(() => Promise.all(tenants.map((tenant) => this.#exportRound(tenant, round))));
+    const lateTenants = tenants.filter((tenant) => hasLateSpans(tenant, round));
+    await Promise.all([run.sleep(lookupDelayMs), ...lateTenants.map((tenant) => this.#exportLateSpans(tenant, round))]);
     for (const trace of tenants.flatMap((tenant) => listRoundTraces(tenant, round))) {
       await checkTrace(run, trace);
       run.oracle.mark(trace, 'lookedUp');
@@ -150,29 +158,50 @@ export class Traffic {
     this.#checkedAtMs[round] = Date.now();
   }
 
-  async #export(tenant: Tenant, round: number): Promise<void> {
-    const run = this.#run;
+  /** Exports a round, except for its late spans. */
+  async #exportRound(tenant: Tenant, round: number): Promise<void> {
+    const { oracle, options } = this.#run;
     const traces = listRoundTraces(tenant, round);
-    for (const trace of traces) run.oracle.mark(trace, 'sent');
+    const isPartial = hasLateSpans(tenant, round);
+    for (const trace of traces) oracle.mark(trace, 'sent');
     for (const signal of ['records', 'spans'] as const) {
-      const items = traces.flatMap((trace) => run.oracle.workload.listItems(trace, signal));
-      if (signal === run.options.plantedLoss && round === 1) items.pop();
-      const json = encodeExport(items, signal);
-      if (signal === 'records') {
-        await this.#post(tenant, signal, json);
-        run.count('log records acknowledged', items.length);
-      } else if (tenant === natsTenant) {
-        await this.#nats.publishExport(json);
-        run.count('spans acknowledged by NATS', items.length);
-      } else if (tenant === 'production') {
-        await this.#post(tenant, signal, Buffer.from(decodeJsonExport(json).request), 'application/x-protobuf');
-        run.count('spans acknowledged as protobuf', items.length);
-      } else {
-        await this.#post(tenant, signal, json);
-        run.count('spans acknowledged as JSON', items.length);
-      }
+      const items = traces
+        .flatMap((trace) => oracle.workload.listItems(trace, signal))
+        .filter(({ service }) => !(isPartial && signal === 'spans' && service === lateService));
+      if (signal === options.plantedLoss && round === 1) items.pop();
+      await this.#export(tenant, signal, items);
     }
-    for (const trace of traces) run.oracle.mark(trace, 'acknowledged');
+    if (!isPartial) for (const trace of traces) oracle.mark(trace, 'acknowledged');
+  }
+
+  async #exportLateSpans(tenant: Tenant, round: number): Promise<void> {
+    const { oracle } = this.#run;
+    const traces = listRoundTraces(tenant, round);
+    const spans = traces
+      .flatMap((trace) => oracle.workload.listItems(trace, 'spans'))
+      .filter(({ service }) => service === lateService);
+    // Unlike `run.sleep`, this delay is not cut short by the end of the run.
+    await delay(lateExportDelayMs);
+    await this.#export(tenant, 'spans', spans);
+    for (const trace of traces) oracle.mark(trace, 'acknowledged');
+  }
+
+  async #export(tenant: Tenant, signal: Signal, items: readonly Item[]): Promise<void> {
+    const run = this.#run;
+    const json = encodeExport(items, signal);
+    if (signal === 'records') {
+      await this.#post(tenant, signal, json);
+      run.count('log records acknowledged', items.length);
+    } else if (tenant === natsTenant) {
+      await this.#nats.publishExport(json);
+      run.count('spans acknowledged by NATS', items.length);
+    } else if (tenant === 'production') {
+      await this.#post(tenant, signal, Buffer.from(decodeJsonExport(json).request), 'application/x-protobuf');
+      run.count('spans acknowledged as protobuf', items.length);
+    } else {
+      await this.#post(tenant, signal, json);
+      run.count('spans acknowledged as JSON', items.length);
+    }
   }
 
   async #post(client: Tenant, signal: Signal, body: Buffer, contentType = 'application/json'): Promise<void> {
@@ -190,16 +219,22 @@ export class Traffic {
     const client = trace.tenant;
     const wasDeleted = oracle.has(trace, 'deleted');
     const query = `order.id=${client}-${trace.number}`;
-    const page = await retry(`the search for ${query}`, async () => {
+    const found = await retry(`the search for ${query}`, async () => {
       await deployment.send('/api/v1/services', { client });
-      const result = await deployment.sendForJson<{ traces: { traceId: string }[]; truncated: boolean }>(
-        `/api/v1/traces?q=${encodeURIComponent(query)}`,
-        { client },
-      );
-      if (result.truncated) throw new TransientError('the search timed out');
-      return result;
+      const traceIds: string[] = [];
+      const params = new URLSearchParams({ q: query });
+      // A page ends at its time limit, so even a search for one trace can have several.
+      for (let count = 0; count < maxSearchPages; count += 1) {
+        const { traces, next } = await deployment.sendForJson<{ traces: { traceId: string }[]; next: string | null }>(
+          `/api/v1/traces?${params.toString()}`,
+          { client },
+        );
+        for (const { traceId } of traces) traceIds.push(traceId);
+        if (next === null) return traceIds.join();
+        params.set('after', next);
+      }
+      throw new TransientError('the search timed out');
     });
-    const found = page.traces.map(({ traceId }) => traceId).join();
     const mayBeAbsent = oracle.has(trace, 'deleting') || run.elapsedMs - getRound(trace) * roundMs > retentionMs;
     const isMissing = found === '' && !mayBeAbsent;
     const isUnexpected = found !== '' && (wasDeleted || found !== oracle.workload.getTraceId(trace));

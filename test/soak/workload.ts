@@ -4,6 +4,7 @@
  */
 import { hash } from 'node:crypto';
 import { defaultTenant } from '../../src/common/tenants.ts';
+import { minuteMs } from '../../src/common/units.ts';
 import { toKeyValues } from '../support/json-logs.ts';
 
 export const tenants = [defaultTenant, 'production', 'staging'] as const;
@@ -16,6 +17,17 @@ export const roundMs = 1_000;
 export const tracesPerRound = 2;
 export const spansPerTrace = 24;
 export const recordsPerTrace = 4;
+
+export const retentionMs = 120_000;
+
+/** In some rounds, the spans of this service follow in a second export, so that an alert fires and then resolves. */
+export const lateService = 'inventory';
+export const lateExportDelayMs = 15_000;
+export const hasLateSpans = (tenant: Tenant, round: number): boolean => tenant === 'production' && round % 15 === 7;
+
+/** The value of an attribute that changes every minute. */
+export const getShift = (timeMs: number): 'day' | 'night' =>
+  Math.floor(timeMs / minuteMs) % 2 === 0 ? 'day' : 'night';
 
 export type Signal = 'spans' | 'records';
 
@@ -37,10 +49,13 @@ export interface Item {
   readonly attributes: Readonly<Record<string, string>>;
 }
 
-const services = ['frontend', 'cart', 'payment', 'search', 'shipping', 'inventory'];
+const services = ['frontend', 'cart', 'payment', 'search', 'shipping', lateService];
 const operations = ['GET /products', 'POST /orders', 'SELECT orders', 'publish receipts'];
 
 const toHex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0');
+
+const getSpanId = (traceId: string, position: number): string =>
+  hash('md5', `${traceId} ${position}`).slice(0, 14) + toHex(position, 2);
 
 export const parseTraceNumber = (traceId: string): number => Number.parseInt(traceId.slice(24), 16);
 /** Returns the position of an item among the spans, or the records, of its trace. */
@@ -63,23 +78,30 @@ export class Workload {
     return hash('md5', `${this.#seed} ${number}`).slice(0, 24) + toHex(number, 8);
   }
 
+  /** Returns the Unix time at which a round is due. */
+  getRoundTimeMs(round: number): number {
+    return this.#startMs + round * roundMs;
+  }
+
   createItem(trace: TraceRef, signal: Signal, position: number): Item {
     const { tenant, number } = trace;
     const traceId = this.getTraceId(trace);
     const digest = hash('md5', `${traceId} ${tenant} ${signal} ${position}`);
     const choice = Number.parseInt(digest.slice(0, 4), 16);
+    const timeMs = this.getRoundTimeMs(getRound(trace)) + position;
     return {
       tenant,
       writer: signal === 'spans' && tenant === natsTenant ? '' : tenant,
       traceId,
-      spanId: hash('md5', `${traceId} ${position}`).slice(0, 14) + toHex(position, 2),
+      spanId: getSpanId(traceId, position),
       service: services[position % services.length] ?? '',
       text: signal === 'spans' ? (operations[choice % operations.length] ?? '') : `retrying request ${digest}`,
-      timeMs: this.#startMs + getRound(trace) * roundMs + position,
+      timeMs,
       attributes: {
         'order.id': `${tenant}-${number}`,
         'request.id': digest.slice(16),
         'server.address': `host-${choice % 20}.example.com`,
+        shift: getShift(timeMs),
         'url.path': `/api/orders/${choice % 500}`,
       },
     };
@@ -93,11 +115,10 @@ export class Workload {
 
 /** Returns an export request in OTLP JSON. The first span of each trace is the parent of the others. */
 export function encodeExport(items: readonly Item[], signal: Signal): Buffer {
-  const rootIds = new Map(items.toReversed().map(({ traceId, spanId }) => [traceId, spanId]));
   const toSpan = ({ traceId, spanId, text, timeMs, attributes }: Item): object => ({
     traceId,
     spanId,
-    ...(rootIds.get(traceId) !== spanId && { parentSpanId: rootIds.get(traceId) }),
+    ...(parsePosition(spanId) > 0 && { parentSpanId: getSpanId(traceId, 0) }),
     name: text,
     kind: 2,
     startTimeUnixNano: `${timeMs}000000`,
