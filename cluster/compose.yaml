@@ -4,8 +4,8 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
-  # Sized for a node with an archive. Without one, half is enough.
-  mem_limit: 1g
+  # Sized for a node with a billion spans and an archive. See docs/sizing.md.
+  mem_limit: 2g
   restart: unless-stopped
   # Allows time to transfer leadership, and to finish requests in progress.
   stop_grace_period: 20s

@@ -66,10 +66,10 @@ storage:
   # Defaults to the cluster's default storage class.
   class: ''
 
+# Sized for the volume above, which holds about a billion spans, and for an archive. See docs/sizing.md.
 resources:
-  requests: { cpu: 500m, memory: 384Mi }
-  # A member can use 800 MB while it writes and searches an archive, and half of that without one.
-  limits: { memory: 1Gi }
+  requests: { cpu: 500m, memory: 1Gi }
+  limits: { memory: 2Gi }
 
 # The number of gateways, which provide one address for all members. Two is a good start.
 gateways: 0

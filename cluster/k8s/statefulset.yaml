@@ -72,9 +72,9 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
           resources:
-            requests: { cpu: 500m, memory: 384Mi }
-            # Sized for a member with an archive. Without one, half is enough.
-            limits: { memory: 1Gi }
+            # Sized for the volume below, which holds about a billion spans, and for an archive. See docs/sizing.md.
+            requests: { cpu: 500m, memory: 1Gi }
+            limits: { memory: 2Gi }
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false

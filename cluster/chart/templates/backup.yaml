@@ -64,7 +64,7 @@ spec:
           resources: {{ toJson . }}
           {{- else }}
           resources:
-            requests: { cpu: 100m, memory: 256Mi }
+            requests: { cpu: 100m, memory: 512Mi }
             limits: { memory: 1Gi }
           {{- end }}
           securityContext:
