@@ -161,6 +161,8 @@ export interface ViewDuplicates {
   readonly version: string;
   /** Resolves with null if the window has expired. */
   readonly readMarks: () => Promise<readonly BlockMarks[] | null>;
+  /** Called when a scan relies on the marks, which it may have cached. */
+  readonly onMarksApplied?: () => void;
 }
 
 export interface ScanWindow extends ViewWindow {

@@ -28,6 +28,7 @@ import { NotInLogError } from '../store/log/block-log.ts';
 import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
 import { raftLogName } from '../store/segments/segment-cache.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
+import { HiddenCopies } from './hidden-copies.ts';
 import { isWithinEnds, type PinnedLogs, type ReadSnapshot, restrictLogs } from './read-snapshot.ts';
 import { createMarkDeadline, LocalDuplicateResolver, readRaftDuplicates } from './view-duplicates.ts';
 
@@ -94,6 +95,8 @@ export interface OpenView {
   /** The entries of the Raft log up to this index had expired when the view was opened. */
   readonly base: LogIndex;
   readonly limiter: Limiter;
+  /** A read that counts distinct spans calls this last. Rejects if expiry may have made the count too low. */
+  readonly checkCounts: () => Promise<void>;
   readonly release: () => void;
 }
 
@@ -119,9 +122,11 @@ export class ReadViewFactory {
     read: (view: ReadView) => Promise<Result>,
   ): Promise<Result & Freshness> {
     return readWithConsistency(this.node, consistency, async (context) => {
-      const { view, release } = await this.open(context, request);
+      const { view, checkCounts, release } = await this.open(context, request);
       try {
-        return await read(view);
+        const result = await read(view);
+        await checkCounts();
+        return result;
       } finally {
         release();
       }
@@ -135,7 +140,7 @@ export class ReadViewFactory {
    */
   async open(context: ReadContext, { kind, timeBudgetMs = Infinity, snapshot }: ViewRequest): Promise<OpenView> {
     const { context: nodeContext } = this.node;
-    const { platform, filteredLog } = nodeContext;
+    const { platform, log, filteredLog } = nodeContext;
     const { resources, visibility } = this;
     const isAggregation = kind === 'aggregation';
     const releaseCallbacks: (() => void)[] = [];
@@ -156,6 +161,9 @@ export class ReadViewFactory {
       const logs = { ...pinnedLogs, raftLog: { ...pinnedLogs.raftLog, untrustedThrough: this.#untrustedThrough } };
       const { localLog, raftLog } = logs;
       if (snapshot !== undefined && snapshot.lastIndex > raftLog.lastIndex) throw createNodeBehindError();
+      const viewLogs =
+        snapshot === undefined ? [localLog, raftLog].filter((pinned) => pinned !== null) : restrictLogs(logs, snapshot);
+      const hiddenCopies = new HiddenCopies();
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
@@ -163,7 +171,7 @@ export class ReadViewFactory {
         executor: isAggregation ? resources.throttle.exempt : resources.throttle.forClient(visibility),
         deadlineMs: Math.min(platform.clock.monotonicMs() + timeBudgetMs, context.deadlineMs),
         visibility,
-        logs: snapshot === undefined ? [localLog, raftLog].filter((log) => log !== null) : restrictLogs(logs, snapshot),
+        logs: viewLogs.map((pinned) => hiddenCopies.track(pinned)),
         limiter,
         rebuiltWindows: resources.getCaches().rebuiltWindows,
         isDeleted: createDeletionCheck(filteredLog, visibility, context.group.tombstones.newestIndex),
@@ -174,6 +182,7 @@ export class ReadViewFactory {
         snapshot: snapshot ?? takeSnapshot(context.group, logs),
         base: raftLog.afterIndex,
         limiter,
+        checkCounts: () => hiddenCopies.check(raftLog, log.base?.position.index ?? emptyLog.index, limiter),
         release,
       };
     } catch (error) {

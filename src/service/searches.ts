@@ -213,9 +213,11 @@ export class SearchService {
   ): Promise<{ readonly result: Result; readonly gaps: readonly Gap[] }> {
     return readWithConsistency(this.#views.node, null, async (context) => {
       const request = { kind: 'search', timeBudgetMs, snapshot } as const;
-      const { view, release } = await this.#views.open(context, request);
+      const { view, checkCounts, release } = await this.#views.open(context, request);
       try {
-        return { result: await read(view), gaps: this.#findRangeGaps([], time) };
+        const result = await read(view);
+        await checkCounts();
+        return { result, gaps: this.#findRangeGaps([], time) };
       } finally {
         release();
       }

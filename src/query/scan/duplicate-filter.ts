@@ -99,7 +99,8 @@ export class DuplicateFilter {
     return blocks
       .filter((block) => this.countMarks(block) > 0)
       .map((block) => {
-        const { version, expiredThrough } = this.#getState(block.window);
+        const { version, expiredThrough, onMarksApplied } = this.#getState(block.window);
+        onMarksApplied?.();
         return { index: block.index, version: `${this.countMarks(block)} ${version}`, expiredThrough, isPerWriter };
       });
   }

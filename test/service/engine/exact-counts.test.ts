@@ -3,14 +3,17 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { minuteMs, nsPerMinute } from '../../../src/common/units.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
+import { sleep } from '../../../src/platform/timers.ts';
 import { CallGraphSampler } from '../../../src/query/analysis/call-graph-sampler.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
+import { scanSpans } from '../../../src/query/scan/span-scan.ts';
 import { type BaseMetric, listBaseMetrics, SpanMetric } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { DuplicateMarker } from '../../../src/replication/maintenance/duplicate-marker.ts';
 import { duplicatesKey } from '../../../src/store/index/index-records.ts';
 import { getUint32 } from '../../../src/store/record.ts';
+import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { matchesSpanCondition, type NaiveSpan, parseNaiveSpans } from '../../query/naive-search.ts';
 import { generateSpanCondition } from '../../query/random-query.ts';
 import { epochMs } from '../../sim/platform/clock.ts';
@@ -152,6 +155,40 @@ test.each(states)('a copy counts once its original has expired (%s)', async (sta
   const { log } = cluster.getRaftNode(node).context;
   await cluster.runUntilDone(() => (log.base?.position.index ?? 0) > 3);
   expect(await countGroups(cluster, node, 'amount')).toMatchObject({ counts: { resent: 1, new: 10 }, counted: 'all' });
+});
+
+test.each([
+  ['is rejected if it loses the entry with the original of a stored copy', 'entries', 0, { code: 'not-ready' }],
+  ['is rejected if it loses the window with the original of a stored copy', 'windows', 0, { code: 'not-ready' }],
+  ['succeeds if it can still read the original', 'nothing', 0, { count: 1 }],
+  ['succeeds if it loses all copies of a span', 'entries', 1, { count: 1 }],
+])('a scan during which entries expire %s', async (_, lost, newTrace, expected) => {
+  const retention = { ageMs: 60_000, bytes: null };
+  const cluster = await EngineCluster.launch([{ retention, tuning: { readDeadlineMs: 60_000 } }]);
+  const [node] = cluster.nodes;
+  const { log, filteredLog } = cluster.getRaftNode(node).context;
+  const sendTwice = async (trace: number): Promise<void> => {
+    for (let copy = 0; copy < 2; copy += 1) await cluster.send(node, [createSpan(trace, { amount: '19' })]);
+  };
+  await sendTwice(0);
+  for (const trace of listNumbers(lost === 'windows' ? 8 * limits.indexExpiredWindows : 10, 10))
+    await cluster.send(node, [createSpan(trace)]);
+  await cluster.runFor(40_000);
+  await sendTwice(newTrace);
+  const read = filteredLog.read.bind(filteredLog);
+  vi.spyOn(filteredLog, 'read').mockImplementation(async (index, ...rest) => {
+    if (lost === 'entries' && index <= log.durableBase) throw new CorruptEntryError(index, 'record is missing');
+    return read(index, ...rest);
+  });
+  const condition = { kind: 'attribute', key: 'amount', test: { kind: 'exists' } } as const;
+  const outcome = node.runningStore.statistics.withRollupView('stale', async (view) => {
+    await sleep(view.clock, 45_000);
+    let count = 0;
+    await scanSpans({ condition, time: lastHour, isDistinct: true }, view, () => (count += 1));
+    return { count };
+  });
+  expect(await cluster.scheduler.complete(outcome.catch((error: unknown) => error))).toMatchObject(expected);
+  expect(log.durableBase).toBeGreaterThan(3);
 });
 
 test('a node without tenants does not count the spans of another tenant whose service name is long', async () => {
