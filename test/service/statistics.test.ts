@@ -3,17 +3,20 @@
  * spans.
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { type Limits, limits } from '../../src/common/limits.ts';
 import { minuteMs, nsPerMs } from '../../src/common/units.ts';
+import { sleep } from '../../src/platform/timers.ts';
 import type { Mode } from '../../src/raft/types.ts';
 import { serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
-import { SpanScan } from '../../src/query/scan/span-scan.ts';
+import { everySpan } from '../../src/query/language/query.ts';
+import { scanSpans, SpanScan } from '../../src/query/scan/span-scan.ts';
 import { createStepsBetween, createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { AggregationResult } from '../../src/service/consistency.ts';
 import { encodeTestExport } from '../store/export-fixtures.ts';
 import { type ClusterNode, createSingleSpanExport, StoreCluster } from './store-cluster.ts';
 
-async function startCluster(mode: Mode): Promise<StoreCluster> {
-  const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
+async function startCluster(mode: Mode, tuning: Partial<Limits> = {}): Promise<StoreCluster> {
+  const cluster = new StoreCluster({ logVerifyBytes: 1e6, tuning });
   for (const node of cluster.nodes) node.mode = mode;
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
@@ -63,6 +66,34 @@ test('in mode ap, a node also counts its unreplicated spans, and none twice', as
   await cluster.runUntil(() => n3.runningStore.cluster.unreplicated.blocks === 0);
   await cluster.waitUntilCaughtUp();
   for (const node of [n1, n2, n3]) expect((await countSpans(cluster, node)).slice(0, 2)).toEqual([5, 5]);
+});
+
+test('in mode ap, a scan includes a backlog that is replicated while it runs (rule H8)', async () => {
+  const cluster = await startCluster('ap', { readDeadlineMs: 60_000 });
+  const [n1, n2, n3] = cluster.nodes;
+  const { runningStore: store } = n3;
+  for (const node of [n1, n2]) node.crash();
+  // These traces fill an index window, which is then written to disk.
+  const spans = Array.from({ length: 9_000 }, (_, n) => ({
+    trace: n + 1,
+    resource: 'r',
+    scope: 's',
+    text: 't',
+    startNs: 1,
+    endNs: 2,
+  }));
+  await cluster.scheduler.complete(store.write(encodeTestExport(spans)));
+  await cluster.runFor(limits.indexFlushMs + 1_000);
+  await cluster.start(n1, n2);
+  const read = store.statistics.withRollupView(null, async (view) => {
+    expect(store.cluster.unreplicated.blocks).toBeGreaterThan(0);
+    await sleep(view.clock, 20_000);
+    expect(store.cluster.unreplicated.blocks).toBe(0);
+    let count = 0;
+    await scanSpans({ condition: everySpan, time: allTime.time }, view, () => (count += 1));
+    return { count };
+  });
+  expect(await cluster.scheduler.complete(read)).toMatchObject({ count: spans.length });
 });
 
 test('in mode ap, a restarted node counts no span twice, even in its first response', async () => {

@@ -236,7 +236,7 @@ export class LocalLog {
         this.#recordBlockId(entry);
         onSynced();
       }
-      this.#indexer.trimTo(this.#log.durableBase);
+      this.#indexer.trimTo(this.#log.pinnedBase);
     }
   }
 
@@ -307,6 +307,8 @@ export class LocalLog {
   /** Called a few times per second. */
   poll(): void {
     if (this.#log.compactor.hasTrimmedEntries) this.#deleter.wake();
+    // A running query does not see these blocks in the Raft log, so it still needs their windows (rule H8).
+    this.#indexer.trimTo(this.#log.pinnedBase);
     void this.#indexer.maybeFlush();
   }
 

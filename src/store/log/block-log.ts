@@ -267,6 +267,10 @@ export class BlockLog {
   get durableBase(): LogIndex {
     return this.#durableBase.index;
   }
+  /** Like `durableBase`, but it does not pass the base of any pin. */
+  get pinnedBase(): LogIndex {
+    return asIndex(this.#pins.values().reduce((lowest: number, { base }) => Math.min(lowest, base), this.durableBase));
+  }
   /** The last entry on disk. */
   get durable(): LogPosition {
     return this.#durablePosition;
