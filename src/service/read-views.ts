@@ -28,7 +28,7 @@ import { NotInLogError } from '../store/log/block-log.ts';
 import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
 import { raftLogName } from '../store/segments/segment-cache.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
-import { HiddenCopies } from './hidden-copies.ts';
+import { MarkUsage } from './mark-usage.ts';
 import { isWithinEnds, type PinnedLogs, type ReadSnapshot, restrictLogs } from './read-snapshot.ts';
 import { createMarkDeadline, LocalDuplicateResolver, readRaftDuplicates } from './view-duplicates.ts';
 
@@ -95,7 +95,7 @@ export interface OpenView {
   /** The entries of the Raft log up to this index had expired when the view was opened. */
   readonly base: LogIndex;
   readonly limiter: Limiter;
-  /** A read that counts distinct spans calls this last. Rejects if expiry may have made the count too low. */
+  /** A read that counts distinct spans calls this last. Rejects if expiry may have made the count wrong. */
   readonly checkCounts: () => Promise<void>;
   readonly release: () => void;
 }
@@ -163,7 +163,7 @@ export class ReadViewFactory {
       if (snapshot !== undefined && snapshot.lastIndex > raftLog.lastIndex) throw createNodeBehindError();
       const viewLogs =
         snapshot === undefined ? [localLog, raftLog].filter((pinned) => pinned !== null) : restrictLogs(logs, snapshot);
-      const hiddenCopies = new HiddenCopies();
+      const markUsage = new MarkUsage();
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
@@ -171,7 +171,7 @@ export class ReadViewFactory {
         executor: isAggregation ? resources.throttle.exempt : resources.throttle.forClient(visibility),
         deadlineMs: Math.min(platform.clock.monotonicMs() + timeBudgetMs, context.deadlineMs),
         visibility,
-        logs: viewLogs.map((pinned) => hiddenCopies.track(pinned)),
+        logs: viewLogs.map((pinned) => markUsage.track(pinned)),
         limiter,
         rebuiltWindows: resources.getCaches().rebuiltWindows,
         isDeleted: createDeletionCheck(filteredLog, visibility, context.group.tombstones.newestIndex),
@@ -182,7 +182,7 @@ export class ReadViewFactory {
         snapshot: snapshot ?? takeSnapshot(context.group, logs),
         base: raftLog.afterIndex,
         limiter,
-        checkCounts: () => hiddenCopies.check(raftLog, log.base?.position.index ?? emptyLog.index, limiter),
+        checkCounts: () => markUsage.check(raftLog, log.base?.position.index ?? emptyLog.index, limiter),
         release,
       };
     } catch (error) {

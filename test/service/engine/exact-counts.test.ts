@@ -158,23 +158,24 @@ test.each(states)('a copy counts once its original has expired (%s)', async (sta
 });
 
 test.each([
-  ['is rejected if it loses the entry with the original of a stored copy', 'entries', 0, { code: 'not-ready' }],
-  ['is rejected if it loses the window with the original of a stored copy', 'windows', 0, { code: 'not-ready' }],
-  ['succeeds if it can still read the original', 'nothing', 0, { count: 1 }],
-  ['succeeds if it loses all copies of a span', 'entries', 1, { count: 1 }],
-])('a scan during which entries expire %s', async (_, lost, newTrace, expected) => {
+  ['is rejected if it loses the entry with the original of a stored copy', 'entries', [0], [0], { code: 'not-ready' }],
+  ['is rejected if it loses the window with the original of a stored copy', 'windows', [0], [0], { code: 'not-ready' }],
+  ['succeeds if it can still read the original', 'nothing', [0], [0], { count: 1 }],
+  ['succeeds if the lost spans have no copies', 'entries', [0], [1, 1], { count: 1 }],
+  ['is rejected if it loses copies that it may have counted', 'entries', [0, 0], [1], { code: 'not-ready' }],
+])('a scan during which entries expire %s', async (_, lost, oldTraces, newTraces, expected) => {
   const retention = { ageMs: 60_000, bytes: null };
   const cluster = await EngineCluster.launch([{ retention, tuning: { readDeadlineMs: 60_000 } }]);
   const [node] = cluster.nodes;
   const { log, filteredLog } = cluster.getRaftNode(node).context;
-  const sendTwice = async (trace: number): Promise<void> => {
-    for (let copy = 0; copy < 2; copy += 1) await cluster.send(node, [createSpan(trace, { amount: '19' })]);
+  const send = async (traces: readonly number[]): Promise<void> => {
+    for (const trace of traces) await cluster.send(node, [createSpan(trace, { amount: '19' })]);
   };
-  await sendTwice(0);
+  await send(oldTraces);
   for (const trace of listNumbers(lost === 'windows' ? 8 * limits.indexExpiredWindows : 10, 10))
     await cluster.send(node, [createSpan(trace)]);
   await cluster.runFor(40_000);
-  await sendTwice(newTrace);
+  await send(newTraces);
   const read = filteredLog.read.bind(filteredLog);
   vi.spyOn(filteredLog, 'read').mockImplementation(async (index, ...rest) => {
     if (lost === 'entries' && index <= log.durableBase) throw new CorruptEntryError(index, 'record is missing');
