@@ -103,10 +103,14 @@ export const packKeyBytes = 17;
 /** The key of a pack in the pack store, and of its catalog record in the log store. */
 export function packKey({ first, last }: { readonly first: number; readonly last: number }): Uint8Array {
   const key = new Uint8Array(packKeyBytes);
-  key[0] = packCatalogPrefix;
-  setUint64(toDataView(key), 1, first);
-  setUint64(toDataView(key), 9, last);
+  writePackKey(toDataView(key), 0, first, last);
   return key;
+}
+
+export function writePackKey(view: DataView, offset: number, first: number, last: number): void {
+  view.setUint8(offset, packCatalogPrefix);
+  setUint64(view, offset + 1, first);
+  setUint64(view, offset + 9, last);
 }
 
 /** Returns the keys of the packs whose first entry is in [first, last]. */

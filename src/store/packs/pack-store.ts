@@ -13,7 +13,7 @@ import { PackCache } from './pack-cache.ts';
 import { isSameRange, packKey, packKeyBytes, parsePackKey, toPackKeyRange } from './pack-catalog.ts';
 import { describePack, type EntryRange } from './pack-format.ts';
 import { Pack } from './pack.ts';
-import { allIndexParts, type BuiltScanIndex, indexPartKey } from './scan-index-records.ts';
+import { allIndexParts, type BuiltScanIndex, indexPartKey, listIndexPartKeys } from './scan-index-records.ts';
 
 export const packStoreName = 'log-packs';
 
@@ -110,7 +110,7 @@ export class PackStore {
 
   /** Returns the records by pack and then by part, without verifying them. */
   readIndexRecords(ranges: readonly EntryRange[], parts: readonly number[]): Promise<(Uint8Array | undefined)[]> {
-    return this.#kvStore.getMany(ranges.flatMap((range) => parts.map((part) => indexPartKey(range, part))));
+    return this.#kvStore.getMany(listIndexPartKeys(ranges, parts));
   }
 
   /** Also compacts the `replaced` ranges, so that no file keeps a corrupt block of their previous index. */

@@ -5,7 +5,7 @@
 import { crc32 } from '../../platform/digest.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import { checksumBytes, getUint32, writeChecksum } from '../record.ts';
-import { type PackInfo, packKey, packKeyBytes, type ScanIndexInfo } from './pack-catalog.ts';
+import { type PackInfo, packKeyBytes, type ScanIndexInfo, writePackKey } from './pack-catalog.ts';
 import type { EntryRange } from './pack-format.ts';
 
 export const scanIndexPartCount = 16;
@@ -17,12 +17,25 @@ export interface BuiltScanIndex {
   readonly writes: readonly KeyValueOperation[];
 }
 
-export function indexPartKey(range: EntryRange, part: number): Uint8Array {
-  const key = new Uint8Array(packKeyBytes + 1);
-  key.set(packKey(range));
-  key[packKeyBytes] = part;
-  return key;
+const partKeyBytes = packKeyBytes + 1;
+
+/** Returns the keys by pack and then by part. They share a buffer, because a search needs one for every pack. */
+export function listIndexPartKeys(ranges: readonly EntryRange[], parts: readonly number[]): Uint8Array[] {
+  const buffer = new ArrayBuffer(ranges.length * parts.length * partKeyBytes);
+  const view = new DataView(buffer);
+  const keys: Uint8Array[] = [];
+  for (const { first, last } of ranges)
+    for (const part of parts) {
+      const offset = keys.length * partKeyBytes;
+      writePackKey(view, offset, first, last);
+      view.setUint8(offset + packKeyBytes, part);
+      keys.push(new Uint8Array(buffer, offset, partKeyBytes));
+    }
+  return keys;
 }
+
+export const indexPartKey = (range: EntryRange, part: number): Uint8Array =>
+  listIndexPartKeys([range], [part])[0] as Uint8Array;
 
 /** Binds a record to its part, and to the exact bytes of its pack. */
 const computeSeed = (packChecksum: number, part: number): number => (packChecksum + part) >>> 0;
