@@ -1,16 +1,14 @@
 /** Finds the blocks of an index window that survive pruning, and groups them for reading. */
 import { KiB } from '../../common/units.ts';
-import type { Codec } from '../../platform/codec.ts';
-import { asIndex, type LogIndex } from '../../raft/types.ts';
+import type { LogIndex } from '../../raft/types.ts';
 import { filterShardCount } from '../../store/blocks/value-filter.ts';
-import { type EntryRange, findFirstEndingAtOrAfter } from '../../store/packs/pack-format.ts';
-import { readSection } from '../../store/segments/scan-index-format.ts';
+import { findFirstEndingAtOrAfter } from '../../store/packs/pack-format.ts';
 import type { Segment } from '../../store/segments/segment.ts';
-import type { PackPruner } from '../filter/pack-pruning.ts';
 import { type Pruner, compilePruner } from '../filter/pruning.ts';
 import type { ScanPlatform, ViewWindow } from '../read-view.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import { everySpan } from '../language/query.ts';
+import { WindowPruner } from './window-pruner.ts';
 
 export interface CandidateBlock {
   readonly window: ViewWindow;
@@ -25,10 +23,10 @@ export async function findCandidateBlocks(
   conditionPruner: Pruner,
   time: TimeRangeNs,
   { codec, executor }: Pick<ScanPlatform, 'codec' | 'executor'>,
+  windowPruner = conditionPruner.packPruner && new WindowPruner(conditionPruner.packPruner, codec),
 ): Promise<CandidateBlock[]> {
   // The scan index comes first, because it is much cheaper to read than the summary.
-  const { packPruner } = conditionPruner;
-  const ranges = packPruner === null ? [window] : await prunePacks(window, packPruner, codec);
+  const ranges = windowPruner === null ? [window] : await windowPruner.prune(window);
   if (ranges.length === 0) return [];
   const pruner =
     window.hasUntrustedSummary === true ? compilePruner(everySpan, conditionPruner.contents) : conditionPruner;
@@ -53,32 +51,6 @@ export async function findCandidateBlocks(
       candidates.push({ window, index, boundNs });
   }
   return candidates;
-}
-
-/** Returns the parts of a window that remain without the packs that their scan index rules out, in log order. */
-async function prunePacks(window: ViewWindow, { sections, mayMatch }: PackPruner, codec: Codec): Promise<EntryRange[]> {
-  const { first, last, packs } = window;
-  if (packs?.readIndexParts === undefined) return [window];
-  const packed: EntryRange[] = [];
-  for (let index = first; index <= last;) {
-    const range = packs.find(index);
-    if (range !== null) packed.push(range);
-    index = asIndex((range?.last ?? index) + 1);
-  }
-  const partNumbers = sections.map(({ part }) => part);
-  const parts = await packs.readIndexParts(packed, partNumbers);
-  const remaining: EntryRange[] = [];
-  let nextIndex = first;
-  for (const [position, range] of packed.entries()) {
-    const contents = sections.map((id, offset) => {
-      const part = parts[position * sections.length + offset] ?? null;
-      return part && readSection(part, id, codec);
-    });
-    if (mayMatch((id) => contents[sections.indexOf(id)] ?? null)) continue;
-    if (nextIndex < range.first) remaining.push({ first: nextIndex, last: asIndex(range.first - 1) });
-    nextIndex = asIndex(range.last + 1);
-  }
-  return nextIndex > last ? remaining : [...remaining, { first: nextIndex, last }];
 }
 
 /** The number of blocks that are read concurrently. */

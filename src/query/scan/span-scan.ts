@@ -37,6 +37,7 @@ import { ScanDispatcher } from './scan-dispatcher.ts';
 import type { SpanVisitor } from './span-slice.ts';
 import { joinSpan } from './trace-spans.ts';
 import { computeNextWaveSize } from './wave-size.ts';
+import { WindowPruner } from './window-pruner.ts';
 
 export interface SpanScanOptions {
   /**
@@ -47,6 +48,8 @@ export interface SpanScanOptions {
   /** Selects further records that the visitor needs, for example those with the attribute by which it groups. */
   readonly visitedRecords?: SpanCondition | undefined;
   readonly isDistinct?: boolean;
+  /** The windows that the caller will visit by descending bound. Their scan indexes are read ahead. */
+  readonly expectedWindows?: readonly ScanWindow[];
 }
 
 /** Reduces columns to partial results on workers, and merges those on the main thread. */
@@ -88,6 +91,7 @@ export class SpanScan {
   readonly #view: ReadView;
   readonly #time: TimeRangeNs;
   readonly #pruner: Pruner;
+  readonly #windowPruner: WindowPruner | null;
   /** Null if the workers decide the condition. */
   readonly #residualMatcher: SpanMatcher | null;
   /** Null if no record can affect the result. The records are loaded on first use. */
@@ -113,6 +117,8 @@ export class SpanScan {
     this.#view = view;
     this.#time = time;
     this.#pruner = compilePruner(view.visibility.restrictSpans(condition), scannedContents);
+    const { packPruner } = this.#pruner;
+    this.#windowPruner = packPruner && new WindowPruner(packPruner, view.codec, options.expectedWindows);
     this.#residualMatcher = portable.isExact ? null : matcher;
     const operands = visitedRecords === undefined ? [condition] : [condition, visitedRecords];
     const recordCondition =
@@ -138,7 +144,7 @@ export class SpanScan {
 
   /** Returns the blocks of a window that the index cannot rule out. */
   async findCandidates(window: ViewWindow): Promise<CandidateBlock[]> {
-    const candidates = await findCandidateBlocks(window, this.#pruner, this.#time, this.#view);
+    const candidates = await findCandidateBlocks(window, this.#pruner, this.#time, this.#view, this.#windowPruner);
     if (candidates.length > 0) await this.duplicates?.load(window);
     const joined = this.#getJoinedScan && (await this.#getJoinedScan());
     if (joined === null) return candidates;

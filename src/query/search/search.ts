@@ -236,7 +236,7 @@ class SearchRun {
     if (windows.length === 0 && finders.length === 0) return;
     const { toNs } = this.#scanTime;
     const scan: Scan = {
-      spanScan: new SpanScan(this.#options, condition, localTime, { contents }),
+      spanScan: new SpanScan(this.#options, condition, localTime, { contents, expectedWindows: windows }),
       toBoundNs: (timeNs) =>
         contents === 'spans' ? timeNs : timeNs + recordSkewNs < toNs ? timeNs + recordSkewNs : toNs,
     };
