@@ -8,9 +8,11 @@ import { startTestCluster } from '../support/fixtures.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { packLog, waitUntilIndexed } from '../support/node-packing.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
+import type { SearchPage } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 
 const exportCount = 32;
+const resultCount = 20;
 
 test('indexes the packs of 5dcdaf9c, even with packing off', async () => {
   const { program, remove } = unpackRelease('5dcdaf9c');
@@ -36,8 +38,17 @@ test('indexes the packs of 5dcdaf9c, even with packing off', async () => {
     expect(response.status).toBe(200);
     return response.text();
   };
-  const search = async (query: string) =>
-    (await get(`traces?q=${encodeURIComponent(query)}`)).match(/"traceId":"\w+"/g) ?? [];
+  // On a busy machine, a page can run out of time before it is full.
+  const search = async (query: string): Promise<string[]> => {
+    const traceIds: string[] = [];
+    for (let after = ''; traceIds.length < resultCount;) {
+      const { traces, next } = JSON.parse(await get(`traces?q=${encodeURIComponent(query)}${after}`)) as SearchPage;
+      traceIds.push(...traces.map(({ traceId }) => traceId));
+      if (next === null) break;
+      after = `&after=${next}`;
+    }
+    return traceIds.slice(0, resultCount);
+  };
   const readResults = async () => {
     const { groups } = JSON.parse(await get('groups?by=http.method')) as GroupsResponse;
     return [
