@@ -120,6 +120,8 @@ function drawScanning(random: SimRandom): Pick<Tuning, 'recentSpanKeysMin'> & { 
 }
 
 export class SimNode {
+  /** Whether a task can crash its worker twice, which fails the query. Single crashes continue after the faults end. */
+  failsTasks = true;
   readonly id: NodeId;
   readonly disk: SimDiskState;
   /** The durable state of `disk`, decoded for the checkers. */
@@ -179,7 +181,7 @@ export class SimNode {
     const clock = new SimClock(process, this.skew);
     const workerRandom = bootRandom.fork('workers');
     const compute = new SimCompute(process, clock, workerRandom, { inlineBudgetMs: 5 * workerRandom.below(2) });
-    compute.threads.shouldCrash = () => workerRandom.below(25) === 0;
+    compute.threads.shouldCrash = ({ hasCrashed }) => workerRandom.below(25) === 0 && (!hasCrashed || this.failsTasks);
     compute.threads.onCrash = () => observer.onSegmentEvent('worker crashed');
     const boot: Boot = { name, process, compute, disk, isPacking, segments, store: null };
     this.#boot = boot;

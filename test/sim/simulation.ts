@@ -535,6 +535,7 @@ class Simulation {
       if (this.#hasPacks) this.#nemesis.startPackFaults(this.#workload.deletions);
       await this.#advance(this.#options.faultMs ?? defaultFaultMs);
       this.#workload.stop();
+      for (const node of this.#nodes) node.failsTasks = false;
       if (this.#policy !== null) this.#policy.hasFaults = false;
       const { healthyNodes, isWholeCluster } = this.#nemesis.healMajority();
       const names = healthyNodes.map(({ id }) => id).join(' ');
