@@ -5,7 +5,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Limits, limits } from '../../src/common/limits.ts';
 import { minuteMs, nsPerMs } from '../../src/common/units.ts';
-import { sleep } from '../../src/platform/timers.ts';
 import type { Mode } from '../../src/raft/types.ts';
 import { serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
 import { everySpan } from '../../src/query/language/query.ts';
@@ -87,7 +86,7 @@ test('in mode ap, a scan includes a backlog that is replicated while it runs (ru
   await cluster.start(n1, n2);
   const read = store.statistics.withRollupView(null, async (view) => {
     expect(store.cluster.unreplicated.blocks).toBeGreaterThan(0);
-    await sleep(view.clock, 20_000);
+    await new Promise<void>((resolve) => void cluster.scheduler.after(20_000, resolve));
     expect(store.cluster.unreplicated.blocks).toBe(0);
     let count = 0;
     await scanSpans({ condition: everySpan, time: allTime.time }, view, () => (count += 1));

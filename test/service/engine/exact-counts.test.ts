@@ -1,6 +1,6 @@
 /** Counts that are reported as exact must be exact: for long names, resent spans, and tenants of unequal size. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { limits } from '../../../src/common/limits.ts';
+import { type Limits, limits } from '../../../src/common/limits.ts';
 import { minuteMs, nsPerMinute } from '../../../src/common/units.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { sleep } from '../../../src/platform/timers.ts';
@@ -165,9 +165,10 @@ test.each([
   ['is rejected if it loses copies that it may have counted', 'entries', [0, 0], [1], { code: 'not-ready' }],
 ])('a scan during which entries expire %s', async (_, lost, oldTraces, newTraces, expected) => {
   const retention = { ageMs: 60_000, bytes: null };
-  const cluster = await EngineCluster.launch([{ retention, tuning: { readDeadlineMs: 60_000 } }]);
+  const tuning: Partial<Limits> = { readDeadlineMs: 60_000 };
+  const cluster = await EngineCluster.launch([{ retention, tuning }]);
   const [node] = cluster.nodes;
-  const { log, filteredLog } = cluster.getRaftNode(node).context;
+  const { platform, log, filteredLog } = cluster.getRaftNode(node).context;
   const send = async (traces: readonly number[]): Promise<void> => {
     for (const trace of traces) await cluster.send(node, [createSpan(trace, { amount: '19' })]);
   };
@@ -183,7 +184,7 @@ test.each([
   });
   const condition = { kind: 'attribute', key: 'amount', test: { kind: 'exists' } } as const;
   const outcome = node.runningStore.statistics.withRollupView('stale', async (view) => {
-    await sleep(view.clock, 45_000);
+    await sleep(platform.clock, 45_000);
     let count = 0;
     await scanSpans({ condition, time: lastHour, isDistinct: true }, view, () => (count += 1));
     return { count };
