@@ -69,6 +69,20 @@ beforeAll(async () => {
           [reference.url, cellUrlByFingerprint.get(computeExportFingerprint(body)) ?? ''].map((url) => send(url, body)),
         ),
     );
+  // Some tests need such a span, which the random log may lack.
+  const span = {
+    traceId: 'ca'.repeat(16),
+    spanId: 'ca'.repeat(8),
+    name: 'GET /cart',
+    kind: 2,
+    status: { code: 2 },
+    startTimeUnixNano: '1750000000000000000',
+    endTimeUnixNano: '1750000000001000000',
+    attributes: [{ key: 'user', value: { stringValue: '1' } }],
+  };
+  const resource = { attributes: [{ key: 'service.name', value: { stringValue: 'cart' } }] };
+  const body = Buffer.from(JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans: [span] }] }] }));
+  for (const { url } of [reference, ...cells.nodes.slice(0, 1)]) await send(url, body, 'application/json');
 });
 afterAll(async () => {
   await Promise.all([cells.stop(), reference.stop()]);
