@@ -30,7 +30,7 @@ import { raftLogName } from '../store/segments/segment-cache.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
 import { MarkUsage } from './mark-usage.ts';
 import { isWithinEnds, type PinnedLogs, type ReadSnapshot, restrictLogs } from './read-snapshot.ts';
-import { createMarkDeadline, LocalDuplicateResolver, readRaftDuplicates } from './view-duplicates.ts';
+import { createMarkDeadline, createRaftDuplicateReader, LocalDuplicateResolver } from './view-duplicates.ts';
 
 /** How long a later page waits for the local blocks of another node, which normally arrive within 100 ms. */
 const replicationWaitMs = 1_000;
@@ -279,7 +279,8 @@ function pinLogs(nodeContext: NodeContext, context: ReadContext, options: PinOpt
   const { limiter, resources } = options;
   const { clock, codec } = nodeContext.platform;
   const getDeadlineMs = createMarkDeadline(clock, context.deadlineMs);
-  const markOptions = { baseIndex: raftLog.afterIndex, limiter, getDeadlineMs };
+  const getBase = (): LogIndex => nodeContext.log.base?.position.index ?? emptyLog.index;
+  const markOptions = { marker: context.group.duplicateMarker, limiter, getDeadlineMs, getBase };
   const platform = { clock, codec, executor: resources.throttle.exempt };
   let localDuplicates: Promise<ViewDuplicates> | null = null;
   return {
@@ -292,7 +293,7 @@ function pinLogs(nodeContext: NodeContext, context: ReadContext, options: PinOpt
     },
     raftLog: {
       ...raftLog,
-      readDuplicates: (window) => readRaftDuplicates(window, context.group.duplicateMarker, markOptions),
+      readDuplicates: createRaftDuplicateReader(raftLog, markOptions),
     },
   };
 }

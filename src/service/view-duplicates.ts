@@ -10,6 +10,7 @@ import type { PinnedLog, ReadView, ViewDuplicates } from '../query/read-view.ts'
 import { openBlock } from '../query/scan/block-cache.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import type { DuplicateMarker } from '../replication/maintenance/duplicate-marker.ts';
+import type { SpanTimes } from '../store/blocks/block-summary.ts';
 import { DuplicateFinder, type DuplicateSource } from '../store/index/duplicate-finder.ts';
 import { WindowDuplicates } from '../store/index/duplicate-marks.ts';
 import type { SearchableWindow } from '../store/index/searchable-window.ts';
@@ -25,22 +26,45 @@ export function createMarkDeadline(clock: ReadView['clock'], readDeadlineMs: num
   };
 }
 
-export async function readRaftDuplicates(
-  window: SearchableWindow,
-  marker: Pick<DuplicateMarker, 'waitUntilMarked'>,
-  { baseIndex, limiter, getDeadlineMs }: { baseIndex: LogIndex; limiter: Limiter; getDeadlineMs: () => number },
-): Promise<ViewDuplicates> {
-  const { duplicates, last, readDuplicateMarks } = window;
-  if (duplicates.markedThrough < last) await marker.waitUntilMarked(window, getDeadlineMs());
-  const { markedThrough, counts } = duplicates;
-  return {
-    markedThrough,
-    counts,
-    expiredThrough: baseIndex,
-    version: '',
-    readMarks: () => readDuplicateMarks(limiter),
+interface RaftDuplicateOptions {
+  readonly marker: Pick<DuplicateMarker, 'waitUntilMarked'>;
+  readonly limiter: Limiter;
+  readonly getDeadlineMs: () => number;
+  /** Returns the current base of the log. */
+  readonly getBase: () => LogIndex;
+}
+
+/** Must be called as the log is pinned. */
+export function createRaftDuplicateReader(
+  { windows, afterIndex }: Log,
+  { marker, limiter, getDeadlineMs, getBase }: RaftDuplicateOptions,
+): PinnedLog['readDuplicates'] {
+  const markedWhenPinned = new Map<SearchableWindow['duplicates'], number>();
+  for (const { duplicates, last } of windows)
+    if (duplicates.markedThrough < last) markedWhenPinned.set(duplicates, duplicates.markedThrough);
+
+  /** The marker does not search the entries that have expired since, but the view still counts them. */
+  const mayCopyExpiredSpan = ({ times }: SearchableWindow): boolean => {
+    const base = getBase();
+    return base > afterIndex && windows.some((other) => other.first <= base && shareStartTime(times, other.times));
+  };
+
+  return async (window) => {
+    const { duplicates, last, readDuplicateMarks } = window;
+    if (duplicates.markedThrough < last) await marker.waitUntilMarked(window, getDeadlineMs());
+    const pinned = markedWhenPinned.get(duplicates);
+    return {
+      markedThrough: pinned !== undefined && mayCopyExpiredSpan(window) ? pinned : duplicates.markedThrough,
+      counts: duplicates.counts,
+      expiredThrough: afterIndex,
+      version: '',
+      readMarks: () => readDuplicateMarks(limiter),
+    };
   };
 }
+
+const shareStartTime = (a: SpanTimes, b: SpanTimes): boolean =>
+  [a.near, a.far].some((x) => [b.near, b.far].some((y) => x.min <= y.max && y.min <= x.max));
 
 type Log = Omit<PinnedLog, 'readDuplicates'>;
 type Platform = Pick<ReadView, 'clock' | 'codec' | 'executor'>;

@@ -4,6 +4,7 @@ import { type Limits, limits } from '../../../src/common/limits.ts';
 import { minuteMs, nsPerMinute } from '../../../src/common/units.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { sleep } from '../../../src/platform/timers.ts';
+import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
 import { CallGraphSampler } from '../../../src/query/analysis/call-graph-sampler.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
@@ -191,6 +192,32 @@ test.each([
   });
   expect(await cluster.scheduler.complete(outcome.catch((error: unknown) => error))).toMatchObject(expected);
   expect(log.durableBase).toBeGreaterThan(3);
+});
+
+test.each([
+  ['bounds if a span may be a copy of an expired one', 0, { atLeast: 1, atMost: 2 }],
+  ['an exact count if the expired spans have other start times', 1, 'all'],
+])('a scan whose spans are marked only after others have expired reports %s', async (_, minutes, counted) => {
+  const retention = { ageMs: 60_000, bytes: null };
+  const cluster = await EngineCluster.launch([{ retention, tuning: { readDeadlineMs: 60_000 } }]);
+  const [node] = cluster.nodes;
+  const span = createSpan(0, { amount: '19' });
+  await cluster.send(node, [span]);
+  await cluster.runFor(40_000);
+  const poll = vi.spyOn(DuplicateMarker.prototype, 'poll').mockReturnValue();
+  onTestFinished(() => poll.mockRestore());
+  await cluster.send(node, [{ ...span, startTimeUnixNano: `${getStartNs(span) - BigInt(minutes) * nsPerMinute}` }]);
+  // A restart discards the recent keys, which would still include the original.
+  await cluster.restart(node, {});
+  const { platform, log } = cluster.getRaftNode(node).context;
+  const histogram = node.runningStore.statistics.withRollupView('stale', async (view) => {
+    await sleep(platform.clock, 45_000);
+    poll.mockRestore();
+    const spans = { kind: 'attribute', key: 'amount', test: { kind: 'exists' } } as const;
+    return computeSpanHistogram(view, { kind: 'some', spans }, minuteSteps);
+  });
+  expect(await cluster.scheduler.complete(histogram)).toMatchObject({ counted });
+  expect(log.durableBase).toBeGreaterThan(0);
 });
 
 test('a node without tenants does not count the spans of another tenant whose service name is long', async () => {
