@@ -1,5 +1,5 @@
 /** Listings and statistics across cells. Each cell counts its own spans, and the gateway merges the counts. */
-import { createBugError } from '../../common/errors.ts';
+import { createBugError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { canBePathParameter } from '../../common/path-parameters.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
@@ -169,9 +169,11 @@ export function createFederatedStatistics(
     const dependsOnRecords = toRecordCondition(condition, { includesNegated: true }) !== null;
     if (!dependsOnRecords || !hasGap(count.gaps, 'split-records') || isEstimate(count.result)) return count;
     const atMost = await CellFanOut.run(options, consistency, async (fanOut) => {
-      const fetchCounts = (relaxed: SpanCondition) => fetchHistogram(fanOut, steps, { kind: 'some', spans: relaxed });
-      const upper = await fetchCounts(relaxRecordTests(condition, null) ?? everySpan);
-      return sumCounts((isEstimate(upper) || upper.searchedTo !== null ? await fetchCounts(everySpan) : upper).counts);
+      for (const relaxed of new Set([relaxRecordTests(condition, null) ?? everySpan, everySpan])) {
+        const upper = await fetchHistogram(fanOut, steps, { kind: 'some', spans: relaxed });
+        if (!isEstimate(upper) && upper.searchedTo === null) return sumCounts(upper.counts);
+      }
+      throw new QuorateError('unavailable', 'the cells could not count all spans in time: use a shorter time range');
     });
     return { ...count, result: { ...count.result, counted: { atLeast: 0, atMost } } };
   }

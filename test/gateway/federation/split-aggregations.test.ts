@@ -98,6 +98,16 @@ test('an aggregation is incomplete if a cell cannot search for its records', asy
   expect(await read('aggregate?by=service')).toMatchObject(complete);
 });
 
+test('a count fails if a cell runs out of time for its upper bound', async () => {
+  const { b } = setup.cells;
+  b.fault = async ({ url: path = '' }) => {
+    if (!path.startsWith('/api/v1/traces/histogram?')) return null;
+    const body = (await (await fetch(`${b.node.url}${path}`)).json()) as object;
+    return { status: 200, body: { ...body, searchedTo: `${toNs(startMs)}` } };
+  };
+  expect(await read('groups?by=service&q=split=5')).toMatchObject({ status: 503 });
+});
+
 test.each(['aggregate', 'search'])('quorate trace %s --by fails', async (command) => {
   const { code, stdout, stderr } = await runCli(['trace', command, 'last:1d', '--by', 'split', '--url', url]);
   expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('log records')]);
