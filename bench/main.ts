@@ -38,6 +38,7 @@ const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/ma
   --program FILE  the bin/quorate that the peers section measures, such as a package's (default: this checkout's)
   --victoria-traces FILE  a VictoriaTraces binary for the peers section to compare with
   --queries TEXT    runs only the queries of the peers section whose label contains the text
+  --pack-after off  the nodes' setting, unless a section has its own; if it is on, the backlog of one phase can slow a later one
   --kills 10        the number of leaders to kill
   --nodes 3         the number of nodes in the cluster
   --dir DIR         the directory for the data (default: the temp directory); must be on the disk to be measured.
@@ -56,6 +57,7 @@ const { values } = parseArgs({
     program: { type: 'string' },
     'victoria-traces': { type: 'string' },
     queries: { type: 'string' },
+    'pack-after': { type: 'string', default: 'off' },
     kills: { type: 'string', default: '10' },
     nodes: { type: 'string', default: '3' },
     dir: { type: 'string' },
@@ -73,6 +75,7 @@ const seconds = parsePositiveInteger(values, 'seconds');
 const spans = values.spans === undefined ? undefined : parsePositiveInteger(values, 'spans');
 const kills = parsePositiveInteger(values, 'kills');
 const nodeCount = parsePositiveInteger(values, 'nodes');
+const packAfter = values['pack-after'];
 const selectedNames = new Set(values.only.split(','));
 for (const name of selectedNames)
   if (!sectionNames.includes(name))
@@ -94,7 +97,7 @@ if (selectedNames.has('ui') && isBrowserMissing())
     "Chromium was not found: install Debian's chromium package, or exclude the ui section with --only.",
   );
 
-await Testbed.run({ parentDirectory: values.dir ?? tmpdir(), nodeCount }, async (testbed) => {
+await Testbed.run({ parentDirectory: values.dir ?? tmpdir(), nodeCount, packAfter }, async (testbed) => {
   const result = await measure(testbed);
   const text = renderReport(result);
   console.log(`\n${text}`);

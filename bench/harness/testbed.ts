@@ -16,6 +16,8 @@ export interface TestbedOptions {
   /** A directory on the disk to be measured. */
   readonly parentDirectory: string;
   readonly nodeCount: number;
+  /** The `--pack-after` of the clusters that do not set their own. */
+  readonly packAfter?: string;
 }
 
 interface ClusterOverrides extends Pick<LocalClusterOptions, 'mapPeerAddress'> {
@@ -72,22 +74,19 @@ export class Testbed {
     return createNodeIds(this.#options.nodeCount);
   }
 
-  /**
-   * Starts a new cluster in the subdirectory `name`, and waits until its nodes are ready. Packing is off unless
-   * `environment` turns it on, because the backlog of one phase would be packed during the next. A version without packs
-   * ignores the variable.
-   */
+  /** Starts a new cluster in the subdirectory `name`, and waits until its nodes are ready. */
   async startCluster(
     environment: Environment = {},
     name = 'quorate',
     { nodeCount = this.#options.nodeCount, program = currentProgramPath, ...options }: ClusterOverrides = {},
   ): Promise<LocalCluster> {
+    const { packAfter } = this.#options;
     const cluster = await LocalCluster.prepare({
       ...options,
       nodes: nodeCount,
       data: join(this.directory, name),
       environment: (id) => ({
-        QUORATE_PACK_AFTER: 'off',
+        ...(packAfter !== undefined && { QUORATE_PACK_AFTER: packAfter }),
         ...(typeof environment === 'function' ? environment(id) : environment),
       }),
     });
