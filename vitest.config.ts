@@ -141,6 +141,7 @@ export default defineConfig({
         test: {
           name: 'deep',
           include: [...listDeepFiles()],
+          experimental: nativeImports,
           env: { ...compileCache, ...extendedDeadlines, DEEP: '1' },
           setupFiles: ['test/support/seed-fast-check.ts', 'test/support/extended-search-budgets.ts'],
           ...timeouts,
