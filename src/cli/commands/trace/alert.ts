@@ -50,7 +50,7 @@ export const alertList = defineCommand({
 });
 
 function renderRules({ rules }: AlertsResponse): string[] {
-  if (rules.length === 0) return ['No alert rules. To add some, start the nodes with --alert-rules FILE.'];
+  if (rules.length === 0) return ['No alert rules. Add them to a file, and pass it to the nodes with --alert-rules.'];
   const rows = rules.map((rule) => [
     formatName(rule),
     rule.state,

@@ -74,7 +74,7 @@ function formatDeletionList(deletions: readonly Deletion[]): string {
 function formatUnpurgedLocations({ nodes, archive }: Deletion): string {
   const unpurgedLocations = nodes.filter(({ state }) => state !== 'clean').map(({ id }) => id);
   if (archive?.sinceMs === null) unpurgedLocations.push('archive');
-  return unpurgedLocations.length === 0 ? 'nowhere' : unpurgedLocations.join(', ');
+  return unpurgedLocations.length === 0 ? 'nowhere (backups are not tracked)' : unpurgedLocations.join(', ');
 }
 
 function formatDeletion(deletion: Deletion): string {
