@@ -77,10 +77,10 @@ test('searches find traces through their records, including those later than the
   expect(await search('text:hunter2')).toEqual([payTraceId]);
   expect(await search('exception.type=OutOfMemory')).toEqual([crashTraceId]);
   expect(await search('name:charge -verdict=wrong')).toEqual([otherTraceId]);
-  // The range has no spans, but the later log file is still selected: its records could belong to spans that start in
-  // the range.
+  // The range has no spans, but both log files are selected: their records arrived after its start, so they could belong
+  // to spans in it (rule S6).
   const range = { from: new Date(startMs + 600_000).toISOString(), to: new Date(startMs + 700_000).toISOString() };
-  expect(await getJson(`${node.url}/api/v1/traces/archived`, range)).toMatchObject({ files: 1 });
+  expect(await getJson(`${node.url}/api/v1/traces/archived`, range)).toMatchObject({ files: 2 });
 });
 
 test('a proof covers the records, and fails if one is changed', async () => {
