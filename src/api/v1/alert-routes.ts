@@ -40,7 +40,7 @@ export const alertRuleRoutes = {
     maxBodyBytes: 128 * KiB,
     response: {
       description: 'The result of each rule. Nothing is stored or delivered.',
-      json: 'alertTest',
+      json: 'alertTestResult',
       headers,
     },
   },

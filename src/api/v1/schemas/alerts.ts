@@ -83,7 +83,7 @@ const backtest = object({
   skipped: [strings, 'What could not be evaluated. The result is complete only if this is empty.'],
 });
 
-export const alertTest = schemaFor<AlertTestResponse>()(
+export const alertTestResult = schemaFor<AlertTestResponse>()(
   object({
     fromMs: [integer, 'The start of the time range, in Unix milliseconds.'],
     toMs: [integer, 'The end of the time range.'],
