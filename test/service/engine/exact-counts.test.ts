@@ -199,7 +199,8 @@ test.each([
   ['an exact count if the expired spans have other start times', 1, 'all'],
 ])('a scan whose spans are marked only after others have expired reports %s', async (_, minutes, counted) => {
   const retention = { ageMs: 60_000, bytes: null };
-  const cluster = await EngineCluster.launch([{ retention }]);
+  const tuning: Partial<Limits> = { readDeadlineMs: 60_000 };
+  const cluster = await EngineCluster.launch([{ retention, tuning }]);
   const [node] = cluster.nodes;
   const span = createSpan(0, { amount: '19' });
   await cluster.send(node, [span]);
