@@ -1,4 +1,5 @@
 /** The interface of a system under test, and its implementation for Quorate. The baseline is in etcd-cluster.ts. */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { HttpClient } from '../../test/support/http.ts';
 import { fetchMetric } from '../../test/support/metrics.ts';
@@ -6,6 +7,9 @@ import { LoadGenerator } from '../load/generator.ts';
 import type { Credentials, LoadSpec, LoadResult, QuorateTarget } from '../load/load-messages.ts';
 import { withClient, fetchJson } from './clients.ts';
 import { getPid } from './measure.ts';
+
+/** Longer than an election timeout. */
+const pauseRecoveryMs = 1_000;
 
 export type SystemName = 'Quorate' | 'etcd';
 
@@ -80,6 +84,17 @@ export class QuorateUnderTest implements SystemUnderTest {
     const statuses = await Promise.all(this.cluster.nodes.map(({ http }) => withClient(http, fetchStatus)));
     const [newest] = statuses.toSorted((a, b) => b.term - a.term);
     return { term: newest?.term ?? 0, leader: newest?.leader ?? '' };
+  }
+
+  /** Suspends the nodes during `body`. Resolves once they are ready again, possibly after an election. */
+  async withPaused<Result>(body: () => Promise<Result>): Promise<Result> {
+    const { nodes } = this.cluster;
+    const sendSignal = (signal: NodeJS.Signals) => Promise.all(nodes.map((node) => node.kill(signal)));
+    await sendSignal('SIGSTOP');
+    const result = await body().finally(() => sendSignal('SIGCONT'));
+    await delay(pauseRecoveryMs);
+    await Promise.all(nodes.map((node) => node.waitUntilReady()));
+    return result;
   }
 
   async takeLoopDelayP99Ms(id: string): Promise<number> {

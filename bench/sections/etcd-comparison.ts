@@ -62,7 +62,10 @@ export async function compareWithEtcd({
   const disk: DiskProbeResult[][] = [];
   const etcdDisk: EtcdAmplification[] = [];
   const largeTraceReads: number[] = [];
-  /** Runs `body` with a new etcd cluster that is warmed up. While one system is measured, the other is idle. */
+  /**
+   * Runs `body` with a new etcd cluster that is warmed up. Quorate is paused while etcd is measured, because it defers
+   * background work until its load ends, and that work would compete with etcd for the CPUs.
+   */
   const runRound = (
     round: number,
     body: (measureQuorate: Measure, measureEtcd: Measure, etcd: EtcdCluster) => Promise<void>,
@@ -76,7 +79,8 @@ export async function compareWithEtcd({
           return phase.load;
         };
       await etcd.runLoad({ seconds: etcdWarmUpSeconds, ...toEtcdLoad(peakConcurrencies[0]) });
-      await body(createMeasure(quorate, etcd), createMeasure(etcd, quorate), etcd);
+      const measureEtcd: Measure = (name, shape) => quorate.withPaused(() => createMeasure(etcd, quorate)(name, shape));
+      await body(createMeasure(quorate, etcd), measureEtcd, etcd);
     });
   const toEtcdLoad = (inFlight: number): LoadShape =>
     closedLoop(toEquivalentPuts(inFlight, quorate.generator.bytesPerRequest));
