@@ -91,7 +91,12 @@ export class QuorateUnderTest implements SystemUnderTest {
     const { nodes } = this.cluster;
     const sendSignal = (signal: NodeJS.Signals) => Promise.all(nodes.map((node) => node.kill(signal)));
     await sendSignal('SIGSTOP');
-    const result = await body().finally(() => sendSignal('SIGCONT'));
+    let result: Result;
+    try {
+      result = await body();
+    } finally {
+      await sendSignal('SIGCONT');
+    }
     await delay(pauseRecoveryMs);
     await Promise.all(nodes.map((node) => node.waitUntilReady()));
     return result;
