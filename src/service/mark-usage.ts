@@ -1,10 +1,9 @@
 /**
  * A view can normally read the entries that expire while it is open, but not if they are corrupt, or if their index
- * windows are dropped. If it loses a copy of a resent span in that way, a count can be wrong, and the read must be
- * repeated (rule S7 in docs/protocol.md).
+ * windows are dropped, or rebuilt by a purge. If it loses a copy of a resent span in that way, a count can be wrong,
+ * and the read must be repeated (rule S7 in docs/protocol.md).
  */
 import { QuorateError } from '../common/errors.ts';
-import type { Limiter } from '../platform/semaphore.ts';
 import type { PinnedLog, ViewDuplicates } from '../query/read-view.ts';
 import type { LogIndex } from '../raft/types.ts';
 import { raftLogName } from '../store/segments/segment-cache.ts';
@@ -41,11 +40,13 @@ export class MarkUsage {
     };
   }
 
-  /** Rejects with `not-ready` if a count may be wrong. `base` is the current base of the Raft log. */
-  async check({ afterIndex, windows }: PinnedLog, base: LogIndex, limiter: Limiter): Promise<void> {
+  /**
+   * Rejects with `not-ready` if a count may be wrong. `base` is the current base of the Raft log, and `discardedThrough`
+   * is the last entry that its index no longer describes.
+   */
+  async check({ afterIndex }: PinnedLog, base: LogIndex, discardedThrough: LogIndex): Promise<void> {
     if (base <= afterIndex || (this.#firstCounted === Infinity && !this.#countsLocalLog)) return;
-    // The oldest window is dropped first.
-    if (!this.#hasLostEntry && (await windows[0]?.summary(limiter)) !== null) return;
+    if (!this.#hasLostEntry && discardedThrough <= afterIndex) return;
     // Rollups are read before their copies are counted, and before the local log is searched for further ones.
     const mayIncludeCopy = (this.#countsLocalLog ? this.#firstCounted : this.#firstWithCopies) <= base;
     if (mayIncludeCopy || (await this.#hidesLastCopy(afterIndex, base)))

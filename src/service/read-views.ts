@@ -182,7 +182,8 @@ export class ReadViewFactory {
         snapshot: snapshot ?? takeSnapshot(context.group, logs),
         base: raftLog.afterIndex,
         limiter,
-        checkCounts: () => markUsage.check(raftLog, log.base?.position.index ?? emptyLog.index, limiter),
+        checkCounts: () =>
+          markUsage.check(raftLog, log.base?.position.index ?? emptyLog.index, context.group.index.discardedThrough),
         release,
       };
     } catch (error) {

@@ -77,6 +77,8 @@ export class TraceIndexer {
   #installedBase: LogPosition = emptyLog;
   #activeRebuild: Promise<void> | null = null;
   #resetCount = 0;
+  /** The last expired entry that a purge has left out of a rebuilt window. */
+  #lastOmittedIndex: LogIndex = emptyLog.index;
   #readGuard = this.#createReadGuard();
   #isStopped = false;
 
@@ -134,6 +136,11 @@ export class TraceIndexer {
   /** The first entry that the trace index covers, or will cover. */
   get first(): LogIndex {
     return this.#traceIndex.first;
+  }
+
+  /** The last expired entry that the index no longer describes, even to a read that has pinned the entry. */
+  get discardedThrough(): LogIndex {
+    return asIndex(Math.max(this.first - 1, this.#lastOmittedIndex));
   }
 
   /** Whether all data about the trimmed entries up to this one is deleted from disk. False during a rebuild. */
@@ -380,6 +387,8 @@ export class TraceIndexer {
             if (block >= window.first && block <= window.last) failures.set(block, rebuiltWindow);
           continue;
         }
+        if (window.first <= base)
+          this.#lastOmittedIndex = asIndex(Math.max(this.#lastOmittedIndex, Math.min(base, window.last)));
         await this.#traceIndex.updater.replace(window, rebuiltWindow);
         this.#backfill.requestScan();
       }

@@ -161,6 +161,8 @@ test.each(states)('a copy counts once its original has expired (%s)', async (sta
 test.each([
   ['is rejected if it loses the entry with the original of a stored copy', 'entries', [0], [0], { code: 'not-ready' }],
   ['is rejected if it loses the window with the original of a stored copy', 'windows', [0], [0], { code: 'not-ready' }],
+  ['is rejected if a purge removes the original from its window', 'postings', [0], [0], { code: 'not-ready' }],
+  ['succeeds if a purge removes only spans without copies', 'postings', [0], [1, 1], { count: 1 }],
   ['succeeds if it can still read the original', 'nothing', [0], [0], { count: 1 }],
   ['succeeds if the lost spans have no copies', 'entries', [0], [1, 1], { count: 1 }],
   ['is rejected if it loses copies that it may have counted', 'entries', [0, 0], [1], { code: 'not-ready' }],
@@ -190,7 +192,12 @@ test.each([
     await scanSpans({ condition, time: lastHour, isDistinct: true }, view, () => (count += 1));
     return { count };
   });
-  expect(await cluster.scheduler.complete(outcome.catch((error: unknown) => error))).toMatchObject(expected);
+  const settled = outcome.catch((error: unknown) => error);
+  if (lost === 'postings') {
+    await cluster.runUntilDone(() => log.durableBase > 3);
+    await cluster.deleteTraces(node, [createSpan(10).traceId]);
+  }
+  expect(await cluster.scheduler.complete(settled)).toMatchObject(expected);
   expect(log.durableBase).toBeGreaterThan(3);
 });
 
