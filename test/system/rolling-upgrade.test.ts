@@ -58,6 +58,7 @@ const releases: readonly Release[] = [
   '0.10.0',
   '1.0.0-rc.1',
   '5dcdaf9c',
+  '1.0.0',
 ];
 
 test.each(releases)(
