@@ -134,11 +134,12 @@ fuzz: install ## fuzz the decoders against each other, by default for a minute; 
 	@node test/fuzz/main.ts $(call flag,TARGET,--target) $(call flag,SEED,--seed) $(call flag,INPUTS,--inputs) \
 	  $(call flag,FOR,--seconds)
 
-bench: install ## run the benchmarks, with a three-node etcd cluster as the baseline; ROUNDS=5, SECONDS=10, SPANS=n stored, PACK_AFTER=5m for default nodes, ONLY=load,storage,matrix,small,modes,lock,events,gateway,cells,failover,latency,search,bad-search,ui,archive,beside-archive,deletion,alerts,packs,peers,tenants; for packs, PARTS=size,queries,ingest; for peers, PARTS=cpu,packed,restart,recent, VICTORIA_TRACES=binary, QUERIES=text, DIR=directory to keep the stores in; for both, RECORDING=file; for both and tenants, BASELINE=another checkout
+bench: install ## run the benchmarks, with a three-node etcd cluster as the baseline; ROUNDS=5, SECONDS=10, SPANS=n stored, PACK_AFTER=5m for default nodes, ONLY=load,steady,storage,matrix,small,modes,lock,events,gateway,cells,failover,latency,search,bad-search,ui,archive,beside-archive,deletion,alerts,packs,peers,day,tenants; for packs, PARTS=size,ingest; for peers, PARTS=cpu,packed,restart,recent; for day, MESSY=1; for peers and day, VICTORIA_TRACES=binary, QUERIES=text, DIR=directory to keep the stores in; for all three, RECORDING=file; for those and tenants, BASELINE=another checkout
 	@node bench/main.ts $(call flag,ROUNDS,--rounds) $(call flag,SECONDS,--seconds) $(call flag,SPANS,--spans) \
 	  $(call flag,KILLS,--kills) $(call flag,NODES,--nodes) $(call flag,ONLY,--only) $(call flag,DIR,--dir) \
 	  $(call flag,PARTS,--parts) $(call flag,RECORDING,--recording) $(call flag,BASELINE,--baseline) \
-	  $(call flag,PACK_AFTER,--pack-after) $(call flag,VICTORIA_TRACES,--victoria-traces) $(if $(QUERIES),--queries '$(QUERIES)')
+	  $(call flag,PACK_AFTER,--pack-after) $(call flag,VICTORIA_TRACES,--victoria-traces) $(if $(QUERIES),--queries '$(QUERIES)') \
+	  $(if $(MESSY),--messy)
 
 bench-size: install ## run only the storage benchmarks, with 20 million spans; SPANS=n
 	@node bench/main.ts --only storage --spans $(or $(SPANS),20000000) $(call flag,ROUNDS,--rounds) $(call flag,DIR,--dir)

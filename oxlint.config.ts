@@ -89,7 +89,7 @@ export default defineConfig({
   },
   overrides: [
     {
-      files: ['src/{raft,otlp,store,replication,query,service,api}/**', 'src/cli/offline/**'],
+      files: ['src/{raft,otlp,store,replication,query,service,api}/**', 'src/recovery/**'],
       rules: {
         'no-restricted-globals': ['error', ...impureGlobals],
         'no-restricted-properties': ['error', { object: 'Math', property: 'random' }],

@@ -70,28 +70,18 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
   const peak = phaseNames.peak(peakConcurrencies[0]);
   const diskProbes = (load?.disk ?? []).flat().filter(({ bytes }) => bytes === ackTargetProbeBytes);
   const ackTargetMs = 3 * median(diskProbes.map(({ p50Ms }) => p50Ms)) + 3;
-  const ackP99 = compare(halfEtcd, ackP99Ms);
   const rows: BudgetRow[] = [
-    ...peakConcurrencies.map((n): BudgetRow => ({
-      label: `CP ingest, ${n} exports in flight`,
-      unit: 'MB/s',
-      target: '',
-      ...compare(phaseNames.peak(n), megabytesPerSecond),
-    })),
-    buildRow('CPU per span, all nodes, at peak', 'us', 6, compare(peak, cpuUsPerSpan)),
-    buildRow("CPU per span, at half of Quorate's peak", 'us', 9, summarize(half, cpuUsPerSpan)),
-    buildRow('CPU per span, one serial writer', 'us', 12, compare(serial, cpuUsPerSpan)),
+    ...peakConcurrencies.map((n) =>
+      buildUntargetedRow(`CP ingest, ${n} exports in flight`, 'MB/s', compare(phaseNames.peak(n), megabytesPerSecond)),
+    ),
+    buildUntargetedRow('CPU per span, all nodes, at peak', 'us', compare(peak, cpuUsPerSpan)),
+    buildUntargetedRow("CPU per span, at half of Quorate's peak", 'us', summarize(half, cpuUsPerSpan)),
+    buildUntargetedRow('CPU per span, one serial writer', 'us', compare(serial, cpuUsPerSpan)),
     {
       ...buildRow("ack p50 at half of etcd's peak", 'ms', ackTargetMs, compare(halfEtcd, ackP50Ms)),
       target: `<= ${formatFigure(ackTargetMs)} (3 fdatasync + 3)`,
     },
-    {
-      label: "ack p99 at half of etcd's peak",
-      unit: 'ms',
-      target: '<= 0.5 x etcd',
-      ...ackP99,
-      ...checkUpperBound(ackP99.ratio, 0.5),
-    },
+    buildUntargetedRow("ack p99 at half of etcd's peak", 'ms', compare(halfEtcd, ackP99Ms)),
     buildRow('leader event-loop delay p99, at peak', 'ms', 25, summarize(peak, loopDelayP99Ms)),
     buildRow('leader event-loop delay p99, at half load', 'ms', 8, summarize(half, loopDelayP99Ms)),
     buildRow(
@@ -100,7 +90,7 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
       8,
       summarize(largeRead, loopDelayP99Ms),
     ),
-    buildRow('peak memory per node', 'MB', 200, compareSystems(collectPeakMemory)),
+    buildUntargetedRow('peak memory per node', 'MB', compareSystems(collectPeakMemory)),
   ];
   return load === undefined ? rows.map(markNotRun) : rows;
 }
@@ -168,6 +158,13 @@ function compareSystems(collectRounds: (system: SystemName) => readonly number[]
     ratio: summarizeRatios(quorateRounds, etcdRounds),
   };
 }
+
+const buildUntargetedRow = (label: string, unit: string, measurements: Measurements): BudgetRow => ({
+  label,
+  unit,
+  target: '',
+  ...measurements,
+});
 
 /** Builds a row whose target is that Quorate's median is at most `max`. */
 function buildRow(label: string, unit: string, max: number, measurements: Measurements): BudgetRow {

@@ -31,18 +31,19 @@ const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/ma
   --seconds 10      the duration of each phase; phases of the load matrix last half as long
   --only SECTIONS   the sections to run, from ${sectionNames.join(',')}; the default is all
   --spans 2000000   the minimum number of spans to store before measuring lookups and restarts; the deletion section deletes half.
-                    Other defaults: 10000000 for search and archive, 1000000 for packs, peers and for the backlog in latency, 200000 for tenants
+                    Other defaults: 24000000 for day, 10000000 for search and archive, 1000000 for packs, peers and for the backlog in latency, 200000 for tenants
   --parts PARTS     the parts to run: ${packsParts.join(',')} for packs, and ${peersParts.join(',')} for peers; the default is all
-  --recording FILE  a recording for the packs and peers sections to store instead of generated spans (see bench/README.md)
-  --baseline DIR    another checkout for the packs, peers and tenants sections to compare with; for packs and tenants, the default is this one with packing off
-  --program FILE  the bin/quorate that the peers section measures, such as a package's (default: this checkout's)
-  --victoria-traces FILE  a VictoriaTraces binary for the peers section to compare with
-  --queries TEXT    runs only the queries of the peers section whose label contains the text
+  --recording FILE  a recording for the packs, peers and day sections to store instead of generated spans (see bench/README.md)
+  --baseline DIR    another checkout for the packs, peers, day and tenants sections to compare with; for packs and tenants, the default is this one with packing off
+  --program FILE  the bin/quorate that the peers and day sections measure, such as a package's (default: this checkout's)
+  --victoria-traces FILE  a VictoriaTraces binary for the peers and day sections to compare with
+  --queries TEXT    runs only the queries of the peers and day sections whose label contains the text
+  --messy           adds resent exports, late spans, log records and a wrong clock to the day section
   --pack-after off  the nodes' setting, unless a section has its own; if it is on, the backlog of one phase can slow a later one
   --kills 10        the number of leaders to kill
   --nodes 3         the number of nodes in the cluster
   --dir DIR         the directory for the data (default: the temp directory); must be on the disk to be measured.
-                    If set, the search and peers sections keep their stores there for reuse by the next run
+                    If set, the search, peers and day sections keep their stores there for reuse by the next run
   --json FILE       the file for the JSON result (default: in bench/results/local/); the text report is written next to it`;
 
 const { values } = parseArgs({
@@ -57,6 +58,7 @@ const { values } = parseArgs({
     program: { type: 'string' },
     'victoria-traces': { type: 'string' },
     queries: { type: 'string' },
+    messy: { type: 'boolean', default: false },
     'pack-after': { type: 'string', default: 'off' },
     kills: { type: 'string', default: '10' },
     nodes: { type: 'string', default: '3' },
@@ -90,6 +92,11 @@ if (!parts.split(',').every((part) => knownParts.includes(part)))
   exitWithUsageError(`--parts must be a comma-separated list of ${knownParts.join(', ')}, not ${parts}.`);
 const packs = parsePacksFlags({ ...values, parts });
 const peers = parsePeersFlags({ ...values, parts });
+const day = { ...peers, isMessy: values.messy };
+if (day.isMessy && day.programs.VictoriaTraces !== undefined)
+  exitWithUsageError(
+    '--messy cannot be combined with --victoria-traces, because VictoriaTraces counts resent spans twice.',
+  );
 const startedAt = new Date().toISOString();
 const etcd = selectedNames.has('load') ? getEtcdVersion() : undefined;
 if (selectedNames.has('ui') && isBrowserMissing())
@@ -106,6 +113,7 @@ await Testbed.run({ parentDirectory: values.dir ?? tmpdir(), nodeCount, packAfte
   writeFileSync(path, `${JSON.stringify(result, null, 2)}\n`);
   writeFileSync(path.replace(/(\.json)?$/, '.txt'), `${text}\n`);
   console.log(`\nresults written to ${path}, with the text report in the same directory`);
+  if (sections.some(([key, section]) => key in result && section.hasFailed?.(result[key]))) process.exitCode = 1;
 });
 
 async function measure(testbed: Testbed): Promise<BenchResult> {
@@ -120,7 +128,7 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
     nodes: nodeCount,
     spansPerBatch,
   };
-  const context = { testbed, rounds, seconds, spans, kills, persistentDirectory: values.dir, packs, peers };
+  const context = { testbed, rounds, seconds, spans, kills, persistentDirectory: values.dir, packs, peers, day };
   const results = await runSections(standaloneSections, context);
   for (const [key, section] of sections)
     if (selectedNames.size === 1 && key in results && section.getWorkload !== undefined)

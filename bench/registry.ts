@@ -3,6 +3,7 @@
  * file, and its `name` is the value of `--only`.
  */
 import { join } from 'node:path';
+import { type DaySettings, listDayFailures, measureDay, renderDay } from './day/day.ts';
 import type { MachineInfo } from './harness/measure.ts';
 import type { RunOptions } from './harness/phases.ts';
 import type { SectionContext, SharedClusterContext } from './harness/section-context.ts';
@@ -26,15 +27,17 @@ import { measureMatrix, renderMatrix } from './sections/matrix.ts';
 import { measureModes, renderModes } from './sections/modes.ts';
 import { measureSecurity, renderSecurity } from './sections/security.ts';
 import { measureSmallExports, renderSmallExports } from './sections/small-exports.ts';
+import { measureSteadyLoad, renderSteadyLoad } from './sections/steady-load.ts';
 import { measureStorage } from './sections/storage.ts';
 import { measureTenants, renderTenants } from './sections/tenants.ts';
 import { measureUi, renderUi } from './sections/ui.ts';
 
 export interface StandaloneContext extends SectionContext {
-  /** The value of `--dir`, in which the search and peers sections keep their stores for the next run. */
+  /** The value of `--dir`, in which the search, peers and day sections keep their stores for the next run. */
   readonly persistentDirectory: string | undefined;
   readonly packs: PacksSettings;
   readonly peers: PeersSettings;
+  readonly day: DaySettings;
 }
 
 interface Workload {
@@ -48,6 +51,8 @@ export interface Section<Result, Context> {
   measure(context: Context): Promise<Result>;
   /** Absent if the result appears only in the budget table. */
   render?(result: Result): string[];
+  /** Whether the benchmark must exit with an error after it has written the report. */
+  hasFailed?(result: Result): boolean;
   /** Describes the section's own workload, which heads the report if no other section runs. */
   getWorkload?(result: Result): Partial<Workload> & Pick<Workload, 'bytesPerSpan'>;
 }
@@ -68,6 +73,12 @@ export const standaloneSections = {
       bytesPerSpan: otlpBytes / spans,
       spansPerBatch: spansPerBlock,
     }),
+  }),
+  steady: defineStandalone({
+    name: 'steady',
+    measure: measureSteadyLoad,
+    render: renderSteadyLoad,
+    getWorkload: ({ bytesPerSpan, spansPerBatch }) => ({ bytesPerSpan, spansPerBatch }),
   }),
   cells: defineStandalone({
     name: 'cells',
@@ -92,6 +103,14 @@ export const standaloneSections = {
     measure: ({ testbed, peers, spans = 1_000_000, rounds, persistentDirectory }) =>
       measurePeers(peers, { spans, rounds, persistentDirectory, temporaryDirectory: testbed.directory }),
     render: renderPeers,
+    getWorkload: ({ bytesPerSpan }) => ({ nodes: 1, bytesPerSpan }),
+  }),
+  day: defineStandalone({
+    name: 'day',
+    measure: ({ testbed, day, spans = 24_000_000, rounds, persistentDirectory }) =>
+      measureDay(day, { spans, rounds, persistentDirectory, temporaryDirectory: testbed.directory }),
+    render: renderDay,
+    hasFailed: (result) => listDayFailures(result).length > 0,
     getWorkload: ({ bytesPerSpan }) => ({ nodes: 1, bytesPerSpan }),
   }),
   tenants: defineStandalone({

@@ -71,9 +71,10 @@ function renderBudget(result: BenchResult): string[] {
 }
 
 /** Lists elections, retries, errors and similar events that would invalidate the results. */
-function renderAnomalies({ load, matrix, storage, badSearch, latency }: BenchResult): string[] {
+function renderAnomalies({ load, matrix, storage, badSearch, latency, steady }: BenchResult): string[] {
   const latencyPhases = latency?.trials.flatMap(listLatencyPhases);
-  const phases = [load?.phases, matrix, badSearch?.without, badSearch?.beside, latencyPhases].flatMap(
+  const steadyPhases = steady?.trials.flatMap((trial) => trial.phases);
+  const phases = [load?.phases, matrix, badSearch?.without, badSearch?.beside, latencyPhases, steadyPhases].flatMap(
     (list) => list ?? [],
   );
   const countElections = (system: string): number =>

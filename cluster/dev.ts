@@ -1,9 +1,10 @@
 /** Implements `quorate dev`: runs a cluster of local processes, optionally with sample traces. */
-import { accessSync, constants, mkdirSync, writeFileSync } from 'node:fs';
+import { accessSync, constants, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { CommandError } from '../src/cli/command.ts';
 import { toError } from '../src/common/errors.ts';
 import type { DevConfig } from '../src/config/dev-flags.ts';
+import { createPrivateDirectory } from '../src/platform/real/private-files.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import { resolveClusterLayout, runNodes, readSharedSettings } from './run-nodes.ts';
 import { sampleAlertRules } from './sample/payment-incident.ts';
@@ -44,7 +45,7 @@ function writeSampleRules(dataDir: string): string {
 /** Runs the nodes until Ctrl-C, and then exits the process. */
 export async function runDev({ sample, nodes, mode, data, basePort, host }: DevConfig): Promise<never> {
   try {
-    mkdirSync(data, { recursive: true });
+    await createPrivateDirectory(data);
     accessSync(data, constants.W_OK);
   } catch (error) {
     throw new CommandError(

@@ -5,7 +5,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { readStoredHardState } from '../src/cli/offline/stored-state.ts';
+import { readStoredHardState } from '../src/recovery/stored-state.ts';
 import { openRealPlatform } from '../src/platform/real/platform.ts';
 import { getVoterSets, listReplicas } from '../src/raft/configuration.ts';
 import { getQuorumSize } from '../src/raft/quorum.ts';

@@ -30,7 +30,9 @@ sed -e '/^#.*@/d; /^# docs/d' \
   -e 's|^DynamicUser=yes|User=quorate|' \
   -e 's|%i|node|g; s|quorate/ID|quorate/node|' \
   "$program/cluster/systemd/quorate@.service" >"$root/usr/lib/systemd/system/quorate.service"
-sed -e '/^#.*@/d; s|[ -]%i||; s|/opt/quorate/bin|/usr/bin|; s|^DynamicUser=yes|User=quorate|' \
+# The package has only one backup service, so its metrics can have a default port.
+sed -e '/^#.*@/d; /^StateDirectory/d; s|[ -]%i||; s|/opt/quorate/bin|/usr/bin|; s|^DynamicUser=yes|User=quorate|' \
+  -e '/^Environment=QUORATE_EVERY=/a Environment=QUORATE_METRICS=127.0.0.1:4320' \
   "$program/cluster/systemd/quorate-backup@.service" >"$root/usr/lib/systemd/system/quorate-backup.service"
 
 install -m 755 "$here"/debian/{postinst,prerm,postrm} "$root/DEBIAN"

@@ -110,6 +110,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     codec,
     executor,
     cells: () => cells.all,
+    getGoneCellNames: () => cells.goneCellNames,
     getLookupTargets: () => cells.all.flatMap((cell) => cell.lookupTargets),
   });
   const audit = new AuditLog({ clock, logger });

@@ -21,6 +21,7 @@ import { asNodeId, type Term } from './raft/types.ts';
 import { TraceStore } from './service/trace-store.ts';
 import { TcpTransport } from './replication/transport/tcp.ts';
 import { openApiResources } from './api/startup/api-resources.ts';
+import { describeLeaderSettings } from './api/startup/leader-settings.ts';
 import { startNodeApi } from './api/startup/node-api.ts';
 import {
   createArchiveOptions,
@@ -169,6 +170,7 @@ async function startOnPlatform(
     logger,
     limits: config.limits,
     retention: config.retention,
+    getLeaderSettings: () => describeLeaderSettings(config, apiResources),
     packAfterMs: config.packAfterMs,
     columnCacheBytes: config.columnCacheBytes ?? computeColumnCacheBytes(readAvailableMemoryBytes()),
     freeSpaceMin: config.freeSpaceMin,

@@ -2,9 +2,11 @@
 import type { AnyTask } from './platform/compute.ts';
 import { summarizeTask } from './query/aggregate/summary-task.ts';
 import { callGraphTask } from './query/analysis/call-graph-task.ts';
+import { traceIdsTask } from './query/join/trace-ids-task.ts';
 import { measureTask } from './query/measure/measure-sink.ts';
-import { assembleSpansTask, findBlocksTask } from './query/tasks/scan-tasks.ts';
+import { assembleSpansTask, findBlocksTask, findRunEntriesTask } from './query/tasks/scan-tasks.ts';
 import { verifyPackTask, writePackTask } from './store/packs/pack-tasks.ts';
+import { buildRunIndexTask, verifyRunIndexTask } from './store/runs/run-builder.ts';
 import { buildScanIndexTask, verifyScanIndexTask } from './store/segments/scan-index-builder.ts';
 
 const tasks: readonly AnyTask[] = [
@@ -12,10 +14,12 @@ const tasks: readonly AnyTask[] = [
   verifyPackTask,
   buildScanIndexTask,
   verifyScanIndexTask,
+  buildRunIndexTask,
+  verifyRunIndexTask,
   findBlocksTask,
   assembleSpansTask,
-  summarizeTask,
-  measureTask,
+  findRunEntriesTask,
+  ...[summarizeTask, measureTask, traceIdsTask].flatMap(({ forPacks, forRun }) => [forPacks, forRun]),
   callGraphTask,
 ];
 

@@ -1,11 +1,12 @@
 /** HTTP client for the node that served this page. It uses only the public API (docs/http.md). */
 
-import { listMissingCells, parseGapHeaders } from '../src/common/gap-encoding.ts';
+import { parseGapHeaders } from '../src/common/gap-encoding.ts';
 import { type ServerSentEvent, readServerSentEvents } from '../src/common/server-sent-events.ts';
+import { ndjsonContentType, readJsonLines } from '../src/common/query-stream.ts';
 import { tenantHeader } from '../src/common/tenants.ts';
 import { proxyPath } from './proxy-path.ts';
 import { observeServerTime } from './server-clock.ts';
-import { isPermanentGap } from '../src/common/gaps.ts';
+import { type Gap, isPermanentGap, selectGaps } from '../src/common/gaps.ts';
 
 /** An error response from the node, or a failure to reach it. */
 export class ApiError extends Error {
@@ -15,17 +16,20 @@ export class ApiError extends Error {
   readonly position: number | null;
   readonly length: number;
   readonly suggestion: string | null;
+  /** Whether a query that needs too much memory would succeed as an estimate. */
+  readonly canEstimate: boolean;
 
   constructor(
     code: string,
     message: string,
-    details: { position?: number; length?: number; suggestion?: string | null } = {},
+    details: { position?: number; length?: number; suggestion?: string | null; canEstimate?: boolean } = {},
   ) {
     super(message);
     this.code = code;
     this.position = details.position ?? null;
     this.length = details.length ?? 0;
     this.suggestion = details.suggestion ?? null;
+    this.canEstimate = details.canEstimate === true;
   }
 }
 
@@ -40,11 +44,21 @@ export function setDefaultParameters(getParameters: () => QueryParameters): void
   getDefaultParameters = getParameters;
 }
 
-let missingCellsListener: (cells: readonly string[]) => void = () => undefined;
+type CellGap = Extract<Gap, { cell: string }>;
 
-/** Registers a function that is called when a gateway has left unavailable cells out of a response. */
-export function onMissingCells(listener: (cells: readonly string[]) => void): void {
+let missingCellsListener: (gaps: readonly CellGap[]) => void = () => undefined;
+/** Set together with the listener, so that the bundle of a web worker omits the gap parser. */
+let inspectHeaders: (headers: Headers) => void = () => undefined;
+
+/** Registers a function that is called when a gateway has left unavailable or gone cells out of a response. */
+export function onMissingCells(listener: (gaps: readonly CellGap[]) => void): void {
   missingCellsListener = listener;
+  inspectHeaders = (headers) => reportMissingCells(parseGapHeaders(headers));
+}
+
+export function reportMissingCells(gaps: readonly Gap[]): void {
+  const missingCells = selectGaps(gaps, 'cell-unreachable', 'cell-gone');
+  if (missingCells.length > 0) missingCellsListener(missingCells);
 }
 
 let token: string | null = null;
@@ -83,7 +97,7 @@ export function buildRequestPath(path: string, parameters: QueryParameters = {})
   return entries.length === 0 ? path : `${path}?${new URLSearchParams(entries).toString()}`;
 }
 
-interface RequestOptions extends RequestInit {
+export interface RequestOptions extends RequestInit {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -104,8 +118,7 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
     throw new ApiError('no-answer', 'This node is not responding. Check that it is running.');
   }
   observeServerTime(response.headers.get('date'), sentMs);
-  const missingCells = listMissingCells(response.headers);
-  if (missingCells.length > 0) missingCellsListener(missingCells);
+  inspectHeaders(response.headers);
   if (response.ok) return response;
   const {
     code = 'unknown',
@@ -164,25 +177,26 @@ export async function* streamJsonLines(
   parameters: QueryParameters,
   signal: AbortSignal,
 ): AsyncGenerator<unknown, void> {
-  const { body } = await sendRequest(buildRequestPath(path, parameters), {
-    signal,
-    headers: { accept: 'application/x-ndjson' },
-  });
-  if (body === null) return;
-  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
-  let partialLine = '';
-  for (;;) {
-    const { done, value = '' } = await reader.read().catch((error: unknown) => {
-      throw signal.aborted ? error : new ApiError('cut-off', 'The response was interrupted. Try again.');
-    });
-    const lines = (partialLine + value).split('\n');
-    partialLine = lines.pop() ?? '';
-    for (const line of lines) if (line !== '') yield JSON.parse(line) as unknown;
-    if (!done) continue;
-    // A node that cannot stream this route returns plain JSON, without a trailing newline.
-    if (partialLine !== '') yield JSON.parse(partialLine) as unknown;
-    return;
+  const headers = { accept: ndjsonContentType };
+  yield* readResponseLines(await sendRequest(buildRequestPath(path, parameters), { signal, headers }), signal);
+}
+
+export const createCutOffError = (): ApiError => new ApiError('cut-off', 'The response was interrupted. Try again.');
+
+export function readResponseLines({ body }: Response, signal: AbortSignal): AsyncIterable<object> {
+  // Safari cannot iterate over a `ReadableStream`.
+  async function* readChunks(): AsyncGenerator<Uint8Array, void> {
+    if (body === null) return;
+    const reader = body.getReader();
+    for (;;) {
+      const { done, value } = await reader.read().catch((error: unknown) => {
+        throw signal.aborted ? error : createCutOffError();
+      });
+      if (done) return;
+      yield value;
+    }
   }
+  return readJsonLines(readChunks());
 }
 
 /** Sends a GET request and yields server-sent events until the node closes the stream. */

@@ -2,81 +2,40 @@
 import { signal } from '@preact/signals';
 import { ApiError, getJson } from './api.ts';
 import { tokenVersion } from './token.ts';
-
-/** Rate and latency of acknowledgements over the last few seconds. */
-export interface AckStats {
-  readonly perSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-}
+import type { ApiResponse, WithOptional } from '../src/api/v1/client-types.ts';
+import type { BackupStatus } from '../src/common/api-types.ts';
 
 /** A member in the response of `GET /api/v1/cluster` (docs/http.md). */
-export interface ClusterMember {
-  readonly id: string;
-  readonly connected: boolean;
-  /** Base URL of the member's HTTP API. */
-  readonly http: string | null;
-  readonly version: string | null;
-  readonly role: 'leader' | 'follower' | 'candidate' | 'none' | null;
-  readonly voter: boolean;
-  readonly learner: boolean;
-  readonly matchIndex: number | null;
-  readonly lagMs: number | null;
-  readonly appliedIndex: number | null;
-  readonly ready: boolean;
-  readonly recovering: boolean | null;
-  /** The ID of the member whose place this learner takes once it has caught up. */
-  readonly replaces: string | null;
-  /** Spans that the member has acknowledged locally but not yet replicated (AP mode). */
-  readonly uncopied: { readonly spans: number; readonly bytes: number; readonly ageMs: number } | null;
-  readonly firstIndex: number | null;
-  readonly lastIndex: number | null;
-  /** Number of committed entries that the member is missing. */
-  readonly behind: number | null;
-  /** Time since the member last had all committed entries. */
-  readonly behindMs: number | null;
-  readonly disk: {
-    readonly freeBytes: number;
-    readonly totalBytes: number;
-    readonly level: 'ample' | 'low' | 'reserve';
-  } | null;
-  readonly syncP50Ms: number | null;
-  readonly droppedLogRecords?: number | null;
-  readonly acks: AckStats | null;
-}
+export type ClusterMember = WithOptional<
+  Omit<ApiResponse<'getClusterStatus'>['members'][number], 'replica' | 'peer' | 'modeEpoch' | 'askedMode'>,
+  'droppedLogRecords'
+>;
 
-export interface ClusterInfo {
-  readonly id: string;
-  readonly mode: 'cp' | 'ap';
-  readonly ready: boolean;
-  /** The reason why the node is not ready, or null. */
-  readonly waiting: string | null;
-  readonly leader: string | null;
-  readonly term: number;
-  readonly appliedIndex: number;
-  readonly commitIndex: number;
-  readonly lastIndex: number;
-  /** When the leader was elected, on its wall clock. */
-  readonly leaderSinceMs: number | null;
-  /** How long commits have been stalled, or null if they are not. */
-  readonly stalledMs: number | null;
-  readonly acks: AckStats | null;
-  /** A sampled write: how long after its append it was committed, and durable on each node. */
-  readonly lastWrite: {
-    readonly index: number;
-    readonly committedMicros: number;
-    readonly onDiskMicros: Readonly<Record<string, number>>;
-  } | null;
-  readonly voterSets: readonly (readonly string[])[];
+export interface ClusterInfo extends Pick<
+  ApiResponse<'getClusterStatus'>,
+  | 'id'
+  | 'mode'
+  | 'ready'
+  | 'waiting'
+  | 'leader'
+  | 'term'
+  | 'appliedIndex'
+  | 'commitIndex'
+  | 'lastIndex'
+  | 'leaderSinceMs'
+  | 'stalledMs'
+  | 'acks'
+  | 'lastWrite'
+  | 'voterSets'
+  | 'applicants'
+  | 'unsettled'
+  | 'clockAlarm'
+> {
   readonly members: readonly ClusterMember[];
-  /** Nodes that are waiting to be added to the cluster. */
-  readonly applicants: readonly { readonly id: string; readonly peer: string }[];
-  /** Members that may still hold unreplicated spans from AP mode. */
-  readonly unsettled: readonly string[];
-  /** A description of a clock problem and its remedy, or null. */
-  readonly clockAlarm: string | null;
   /** Absent on older nodes. */
-  readonly policy?: { readonly conflicts: readonly { readonly message: string }[] } | null;
+  readonly policy?: ApiResponse<'getClusterStatus'>['policy'];
+  readonly disagreements?: ApiResponse<'getClusterStatus'>['disagreements'];
+  readonly backups?: readonly BackupStatus[];
 }
 
 const pollIntervalMs = 2_000;

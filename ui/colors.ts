@@ -21,6 +21,9 @@ export const assignedColors = signal<ReadonlyMap<string, number>>(new Map());
 /** The assignment of the previous page load, by name hash. It applies until the node has listed the services. */
 export const storedColors = new Map<number, number>();
 
+/** `onUnassigned` is called during rendering, for each service that lacks an assigned color. */
+export const colorHooks: { onUnassigned?: (service: string) => void } = {};
+
 const isSystemDark = signal(false);
 
 /** Canvases that read this signal are redrawn when the theme changes. */
@@ -50,14 +53,20 @@ export function hashServiceName(service: string): number {
 export function getServiceColor(service: string, excludedColors: readonly string[] = []): string {
   const colors = servicePalettes[isDark.value ? 'dark' : 'light'].split(' ');
   const hash = hashServiceName(service);
+  if (!assignedColors.value.has(service)) colorHooks.onUnassigned?.(service);
   const preferredIndex = assignedColors.value.get(service) ?? storedColors.get(hash) ?? hash % paletteSize;
   const candidates = [...colors.slice(preferredIndex), ...colors.slice(0, preferredIndex)];
   return candidates.find((color) => !excludedColors.includes(color)) ?? (candidates[0] as string);
 }
 
+/** Thin lines need more distinct hues than bars do, so this order has only one green, and the second blue comes late. */
+const seriesColorIndexes = [0, 1, 2, 3, 5, 8, 10, 7, 9, 6];
+
 /** Returns the color of a chart series that is not a service. */
 export const getSeriesColor = (index: number): string =>
-  servicePalettes[isDark.value ? 'dark' : 'light'].split(' ')[index % paletteSize] as string;
+  servicePalettes[isDark.value ? 'dark' : 'light'].split(' ')[
+    seriesColorIndexes[index % seriesColorIndexes.length] as number
+  ] as string;
 
 /** The variables from base.css that canvases use. */
 const cssVariables = [

@@ -15,18 +15,21 @@ export interface UiRoute {
   readonly shortcut?: string;
   /** Whether the top bar shows the route. Defaults to always. */
   readonly isVisible?: ReadonlySignal<boolean>;
+  /** How the route's URL holds a time range, if it has one: as a search does, or as in shared/period.ts. */
+  readonly period?: 'search' | 'statistics';
   readonly view: ComponentType<ViewProps>;
 }
 
 const ServiceView = lazy(async () => (await import('./views/services/service.tsx')).ServiceView);
 
 export const uiRoutes: readonly UiRoute[] = [
-  { path: '/ui/', title: 'Traces', navLabel: 'Traces', shortcut: '1', view: TracesView },
+  { path: '/ui/', title: 'Traces', navLabel: 'Traces', shortcut: '1', period: 'search', view: TracesView },
   {
     path: '/ui/explore',
     title: 'Explore',
     navLabel: 'Explore',
     shortcut: '7',
+    period: 'statistics',
     view: lazy(async () => (await import('./views/explore/explore.tsx')).ExploreView),
   },
   {
@@ -34,11 +37,12 @@ export const uiRoutes: readonly UiRoute[] = [
     title: 'Services',
     navLabel: 'Services',
     shortcut: '2',
+    period: 'statistics',
     view: lazy(async () => (await import('./views/services/services.tsx')).ServicesView),
   },
-  { path: '/ui/services/:name', title: 'Service', view: ServiceView },
+  { path: '/ui/services/:name', title: 'Service', period: 'statistics', view: ServiceView },
   // Takes the name from the query string (see `canBePathSegment`).
-  { path: '/ui/service', title: 'Service', view: ServiceView },
+  { path: '/ui/service', title: 'Service', period: 'statistics', view: ServiceView },
   {
     path: '/ui/groups',
     title: 'Explore',
@@ -47,6 +51,7 @@ export const uiRoutes: readonly UiRoute[] = [
   {
     path: '/ui/exceptions',
     title: 'Exceptions',
+    period: 'statistics',
     view: lazy(async () => (await import('./views/exceptions/exceptions.tsx')).ExceptionsView),
   },
   {
@@ -54,6 +59,7 @@ export const uiRoutes: readonly UiRoute[] = [
     title: 'Service map',
     navLabel: 'Map',
     shortcut: '3',
+    period: 'statistics',
     view: lazy(async () => (await import('./views/map/map.tsx')).MapView),
   },
   {
@@ -82,6 +88,7 @@ export const uiRoutes: readonly UiRoute[] = [
     title: 'AI agents',
     navLabel: 'AI agents',
     shortcut: '6',
+    period: 'statistics',
     isVisible: hasAgents,
     view: lazy(async () => (await import('./views/usage/agents.tsx')).AgentsView),
   },

@@ -49,6 +49,7 @@ const index = await measure('Startup: trace index', 1, () =>
   }),
 );
 assert.equal(index.corruption, null);
+assert.equal(packs.runs.listGaps().length, 2);
 assert.deepEqual([packs.catalog.totals.packCount, index.windows.length], [counts.packs, counts.windows]);
 
 await measure('Lookup: finding the pack of a trace', 31, async () => {

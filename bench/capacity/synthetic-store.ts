@@ -6,10 +6,10 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { limits } from '../../src/common/limits.ts';
-import { MiB } from '../../src/common/units.ts';
 import { maskedCrc32c } from '../../src/platform/crc32c.ts';
 import type { KeyValueOperation, KeyValueStore } from '../../src/platform/key-value.ts';
 import { RealDisk } from '../../src/platform/real/disk.ts';
+import { chooseTableBytes } from '../../src/platform/real/key-value.ts';
 import { asHash, asIndex, asTerm, emptyLog, type EntryHash, type LogIndex } from '../../src/raft/types.ts';
 import { emptyTimeRange } from '../../src/store/blocks/block-summary.ts';
 import { type Fingerprint, mix32 } from '../../src/store/blocks/fingerprint.ts';
@@ -19,19 +19,21 @@ import * as records from '../../src/store/index/index-records.ts';
 import { encodePostings, postingBucketCount } from '../../src/store/index/postings.ts';
 import { createPutRecord } from '../../src/store/index/searchable-window.ts';
 import { getLastWindowInGroup, SignatureWriter } from '../../src/store/index/trace-signatures.ts';
-import { createCatalogPut } from '../../src/store/packs/pack-catalog.ts';
+import { createCatalogPut, type PackInfo } from '../../src/store/packs/pack-catalog.ts';
 import { packStoreName } from '../../src/store/packs/pack-store.ts';
+import { computePacksChecksum } from '../../src/store/packs/run-records.ts';
+import { chunkBytes } from '../../src/store/runs/run-format.ts';
 import { ByteWriter } from '../../src/store/varint.ts';
 
 // These lie between the figures of the OpenTelemetry demo and those of the generator.
 const spansPerTrace = 10;
 const spansPerEntry = 512;
 const entriesPerPack = 20;
-const storedBytesPerSpan = 32;
+const packedBytesPerSpan = 24;
+/** With the scan indexes and the run indexes. */
+const storedBytesPerSpan = 36;
 const unpackedBytesPerSpan = 80;
 const spansPerMs = 30;
-/** LevelDB's default. */
-const tableBytes = 2 * MiB;
 
 const spansPerWindow = spansPerTrace * limits.indexWindowTraces;
 const entriesPerWindow = spansPerWindow / spansPerEntry;
@@ -50,8 +52,15 @@ export function countRecords(spans: number): {
   return {
     windows,
     packs: (windows * entriesPerWindow) / entriesPerPack,
-    tables: Math.ceil((spans * storedBytesPerSpan) / tableBytes),
+    tables: countTables(spans * storedBytesPerSpan),
   };
+}
+
+/** Assumes a store that has only grown, and so still has its smaller tables. */
+function countTables(totalBytes: number): number {
+  let count = 0;
+  for (let bytes = 0; bytes < totalBytes; count += 1) bytes += chooseTableBytes(count);
+  return count;
 }
 
 const getTimeMs = (index: number): number => 1_800_000_000_000 + Math.floor((index * spansPerEntry) / spansPerMs);
@@ -82,23 +91,35 @@ async function writeAll(store: KeyValueStore, operations: Iterable<KeyValueOpera
   await store.close();
 }
 
+function createPack(pack: number): PackInfo {
+  const [first, last, term] = [asIndex(pack * entriesPerPack + 1), asIndex((pack + 1) * entriesPerPack), asTerm(1)];
+  return {
+    first,
+    last,
+    state: 'packed',
+    bytes: packedBytesPerSpan * spansPerPack,
+    entryBytes: unpackedBytesPerSpan * spansPerPack,
+    termRuns: [{ term, first }],
+    previousHash: getHash(first - 1),
+    end: { index: last, term, hash: getHash(last) },
+    timeMs: getTimeMs(last),
+    trimIndex: emptyLog.index,
+    scanIndex: { bytes: spansPerPack, packChecksum: mix32(pack) >>> 0, partCount: 5 },
+  };
+}
+
 function* generateCatalog(packCount: number): Generator<KeyValueOperation, void, void> {
-  const term = asTerm(1);
-  for (let pack = 0; pack < packCount; pack += 1) {
-    const [first, last] = [asIndex(pack * entriesPerPack + 1), asIndex((pack + 1) * entriesPerPack)];
-    yield createCatalogPut({
-      first,
-      last,
-      state: 'packed',
-      bytes: 0.75 * storedBytesPerSpan * spansPerPack,
-      entryBytes: unpackedBytesPerSpan * spansPerPack,
-      termRuns: [{ term, first }],
-      previousHash: getHash(first - 1),
-      end: { index: last, term, hash: getHash(last) },
-      timeMs: getTimeMs(last),
-      trimIndex: emptyLog.index,
-      scanIndex: { bytes: 0.25 * storedBytesPerSpan * spansPerPack, packChecksum: mix32(pack) >>> 0 },
-    });
+  for (let start = 0; start < packCount; start += limits.runPacks) {
+    const run = Array.from({ length: Math.min(limits.runPacks, packCount - start) }, (_, n) => createPack(start + n));
+    const bytes = run.length * spansPerPack * (storedBytesPerSpan - packedBytesPerSpan - 1);
+    (run[0] as PackInfo).runIndex = {
+      last: (run.at(-1) as PackInfo).last,
+      packsChecksum: computePacksChecksum(run),
+      checksum: mix32(start),
+      chunkCount: Math.ceil(bytes / chunkBytes),
+      bytes,
+    };
+    yield* run.map(createCatalogPut);
   }
 }
 
@@ -162,7 +183,7 @@ function writeTableList(path: string, tableCount: number): void {
   for (let number = firstNumber; number < firstNumber + tableCount; number += 1) {
     const key = Buffer.alloc(keyBytes);
     key.writeUInt32BE(number, 1);
-    writeEdit([tags.newFile, lastLevel, number, tableBytes], [key, key]);
+    writeEdit([tags.newFile, lastLevel, number, chooseTableBytes(number - firstNumber)], [key, key]);
     writeFileSync(join(path, `${String(number).padStart(6, '0')}.ldb`), '');
   }
   writeEdit([tags.logNumber, 0, tags.nextFile, firstNumber + tableCount, tags.lastSequence, 0], []);

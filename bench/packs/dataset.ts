@@ -67,7 +67,7 @@ const shiftTime = (bytes: Buffer, offset: number, shiftNs: bigint): void =>
   void bytes.writeBigUInt64LE(BigInt.asUintN(64, bytes.readBigUInt64LE(offset) + shiftNs), offset);
 
 /** Returns the offsets, relative to `base`, of the IDs and timestamps of a span. */
-function findVariableFields(span: Uint8Array, base = span): { ids: number[]; times: number[] } {
+export function findVariableFields(span: Uint8Array, base = span): { ids: number[]; times: number[] } {
   const fields = readFields(span);
   const select = (...wanted: number[]): Uint8Array[] =>
     fields.filter(({ tag, value }) => wanted.includes(tag) && value.length > 0).map(({ value }) => value);

@@ -1,4 +1,4 @@
-/** The `packs` section: disk space, query speed and ingest cost with packs, compared with a baseline without them. */
+/** The `packs` section: disk space and ingest cost with packs, compared with a baseline without them. */
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { currentProgramPath } from '../../cluster/local-process.ts';
@@ -8,10 +8,9 @@ import { sumBy } from '../harness/statistics.ts';
 import type { Testbed } from '../harness/testbed.ts';
 import { loadSpans } from './dataset.ts';
 import { type IngestRun, measureIngest, renderIngest } from './ingest.ts';
-import { measureQueries, type QueriesResult, renderQueries } from './queries.ts';
 import { measureSizes, renderSizes, type SizeRow } from './size.ts';
 
-export const packsParts = ['size', 'queries', 'ingest'] as const;
+export const packsParts = ['size', 'ingest'] as const;
 
 export interface PacksSettings {
   readonly parts: readonly string[];
@@ -26,7 +25,6 @@ export interface PacksResult {
   readonly baseline: string;
   readonly bytesPerSpan: number;
   readonly sizes?: readonly SizeRow[] | undefined;
-  readonly queries?: QueriesResult | undefined;
   readonly ingest?: readonly IngestRun[] | undefined;
 }
 
@@ -63,18 +61,12 @@ export async function measurePacks(
     baseline: baselineProgram === currentProgramPath ? 'this checkout with packing off' : baselineProgram,
     bytesPerSpan: sumBy(dataset, ({ bytes }) => bytes.length) / dataset.length,
     sizes: await runPart('size', () => measureSizes(testbed, dataset, baselineProgram), renderSizes),
-    queries: await runPart(
-      'queries',
-      () => measureQueries(testbed, dataset, { ...options, baselineProgram }),
-      renderQueries,
-    ),
     ingest: await runPart('ingest', () => measureIngest(testbed, baselineProgram, options), renderIngest),
   };
 }
 
-export const renderPacks = ({ dataset, baseline, sizes, queries, ingest }: PacksResult): string[] => [
+export const renderPacks = ({ dataset, baseline, sizes, ingest }: PacksResult): string[] => [
   `Packs, with spans from ${dataset}. The baseline is ${baseline}.`,
   ...(sizes === undefined ? [] : ['', ...renderSizes(sizes)]),
-  ...(queries === undefined ? [] : ['', ...renderQueries(queries)]),
   ...(ingest === undefined ? [] : ['', ...renderIngest(ingest)]),
 ];

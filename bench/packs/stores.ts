@@ -9,8 +9,7 @@ import { runWorkers } from '../harness/clients.ts';
 import { readCpuUs, getPid } from '../harness/measure.ts';
 import type { Testbed } from '../harness/testbed.ts';
 
-export const sides = ['baseline', 'packed'] as const;
-export type Side = (typeof sides)[number];
+export type Side = 'baseline' | 'packed';
 export type BySide<Value> = Readonly<Record<Side, Value>>;
 
 export interface StoresOptions {

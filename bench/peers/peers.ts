@@ -9,7 +9,15 @@ import { formatRounds, formatRoundStats, formatTable } from '../harness/table.ts
 import { replayExports } from '../packs/dataset.ts';
 import { createQueryCases, type QueryCase } from './query-cases.ts';
 import { measureFirstQueries, measureLoading, measureColdQueries, measureRepeatedQueries, type Row } from './rounds.ts';
-import { QuorateStore, type Store, type StoreName, storeNames, VictoriaTracesStore, waitUntilIdle } from './stores.ts';
+import {
+  QuorateStore,
+  type Store,
+  type StoreName,
+  storeNames,
+  toTraceExports,
+  VictoriaTracesStore,
+  waitUntilIdle,
+} from './stores.ts';
 import { createWorkload, type TimeRange, type Workload } from './workload.ts';
 
 export const peersParts = ['cpu', 'packed', 'restart', 'cold', 'recent'] as const;
@@ -132,18 +140,23 @@ function readManifest(path: string, programs: PeersSettings['programs']): Manife
   return storeNames.every(isLoaded) ? manifest : null;
 }
 
-async function preparePackedStores(programs: PeersSettings['programs'], directory: string): Promise<Store[]> {
+/** `environment` applies to the Quorate nodes. */
+export async function preparePackedStores(
+  programs: PeersSettings['programs'],
+  directory: string,
+  environment: Readonly<Record<string, string>> = {},
+): Promise<Store[]> {
   const stores: Store[] = [];
   for (const name of storeNames) {
     const [program, data] = [programs[name], join(directory, name)];
     if (program === undefined) continue;
     if (name === 'VictoriaTraces') stores.push(new VictoriaTracesStore(program, data));
-    else stores.push(await QuorateStore.prepare(name, program, data, '1s'));
+    else stores.push(await QuorateStore.prepare(name, program, data, '1s', environment));
   }
   return stores;
 }
 
-async function withRunning<Result>(
+export async function withRunning<Result>(
   stores: readonly Store[],
   body: (stores: readonly Store[]) => Promise<Result>,
 ): Promise<Result> {
@@ -168,7 +181,7 @@ async function measureRecent(
   const stores = baseline === undefined ? [quorate] : [await prepare('baseline', baseline, 'off'), quorate];
   return withRunning(stores, async () => {
     logProgress('loading recent spans');
-    for (const store of stores) await store.load(replayExports(bodies, passCount));
+    for (const store of stores) await store.load(toTraceExports(replayExports(bodies, passCount)));
     return measureRepeatedQueries(stores, queries, rounds, async () => !(await quorate.hasPacks()));
   });
 }

@@ -7,7 +7,7 @@ import { replayExports } from '../packs/dataset.ts';
 import { runSearch } from '../search/search-client.ts';
 import type { QueryCase } from './query-cases.ts';
 import { formatCaveat, listMismatches, type QueryResult } from './results.ts';
-import type { Store, StoreName } from './stores.ts';
+import { type Store, type StoreName, toTraceExports } from './stores.ts';
 import type { Workload } from './workload.ts';
 
 export interface Row {
@@ -28,7 +28,7 @@ const maxColdRepeats = 5;
 const createRow = (label: string): Row => ({ label, samples: {}, caveats: {} });
 
 /** Reverses the order in every other round, so that no store always runs first. */
-const orderForRound = (stores: readonly Store[], round: number): readonly Store[] =>
+export const orderForRound = (stores: readonly Store[], round: number): readonly Store[] =>
   round % 2 === 0 ? stores : stores.toReversed();
 
 /** Returns the median latency of up to `repeats` variants, or null if the store does not support the query. */
@@ -142,7 +142,7 @@ export async function measureLoading(stores: readonly Store[], workload: Workloa
       const exports = exportsByStore.get(store);
       const part = Array.from({ length: count }, () => exports?.next().value as Buffer);
       const readUsedUs = startCpuMeter([store.pid]);
-      await store.load(part.values());
+      await store.load(toTraceExports(part));
       const usedUs = readUsedUs() + (round === rounds - 1 ? await store.finishLoading() : 0);
       (byRound.samples[store.name] ??= []).push(usedUs / ((spanCount * count) / exportCount));
       total.samples[store.name] = [(total.samples[store.name]?.[0] ?? 0) + usedUs / spanCount];

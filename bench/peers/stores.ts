@@ -1,11 +1,12 @@
-/** The stores that the peers benchmark compares. Each is a single process that listens on loopback. */
+/** The stores that the peers and day benchmarks compare. Each is a single process that listens on loopback. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { hourMs } from '../../src/common/units.ts';
-import { fetchPackingStatus, packLog, waitUntilIndexed } from '../../test/support/node-packing.ts';
+import { fetchMetric } from '../../test/support/metrics.ts';
+import { fetchPackingStatus, packLog } from '../../test/support/node-packing.ts';
 import { eventually } from '../../test/support/quorate-client.ts';
 import { requestTimeoutMs, runWorkers, sendChecked, withClient } from '../harness/clients.ts';
 import { getPid, readCpuUs, startCpuMeter } from '../harness/measure.ts';
@@ -13,6 +14,11 @@ import type { Dialect } from './query-cases.ts';
 
 export const storeNames = ['Quorate', 'baseline', 'VictoriaTraces'] as const;
 export type StoreName = (typeof storeNames)[number];
+
+export interface OtlpExport {
+  readonly signal: 'traces' | 'logs';
+  readonly body: Buffer;
+}
 
 export interface Store {
   readonly name: StoreName;
@@ -22,7 +28,7 @@ export interface Store {
   start(): Promise<void>;
   stop(): Promise<void>;
   /** Sends the exports, and resolves once the background work that they cause has ended. */
-  load(bodies: IterableIterator<Buffer>): Promise<void>;
+  load(exports: IterableIterator<OtlpExport>): Promise<void>;
   /** Brings the remaining spans into their final format. Returns the CPU time that this took, in microseconds. */
   finishLoading(): Promise<number>;
 }
@@ -31,17 +37,24 @@ const exportsInFlight = 16;
 /** Longer than the polling intervals of background work. */
 const idleWindowMs = 1_500;
 const maxIdleCores = 0.06;
+/** A version that lacks one of these metrics has no such backlog. */
+const indexBacklogMetrics = ['quorate_packs_unindexed', 'quorate_run_index_pending_packs'];
 
-async function sendExports(url: string, path: string, bodies: IterableIterator<Buffer>): Promise<void> {
+export function* toTraceExports(bodies: Iterable<Buffer>): Generator<OtlpExport, void, void> {
+  for (const body of bodies) yield { signal: 'traces', body };
+}
+
+async function sendExports(url: string, basePath: string, exports: IterableIterator<OtlpExport>): Promise<void> {
   const headers = { 'content-type': 'application/x-protobuf' };
   await withClient(url, (client) => {
-    const send = async (body: Buffer): Promise<boolean> => {
+    const send = async ({ signal, body }: OtlpExport): Promise<boolean> => {
+      const path = `${basePath}/${signal}`;
       const response = await client.send({ method: 'POST', path, headers, body, timeoutMs: requestTimeoutMs });
       if (response.status === 200 || response.status === 503) return response.status === 200;
       throw new Error(`an export returned ${response.status}: ${String(response.body)}`);
     };
-    return runWorkers(exportsInFlight, bodies, (body) =>
-      eventually('an acknowledgment', () => send(body), { intervalMs: 100 }),
+    return runWorkers(exportsInFlight, exports, (request) =>
+      eventually('an acknowledgment', () => send(request), { intervalMs: 100 }),
     );
   });
 }
@@ -67,9 +80,19 @@ export class QuorateStore implements Store {
   }
 
   /** Does not start the node. If `packAfter` is null, the node uses its default. */
-  static async prepare(name: StoreName, program: string, data: string, packAfter: string | null) {
+  static async prepare(
+    name: StoreName,
+    program: string,
+    data: string,
+    packAfter: string | null,
+    settings: Readonly<Record<string, string>> = {},
+  ) {
     // The scrub would add its CPU time to every measurement.
-    const environment = { QUORATE_SCRUB_BYTES_PER_SECOND: '0', ...(packAfter && { QUORATE_PACK_AFTER: packAfter }) };
+    const environment = {
+      QUORATE_SCRUB_BYTES_PER_SECOND: '0',
+      ...(packAfter && { QUORATE_PACK_AFTER: packAfter }),
+      ...settings,
+    };
     const node = (await LocalCluster.prepare({ nodes: 1, data, environment })).node('n1');
     node.program = program;
     return new QuorateStore(name, node);
@@ -91,16 +114,15 @@ export class QuorateStore implements Store {
     await this.#node.stop();
   }
 
-  async load(bodies: IterableIterator<Buffer>): Promise<void> {
-    await sendExports(this.url, '/v1/traces', bodies);
+  async load(exports: IterableIterator<OtlpExport>): Promise<void> {
+    await sendExports(this.url, '/v1', exports);
     await waitUntilIdle(this);
   }
 
   /** The newest entries are packed only after a restart, so the cost is the difference from a start without them. */
   async finishLoading(): Promise<number> {
     await packLog(this.#node, hourMs);
-    await waitUntilIndexed(this.#node, hourMs);
-    await waitUntilIdle(this);
+    await this.waitUntilSettled();
     const withPackingUs = readCpuUs(this.pid);
     await this.stop();
     await this.start();
@@ -113,7 +135,17 @@ export class QuorateStore implements Store {
     await this.stop();
     this.#node.environment = { ...this.#node.environment, QUORATE_COLUMN_CACHE: '8MiB', QUORATE_WORKERS: '1' };
     await this.start();
-    await waitUntilIndexed(this.#node, hourMs);
+    await this.waitUntilSettled();
+  }
+
+  /** Resolves once the node is idle, and has indexed all of its packs. */
+  async waitUntilSettled(): Promise<void> {
+    const isSettled = async (): Promise<boolean> => {
+      await waitUntilIdle(this);
+      const backlogs = await Promise.all(indexBacklogMetrics.map((metric) => fetchMetric(this.url, metric)));
+      return backlogs.every((packCount) => packCount === 0);
+    };
+    await eventually(`${this.name} to index its packs`, isSettled, { timeoutMs: hourMs, intervalMs: 0 });
   }
 
   async hasPacks(): Promise<boolean> {
@@ -167,8 +199,8 @@ export class VictoriaTracesStore implements Store {
     await this.#exited;
   }
 
-  async load(bodies: IterableIterator<Buffer>): Promise<void> {
-    await sendExports(this.url, '/insert/opentelemetry/v1/traces', bodies);
+  async load(exports: IterableIterator<OtlpExport>): Promise<void> {
+    await sendExports(this.url, '/insert/opentelemetry/v1', exports);
     await this.#get('/internal/force_flush');
     await waitUntilIdle(this);
   }

@@ -47,12 +47,25 @@ const minRangeMs = 6 * hourMs;
 /** One trace is sampled from every this many exports. */
 const sampleStride = 3;
 
+export const selectAttributeKeys = (recording: string | null): AttributeKeys =>
+  recording === null ? generatorKeys : demoKeys;
+
+/** Stores differ in whether they count a resent span again, so only one span with each ID is kept. */
+export function loadDistinctSpans(
+  recording: string | null,
+  maxSpans: number,
+): { distinct: SourceSpan[]; loadedCount: number } {
+  const loaded = loadSpans(recording, maxSpans);
+  return {
+    distinct: [...new Map(loaded.map((span) => [readSpanKey(span), span])).values()],
+    loadedCount: loaded.length,
+  };
+}
+
 /** Rounds `minSpans` up to a whole number of passes over the data set. */
 export function createWorkload(recording: string | null, minSpans: number): Workload {
-  const keys = recording === null ? generatorKeys : demoKeys;
-  const loaded = loadSpans(recording, minSpans);
-  // Stores differ in whether they count a resent span again, so only one span with each ID is kept.
-  const dataset = [...new Map(loaded.map((span) => [readSpanKey(span), span])).values()];
+  const keys = selectAttributeKeys(recording);
+  const { distinct: dataset, loadedCount } = loadDistinctSpans(recording, minSpans);
   const bodies = encodeExports(dataset, () => spansPerBatch);
   const spans: SpanFacts[] = [];
   let oldestMs = Infinity;
@@ -69,7 +82,7 @@ export function createWorkload(recording: string | null, minSpans: number): Work
         durationNs: Number(span.endTimeUnixNano - span.startTimeUnixNano),
       });
     }
-  const passCount = Math.ceil(minSpans / loaded.length);
+  const passCount = Math.ceil(minSpans / loadedCount);
   const toMs = minuteMs * Math.ceil(Date.now() / minuteMs);
   const fromMs = Math.min(toMs - minRangeMs, minuteMs * Math.floor((oldestMs - 1_000 * passCount) / minuteMs));
   return {

@@ -62,7 +62,7 @@ const dataset = new Dataset(checkpoint);
 async function settle(cluster: ScaleCluster): Promise<void> {
   await cluster.settle();
   const isIndexed = async ({ http }: LocalNode): Promise<boolean> =>
-    !/^quorate_packs_unindexed\S* [1-9]/m.test(await (await fetch(`${http}/metrics`)).text());
+    !/^quorate_(packs_unindexed|run_index_pending_packs)\S* [1-9]/m.test(await (await fetch(`${http}/metrics`)).text());
   for (const node of cluster.nodes)
     await eventually('the scan indexes', () => isIndexed(node), { ...longWait, intervalMs: 1_000 });
 }

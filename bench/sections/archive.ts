@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { toParquetKey } from '../../src/archive/file-name.ts';
-import { openObjectStore } from '../../src/archive/process/object-store/store-ownership.ts';
+import { openObjectStore } from '../../src/archive/process/store-ownership.ts';
 import { readTraceFromFile } from '../../src/archive/process/parquet/read-trace.ts';
 import { createWritingProcess } from '../../src/archive/process/writing-process.ts';
 import { formatCount } from '../../src/common/format.ts';

@@ -89,6 +89,10 @@ backup:
   env: []
   # Replaces the default requests and the memory limit of 1Gi.
   resources: {}
+  # Replaces `affinity`. By default, the pod inherits it, except for a required anti-affinity to the members.
+  affinity: {}
+  # Replaces `image`, to upgrade the backup in a separate step before the members. It must not be older than `image`.
+  image: ''
 
 # TLS for clients and between the members. Requires cert-manager and its CSI driver.
 tls: false

@@ -300,6 +300,21 @@ tests:
           - labels: ALERTS{alertname="QuorateScrubBehind", alertstate="firing", severity="warning", job="quorate", instance="n1"}
             value: 1
 
+  - name: QuoratePurgeStalled
+    interval: 1m
+    input_series:
+      - *up
+      - *ready
+      - { series: 'quorate_purge_stalled_seconds{job="quorate", instance="n1"}', values: '0+60x70 0x5' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="QuoratePurgeStalled", alertstate="firing"}', eval_time: 59m }
+      - expr: ALERTS{alertname="QuoratePurgeStalled", alertstate="firing"}
+        eval_time: 65m
+        exp_samples:
+          - labels: ALERTS{alertname="QuoratePurgeStalled", alertstate="firing", severity="warning", job="quorate", instance="n1"}
+            value: 1
+      - { expr: 'ALERTS{alertname="QuoratePurgeStalled", alertstate="firing"}', eval_time: 73m }
+
   - name: QuoratePackingFailed
     interval: 1m
     input_series:

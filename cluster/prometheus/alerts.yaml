@@ -151,6 +151,13 @@ groups:
           summary: The scrub on the node at {{ $labels.instance }} is falling behind
           description: Corrupt log entries or missing archive files may go unnoticed.
 
+      - alert: QuoratePurgeStalled
+        expr: quorate_purge_stalled_seconds > 3600
+        labels: { severity: warning }
+        annotations:
+          summary: The node at {{ $labels.instance }} is not purging deleted traces
+          description: The traces are hidden from reads, but remain on its disk. The purge has made no progress for an hour.
+
       - alert: QuoratePackingFailed
         expr: quorate_packing_failed == 1
         for: 5m

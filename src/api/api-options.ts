@@ -38,6 +38,8 @@ export interface ServerOptions {
   readonly maxConnections: number;
   /** Returns the maximum age of a new connection. The client then reconnects, possibly to a newly added node. */
   readonly getMaxConnectionAgeMs: () => number;
+  /** The upper limit of a query's `timeout`. */
+  readonly maxQueryMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Origins of the web pages that may use this node; `*` allows every origin. */
@@ -71,6 +73,7 @@ export interface ApiOptions extends ServerOptions {
     | 'prover'
     | 'takeOverService'
     | 'loadFiles'
+    | 'hasAllSpansSince'
   >;
   readonly deletions: Pick<
     DeletionService,

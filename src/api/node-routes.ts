@@ -18,6 +18,7 @@ import { createNodeDeletionBackend } from '../service/deletion/node-deletion-bac
 import { jaegerV1Routes } from './jaeger/v1-routes.ts';
 import { jaegerV3Routes } from './jaeger/v3-routes.ts';
 import { mcpRoutes } from './mcp/mcp-routes.ts';
+import { exportRoutes } from './export/export-routes.ts';
 import { aggregateRoutes } from './query/aggregate-routes.ts';
 import { changeRoutes } from './query/change-routes.ts';
 import { differenceRoutes } from './query/difference-routes.ts';
@@ -37,6 +38,7 @@ import { uiRoutes } from './ui/ui-routes.ts';
 import { zipkinIngestRoutes } from './zipkin/ingest-routes.ts';
 import { zipkinRoutes } from './zipkin/zipkin-routes.ts';
 import { teamSettingsRoutes } from './ui/team-settings.ts';
+import { joinRoutes } from './query/join-routes.ts';
 
 /** Creates the HTTP server of a node, without starting to listen. */
 export const createServer = (options: ApiOptions): Promise<HttpServer> =>
@@ -58,6 +60,7 @@ export const createServer = (options: ApiOptions): Promise<HttpServer> =>
 /** Registers the routes for spans and cluster administration. A gateway forwards these to a node. */
 export async function registerDataRoutes(server: FastifyInstance, options: StatusOptions): Promise<void> {
   await registerReadRoutes(server, options);
+  await server.register(joinRoutes, options);
   await server.register(eventRoutes, options);
   await server.register(tempoRoutes, { ...options, prefix: '/tempo' });
   await server.register(alertRoutes, options);
@@ -82,6 +85,7 @@ export async function registerReadRoutes(
   await server.register(traceRoutes, options);
   await server.register(searchRoutes, options);
   await server.register(aggregateRoutes, options);
+  await server.register(exportRoutes, options);
   await server.register(statisticsRoutes, options);
   await server.register(differenceRoutes, options);
   await server.register(baselineRoutes, options);

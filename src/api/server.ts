@@ -100,6 +100,7 @@ export async function createHttpServer(
     is404 && hasProtobufContentType(headers) ? sendOtlpError(reply, error, options) : sendError(reply, error, logger),
   );
   limitJsonBodies(server);
+  server.decorate('queryOptions', options);
   const originPolicy = new OriginPolicy(options);
   // Hooks apply only to routes that are registered after them.
   server.addHook('onRoute', assertRouteHasRole);
@@ -174,8 +175,8 @@ export async function createHttpServer(
 
 /** Returns true if the response would be endless. A route that also serves batches streams only on request. */
 function isStreamRequest(request: FastifyRequest): boolean {
-  const response = request.routeOptions.config.declaration?.response;
-  if (response?.events === undefined) return false;
+  const { response, isExport = false } = request.routeOptions.config.declaration ?? {};
+  if (response?.events === undefined) return isExport;
   return response.eventBatch === undefined || acceptsEventStream(request) || isUpgrade(request.raw);
 }
 

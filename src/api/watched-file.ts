@@ -6,6 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { describeFileError, createInvalidFileError, type Warn } from '../config/settings.ts';
 import type { Logger } from '../common/logger.ts';
 import type { Clock } from '../platform/clock.ts';
+import { sha256Hex } from '../platform/digest.ts';
 import { decodeTextFile } from '../platform/text-file.ts';
 import type { ServerMetrics } from './metrics/server-metrics.ts';
 
@@ -48,6 +49,7 @@ export class WatchedFile {
   readonly #options: WatchedFileOptions;
   /** The content currently in effect. */
   #content: string;
+  #digest = '';
   /** Why the last reload failed, or an empty string if it succeeded. */
   #lastError = '';
   #isClosed = false;
@@ -70,6 +72,15 @@ export class WatchedFile {
     } catch (error) {
       throw createInvalidFileError(options.flag, path, error);
     }
+  }
+
+  get flag(): WatchedFileFlag {
+    return this.#options.flag;
+  }
+
+  /** Identifies the content in effect. It must not reach clients, who could use it to guess a secret in the file. */
+  get digest(): string {
+    return this.#digest;
   }
 
   /** Polls the file until `close` is called. */
@@ -104,6 +115,7 @@ export class WatchedFile {
     const { flag, logger, load } = this.#options;
     const problems: string[] = [];
     load(content, (problem) => void problems.push(problem));
+    this.#digest = sha256Hex(Buffer.from(content.trim()));
     for (const problem of problems.slice(0, maxLoggedWarnings))
       logger.warn({ file: this.#path, problems: problems.length }, `check the --${flag} file: ${problem}`);
   }

@@ -8,7 +8,11 @@ import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import { Sleeper, withTimeout } from '../platform/timers.ts';
-import { minFormatLevelForTenants, minFormatLevelForTraceRetention } from '../raft/format-level.ts';
+import {
+  minFormatLevelForRetentionPolicy,
+  minFormatLevelForTenants,
+  minFormatLevelForTraceRetention,
+} from '../raft/format-level.ts';
 import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import { toHeldTrace } from '../store/log/hold-list.ts';
@@ -33,7 +37,7 @@ import {
   idleProgress,
 } from './archive-status.ts';
 import type { ArchiveReader } from './archive-reader.ts';
-import { findCompleteFromMs } from './coverage.ts';
+import { findCompleteFromMs, hasAllSpansSince } from './coverage.ts';
 import { HoldGuard } from './hold-guard.ts';
 import { memoizeByJournal } from './journal-memo.ts';
 import { findFileWithTrace } from './unarchived-blocks.ts';
@@ -139,6 +143,12 @@ export class Archive {
     return log.base === null ? 0 : findCompleteFromMs(archiveJournal.entries, log.base);
   }
 
+  /** Whether the archive has the spans of all expired entries from `first`, which was written after `startMs`. */
+  hasAllSpansSince(first: number, startMs: number): boolean {
+    const { archiveJournal, log } = this.#node.context;
+    return log.base !== null && hasAllSpansSince(archiveJournal.entries, log.base, { first, startMs });
+  }
+
   /** The legal holds known to this node. Call `loadFiles` first to make sure that the list is complete. */
   get holds(): readonly Hold[] {
     return this.#node.context.archiveJournal.holds;
@@ -146,10 +156,12 @@ export class Archive {
 
   /** Whether the trace has spans or log records that are due to expire from the log without being archived. */
   async hasUnprotectedSpans(traceId: Uint8Array, tenant = defaultTenant): Promise<boolean> {
-    const { retention } = this.#node.context;
-    const { base, status } = this.#node.requireGroup().replica;
-    // The leader's retention limits apply. A follower does not know them, but an earlier trim shows that they exist.
-    const mayLeaderTrim = status.role !== 'leader' && base.position.index > emptyLog.index;
+    const { expiry, replica } = this.#node.requireGroup();
+    const { base, status } = replica;
+    const retention = expiry.expectedLimits;
+    // An older leader applies its own limits. A follower does not know them, but an earlier trim shows that they exist.
+    const mayHaveOlderLeader = status.role !== 'leader' && status.formatLevel < minFormatLevelForRetentionPolicy;
+    const mayLeaderTrim = mayHaveOlderLeader && base.position.index > emptyLog.index;
     const hasRetention = retention.ageMs !== null || retention.bytes !== null || mayLeaderTrim;
     // If a limit is set later, the hold guard keeps the spans, provided that every possible leader has one.
     if (!hasRetention && status.formatLevel >= minFormatLevelForTraceRetention) return false;

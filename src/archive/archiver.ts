@@ -35,6 +35,7 @@ import { BlockReader } from '../store/blocks/block-reader.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { type ArchivedFile, type ArchiveSettings, hasTenantRules } from '../store/log/archive-record.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
+import { mergeKeepRules } from '../store/log/keep-rules.ts';
 import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type ArchiverProgress, idleProgress } from './archive-status.ts';
@@ -57,6 +58,7 @@ import { WriteDelegator } from './write-delegator.ts';
 export interface ArchiveOptions extends Pick<PurgerOptions, 'fileAcceptor'> {
   /** The value of --archive, for messages and status. */
   readonly location: string;
+  /** This node's flags. The retention rules and the trace window are subject to the other voters (rule SP7). */
   readonly settings: ArchiveSettings;
   /** Whether this node is configured with tenants. The result can change when the `--auth` file is reloaded. */
   readonly hasTenants?: () => boolean;
@@ -244,7 +246,7 @@ export class Archiver {
     }
     // Older nodes would apply these rules to all tenants. Omitting them is unsafe too: recorded settings also apply
     // to later ranges, which can contain the spans of tenants.
-    if (hasTenantRules(this.#options.settings) && group.replica.status.formatLevel < minFormatLevelForTenants)
+    if (hasTenantRules(this.#settings) && group.replica.status.formatLevel < minFormatLevelForTenants)
       throw new Error(
         `--archive-keep rules for a tenant require format level ${minFormatLevelForTenants}: upgrade all members, or remove these rules`,
       );
@@ -409,13 +411,27 @@ export class Archiver {
    * are not archived.
    */
   #proposeBegin(group: LogGroup, archive: ArchiveState | null): void {
+    // The rules of this entry apply to the whole log so far, so they must not come from one node.
+    if (group.settings.archiveRetention === null && this.#options.settings.keep.length > 0) return;
     const baseIndex = group.replica.base.position.index;
     this.#propose(group, archive, { what: 'begin', to: asIndex(Math.max(baseIndex, archive?.to ?? 0)) });
   }
 
+  /** The settings for new entries. Until the voters have decided, this node can only lengthen those of the journal. */
+  get #settings(): ArchiveSettings {
+    const { settings } = this.#options;
+    const getWindowMs = ({ traceWindowMs = limits.archiveTraceWindowMs }: ArchiveSettings): number => traceWindowMs;
+    const previous = this.#node.context.archiveJournal.entries.at(-1)?.settings ?? settings;
+    const { keep, traceWindowMs } = this.#node.requireGroup().settings.archiveRetention ?? {
+      keep: mergeKeepRules(previous.keep, settings.keep),
+      traceWindowMs: Math.max(getWindowMs(previous), getWindowMs(settings)),
+    };
+    return { ...settings, keep, ...(traceWindowMs !== getWindowMs(settings) && { traceWindowMs }) };
+  }
+
   #propose({ replica }: LogGroup, archive: ArchiveState | null, step: ArchiveStep): boolean {
     const { links } = this.#node.context.archiveJournal;
-    const { proofs = false, traceWindowMs, ...baseSettings } = this.#options.settings;
+    const { proofs = false, traceWindowMs, ...baseSettings } = this.#settings;
     const hasWindow = traceWindowMs !== undefined && replica.status.formatLevel >= minFormatLevelForTraceRetention;
     const settings = hasWindow ? { ...baseSettings, traceWindowMs } : baseSettings;
     // Enable proofs only once all nodes support them, because older nodes would write the same files without a Merkle

@@ -68,3 +68,18 @@ export function findCompleteFromMs(
   const hasExpiredUnarchived = base.position.index > (entries.at(-1)?.to ?? Infinity);
   return hasExpiredUnarchived ? base.timeMs : Math.min(base.timeMs, findGapEndMs(entries));
 }
+
+/**
+ * Whether the archive has the spans of all entries from `first`, which was written after `startMs`, up to the base of
+ * the log.
+ */
+export function hasAllSpansSince(
+  entries: readonly JournalEntry[],
+  base: Pick<LogBase, 'position'>,
+  { first, startMs }: { readonly first: number; readonly startMs: number },
+): boolean {
+  const [oldest, newest] = [entries[0], entries.at(-1)];
+  if (oldest?.what !== 'begin' || oldest.to >= first || base.position.index > (newest?.to ?? 0)) return false;
+  const gapEndMs = listLostFiles(entries).reduce((endMs, { lastMs }) => Math.max(endMs, lastMs), findGapEndMs(entries));
+  return gapEndMs <= startMs;
+}

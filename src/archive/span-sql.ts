@@ -9,6 +9,7 @@
 import { nsPerUs } from '../common/units.ts';
 import { eventNameKey } from '../otlp/constants.ts';
 import { bodyKey, severityKey } from '../otlp/logs/stored-record.ts';
+import { listMapNames } from '../otlp/map-entries.ts';
 import { toStoredRecordCondition } from '../query/filter/stored-record-condition.ts';
 import type { LeafCondition, SpanCondition, StringTest, ValueTest } from '../query/language/query.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
@@ -112,7 +113,9 @@ function computeRecordBounds(condition: LeafCondition): SqlBounds {
     case 'attribute': {
       const { key, entry, test } = condition;
       return createUpperBound(
-        entry === undefined ? buildRecordAttributeSql(key, test) : buildBodyEntrySql(entry, test),
+        entry === undefined
+          ? sqlOr([buildRecordAttributeSql(key, test), ...buildMapSql(key, test, 'records')])
+          : buildBodyEntrySql(entry, test),
       );
     }
     default:
@@ -156,7 +159,12 @@ function computeSpanBounds(condition: LeafCondition): SqlBounds {
       };
     }
     case 'attribute':
-      return createUpperBound(buildAttributeSql(condition.key, condition.test));
+      return createUpperBound(
+        sqlOr([
+          buildAttributeSql(condition.key, condition.test),
+          ...buildMapSql(condition.key, condition.test, 'spans'),
+        ]),
+      );
     default:
       return trivialBounds;
   }
@@ -277,6 +285,31 @@ function buildAttributeSql(key: string | null, test: ValueTest | StringTest): st
     buildEventNameSql(key, test, "[{'value': one.Name} FOR one IN Events]"),
     buildEventOrLinkSql('Links'),
     buildScopeSql(key, test),
+  ]);
+}
+
+/** Returns alternatives that are true if a dotted name may select a matching entry of a map attribute. */
+function buildMapSql(name: string | null, test: ValueTest, contents: 'spans' | 'records'): string[] {
+  if (name === null || !canFilterByAttribute(name, test)) return [];
+  const inMap = (key: string, column: string, rawColumn: 'Exact' | 'ResourcePart'): string =>
+    sqlAnd([
+      `list_contains(map_keys(${column}), ${quoteString(key)})`,
+      buildMapEntrySql(key, `map_entries(${column})`, buildNestedSql(test, rawColumn)),
+    ]);
+  const inOwners = (key: string, column: string): string =>
+    sqlAnd([
+      `len(${column}) > 0`,
+      buildMapEntrySql(
+        key,
+        `flatten([map_entries(one.Attributes) FOR one IN ${column}])`,
+        buildNestedSql(test, 'Exact'),
+      ),
+    ]);
+  return listMapNames(name).flatMap((key) => [
+    inMap(key, contents === 'spans' ? 'SpanAttributes' : 'LogAttributes', 'Exact'),
+    inMap(key, 'ResourceAttributes', 'ResourcePart'),
+    ...(contents === 'spans' ? [inOwners(key, 'Events'), inOwners(key, 'Links')] : []),
+    sqlAnd([buildScopeSql(key, test), buildScopeSql(name.slice(name.lastIndexOf('.') + 1), test)]),
   ]);
 }
 

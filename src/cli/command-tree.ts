@@ -30,6 +30,7 @@ import { traceGet } from './commands/trace/trace-get.ts';
 import { traceHold, traceHolds, traceRelease } from './commands/trace/trace-hold.ts';
 import { traceProve } from './commands/trace/trace-prove.ts';
 import { traceAggregate } from './commands/trace/trace-aggregate.ts';
+import { traceExport } from './commands/trace/trace-export.ts';
 import { traceSearch } from './commands/trace/trace-search.ts';
 import { traceTail } from './commands/trace/trace-tail.ts';
 import { verifyCommand } from './commands/data/verify.ts';
@@ -38,6 +39,7 @@ import { tenantsCommand } from './commands/trace/tenants.ts';
 const traceCommands = [
   traceSearch,
   traceAggregate,
+  traceExport,
   traceTail,
   traceGet,
   traceDelete,
@@ -138,6 +140,7 @@ export const commands: readonly CommandModule[] = [
  */
 export function suggestFullCommand([first = '', second = '']: readonly string[]): string | null {
   if (first === 'trace' && /^[\da-f]{16,32}$/i.test(second)) return `trace get ${second}`;
+  if (listCommandNames(commands).includes(first)) return null;
   if (listCommandNames(clusterCommands).includes(first)) return `cluster ${first}`;
   return listCommandNames(traceCommands).includes(first) ? `trace ${first}` : null;
 }

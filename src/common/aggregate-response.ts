@@ -11,7 +11,7 @@ export interface AggregateRow {
   readonly values: readonly MeasureValue[];
   /** Per measure and step. Present only if the request has a step. */
   readonly series?: readonly (readonly MeasureValue[])[];
-  /** The request's query, narrowed to these spans. Null if it would be too long. */
+  /** The request's query, narrowed to these spans. Null if it would be too long or cannot be expressed. */
   readonly query: string | null;
 }
 
@@ -47,7 +47,11 @@ export interface AggregateResponse {
   /** The start of the first step. */
   readonly fromMs: number;
   readonly toMs: number;
+  /** With `stepStartsMs`, this is only the usual length of a step. */
   readonly stepMs: number | null;
+  readonly timeZone?: string;
+  /** Present if there are steps and a time zone. */
+  readonly stepStartsMs?: readonly number[];
   readonly by: readonly { readonly name: string; readonly missing: number }[];
   readonly measures: readonly MeasureSummary[];
   readonly groups: readonly AggregateGroup[];
@@ -62,3 +66,8 @@ export interface AggregateResponse {
   readonly notSearched: readonly UnsearchedRange[];
   readonly warnings: readonly string[];
 }
+
+export const getStepStartMs = (
+  { fromMs, stepMs, stepStartsMs }: Pick<AggregateResponse, 'fromMs' | 'stepMs' | 'stepStartsMs'>,
+  step: number,
+): number => stepStartsMs?.[step] ?? fromMs + step * (stepMs ?? 0);

@@ -1,6 +1,14 @@
 /** Presents the result of an aggregation as a table or as CSV, with notes on its accuracy. */
-import type { AggregateResponse, AggregateRow, MeasureSummary, MeasureValue } from './aggregate-response.ts';
+import {
+  type AggregateResponse,
+  type AggregateRow,
+  getStepStartMs,
+  type MeasureSummary,
+  type MeasureValue,
+} from './aggregate-response.ts';
 import { type CsvCell, formatCsv } from './csv.ts';
+import { formatPlainNumber } from './decimal.ts';
+import { isAmount } from './measures.ts';
 import { formatCount, formatCountAccuracy, formatDuration, pluralize } from './format.ts';
 
 export const aggregateFormats = ['table', 'csv', 'json'] as const;
@@ -9,15 +17,16 @@ type TimeFormatter = (ms: number) => string;
 
 /** Returns a header, and a row for each group or, if the result has series, for each group and step. */
 function listRows<Cell>(
-  { by, measures, groups, others, total, fromMs, stepMs }: AggregateResponse,
+  response: AggregateResponse,
   formatTime: TimeFormatter,
   formatValue: (value: MeasureValue, measure: MeasureSummary) => Cell,
   includesTotal: boolean,
 ): (string | Cell)[][] {
+  const { by, measures, groups, others, total, stepMs } = response;
   const toRows = (labels: readonly string[], { values, series = [] }: AggregateRow): (string | Cell)[][] => {
     if (stepMs === null) return [[...labels, ...measures.map((measure, i) => formatValue(values[i] ?? null, measure))]];
     return (series[0] ?? []).map((_, step) => [
-      formatTime(fromMs + step * stepMs),
+      formatTime(getStepStartMs(response, step)),
       ...labels,
       ...measures.map((measure, i) => formatValue(series[i]?.[step] ?? null, measure)),
     ]);
@@ -37,17 +46,21 @@ const toKeyLabel = (value: string | null): string => (value === '' ? '(empty)' :
 export const formatAggregateRows = (response: AggregateResponse, formatTime: TimeFormatter): string[][] =>
   listRows(response, formatTime, formatTableValue, response.stepMs === null);
 
-function formatTableValue(value: MeasureValue, { unit }: MeasureSummary): string {
+function formatTableValue(value: MeasureValue, { name, unit, isApproximate }: MeasureSummary): string {
   if (value === null) return '-';
   if (unit === 'nanoseconds') return formatDuration(BigInt(Math.round(Number(value))));
   if (typeof value === 'string') return value;
   if (unit === 'ratio') return value > 0 && value < 0.001 ? '<0.1%' : `${(100 * value).toFixed(1)}%`;
+  if (!isApproximate && isAmount(name)) return formatPlainNumber(value);
   return String(Number(Math.abs(value) >= 1 ? value.toFixed(3) : value.toPrecision(3)));
 }
 
 /** Values are not rounded. A grouped result has no total, so that its columns can be summed. */
+export const listAggregateCsvRows = (response: AggregateResponse, formatTime: TimeFormatter): CsvCell[][] =>
+  listRows(response, formatTime, toCsvCell, false);
+
 export const formatAggregateCsv = (response: AggregateResponse, formatTime: TimeFormatter): string =>
-  formatCsv(listRows(response, formatTime, toCsvCell, false));
+  formatCsv(listAggregateCsvRows(response, formatTime));
 
 const toCsvCell = (value: MeasureValue): CsvCell =>
   typeof value === 'string' && /^-?\d+$/.test(value) ? BigInt(value) : value;
@@ -55,7 +68,7 @@ const toCsvCell = (value: MeasureValue): CsvCell =>
 /** Returns a warning if a span is in several rows, which then do not add up to the total. Otherwise returns null. */
 export const describeGroupOverlap = ({ groups, others, total }: AggregateResponse): string | null =>
   groups.reduce((sum, { spans }) => sum + spans, others?.spans ?? 0) > total.spans
-    ? 'The groups overlap: a span with several values for a key counts in full in the group of each.'
+    ? 'The groups overlap: a span with several values for a key counts in the group of each.'
     : null;
 
 /** Returns what a reader must know to interpret the values: omitted groups, missing attributes, estimates and gaps. */
@@ -73,5 +86,17 @@ export function listAggregateNotes(response: AggregateResponse, formatTime: Time
     ...(counted === 'all' ? [] : [`Resent spans may be counted twice: ${formatCountAccuracy(counted)} match.`]),
     ...warnings,
     ...notSearched.map(({ fromMs, toMs }) => `Incomplete from ${formatTime(fromMs)} to ${formatTime(toMs)}.`),
+  ];
+}
+
+/** Returns the notes on one part of an export. They have no figures, so those of different parts can be merged. */
+export function listExportNotes(response: AggregateResponse): string[] {
+  const { measures, counted, warnings } = response;
+  return [
+    ...warnings,
+    ...[describeGroupOverlap(response)].filter((note) => note !== null),
+    ...measures.filter(({ missing }) => missing > 0).map(({ name }) => `${name}: some spans have no value.`),
+    ...measures.filter(({ isApproximate }) => isApproximate).map(({ name }) => `Approximate: ${name}.`),
+    ...(counted === 'all' ? [] : ['Resent spans may be counted twice.']),
   ];
 }

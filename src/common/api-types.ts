@@ -336,6 +336,7 @@ export type DeletionGapReason =
   | 'removed-attribute'
   | 'masked-value'
   | 'pattern-limit'
+  | 'json-string'
   | 'uncopied-spans'
   | 'stale-read'
   | 'node-behind'
@@ -346,6 +347,7 @@ export type DeletionGapReason =
   | 'time-range'
   | 'expired'
   | 'backups'
+  | 'backup-not-searched'
   | 'old-version'
   | 'other-tenants'
   | 'unknown-tenant'
@@ -354,7 +356,7 @@ export type DeletionGapReason =
 /** A location that a deletion does not reach, or a reason why it may miss a match. */
 export interface DeletionGap {
   readonly reason: DeletionGapReason;
-  /** Whether a match may remain readable in the cluster or its archive. */
+  /** Whether a match may remain readable in the cluster, its archive or a known backup. */
   readonly mayRemainReadable: boolean;
   /** The nodes, archive files, attributes or tenants concerned. */
   readonly names: readonly string[];
@@ -362,6 +364,31 @@ export interface DeletionGap {
   readonly message: string;
   /** Set only by a gateway with several cells. */
   readonly cell?: string;
+  /** For `backup-not-searched`, the backup. A copy of it has the same ID, but may have another range. */
+  readonly backup?: Pick<BackupStatus, 'id' | 'first' | 'last'>;
+}
+
+/** A backup, as of its latest recorded report. See `KnownBackup`. */
+export interface BackupStatus {
+  readonly id: string;
+  /** Absent unless the client is an unrestricted administrator. A bucket has no `host`. */
+  readonly destination?: string;
+  readonly host?: string;
+  readonly first: number;
+  readonly last: number;
+  readonly startMs: number;
+  readonly endMs: number;
+  readonly purgedDeletion: number;
+  readonly gaps: number;
+  readonly isDiscontinued: boolean;
+  readonly index: number;
+  readonly atMs: number;
+  /** Whether it holds entries that are in neither the log nor the archive. */
+  readonly needsSearch: boolean;
+}
+
+export interface BackupPurgeStatus extends Pick<BackupStatus, 'id' | 'destination' | 'host'> {
+  readonly isPurged: boolean;
 }
 
 /** Whether a deletion reached every match. Releases before 0.7.0 omit both fields. */
@@ -432,6 +459,8 @@ export interface Deletion {
   readonly nodes: readonly NodePurgeStatus[];
   /** Null if the traces were never archived. */
   readonly archive: ArchivePurgeStatus | null;
+  /** The known backups. Releases before 1.1.0 omit the field. */
+  readonly backups?: readonly BackupPurgeStatus[];
 }
 
 export interface ArchivePurgeStatus {
@@ -460,4 +489,12 @@ export interface NodePurgeStatus {
 export interface TeamSettings {
   readonly logUrlTemplate: string | null;
   readonly searches: readonly { readonly name: string; readonly query: string }[];
+  /** Absent if there are none. */
+  readonly charts?: readonly TeamChart[];
+}
+
+export interface TeamChart {
+  readonly name: string;
+  /** The query string of `/ui/explore`, without its question mark. */
+  readonly parameters: string;
 }

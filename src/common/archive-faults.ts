@@ -33,7 +33,7 @@ const problemDescriptions: Readonly<Record<FileProblem, string>> = {
 };
 
 /** Limits the size of messages and headers, because a lifecycle rule can move thousands of files to cold storage. */
-const maxListedFiles = 5;
+export const maxListedFiles = 5;
 
 export const describeFault = ({ name, problem, reason }: FileFault): string =>
   `archive file ${name} ${problemDescriptions[problem]}${reason === '' ? '' : ` (${reason})`}`;

@@ -88,3 +88,6 @@ export function formatTransferProgress(progress: {
     remainingMs === null ? '' : `, about ${seconds < 60 ? `${seconds} s` : formatLongDuration(seconds)} left`;
   return `copying data from ${donor}: ${percent}% of ${formatBytes(totalBytes)}${remaining}`;
 }
+
+/** Example: `2026-12-23T14:02:00.120Z` */
+export const formatIsoTime = (ms: number): string => new Date(ms).toISOString();

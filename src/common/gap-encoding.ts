@@ -1,107 +1,115 @@
 /**
- * Gaps as HTTP response headers, and as fields of a search response (docs/gaps.md).
- *
- * Each item of `Quorate-Partial` is a keyword or the name of a cell that did not respond. A cell whose name is also a
- * keyword appears twice, as in `archive, cell:archive`. Released clients take any unknown item for a cell, so a new
- * kind of gap must reuse a keyword, and can refine it in another header.
+ * Gaps in transit (docs/gaps.md). The header `Quorate-Gaps` and the field `gaps` list the same items: a kind, followed
+ * by percent-encoded parameters, as in `cell-gone; cell=eu`. Both are absent from a complete response. An item that
+ * cannot be parsed is still a gap, and is passed on unchanged.
  */
-import { type FileFault, formatSkippedHeader, parseSkippedHeader } from './archive-faults.ts';
-import { type Gap, hasGap, isPermanentGap, listFaults, selectGaps, toFaultGaps } from './gaps.ts';
+import { type FileFault, fileProblems, maxListedFiles } from './archive-faults.ts';
+import {
+  type Gap,
+  hasGap,
+  isPermanentGap,
+  listFaults,
+  mergeGaps,
+  notSearchedReasons,
+  selectGaps,
+  toFaultGaps,
+} from './gaps.ts';
+import {
+  formatLegacyGapHeaders,
+  getHeaderText,
+  parseLegacyGapHeaders,
+  type ResponseHeaders,
+} from './legacy-gap-headers.ts';
 
-const keywords = ['page', 'expired', 'archive', 'search', 'limit', 'sample', 'time'] as const;
-type Keyword = (typeof keywords)[number];
-const isKeyword = (item: string): item is Keyword => keywords.some((keyword) => keyword === item);
+export const gapsHeader = 'quorate-gaps';
 
-/** Cell names cannot contain a colon. */
-const cellPrefix = 'cell:';
+/** Slashes and equals signs are unambiguous in a value, and keep the names of archive files readable. */
+const encodeValue = (value: string): string => value.replaceAll(/[^/=]+/g, encodeURIComponent);
 
-/** Returns null for the gaps that are reported by name. */
-function toKeyword(gap: Gap): Keyword | null {
-  switch (gap.kind) {
+function formatItem(gap: Gap): string {
+  if (gap.kind === 'unrecognized') return gap.item;
+  const { kind, ...parameters } =
+    gap.kind === 'faulty-file' ? { kind: gap.kind, file: gap.fault.name, problem: gap.fault.problem } : gap;
+  return [kind, ...Object.entries<string>(parameters).map(([name, value]) => `${name}=${encodeValue(value)}`)].join(
+    '; ',
+  );
+}
+
+function parseItem(item: string): Gap {
+  const [name, ...pairs] = item.split(';').map((part) => part.trim());
+  const { cell, member, file, ...parameters } = Object.fromEntries(new URLSearchParams(pairs.join('&')));
+  const unrecognized: Gap = { kind: 'unrecognized', item };
+  // The cast makes the compiler require a case for every kind.
+  const kind = name as Exclude<Gap['kind'], 'unrecognized'>;
+  switch (kind) {
     case 'more-pages':
-      return 'page';
     case 'expired':
     case 'expiry-unknown':
     case 'lost':
-      return 'expired';
     case 'archive-unreachable':
-    case 'faulty-file':
-      return 'archive';
     case 'records-omitted':
-      return 'limit';
     case 'split-records':
-      return 'search';
-    case 'not-searched':
-      return gap.reason;
+      return { kind };
     case 'cell-unreachable':
+    case 'cell-gone':
+      return cell === undefined ? unrecognized : { kind, cell };
     case 'unreplicated':
-      return null;
+      return member === undefined ? unrecognized : { kind, member };
+    case 'faulty-file': {
+      const problem = fileProblems.find((known) => known === parameters['problem']) ?? 'unreadable';
+      return file === undefined ? unrecognized : { kind, fault: { name: file, problem, reason: '' } };
+    }
+    case 'not-searched': {
+      const reason = notSearchedReasons.find((known) => known === parameters['reason']);
+      return reason === undefined ? unrecognized : { kind, reason };
+    }
     default:
-      return gap satisfies never;
+      kind satisfies never;
+      return unrecognized;
   }
 }
 
-export function formatGapHeaders(gaps: readonly Gap[]): Record<string, string> {
-  const usedKeywords = new Set(gaps.map(toKeyword));
-  const cells = selectGaps(gaps, 'cell-unreachable').flatMap(({ cell }) =>
-    isKeyword(cell) ? [cell, cellPrefix + cell] : [cell],
-  );
-  const members = selectGaps(gaps, 'unreplicated').map(({ member }) => member);
-  const headers = {
-    'quorate-partial': [...keywords.filter((keyword) => usedKeywords.has(keyword)), ...cells].join(', '),
-    // A list of files implies that the rest of the archive was read.
-    'quorate-skipped-files': hasGap(gaps, 'archive-unreachable') ? '' : formatSkippedHeader(listFaults(gaps)),
-    'quorate-lost': hasGap(gaps, 'lost') ? 'true' : '',
-    'quorate-unsettled': members.join(', '),
-  };
-  return Object.fromEntries(Object.entries(headers).filter(([, value]) => value !== ''));
+/** Lists only the first few faulty files, which bounds the size of the header. */
+function formatItems(gaps: readonly Gap[]): string[] {
+  const unlisted = new Set<Gap>(selectGaps(gaps, 'faulty-file').slice(maxListedFiles));
+  return [...new Set(gaps.filter((gap) => !unlisted.has(gap)).map(formatItem))];
 }
 
-/** The headers of either `fetch` or `node:http`. */
-type ResponseHeaders = Headers | Readonly<Record<string, string | number | readonly string[] | undefined>>;
+/** Returns `Quorate-Gaps` for `gaps`, and the headers of 1.0.0 for `legacyGaps`. */
+export const formatGapHeaders = (gaps: readonly Gap[], legacyGaps = gaps): Record<string, string> => ({
+  ...(gaps.length > 0 && { [gapsHeader]: formatItems(gaps).join(', ') }),
+  ...formatLegacyGapHeaders(legacyGaps),
+});
 
 export function parseGapHeaders(headers: ResponseHeaders): Gap[] {
-  const get = (name: string): string => String((isFetchHeaders(headers) ? headers.get(name) : headers[name]) ?? '');
-  const listItems = (name: string): string[] => get(name).match(/[^\s,]+/g) ?? [];
-  const parseItem = (item: string): Gap[] => {
-    if (!isKeyword(item)) return [{ kind: 'cell-unreachable', cell: item.replace(cellPrefix, '') }];
-    if (item === 'page') return [{ kind: 'more-pages' }];
-    if (item === 'expired') return [{ kind: get('quorate-lost') === '' ? 'expired' : 'lost' }];
-    if (item !== 'archive') return [{ kind: 'not-searched', reason: item }];
-    const faults = parseSkippedHeader(get('quorate-skipped-files'));
-    return faults.length === 0 ? [{ kind: 'archive-unreachable' }] : toFaultGaps(faults);
-  };
-  return [
-    ...listItems('quorate-partial')
-      .filter((item, i, items) => items[i + 1] !== cellPrefix + item)
-      .flatMap(parseItem),
-    ...listItems('quorate-unsettled').map((member): Gap => ({ kind: 'unreplicated', member })),
-  ];
+  const items = getHeaderText(headers, gapsHeader).match(/[^\s,][^,]*/g);
+  return items === null ? parseLegacyGapHeaders(headers) : items.map(parseItem);
 }
 
-const isFetchHeaders = (headers: ResponseHeaders): headers is Headers => typeof headers.get === 'function';
-
+/** Returns the cells that did not respond, which excludes those in the state `gone`. */
 export const listMissingCells = (headers: ResponseHeaders): string[] =>
   selectGaps(parseGapHeaders(headers), 'cell-unreachable').map(({ cell }) => cell);
 
-/** Valid only for the response to a count, in which `search` stands for the gap `split-records`. */
-export const hasSplitRecordsHeader = (headers: ResponseHeaders): boolean =>
-  selectGaps(parseGapHeaders(headers), 'not-searched').some(({ reason }) => reason === 'search');
-
-/** The gaps that a search discovers while it runs, when a streamed response has already sent its headers. */
+/** The gaps at the end of a body. A streamed response can discover some after it has sent its headers. */
 export interface GapFields {
+  /** All gaps of the response. Releases up to 1.0.0 send only the other fields. */
+  readonly gaps?: readonly string[];
   readonly expired?: true;
   readonly lost?: true;
   readonly skippedFiles?: readonly FileFault[];
 }
 
 export const formatGapFields = (gaps: readonly Gap[]): GapFields => ({
+  ...(gaps.length > 0 && { gaps: formatItems(gaps) }),
   ...(gaps.some(isPermanentGap) && { expired: true }),
   ...(hasGap(gaps, 'lost') && { lost: true }),
   ...(hasGap(gaps, 'faulty-file') && { skippedFiles: listFaults(gaps) }),
 });
 
-export const parseGapFields = ({ expired, lost, skippedFiles = [] }: GapFields): Gap[] => [
-  ...(expired === true ? [{ kind: lost === true ? 'lost' : 'expired' } as const] : []),
-  ...toFaultGaps(skippedFiles),
-];
+/** Omits `more-pages`, so that the gaps of consecutive pages can be merged. The caller has the cursor instead. */
+export function parseGapFields({ gaps: items, expired, lost, skippedFiles = [] }: GapFields): readonly Gap[] {
+  const legacyGaps: Gap[] = expired === true ? [{ kind: lost === true ? 'lost' : 'expired' }] : [];
+  const gaps = items?.map(parseItem).filter(({ kind }) => kind !== 'more-pages') ?? legacyGaps;
+  // `skippedFiles` lists every file, with the reason for its fault.
+  return mergeGaps(gaps, toFaultGaps(skippedFiles));
+}

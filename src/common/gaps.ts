@@ -9,10 +9,11 @@ import { QuorateError } from './errors.ts';
  * `search`: a search timed out. `limit`: there are more items. `sample`: only some spans were read. `time`: only the
  * newer spans were read.
  */
-export type NotSearchedReason = 'search' | 'limit' | 'sample' | 'time';
+export const notSearchedReasons = ['search', 'limit', 'sample', 'time'] as const;
+export type NotSearchedReason = (typeof notSearchedReasons)[number];
 
 export type Gap =
-  /** The rest of the trace is on later pages. */
+  /** The rest of the trace, or of the search result, is on later pages. */
   | { readonly kind: 'more-pages' }
   /** Retention has removed data from the places that the read covers. */
   | { readonly kind: 'expired' }
@@ -26,13 +27,17 @@ export type Gap =
   | { readonly kind: 'faulty-file'; readonly fault: FileFault }
   /** A gateway served a stale read without this cell. */
   | { readonly kind: 'cell-unreachable'; readonly cell: string }
+  /** A gateway skipped this cell, whose state is `gone`. Unlike an outage, this lasts until an operator ends it. */
+  | { readonly kind: 'cell-gone'; readonly cell: string }
   /** This member may have acknowledged spans in mode ap that the read did not cover (rule H7). */
   | { readonly kind: 'unreplicated'; readonly member: string }
   /** The trace has more log records than can be joined to its spans. */
   | { readonly kind: 'records-omitted' }
   /** Log records that an aggregation depends on may be in another cell than their spans (rule GW5). */
   | { readonly kind: 'split-records' }
-  | { readonly kind: 'not-searched'; readonly reason: NotSearchedReason };
+  | { readonly kind: 'not-searched'; readonly reason: NotSearchedReason }
+  /** A newer release reported this item of `Quorate-Gaps`. */
+  | { readonly kind: 'unrecognized'; readonly item: string };
 
 export const hasGap = (gaps: readonly Gap[], ...kinds: readonly Gap['kind'][]): boolean =>
   gaps.some(({ kind }) => kinds.includes(kind));
@@ -120,6 +125,8 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
         return faultsMessage;
       case 'cell-unreachable':
         return `${mayBeMissing}: cell ${gap.cell} is unavailable.`;
+      case 'cell-gone':
+        return `${mayBeMissing}: cell ${gap.cell} was skipped, because its state is "gone".`;
       case 'unreplicated':
         return `${mayBeMissing}: ${members.join(', ')} may have spans that are not replicated yet.`;
       case 'records-omitted':
@@ -128,6 +135,8 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
         return splitRecordsMessage;
       case 'not-searched':
         return notSearchedMessages[gap.reason];
+      case 'unrecognized':
+        return `${mayBeMissing}: the server reported the gap "${gap.item}".`;
       default:
         return gap satisfies never;
     }

@@ -79,8 +79,28 @@ export const limits = {
   searchResultsMax: 1_000,
   /** Time budget for one page of search results, after which the page is returned with a link to the next one. A page that is still empty uses `searchStreamMs` instead. */
   searchWorkMs: 400,
-  /** Longer time budget for a search that has no results yet, streams NDJSON, or comes from Grafana. */
+  /** Longer time budget for a search that has no results yet or streams NDJSON, and for an aggregation without `timeout`. */
   searchStreamMs: 4_000,
+  /** Time budget for a TraceQL search or metric. Grafana waits for 30 seconds by default. */
+  traceqlQueryMs: 25_000,
+  /** Length of the slices in which long queries take turns, and the interval at which they report progress. */
+  querySliceMs: 1_000,
+  /** Maximum number of long queries that run a slice at once, apart from those in their first slice. */
+  querySlicesAtOnce: 2,
+  /** Maximum number of started queries with `timeout` or from Grafana; additional ones are queued. Half as many again are reserved for tenants that have none running. */
+  longQueriesAtOnce: 16,
+  /** A long query starts again after a deletion in one of its tenants, at most this many times. */
+  queryRestartsMax: 3,
+  /** Maximum number of exports that a node or gateway runs at once. Half as many again are reserved for tenants that have none running. */
+  exportsAtOnce: 4,
+  /** Maximum number of columns in an export. */
+  exportColumnsMax: 64,
+  /** Size of the spans that an export reads at once. It briefly holds twice as much. */
+  exportPageBytes: 16 * MiB,
+  /** Number of spans in a time range beyond which an export divides it. */
+  exportSliceSpans: 25_000,
+  /** Maximum number of hash partitions, each with its own scan, for the groups of one step in an export. */
+  exportPartitionsMax: 256,
   /** Deadline for one page of a search that includes the archive; the page is normally returned after half of this time, with a link to the next one. */
   archiveSearchMs: 20_000,
   /** Maximum size of a trace returned to Grafana; larger traces are truncated. The response then includes a note about the truncation. */
@@ -129,24 +149,30 @@ export const limits = {
   statisticsPointsMax: 100_000,
   /** Maximum number of grouping keys in an aggregation. */
   aggregateKeysMax: 3,
+  /** Maximum total length of the keys of all groups that one span is in. Beyond it, the span is in none. A span with several values for each key is in every combination of them. */
+  spanGroupKeyCharactersMax: 128_000,
   /** Maximum number of measures in an aggregation. */
   aggregateMeasuresMax: 8,
-  /** Maximum number of groups that an aggregation ranks. A query with more is rejected. */
-  aggregateGroupsMax: 100_000,
-  /** Approximate memory budget of an aggregation. A query that needs more is rejected. */
-  aggregateBytesMax: 128 * MiB,
+  /** Number of groups beyond which an aggregation ranks them in a pass of its own. Gateways of release 1.0.0 need this many in one pass. */
+  aggregateRowsMax: 100_000,
+  /** Memory for the groups, distinct values and joins of all queries on a node or gateway. One table may use half of it. */
+  queryMemoryBytes: 256 * MiB,
+  /** Maximum number of hash partitions, each with its own scan, for a long query whose keys do not fit in memory. */
+  queryPartitionsMax: 32,
+  /** Maximum number of traces in one partition of a gateway's join, whose IDs it sends to each cell. */
+  cellJoinTracesMax: 500_000,
+  /** Approximate size of the spans that a cell returns for one request of a gateway's join. */
+  cellJoinBytesMax: 16 * MiB,
   /** Number of non-empty steps, over all groups, beyond which an aggregation computes its series in a second pass. */
   aggregateTalliesMax: 20_000,
   /** Size of the blocks in the time range beyond which an aggregation uses rollups, if they have its measures. */
   aggregateScanBytesMax: 128 * MiB,
   /** Number of values up to which a percentile in an aggregation is exact. */
   exactPercentileValuesMax: 1_000,
-  /** Number of distinct values up to which their count is exact. Cells and gateways must agree on it. */
+  /** Number of distinct values up to which a sketch of them is exact. Cells and gateways must agree on it. */
   exactDistinctValuesMax: 10_000,
   /** Time budget for the exemplars of a TraceQL metric, unless the request asks for a number of them. */
   exemplarSearchMs: 100,
-  /** Size of the unpacked blocks up to which a count scans newest first. Spans in segments count as a sixteenth. A larger scan is ordered so that it yields an even sample if it times out. */
-  orderedScanBytesMax: 16 * MiB,
   /** Maximum memory used to hold log records while joining them to their spans for a count, chart or trace lookup. A query that needs more is rejected. */
   joinedRecordBytesMax: 128 * MiB,
   /** Maximum number of blocks that a query reads when it samples spans. */
@@ -155,7 +181,7 @@ export const limits = {
   sampleWorkMs: 50,
   /** Timeout for a sample, regardless of how much has been read. */
   sampleMs: 1_000,
-  /** Maximum number of traces sampled to chart a query with several conditions. */
+  /** Maximum number of traces sampled for a TraceQL comparison. */
   sampleTracesMax: 200,
   /** Maximum number of traces on each side of a trace comparison. */
   comparedTracesMax: 60,
@@ -311,6 +337,8 @@ export const limits = {
   batchWaitMsMax: 16,
   /** Capacity of the cache of recent log entries, which serves followers and lookups. */
   entryCacheBytesMax: 16 * MiB,
+  /** Maximum number of entries in that cache, because a small entry takes far more memory than its payload. */
+  entryCacheEntriesMax: 1_024,
   /** Capacity of the cache of encoded entries, which lets the leader encode each entry once for its log and all followers. */
   recordsBytesMax: 2 * MiB,
   /** Maximum growth of V8's old generation between collections, as a percentage of the live heap. V8's default is about 100. 225 would save about 15 MB at the cost of more full collections. */
@@ -327,6 +355,14 @@ export const limits = {
   heapReadPhaseMs: 2_000,
   /** Number of bytes of rejected requests that are discarded between forced minor collections. */
   heapDiscardedBytesMax: 4 * MiB,
+  /** Maximum number of backups that a cluster keeps track of. */
+  backupsMax: 100,
+  /** Number of log files in one page of a backup's manifest. With their filters, they take two requests to list. */
+  backupFilesPerPage: 1_000,
+  /** Maximum length of the destination that a backup reports. */
+  backupDestinationCharactersMax: 1_024,
+  /** Minimum interval between the log entries for a backup that has nothing new to report. */
+  backupReportIdleMs: 3_600_000,
   /** Target size of one response to `quorate backup`, and therefore of one backup file. */
   logSegmentBytesTarget: 256 * MiB,
   /** Maximum size of the log entries in one disk write. */
@@ -352,6 +388,8 @@ export const limits = {
   packRawBytesTarget: 4 * MiB,
   /** Maximum number of log entries in one pack. */
   packEntriesMax: 2_048,
+  /** Number of consecutive packs that share one run index. */
+  runPacks: 32,
   /** Minimum share of the space that a pack must save. Otherwise its entries stay as they are. */
   packSavingsPercentMin: 25,
   /** Size of the log entries that are packed before the log is compacted. */
@@ -392,7 +430,7 @@ export const limits = {
   /** The scrub pauses while more bytes than this are waiting to be written to the log. */
   scrubYieldBytes: 1 * MiB,
   /** Delay between the end of one scrub pass and the start of the next. */
-  scrubRestMs: 3_600_000,
+  scrubRestMs: 86_400_000,
 
   /** Interval at which a node checks its free disk space (rule A5). */
   spacePollMs: 500,
@@ -587,7 +625,7 @@ export type Limits = { readonly [Name in keyof typeof limits]: number };
 
 /**
  * The limits that an operator may override with flags (src/config/node-flags.ts): those on client requests, and the
- * scrub rate. All others are identical on every node.
+ * scrub's pace. All others are identical on every node.
  */
 export const settableLimits = [
   'requestBytesMax',
@@ -609,6 +647,7 @@ export const settableLimits = [
   'lookupBlocksMax',
   'lookupBytesMax',
   'scrubBytesPerSecond',
+  'scrubRestMs',
 ] as const satisfies readonly (keyof Limits)[];
 export type ClientLimits = Pick<Limits, (typeof settableLimits)[number]>;
 
@@ -640,6 +679,11 @@ export const documentedLimits = [
   'searchResultsMax',
   'searchWorkMs',
   'searchStreamMs',
+  'traceqlQueryMs',
+  'longQueriesAtOnce',
+  'queryRestartsMax',
+  'exportsAtOnce',
+  'exportColumnsMax',
   'archiveSearchMs',
   'archiveReadMs',
   'queryCharactersMax',
@@ -651,9 +695,10 @@ export const documentedLimits = [
   'patternTextBytesMax',
   'statisticsSeriesMax',
   'aggregateKeysMax',
+  'spanGroupKeyCharactersMax',
   'aggregateMeasuresMax',
-  'aggregateGroupsMax',
-  'aggregateBytesMax',
+  'queryMemoryBytes',
+  'queryPartitionsMax',
 
   'tempoTraceBytesMax',
   'decodedSpansMax',
@@ -710,8 +755,10 @@ export type Tuning = Pick<
   | 'packRawBytesTarget'
   | 'packRoundBytes'
   | 'packSavingsPercentMin'
+  | 'queryMemoryBytes'
   | 'recentSpanKeysMin'
   | 'retentionWindowBytesMin'
+  | 'runPacks'
   | 'scrubRestMs'
   | 'transferChunkBytes'
   | 'transferTimeoutMs'

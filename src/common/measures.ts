@@ -1,7 +1,7 @@
 /** The measures of an aggregation, such as `count` or `p99(payment.cents)`, and their syntax (docs/explore.md). */
 import { badRequest } from './errors.ts';
 
-const plainKinds = ['count', 'errors', 'rate', 'error_rate', 'traces'] as const;
+const plainKinds = ['count', 'errors', 'rate', 'error_rate', 'traces', 'cost'] as const;
 const numericKinds = ['sum', 'avg', 'min', 'max'] as const;
 
 /** The operand for a span's duration in nanoseconds. An attribute with this name must be quoted. */
@@ -18,7 +18,7 @@ export const measureUnits = ['count', 'per-second', 'ratio', 'nanoseconds', 'num
 export type MeasureUnit = (typeof measureUnits)[number];
 
 export const measureSyntax =
-  'count, errors, rate, error_rate, traces, distinct(KEY), sum(X), avg(X), min(X), max(X) or a percentile such as p99(X), where X is duration or a numeric attribute';
+  'count, errors, rate, error_rate, traces, cost (of model calls), distinct(KEY), sum(X), avg(X), min(X), max(X) or a percentile such as p99(X), where X is duration or a numeric attribute';
 
 /** A numeric measure without an operand, such as `p99`, measures the duration. Throws `bad-request`. */
 export function parseMeasure(text: string): SpanMeasure {
@@ -43,9 +43,13 @@ export function formatMeasure(measure: SpanMeasure): string {
   return 'operand' in measure ? `${name}(${measure.operand})` : name;
 }
 
+/** Whether a measure, given by its canonical name, has the digits of its inputs, as opposed to a quotient. */
+export const isAmount = (name: string): boolean => /^(?:cost$|(?:sum|min|max|p[\d.]+)\()/.test(name);
+
 export function getMeasureUnit(measure: SpanMeasure): MeasureUnit {
   if (measure.kind === 'rate') return 'per-second';
   if (measure.kind === 'error_rate') return 'ratio';
+  if (measure.kind === 'cost') return 'number';
   if (!('operand' in measure) || measure.kind === 'distinct') return 'count';
   return measure.operand === durationOperand ? 'nanoseconds' : 'number';
 }

@@ -1,6 +1,6 @@
 /** The flags of `quorate archive` and `proof`. */
 import { defineSettings } from './settings.ts';
-import { parseArchiveLocation } from './archive-flags.ts';
+import { parseDestination } from './archive-flags.ts';
 import { connectionSettings, ticketSetting } from './client-flags.ts';
 import { createBooleanSetting, parseFile } from './flag-values.ts';
 
@@ -52,7 +52,7 @@ export const archiveWriteSettings = defineSettings({
     kind: 'scalar',
     placeholder: 'DIR|s3://BUCKET/PREFIX',
     description: 'Archive location. If it already contains archive files, only new spans are added.',
-    parse: parseArchiveLocation,
+    parse: parseDestination,
     requiredHint: 'DIR or s3://BUCKET/PREFIX, the archive location',
   },
   ...connectionSettings,

@@ -97,3 +97,18 @@ export function parseArchiveLocation(text: string): string | InvalidValue {
     ? new InvalidValue('is not a valid archive location. Use a directory, or a bucket such as s3://traces/quorate')
     : resolve(text);
 }
+
+/**
+ * Whether a path starts like `user@host:/path` or `remote:bucket`. A colon after a single letter belongs to a Windows
+ * drive, one before a digit to a time of day, and one before two slashes to a URL.
+ */
+export const isRemoteSyntax = (text: string): boolean => /^[^/\\]{2,}:(?!\d|\/\/)/.test(text);
+
+/**
+ * Like `parseArchiveLocation`, but returns a path in remote syntax unresolved, because only the command can check
+ * whether a local directory has that name.
+ */
+export function parseDestination(text: string): string | InvalidValue {
+  const location = parseArchiveLocation(text);
+  return location instanceof InvalidValue || !isRemoteSyntax(text) ? location : text;
+}

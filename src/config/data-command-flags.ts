@@ -1,6 +1,6 @@
 /** The flags of `quorate verify`, `reindex`, `export`, `import`, `recover`, `backup` and `restore`. */
 import { resolve } from 'node:path';
-import { parseArchiveLocation } from './archive-flags.ts';
+import { parseDestination } from './archive-flags.ts';
 import {
   parseAddress,
   createChoiceSetting,
@@ -132,7 +132,7 @@ const backupLocationSetting = {
   kind: 'scalar',
   placeholder: 'DIR|s3://BUCKET/PREFIX',
   parse: (text: string): string | InvalidValue => {
-    const location = parseArchiveLocation(text);
+    const location = parseDestination(text);
     if (location instanceof InvalidValue) return new InvalidValue(location.reason.replace('archive', 'backup'));
     // URLs normalize such segments, but listings do not.
     return /^s3:\/\/.*\/\.{0,2}(?:\/|$)/.test(location)
@@ -160,11 +160,20 @@ export const backupSettings = defineSettings({
     kind: 'scalar',
     placeholder: 'AGE',
     description:
-      "Removes log files older than this, for example 35d. Use at least the cluster's --retention, or a restore lacks the older spans. Deletions, legal holds and spans that await archiving are always kept. Its environment variable is QUORATE_BACKUP_KEEP.",
+      'Removes log files older than this, for example 35d. Spans that the cluster still has are kept longer, with a warning. Deletions, legal holds and spans that await archiving are always kept. Its environment variable is QUORATE_BACKUP_KEEP.',
     variableStem: 'backup-keep',
     parse: parseDurationMs,
     default: '<keep everything>',
   },
+  'prune-unexpired': {
+    ...createBooleanSetting(
+      'Applies --keep even to spans that the cluster still has. A restore then lacks those spans.',
+    ),
+    requires: 'keep',
+  },
+  'accept-loss': createBooleanSetting(
+    'Checks all files, and continues without the damaged ones that cannot be copied again. Also acknowledges all gaps, so that `quorate backup verify` succeeds.',
+  ),
   metrics: {
     kind: 'scalar',
     placeholder: 'HOST:PORT',
@@ -223,6 +232,6 @@ export const restoreSettings = defineSettings({
     onRepeat: 'reject',
   },
   'accept-loss': createBooleanSetting(
-    'Restores even if the list of legal holds is missing from the backup. You must then place the holds again. Also allows --until and --deletions to discard spans of held traces.',
+    'Restores the spans after a gap or a damaged file, without the earlier ones. Also restores if the list of legal holds is missing, in which case you must place the holds again, and allows --until and --deletions to discard spans of held traces.',
   ),
 });

@@ -3,6 +3,8 @@
  * most common kinds of setting.
  */
 import { resolve } from 'node:path';
+import { getPeriodStartMs } from '../common/calendar.ts';
+import { fromWallMs, getLocalTimeZone } from '../common/time-zone.ts';
 import { type FreeSpaceThreshold, limits } from '../common/limits.ts';
 import { dayMs, hourMs, KiB, MiB, minuteMs } from '../common/units.ts';
 import { isWildcard } from '../platform/hosts.ts';
@@ -133,9 +135,12 @@ export function parseDurationMs(text: string): number | InvalidValue {
 
 /**
  * Parses an age (`1h` is an hour ago), a date with an optional time, or a Unix timestamp, and returns an ISO 8601
- * string or Unix nanoseconds, both of which the HTTP API accepts. A time without a zone is local.
+ * string or Unix nanoseconds, both of which the HTTP API accepts. `today` and `yesterday` are the starts of those days. A time without an offset is in `timeZone`, or else local.
  */
-export function parseTime(text: string): string | InvalidValue {
+export function parseTime(text: string, timeZone?: string): string | InvalidValue {
+  const dayOffset = ['today', 'yesterday'].indexOf(text.toLowerCase());
+  if (dayOffset >= 0)
+    return new Date(getPeriodStartMs(timeZone ?? getLocalTimeZone(), 'd', Date.now(), -dayOffset)).toISOString();
   if (/^now$/i.test(text)) return new Date().toISOString();
   const ageMs = parseDurationMs(text.replace(/^(?:now)?\s*-\s*|\s+ago$/gi, ''));
   if (typeof ageMs === 'number') return new Date(Date.now() - ageMs).toISOString();
@@ -148,12 +153,13 @@ export function parseTime(text: string): string | InvalidValue {
     .slice(1, time.length - zone.length)
     .trim()
     .replace(',', '.');
-  const timeMs = Date.parse(`${date}T${timeOfDay}${offset}`);
+  const isInZone = offset === '' && timeZone !== undefined;
+  const timeMs = Date.parse(`${date}T${timeOfDay}${isInZone ? 'Z' : offset}`);
   // JavaScript would parse February 30 as March 2.
   const isValidDate = new Date(date).getUTCDate() === Number(date.slice(-2));
   return Number.isNaN(timeMs) || !isValidDate
     ? new InvalidValue('is not a valid time. Use an age such as 90m, or a timestamp such as "2026-12-21 13:52"')
-    : new Date(timeMs).toISOString();
+    : new Date(isInZone ? fromWallMs(timeZone, timeMs) : timeMs).toISOString();
 }
 
 /** The inverse of `parseDurationMs`. Uses the largest unit that divides the value exactly. */

@@ -16,7 +16,16 @@ export type RoutingPolicy = (typeof routingPolicies)[number];
 /** The validated settings of `quorate gateway`. */
 export interface GatewayConfig extends Pick<
   NodeConfig,
-  'http' | 'grpc' | 'corsOrigins' | 'maxConnectionAgeMs' | 'auth' | 'oidc' | 'tls' | 'logLevel' | 'limits'
+  | 'http'
+  | 'grpc'
+  | 'corsOrigins'
+  | 'maxConnectionAgeMs'
+  | 'maxQueryMs'
+  | 'auth'
+  | 'oidc'
+  | 'tls'
+  | 'logLevel'
+  | 'limits'
 > {
   /** HTTP addresses of the nodes of a single cluster, or null if `cells` is set. */
   readonly members: readonly string[] | null;
@@ -135,6 +144,7 @@ export const gatewaySettings = {
   'client-certificates': nodeSettings['client-certificates'],
   'cors-origins': nodeSettings['cors-origins'],
   'max-connection-age': nodeSettings['max-connection-age'],
+  'max-query-time': nodeSettings['max-query-time'],
   auth: {
     ...auth,
     description:
@@ -188,6 +198,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
       headers: { metrics: values['metrics-headers'] ?? {}, logs: values['logs-headers'] ?? {} },
     },
     corsOrigins: values['cors-origins'] ?? [],
+    maxQueryMs: values['max-query-time'] ?? getDefaultValue(nodeSettings['max-query-time']),
     maxConnectionAgeMs: values['max-connection-age'] ?? getDefaultValue(nodeSettings['max-connection-age']),
     auth: values.auth ?? null,
     oidc: values.oidc ?? null,

@@ -1,6 +1,6 @@
 /** The flags for the limits that an operator can configure. */
 import { type ClientLimits, limits, settableLimits } from '../common/limits.ts';
-import { KiB, MiB } from '../common/units.ts';
+import { dayMs, KiB, MiB } from '../common/units.ts';
 import { formatBinarySize, parseDurationMs, parseCount, parseSizeInRange, type NumberRange } from './flag-values.ts';
 import { ConfigError, type InvalidValue, type Settings } from './settings.ts';
 
@@ -108,6 +108,12 @@ export const limitSettings = {
     'scrubBytesPerSecond',
     { min: 0, max: 1024 * MiB },
     'Minimum rate, in bytes per second, at which the background scrub reads the log to detect and repair corruption. It reads faster if needed to keep up with ingest. 0 disables the scrub of the log and the archive.',
+  ),
+  'scrub-rest-ms': createCountLimitSetting(
+    'scrubRestMs',
+    // The alert QuorateScrubBehind expects a complete pass every 30 days.
+    { min: 1_000, max: 14 * dayMs },
+    'Delay between two passes of the background scrub over the log, in milliseconds or as a duration such as 6h. A shorter delay finds corruption sooner, but uses more CPU time. A pass also starts whenever the node starts.',
   ),
 } as const satisfies Settings;
 

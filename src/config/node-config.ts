@@ -69,6 +69,7 @@ export interface NodeConfig
   readonly trustsTenantHeader: boolean;
   /** Approximate time after which clients are asked to reconnect. */
   readonly maxConnectionAgeMs: number;
+  readonly maxQueryMs: number;
   /** TLS for client connections, or null for plaintext. */
   readonly tls: ClientTlsConfig | null;
   /** Mutual TLS between nodes, or null for unauthenticated plaintext. */
@@ -203,6 +204,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     peer,
     corsOrigins: values['cors-origins'] ?? [],
     trustsTenantHeader: values['tenant-header'] ?? false,
+    maxQueryMs: values['max-query-time'] ?? getDefaultValue(nodeSettings['max-query-time']),
     maxConnectionAgeMs: values['max-connection-age'] ?? getDefaultValue(nodeSettings['max-connection-age']),
     tls: resolveClientTls(values),
     peerTls: resolvePeerTls(values),

@@ -33,7 +33,7 @@ import { natsSettings } from './nats-flags.ts';
 import { limitSettings } from './limit-flags.ts';
 import { InvalidValue, type Settings } from './settings.ts';
 import { tlsSettings } from './tls-flags.ts';
-import { policySettings } from '../common/safety-policy.ts';
+import { policySettings, retentionSettings } from '../common/safety-policy.ts';
 import { alertSettings } from './alert-flags.ts';
 
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
@@ -139,6 +139,14 @@ const clientSettings = {
     parse: parseDurationMs,
     default: '5m',
   },
+  'max-query-time': {
+    kind: 'scalar',
+    placeholder: 'AGE',
+    description:
+      'Longest time for a query from the CLI, the web UI, Grafana or a request with `timeout`. An unfinished query then fails, or returns a result that is marked as incomplete.',
+    parse: parseDurationMs,
+    default: '30m',
+  },
 } as const satisfies Settings;
 
 export const authSettings = {
@@ -199,7 +207,7 @@ const redactionSettings = {
     kind: 'list',
     placeholder: 'SETTING:VERSION,...',
     description:
-      "Allows this node to weaken settings of the cluster's safety policy, for example auth:1 to run without --auth, or redaction:1 to change the hash key. `quorate cluster status` and the node's errors show the values. Each confirms only one change.",
+      "Allows this node to weaken settings of the cluster's safety policy, for example auth:1 to run without --auth, redaction:1 to change the hash key, or retention:1 to shorten --retention without the other voters. `quorate cluster status` and the node's errors show the values. Each confirms only one change.",
     parse: parsePolicyConfirmations,
     default: '<none>',
   },
@@ -207,10 +215,12 @@ const redactionSettings = {
 
 function parsePolicyConfirmations(text: string): readonly string[] | InvalidValue {
   const confirmations = splitList(text);
-  const pattern = new RegExp(`^(${policySettings.join('|')}):[1-9]\\d{0,8}$`);
+  const settings = [...policySettings, ...retentionSettings];
+  // Retention has version 0 for as long as it has never been limited.
+  const pattern = new RegExp(`^(?:(?:${settings.join('|')}):[1-9]\\d{0,8}|(?:${retentionSettings.join('|')}):0)$`);
   if (confirmations.every((confirmation) => pattern.test(confirmation))) return confirmations;
   return new InvalidValue(
-    `is not a list of SETTING:VERSION, such as redaction:1. The settings are ${policySettings.join(', ')}, and \`quorate cluster status\` shows their versions`,
+    `is not a list of SETTING:VERSION, such as redaction:1. The settings are ${settings.join(', ')}, and \`quorate cluster status\` shows their versions`,
   );
 }
 
@@ -226,7 +236,8 @@ const storageSettings = {
   retention: {
     kind: 'scalar',
     placeholder: 'AGE',
-    description: 'How long spans are kept, for example 7d or 90m. Use the same value on all nodes.',
+    description:
+      'How long spans are kept, for example 7d or 90m. A shorter value takes effect once all voters have it.',
     parse: parseDurationMs,
     default: '<forever>',
   },
@@ -234,7 +245,7 @@ const storageSettings = {
     kind: 'scalar',
     placeholder: 'BYTES',
     description:
-      'Raft log size above which the oldest spans expire, for example 50GB. Use the same value on all nodes.',
+      'Raft log size above which the oldest spans expire, for example 50GB. A smaller value takes effect once all voters have it.',
     parse: parseStorageSize,
     default: '<no limit>',
   },
@@ -282,7 +293,7 @@ const storageSettings = {
     kind: 'list',
     placeholder: 'SERVICE=AGE,...',
     description:
-      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, provided that its spans arrive within --archive-trace-window. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
+      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, provided that its spans arrive within --archive-trace-window. Shorter periods take effect once all voters have the same rules. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
     parse: parseRetentionRules,
     diagnose: diagnoseRetentionRules,
     onRepeat: 'reject',

@@ -80,7 +80,7 @@ const scalarMistakes: readonly (readonly [placeholder: RegExp, text: RegExp, war
   [/FILE|DIR/, /\*/, 'is used literally: wildcards are not expanded'],
   [
     /FILE|DIR/,
-    /^(?:true|false|yes|no|on|off|none|null|stdout|stderr|-)$|^\w+:(?!\/\/)|^["']/i,
+    /^(?:true|false|yes|no|on|off|none|null|stdout|stderr|-)$|^(?:\w+|[\w.-]+@[\w.-]+):(?!\/\/)|^["']/i,
     'is used as a relative path. If that is intended, start it with ./',
   ],
   [/URL|KEY/, /\w \w/, 'contains a space, but is used as a single value'],

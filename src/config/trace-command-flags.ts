@@ -1,8 +1,11 @@
 /** The flags of `quorate trace`, `deletions` and `services`. */
 import { aggregateFormats } from '../common/aggregate-table.ts';
+import { rangeNames } from '../common/calendar.ts';
+import { exportFormats } from '../common/export-stream.ts';
 import { groupOrderNames } from '../common/group-orders.ts';
 import { limits } from '../common/limits.ts';
 import { measureSyntax } from '../common/measures.ts';
+import { isTimeZone } from '../common/time-zone.ts';
 import {
   parseDurationMs,
   parseCount,
@@ -12,6 +15,7 @@ import {
   createChoiceSetting,
   parseBoolean,
 } from './flag-values.ts';
+import { backupSettings } from './data-command-flags.ts';
 import { InvalidValue, defineSettings } from './settings.ts';
 import { connectionSettings, jsonSetting, ticketSetting } from './client-flags.ts';
 
@@ -103,6 +107,73 @@ function diagnoseExpressions(text: string): string[] {
 const parseSingleValue = (text: string): string | InvalidValue =>
   hasSeparator(text) ? new InvalidValue('must be a single value') : text;
 
+/** Keeps the text, because its meaning depends on `--time-zone`. */
+function checkTime(text: string): string | InvalidValue {
+  const time = parseTime(text);
+  return time instanceof InvalidValue ? time : text;
+}
+
+/** The time range of an aggregation or an export. */
+export const reportRangeSettings = defineSettings({
+  from: {
+    ...searchSettings.from,
+    description:
+      'Start of the time range: an age such as 1h, a date, `yesterday`, or a timestamp such as "2026-12-21 13:52".',
+    parse: checkTime,
+  },
+  to: {
+    ...searchSettings.to,
+    description: 'End of the time range, in the same format as --from. A span that starts at this time is excluded.',
+    parse: checkTime,
+  },
+  range: {
+    ...createChoiceSetting(
+      rangeNames,
+      '<none>',
+      `A calendar range, instead of --from and --to: ${rangeNames.join(', ')}. Weeks start on Monday.`,
+    ),
+    placeholder: 'RANGE',
+  },
+  'time-zone': {
+    kind: 'scalar',
+    placeholder: 'ZONE',
+    description: 'Time zone of dates, ranges, steps and the output, such as Europe/Berlin or UTC.',
+    parse: (text) =>
+      isTimeZone(text) ? text : new InvalidValue('is not a known time zone. Use a name such as Europe/Berlin'),
+    default: '<the local zone>',
+  },
+});
+
+const exportFileSettings = defineSettings({
+  output: createFileSetting(
+    'Writes to this file instead of stdout. Until the export is complete, the name ends in `.incomplete`.',
+  ),
+  bom: createBooleanSetting('Starts the CSV with a byte order mark, which Excel needs for text that is not ASCII.'),
+});
+
+/** Settings of `quorate trace export`. */
+export const traceExportSettings = defineSettings({
+  columns: {
+    kind: 'list',
+    placeholder: 'NAME,...',
+    onRepeat: 'combine',
+    description:
+      'The columns of the CSV: attributes, other grouping keys such as `service`, or `start`, `end`, `duration`, `duration_ms`, `failed`, `trace_id`, `span_id` and `parent_span_id`.',
+    parse: parseExpressions,
+    diagnose: diagnoseExpressions,
+    default: '<start,service,operation,duration_ms,failed,span_id,trace_id>',
+  },
+  format: createChoiceSetting(
+    exportFormats,
+    '<otlp if --output ends in .jsonl or .json, and otherwise csv>',
+    'Output format: `csv`, or `otlp` for JSON lines that `quorate import` reads.',
+  ),
+  ...exportFileSettings,
+  ...reportRangeSettings,
+  ...connectionSettings,
+  consistency: traceGetSettings.consistency,
+});
+
 /** Settings of `quorate trace aggregate`. */
 export const aggregateSettings = defineSettings({
   measure: {
@@ -119,7 +190,7 @@ export const aggregateSettings = defineSettings({
     placeholder: 'KEY,...',
     onRepeat: 'combine',
     description:
-      'Groups the spans by up to three keys: attributes, or `service`, `version`, `operation`, `to`, `kind` and `status`.',
+      'Groups the spans by up to three keys: attributes, or fields such as `service`, `operation`, `status` and `model`. `root.KEY` reads a key from the root span.',
     parse: parseExpressions,
     diagnose: diagnoseExpressions,
     default: '<none>',
@@ -138,16 +209,23 @@ export const aggregateSettings = defineSettings({
     description: 'Maximum number of groups to show. The remaining ones are combined into one row.',
     parse: (text) => parseCount(text, { min: 1, max: limits.statisticsSeriesMax }),
     default: '20',
+    disabledBy: 'all',
   },
+  all: createBooleanSetting('Exports all groups as CSV, however many there are.'),
+  output: { ...exportFileSettings.output, requires: 'all' },
+  bom: { ...exportFileSettings.bom, requires: 'all' },
   step: {
     kind: 'scalar',
     placeholder: 'STEP',
-    description: 'Prints a row for each time step of this length, such as 5m, 1d or `auto`.',
+    description:
+      'Prints a row for each time step of this length, such as 5m or `auto`. Steps such as 1d, 1w and 1mo follow the calendar.',
     parse: parseSingleValue,
     default: '<none>',
   },
-  from: { ...searchSettings.from, default: '<one hour before --to>' },
-  to: { ...searchSettings.to, default: '<now>' },
+  estimate: createBooleanSetting('Estimates distinct counts, for a query whose exact result needs too much memory.'),
+  ...reportRangeSettings,
+  from: { ...reportRangeSettings.from, default: '<one hour before --to>' },
+  to: { ...reportRangeSettings.to, default: '<now>' },
   format: createChoiceSetting(
     aggregateFormats,
     'table',
@@ -190,6 +268,22 @@ export const deleteSettings = defineSettings({
   },
   'all-tenants': createBooleanSetting(
     'Deletes in every tenant that has data. --confirm then takes the total number of traces.',
+  ),
+  backup: {
+    kind: 'list',
+    placeholder: 'DIR|s3://BUCKET/PREFIX,...',
+    onRepeat: 'combine',
+    description:
+      'With --where, also searches these backups, which can hold traces that have expired from the cluster. The next `quorate backup` removes the matches from them.',
+    requires: 'where',
+    parse: (text) => {
+      const locations = text.split(',').map((location) => backupSettings.to.parse(location));
+      return locations.find((location) => location instanceof InvalidValue) ?? (locations as string[]);
+    },
+    default: '<none>',
+  },
+  'redact-key-file': createFileSetting(
+    "With --backup, the file with the nodes' key for --redact-hash, so that hashed values can be found.",
   ),
   confirm: {
     kind: 'scalar',

@@ -13,6 +13,7 @@ import { Backoff } from '../platform/backoff.ts';
 import { busyHeader } from '../api/http/error-responses.ts';
 import { gatewayHeader } from '../api/auth/authorizer.ts';
 import { createServicesMismatchError, strictServicesHeader } from '../api/auth/strict-services.ts';
+import { cellQueryHeader, isLongQueryUrl } from '../api/query/cell-stream.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
@@ -20,6 +21,7 @@ import { parseKnownFromMs, routingHeader, type RoutingHistory } from '../common/
 import { defaultTenant, implicitTenantValue, strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { ConflictSetting } from '../common/safety-policy.ts';
+import type { ApiResponse } from '../api/v1/client-types.ts';
 
 /** The credentials and TLS settings for connecting to a member. */
 export interface MemberCredentials {
@@ -43,30 +45,15 @@ export interface MemberOptions {
   readonly onStatus: (member: Member) => void;
 }
 
-/** The fields of a member's `GET /api/v1/cluster` response that the gateway uses. */
-export interface MemberStatus {
-  readonly id: string;
-  /** Null until the node has joined a cluster. */
-  readonly clusterId: string | null;
-  readonly mode: string;
-  readonly role: string;
-  readonly ready: boolean;
-  readonly disk: { readonly level: string } | null;
-  readonly members: readonly { readonly id: string; readonly http: string | null }[];
-  /** Absent before 1.0.0. A node that lacks authentication rejects the probe instead, and counts as down. */
-  readonly policy?: {
-    readonly conflicts: readonly { readonly node: string; readonly settings: readonly ConflictSetting[] }[];
-  } | null;
-  readonly alertRules?: { readonly hasTraceRules: boolean } | null;
-  /** Absent before 0.5.0. Null without an archive, and while the node has not joined its cluster. */
-  readonly archive?: {
-    /** Whether the cluster is archiving: retention then waits until spans are archived. */
-    readonly holdsBack: boolean;
-    /** Null if this node runs without --archive. `keep` holds the `--archive-keep` retention rules. */
-    readonly settings: { readonly keep: readonly { readonly service: string }[] } | null;
-    /** True if `settings` omits a per-service rule of a tenant that the gateway's token cannot read. */
-    readonly hasHiddenServiceRules?: boolean;
-  } | null;
+/**
+ * The fields of a member's status that the gateway uses. `archive` is absent before 0.5.0, and `policy` before 1.0.0.
+ * A node that lacks authentication reports no policy conflict: it rejects the probe, and counts as down.
+ */
+export interface MemberStatus
+  extends
+    Pick<ApiResponse<'getClusterStatus'>, 'id' | 'clusterId' | 'mode' | 'role' | 'ready' | 'members'>,
+    Partial<Pick<ApiResponse<'getClusterStatus'>, 'policy' | 'alertRules' | 'archive'>> {
+  readonly disk: ApiResponse<'getClusterStatus'>['disk'] | null;
 }
 
 export interface MemberRequest {
@@ -241,7 +228,7 @@ export class Member {
     if (this.#streamCount >= limits.memberStreamsMax)
       throw new QuorateError(
         'overloaded',
-        'too many event or live trace streams are open on this gateway: retry later, or connect directly to a node',
+        'too many streams and long queries are open on this gateway: retry later, or connect directly to a node',
       );
     this.#streamCount += 1;
     return () => (this.#streamCount -= 1);
@@ -402,9 +389,12 @@ export class Member {
   }
 }
 
+/** Whether a request can take minutes, and so must not occupy a connection that exports and lookups need. */
 const isStreaming = ({ method, path, headers }: MemberRequest): boolean =>
-  method === 'GET' &&
-  (/^\/api\/v1\/(?:events|tail)\b/.test(path) || String(headers['accept']).includes('text/event-stream'));
+  cellQueryHeader in headers ||
+  isLongQueryUrl(path) ||
+  (method === 'GET' &&
+    (/^\/api\/v1\/(?:events|tail)\b/.test(path) || String(headers['accept']).includes('text/event-stream')));
 
 /** Rejects as soon as `signal` is aborted, which undici does not do while a request is waiting for a connection. */
 async function raceWithAbort<Result extends { readonly body: Readable }>(

@@ -13,7 +13,7 @@ import { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import { registerDataRoutes } from '../api/node-routes.ts';
 import type { Cell, CellRequest } from './cell.ts';
 import type { MemberResponse } from './member.ts';
-import { createDisconnectSignal } from './client-signal.ts';
+import { createDisconnectSignal, createLongQuerySignal, isLongQuery } from './client-signal.ts';
 import { getUpstreamCredentials } from './credentials.ts';
 import { routes as declaredRoutes } from '../api/v1/routes.ts';
 import { isReadOnlyRequest, type Principal } from '../api/auth/authorizer.ts';
@@ -99,7 +99,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
       path: url,
       headers,
       body: body === undefined ? null : body instanceof Uint8Array ? body : Buffer.from(JSON.stringify(body)),
-      signal: createDisconnectSignal(reply),
+      signal: isLongQuery(request) ? createLongQuerySignal(reply, options.clock) : createDisconnectSignal(reply),
       shouldPreferLeader: isClusterRoute(declaration),
     });
     trackStream(response.body);

@@ -33,9 +33,12 @@ import type { Pack } from '../store/packs/pack.ts';
 import { SegmentCache } from '../store/segments/segment-cache.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import { hasIndexInRange } from '../store/log/sorted-indexes.ts';
+import { MemoryBudget, type QueryMemory } from './keys/memory-budget.ts';
 import type { SpanCondition } from './language/query.ts';
+import type { QueryProgress } from './progress.ts';
 import { getStartUpperBound, type TimeRangeNs } from './time-range.ts';
 import type { Visibility } from './visibility.ts';
+import type { RemoteJoinSource, TraceExpiry } from './join/join-source.ts';
 
 export interface ScanPlatform {
   readonly codec: Codec;
@@ -46,10 +49,18 @@ export interface ReadView extends ScanPlatform {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly compute: Compute;
   readonly visibility: Visibility;
+  /** The memory for key tables. Reservations end when the view is released. */
+  readonly memory: QueryMemory;
   /** The monotonic time at which the read stops and returns its partial result. */
   readonly deadlineMs: number;
+  /** Defined only in a long query, whose deadline can be minutes away. */
+  readonly progress?: QueryProgress | undefined;
+  /** The memory for log records that a long query keeps from one scan to the next. */
+  readonly recordMemory?: QueryMemory | undefined;
   /** Traces outside the logs: in the archive or, for a gateway, in its cells. */
   readonly remote?: RemoteTraces;
+  /** Absent if the view has no log that expires. */
+  readonly expiry?: TraceExpiry | undefined;
   /**
    * Returns the index windows that may have spans, or log records, starting in `time`, oldest first within each log.
    */
@@ -71,6 +82,8 @@ export interface ReadView extends ScanPlatform {
 export interface RemoteTraces {
   readonly finders: readonly TraceFinder[];
   readonly recordFinders?: readonly RecordFinder[];
+  /** Absent if the traces include an archive. */
+  readonly join?: RemoteJoinSource | undefined;
   /** Resolves with TracesData messages that together contain all spans and stored log records of the trace. */
   readonly read: (traceId: Uint8Array) => Promise<readonly Uint8Array[]>;
 }
@@ -115,6 +128,19 @@ export interface PackSource {
    * null if it is unavailable. The index includes deleted traces.
    */
   readonly readIndexParts?: (ranges: readonly EntryRange[], parts: readonly number[]) => Promise<(Uint8Array | null)[]>;
+  readonly runs?: RunSource;
+}
+
+/** The run indexes of a log. They include deleted traces. */
+export interface RunSource {
+  /** Returns the runs that overlap [first, last]. A run is always the same object. */
+  readonly list: (first: number, last: number) => readonly EntryRange[];
+  /** Whether a result of `list` is still valid. */
+  readonly has: (run: EntryRange) => boolean;
+  /** Whether the valid runs are known to have no deleted trace. */
+  readonly arePurged: () => boolean;
+  /** Resolves with null if the index is gone or corrupt. */
+  readonly read: (run: EntryRange, chunks: readonly number[]) => Promise<Uint8Array[] | null>;
 }
 
 export interface LogBlockSource {
@@ -184,8 +210,8 @@ export interface RollupWindow extends ViewWindow {
   /** The hourly rollups that include this window, if there are any. */
   readonly hour: HourlyRollups | null;
   /**
-   * Present if the window still has deleted traces. This is the window as the index stores it, which serves only for
-   * pruning. Reading the outer window's summary or rollups rebuilds them, which is slow.
+   * Present if the window still has deleted traces, or extends beyond the snapshot. This is the window as the index
+   * stores it, which serves only for pruning. Reading the outer window's summary or rollups rebuilds them, which is slow.
    */
   readonly unpurged?: RollupWindow;
 }
@@ -217,14 +243,20 @@ export interface PinnedLog {
   readonly listUnpurgedBlocks?: () => Promise<readonly LogIndex[]>;
 }
 
-export interface ReadViewOptions extends Pick<ReadView, 'clock' | 'codec' | 'executor' | 'deadlineMs' | 'remote'> {
+export interface ReadViewOptions extends Pick<
+  ReadView,
+  'clock' | 'codec' | 'executor' | 'deadlineMs' | 'remote' | 'progress' | 'recordMemory'
+> {
   readonly visibility: Visibility;
   readonly logs: readonly PinnedLog[];
   /** By default, scans run on the executor. */
   readonly compute?: Compute;
+  /** By default, the view has a budget of its own. */
+  readonly memory?: QueryMemory;
   /** Limits concurrent index reads. */
   readonly limiter?: Limiter;
   readonly rebuiltWindows?: RebuiltWindowCache;
+  readonly expiry?: TraceExpiry;
   readonly isDeleted?: ReadView['isDeleted'];
   readonly getTombstones?: ReadView['getTombstones'];
 }
@@ -254,7 +286,11 @@ export function createReadView(options: ReadViewOptions): ReadView {
       : compute,
     deadlineMs,
     visibility,
+    memory: options.memory ?? new MemoryBudget().open(),
+    progress: options.progress,
+    recordMemory: options.recordMemory,
     ...(remote && { remote }),
+    expiry: options.expiry,
     isDeleted,
     getTombstones,
     windows(time, contents) {
@@ -356,11 +392,12 @@ async function listRollupWindows(log: ViewLog, time: TimeRangeNs, options: ReadV
     throw new QuorateError('unavailable', 'query timed out while counting spans: narrow the time range');
   };
   const hourlyRollupsByRef = new Map<object, HourlyRollups | null>();
-  // Hourly rollups that include deleted traces are unusable for all windows of the hour.
-  if (unpurgedBlocks.length > 0)
-    for (const window of log.windows)
-      if (window.hour !== null && includesAnyBlock(window, unpurgedBlocks))
-        hourlyRollupsByRef.set(window.hour.ref, null);
+  // The index also describes deleted traces, and entries after the view's snapshot.
+  const hasHiddenSpans = (window: EntryRange): boolean =>
+    window.last > log.lastIndex || includesAnyBlock(window, unpurgedBlocks);
+  // Hourly rollups that include hidden spans are unusable for all windows of the hour.
+  for (const window of log.windows)
+    if (window.hour !== null && hasHiddenSpans(window)) hourlyRollupsByRef.set(window.hour.ref, null);
   const findHour = ({ hour }: SearchableWindow): HourlyRollups | null => {
     if (hour === null) return null;
     if (!hourlyRollupsByRef.has(hour.ref))
@@ -370,14 +407,14 @@ async function listRollupWindows(log: ViewLog, time: TimeRangeNs, options: ReadV
   // Windows are selected by span time, not by entry time: a late span can be in any later window.
   return log.windows
     .filter(({ times }) => getStartUpperBound(times, time) !== null)
-    .filter(({ last }) => last > log.afterIndex)
+    .filter((window) => isCovered(window, log))
     .map((indexWindow) => {
       const window: RollupWindow = {
         log: log.name,
         read: log.read,
         packs: log.packs,
         first: asIndex(Math.max(indexWindow.first, log.afterIndex + 1)),
-        last: indexWindow.last,
+        last: asIndex(Math.min(indexWindow.last, log.lastIndex)),
         bytes: indexWindow.stats.bytes,
         timeMs: indexWindow.stats.timeMs,
         times: indexWindow.times,
@@ -389,7 +426,7 @@ async function listRollupWindows(log: ViewLog, time: TimeRangeNs, options: ReadV
         summary: () => readBeforeDeadline(() => indexWindow.summary(limiter)),
         filterShard: (shard) => indexWindow.filterShard(shard, limiter),
       };
-      return includesAnyBlock(window, unpurgedBlocks) ? rebuiltWindows.replace(window) : window;
+      return hasHiddenSpans({ first: window.first, last: indexWindow.last }) ? rebuiltWindows.replace(window) : window;
     })
     .toReversed();
 }

@@ -32,12 +32,14 @@ export const intersectTimeRanges = (a: TimeRangeNs, b: TimeRangeNs): TimeRangeNs
  * clocks are far ahead are tracked separately (`far`), so they raise the bound only if `time` includes them.
  */
 export function getStartUpperBound(
-  { near, far, records }: SpanTimes,
+  { near, far, farRuns, records }: SpanTimes,
   time: TimeRangeNs,
   contents: 'spans' | 'records' = 'spans',
 ): bigint | null {
   if (contents === 'records') return records === undefined ? null : getRangeUpperBound(records, time);
-  const [nearNs, farNs] = [getRangeUpperBound(near, time), getRangeUpperBound(far, time)];
+  const newestFar = farRuns === undefined ? far : farRuns.findLast((run) => getRangeUpperBound(run, time) !== null);
+  const nearNs = getRangeUpperBound(near, time);
+  const farNs = newestFar === undefined ? null : getRangeUpperBound(newestFar, time);
   return nearNs === null || (farNs !== null && farNs > nearNs) ? farNs : nearNs;
 }
 

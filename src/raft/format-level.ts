@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 11 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 13 };
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -33,6 +33,8 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   9: '0.10.0',
   10: '0.10.0',
   11: '1.0.0',
+  12: '1.1.0',
+  13: '1.1.0',
 };
 
 /** The lowest level that supports `ap` mode. */
@@ -59,8 +61,11 @@ export const minFormatLevelForTakeOver = 6;
 /** The lowest level at which a node may pack its log. An older binary would treat the packed entries as lost. */
 export const minFormatLevelForPacks = 7;
 
-/** The lowest level at which packs may have a scan index. An older binary would keep it after a purge. */
-export const minFormatLevelForScanIndex = 11;
+/**
+ * The lowest level at which this version builds indexes of packs. An older binary would keep a run index after a purge,
+ * and would report a scan index without columns as corrupt.
+ */
+export const minFormatLevelForIndexing = 12;
 
 /** The lowest level at which blocks may contain OTLP log records. An older binary would take them for spans. */
 export const minFormatLevelForLogRecords = 8;
@@ -89,8 +94,24 @@ export const minFormatLevelForFaultRecords = 11;
 /** The lowest level at which equal log records have repeat numbers. An older binary merges them in some responses. */
 export const minFormatLevelForRepeatNumbers = 11;
 
+/** The lowest level at which the log lists the cluster's backups. An older binary would drop the list in a trim. */
+export const minFormatLevelForBackupReports = 13;
+
+/** Whether the entry lists the cluster's backups. */
+export const isBackupListEntry = ({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): boolean =>
+  kind === 'noop' && payload.length > 0;
+
+/**
+ * The levels that add nothing to the log that the `backup` and `archive write` commands of 1.0.0 would misread or drop
+ * (rule BK6 in docs/protocol.md). Those commands read up to level `announced`. Raise `newest` only after checking that.
+ */
+export const copyCompatibleLevels = { announced: 11, newest: 13 } as const;
+
 /** The lowest level at which the log records the safety policy. */
 export const minFormatLevelForPolicy: number = entryKinds.policy.formatLevel;
+
+/** The lowest level at which the safety policy includes retention. An older leader would apply its own flags. */
+export const minFormatLevelForRetentionPolicy = 13;
 
 /** The lowest level at which the leader evaluates alert rules. */
 export const minFormatLevelForAlerts: number = entryKinds.alert.formatLevel;
@@ -100,7 +121,8 @@ export const minFormatLevelForAlerts: number = entryKinds.alert.formatLevel;
  * sets.
  */
 export function getRequiredFormatLevel({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): number {
-  return kind === 'format-level' ? decodeFormatLevel(payload) : entryKinds[kind].formatLevel;
+  if (kind === 'format-level') return decodeFormatLevel(payload);
+  return isBackupListEntry({ kind, payload }) ? minFormatLevelForBackupReports : entryKinds[kind].formatLevel;
 }
 
 export const encodeFormatLevel = (level: number): Uint8Array => Uint8Array.of(level);

@@ -46,7 +46,10 @@ function checkTermOrIndex(value: number): number {
  * lowest format level at which the kind may be written (see format-level.ts).
  */
 export const entryKinds = {
-  /** An empty entry that a leader appends to start its term, or to advance the log's latest timestamp. */
+  /**
+   * An empty entry that a leader appends to start its term, or to advance the log's latest timestamp. With a payload,
+   * it lists the cluster's backups (rule BK5).
+   */
   noop: { code: 1, formatLevel: 1 },
   /** Holds spans. */
   block: { code: 2, formatLevel: 1 },
@@ -205,6 +208,26 @@ export interface SafetyPolicy {
   readonly redaction: RecordedRedaction;
 }
 
+/** The values of the flags that determine when data expires, in milliseconds or bytes. Null is unlimited. */
+export interface RetentionValues {
+  readonly retention: number | null;
+  readonly 'retention-bytes': number | null;
+  readonly 'archive-keep': readonly { readonly service: string; readonly days: number; readonly tenant?: string }[];
+  readonly 'archive-trace-window': number;
+}
+
+export interface RecordedSetting<Value> {
+  /** How often the value has changed. A confirmation applies to one version. */
+  readonly version: number;
+  /** Absent until this cluster has recorded one. */
+  readonly value?: Value;
+  /** The voter whose confirmation overrides the longer values of the others. */
+  readonly confirmedBy?: string;
+}
+
+/** The retention that the voters have agreed on (rule SP7). */
+export type RetentionRecord = { readonly [Name in keyof RetentionValues]: RecordedSetting<RetentionValues[Name]> };
+
 /** The content of a `policy` entry. */
 export interface PolicyRecord {
   /** The cluster epoch, as in `ArchiveState`. `policy` binds only the cluster that recorded it. */
@@ -223,6 +246,8 @@ export interface PolicyRecord {
   readonly preUpgradeRedactions: readonly RecordedRedaction[] | null;
   /** No block from before that upgrade is above this index. It is 0 without an upgrade, and null until it is known. */
   readonly preUpgradeIndex: LogIndex | null;
+  /** Requires format level 13. Its values bind only the cluster that recorded them. */
+  readonly retention?: RetentionRecord;
 }
 
 export interface PolicyState extends PolicyRecord {
@@ -235,6 +260,34 @@ export interface AlertSnapshot {
   readonly newest: EntryRef;
   /** JSON, which the layers below src/service/alerts treat as opaque. */
   readonly state: string;
+}
+
+/** A backup, according to the latest report of `quorate backup` that was recorded. */
+export interface KnownBackup {
+  /** Random, and stored in the backup. */
+  readonly id: string;
+  readonly destination: string;
+  /** The machine that has the directory. Empty for a bucket. */
+  readonly host: string;
+  /** The backup's range of entries, and the times between which they were written. */
+  readonly first: number;
+  readonly last: number;
+  readonly startMs: number;
+  readonly endMs: number;
+  /** The traces of all deletions up to this number are gone from the backup. */
+  readonly purgedDeletion: number;
+  /** The number of ranges between `first` and `last` that cannot be restored. */
+  readonly gaps: number;
+  /** Whether the backup may have entries of a predecessor of this cluster that this log never had. */
+  readonly isDiscontinued: boolean;
+  /** The entry that recorded the report, and its time. */
+  readonly index: LogIndex;
+  readonly atMs: number;
+}
+
+export interface BackupList {
+  readonly newest: EntryRef;
+  readonly items: readonly KnownBackup[];
 }
 
 /**
@@ -257,6 +310,8 @@ export interface LogMetadata {
   readonly policy?: PolicyState | undefined;
   /** Absent if the cluster has never had alert rules. */
   readonly alerts?: AlertSnapshot | undefined;
+  /** Absent if no backup has ever reported. */
+  readonly backups?: BackupList | undefined;
 }
 
 /**

@@ -4,6 +4,7 @@ import type { LeaderInfo } from './membership/leadership.ts';
 import type { HistorySnapshot } from './membership/cluster-history.ts';
 import { summarizeClusterAcks, buildMemberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
 import type { StopDecision } from './membership/stop-permits.ts';
+import type { JobStatus } from '../platform/background-job.ts';
 import type { LatencyHistogram } from '../platform/latency-histogram.ts';
 import { asIndex, type IndexedConfiguration, type LogIndex, type NodeId } from '../raft/types.ts';
 import type { ReplicaStatus } from './replica/replica.ts';
@@ -15,6 +16,7 @@ import {
   noUnreplicatedSpans,
   type UnreplicatedSpans,
 } from './transport/transport.ts';
+import type { SharedSettings } from './policy/shared-settings.ts';
 import { getRetentionStatus } from './maintenance/expiry.ts';
 import type { ScanIndexTotals } from '../store/packs/pack-catalog.ts';
 import type { PackingStatus } from './maintenance/packer.ts';
@@ -25,7 +27,8 @@ import type { DeletionList } from '../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
 import { isEmptyRange } from '../store/blocks/block-summary.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
-import { copyLog } from './log-copy.ts';
+import { BackupRegistry } from './backup-registry.ts';
+import { copyExpiryMarkers, copyLog } from './log-copy.ts';
 import type { PolicyGuard } from './policy/policy-guard.ts';
 
 /** The state of a node's disk and of its queues. */
@@ -46,6 +49,7 @@ export interface HealthStatus {
 }
 
 export class ClusterAdmin {
+  readonly backups: BackupRegistry;
   readonly #node: RaftNode;
   readonly #exportQueue: { readonly queueLength: number };
   readonly #digests: DigestService;
@@ -54,6 +58,7 @@ export class ClusterAdmin {
     this.#node = node;
     this.#exportQueue = exportQueue;
     this.#digests = new DigestService(node);
+    this.backups = new BackupRegistry(node);
   }
 
   /** Null until the cluster is bootstrapped. */
@@ -66,10 +71,24 @@ export class ClusterAdmin {
     return this.#node.group?.policy ?? null;
   }
 
+  /** The retention that is in force, and the voters' disagreements. Null until the cluster is bootstrapped. */
+  get settings(): Pick<SharedSettings, 'retention' | 'archiveRetention' | 'inForce' | 'disagreements'> | null {
+    return this.#node.group?.settings ?? null;
+  }
+
   /** The number of corrupt entries that await repair, and the number repaired since startup. */
   get logRepairs(): { readonly damaged: number; readonly repaired: number } {
     const { corruptCount, repairedCount } = this.#node.context.logReader;
     return { damaged: corruptCount, repaired: repairedCount };
+  }
+
+  /** Empty until the cluster is bootstrapped. */
+  get jobStatuses(): readonly JobStatus[] {
+    return this.#node.group?.jobStatuses ?? [];
+  }
+
+  get purgeStalledMs(): number {
+    return this.#node.group?.purger.stalledMs ?? 0;
   }
 
   /** The scrub's progress since startup, or null until the cluster is bootstrapped. */
@@ -80,6 +99,11 @@ export class ClusterAdmin {
   /** The progress of packing on this node, or null until the cluster is bootstrapped. */
   get packingStatus(): PackingStatus | null {
     return this.#node.group?.packer.status ?? null;
+  }
+
+  get runIndexTotals(): { readonly bytes: number; readonly pendingPackCount: number } {
+    const pendingPackCount = this.#node.group?.runIndexer.pendingPackCount ?? 0;
+    return { bytes: this.#node.context.packs.runs.bytes, pendingPackCount };
   }
 
   get scanIndexTotals(): ScanIndexTotals {
@@ -244,7 +268,11 @@ export class ClusterAdmin {
   }
 
   /** Copies the committed entries after `afterIndex`, or from the oldest if it is null, as one log segment. */
-  copyLog(afterIndex: LogIndex | null): ReturnType<typeof copyLog> {
-    return copyLog(this.#node, afterIndex);
+  copyLog(afterIndex: LogIndex | null, clientFormatLevel?: number): ReturnType<typeof copyLog> {
+    return copyLog(this.#node, afterIndex, clientFormatLevel);
+  }
+
+  copyExpiryMarkers(): ReturnType<typeof copyExpiryMarkers> {
+    return copyExpiryMarkers(this.#node);
   }
 }

@@ -29,6 +29,7 @@ export class FilteredLog {
   readonly #options: FilteredLogOptions;
   /** For each open pack, the log index up to which no deletion affects it. */
   readonly #checkedIndexByPack = new WeakMap<Pack, LogIndex>();
+  readonly #purgeListeners = new Set<() => void>();
 
   constructor(options: FilteredLogOptions) {
     this.#options = options;
@@ -114,6 +115,16 @@ export class FilteredLog {
   /** Like `tombstoneIndex`, for the deletions of these tenants. Null stands for all of them. */
   getTombstoneIndex(tenants: Iterable<string> | null): LogIndex {
     return this.tombstones?.getNewestIndex(tenants) ?? emptyLog.index;
+  }
+
+  /** Registers a reader that must drop its copies of deleted data before a purge completes. Returns its removal. */
+  addPurgeListener(listener: () => void): () => void {
+    this.#purgeListeners.add(listener);
+    return () => void this.#purgeListeners.delete(listener);
+  }
+
+  notifyPurgeListeners(): void {
+    for (const listener of this.#purgeListeners) listener();
   }
 
   /**

@@ -4,30 +4,35 @@
  */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
+import { copyCompatibleLevels } from '../raft/format-level.ts';
+import { asIndex, emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
+import type { MarkerSnapshot } from '../store/index/marker-snapshot.ts';
+import { postingBucketCount } from '../store/index/postings.ts';
 import { toStoredMetadata } from '../store/log/log-metadata.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { encodeEntry } from '../store/log/entry.ts';
-import { encodeSegmentHeader } from '../store/log/log-segment.ts';
+import { encodeLogStreamHeader } from '../store/log/log-stream.ts';
 import { buildBase } from './maintenance/build-base.ts';
 import type { RaftNode } from './raft-node.ts';
 
 export interface LogCopy {
   /** This node's commit index when the copy started. The copy may end before it. */
   readonly commit: LogIndex;
-  /** The encoded log segment: a base record followed by consecutive entries (see log-segment.ts). */
+  /** The encoded log stream: a base record followed by consecutive entries (see log-stream.ts). */
   readonly segment: AsyncGenerator<Uint8Array, void, undefined>;
 }
 
 /**
  * Copies the committed entries after `afterIndex`, or from the oldest entry if it is null. The copy ends after about
- * `targetBytes`, and the caller continues from there. Rejects with `expired` if retention has deleted one of the
+ * `logSegmentBytesTarget`, and the caller continues from there. Rejects with `expired` if retention has deleted one of the
  * entries, and with `not-ready` if this node's log has not reached `afterIndex` yet.
+ *
+ * A client rejects a header above its `clientFormatLevel`, so the header names a lower level where that is safe.
  */
 export async function copyLog(
   node: RaftNode,
   afterIndex: LogIndex | null,
-  targetBytes: number = limits.logSegmentBytesTarget,
+  clientFormatLevel = Infinity,
 ): Promise<LogCopy> {
   const { replica, metadata } = node.requireGroup();
   const { log, filteredLog, platform } = node.context;
@@ -53,10 +58,14 @@ export async function copyLog(
             `entries after ${baseIndex} have expired: this node's log now starts after entry ${log.base?.position.index}`,
           );
         });
+  const isCompatible =
+    clientFormatLevel >= copyCompatibleLevels.announced && formatLevel <= copyCompatibleLevels.newest;
+  const headerLevel = isCompatible ? Math.min(segmentBase.formatLevel, clientFormatLevel) : segmentBase.formatLevel;
   async function* generateSegment(): LogCopy['segment'] {
-    yield encodeSegmentHeader({ ...segmentBase, clusterId, facts: toStoredMetadata(metadata.current) });
+    const facts = toStoredMetadata(metadata.current);
+    yield encodeLogStreamHeader({ ...segmentBase, clusterId, formatLevel: headerLevel, facts });
     let sentBytes = 0;
-    for (let nextIndex = asIndex(baseIndex + 1); nextIndex <= commit && sentBytes < targetBytes;) {
+    for (let nextIndex = asIndex(baseIndex + 1); nextIndex <= commit && sentBytes < limits.logSegmentBytesTarget;) {
       const entries = await readRange(nextIndex, commit).catch((error: unknown) => {
         // These entries have expired in the meantime. The part of the segment that was already sent is valid, and the
         // next request fails with `expired`.
@@ -73,4 +82,13 @@ export async function copyLog(
     }
   }
   return { commit, segment: generateSegment() };
+}
+
+/** Returns the markers of the traces that have lost spans to retention. Rejects with `not-ready` during a rebuild. */
+export async function copyExpiryMarkers(node: RaftNode): Promise<MarkerSnapshot> {
+  const { index } = node.requireGroup();
+  const through = node.context.log.base?.position.index ?? emptyLog.index;
+  const [buckets, isComplete] = [[] as Uint8Array[], !index.lacksMarkers];
+  while (buckets.length < postingBucketCount) buckets.push(...(await index.exportMarkers(through, buckets.length)));
+  return { through, isComplete, buckets };
 }

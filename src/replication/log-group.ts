@@ -6,6 +6,7 @@ import { LocalWriteService } from './ap/local-writes.ts';
 import { toError } from '../common/errors.ts';
 import type { Limits, RetentionLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
+import type { LeaderSettings } from '../common/safety-policy.ts';
 import type { KnownFaults } from './maintenance/known-faults.ts';
 import { adoptLeaderFormatLevel, raiseFormatLevel } from './membership/format-upgrade.ts';
 import { ClusterHistory, type Observation } from './membership/cluster-history.ts';
@@ -18,6 +19,7 @@ import { ModeSwitch } from './membership/mode-switch.ts';
 import { explainNoLeader } from './membership/no-leader.ts';
 import type { PeerRegistry } from './membership/peers.ts';
 import { StopCoordinator } from './membership/stop-permits.ts';
+import type { BackgroundJob, JobStatus } from '../platform/background-job.ts';
 import { waitUntil } from '../platform/timers.ts';
 import type { Platform } from '../platform/platform.ts';
 import { hasMember, isVoter } from '../raft/configuration.ts';
@@ -53,12 +55,13 @@ import { Donor } from './transfer/donor.ts';
 import { MarkerFetcher } from './transfer/marker-fetcher.ts';
 import type { TransferClient } from './transfer/transfer-client.ts';
 import type { PeerLink } from './transport/peer-link.ts';
-import type { BootstrapRecord, Hello, Transport } from './transport/transport.ts';
+import type { BootstrapRecord, Hello, PolicyReport, Transport } from './transport/transport.ts';
 import { ExpiryCoordinator } from './maintenance/expiry.ts';
 import { computeWindowBounds } from './maintenance/retention.ts';
 import { DuplicateMarker } from './maintenance/duplicate-marker.ts';
 import { SegmentBuilder } from './maintenance/segment-builder.ts';
 import { Packer } from './maintenance/packer.ts';
+import { RunIndexer } from './maintenance/run-indexer.ts';
 import { ScanIndexer } from './maintenance/scan-indexer.ts';
 import { Scrubber } from './maintenance/scrub.ts';
 import type { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
@@ -70,13 +73,17 @@ import type { FilteredLog } from './filtered-log.ts';
 import { UnpurgedBlockTracker } from './unpurged-blocks.ts';
 import type { PolicyFlags } from './policy/policy-conflicts.ts';
 import { PolicyGuard, readDurablePolicy } from './policy/policy-guard.ts';
+import { type ArchiveRetention, SharedSettings } from './policy/shared-settings.ts';
 
 /** The components that exist from startup, even before the node belongs to a cluster. */
 export interface NodeContext {
   readonly platform: Platform;
   readonly logger: Logger;
   readonly limits: Limits;
+  /** This node's flags. `LogGroup.settings` has the values that are in force. */
   readonly retention: RetentionLimits;
+  readonly archiveRetention: ArchiveRetention | null;
+  readonly getLeaderSettings: () => LeaderSettings;
   /** Whether this node archives the log. */
   readonly hasArchive: boolean;
   /** Set by the archive, which is created after the node. */
@@ -146,6 +153,7 @@ export class LogGroup {
   readonly purger: TracePurger;
   readonly modeSwitch: ModeSwitch;
   readonly policy: PolicyGuard;
+  readonly settings: SharedSettings;
   readonly stopCoordinator: StopCoordinator;
   readonly history: ClusterHistory;
   readonly requestRouter: LeaderRequestRouter;
@@ -156,6 +164,9 @@ export class LogGroup {
   readonly #appendReceiver: AppendReceiver;
   readonly #segmentBuilder: SegmentBuilder;
   readonly #scanIndexer: ScanIndexer;
+  readonly runIndexer: RunIndexer;
+  /** The jobs that this group stops and awaits. The trace index and the local log own the others. */
+  readonly #jobs: readonly BackgroundJob[];
   /** The commit index in the hard state when this group started. */
   readonly #initialCommitIndex: LogIndex;
   #isShuttingDown = false;
@@ -187,7 +198,8 @@ export class LogGroup {
     const sharedDeps = { ...context, ...platform, replica, requestRouter: this.requestRouter };
     this.membership = new MembershipManager({ ...sharedDeps, localWrites });
     this.modeSwitch = new ModeSwitch({ ...sharedDeps, metadata });
-    this.policy = new PolicyGuard({ ...sharedDeps, metadata, localWrites });
+    this.settings = new SharedSettings({ ...sharedDeps, metadata });
+    this.policy = new PolicyGuard({ ...sharedDeps, metadata, localWrites, settings: this.settings });
     this.leadership = new LeadershipManager(sharedDeps);
     const { leadership } = this;
     const isReady = (): boolean => this.notReadyReason === null;
@@ -208,15 +220,17 @@ export class LogGroup {
     const isPacking = (): boolean => this.packer.status.state === 'on';
     this.#segmentBuilder = new SegmentBuilder({ ...context, index, isUnpurged, isPacking });
     this.duplicateMarker = new DuplicateMarker({ ...context, index, isBusy });
-    this.#scanIndexer = new ScanIndexer({
+    const indexerOptions = {
       ...context,
       isLearner: () => !isVoter(replica.configuration.configuration, self),
       getFormatLevel: () => replica.status.formatLevel,
-      recordCommitAndFormatLevel: (level) => replica.recordCommitAndFormatLevel(level),
-    });
+      recordCommitAndFormatLevel: (level: number) => replica.recordCommitAndFormatLevel(level),
+    };
+    this.#scanIndexer = new ScanIndexer(indexerOptions);
+    this.runIndexer = new RunIndexer({ ...indexerOptions, isPurging: () => this.purger.isActive });
     this.scrubber = Scrubber.start({
       ...context,
-      scanIndexer: this.#scanIndexer,
+      indexers: [this.#scanIndexer, this.runIndexer],
       index,
       getAppliedIndex: () => replica.status.applied,
       isBusy,
@@ -244,8 +258,19 @@ export class LogGroup {
     });
     this.#donor = new Donor({ ...context, replica, index });
     this.markerFetcher = new MarkerFetcher({ ...context, replica, index });
+    this.#jobs = [
+      this.markerFetcher,
+      this.scrubber,
+      this.purger,
+      this.packer,
+      this.#scanIndexer,
+      this.runIndexer,
+      this.#segmentBuilder,
+      this.duplicateMarker,
+      expiry,
+    ].map(({ job }) => job);
     context.addresses.start(replica);
-    expiry.start(replica, this.packer);
+    expiry.start(replica, this.packer, this.settings);
     localWrites.start(replica);
     // `peerMessage` in transport/transport.ts documents the kinds of message.
     link.register({
@@ -281,6 +306,7 @@ export class LogGroup {
     const newestTombstone = await findNewestTombstone(log, hardState.state);
     if (newestTombstone !== null) metadata.merge({ modeEpoch: 0, early: {}, erased: newestTombstone });
     metadata.merge({ modeEpoch: 0, early: {}, policy: await readDurablePolicy(log, hardState.state) });
+    let group: LogGroup | null = null;
     const index = await TraceIndexer.open({
       platform,
       log,
@@ -289,7 +315,8 @@ export class LogGroup {
       incarnation: hardState.state?.incarnation ?? '',
       flushEntries: limits.indexFlushEntries,
       metadata,
-      ...computeWindowBounds(retention, limits.retentionWindowBytesMin),
+      getWindowBounds: () =>
+        computeWindowBounds(group?.expiry.expectedLimits ?? retention, limits.retentionWindowBytesMin),
     });
     const isLowOnSpace = (): boolean => diskMonitor.level !== 'ample';
     const onBlockLost = (): void => context.knownFaults.recordLostLocalBlock();
@@ -310,7 +337,6 @@ export class LogGroup {
     const consumers = [tombstoneTracker, index, unpurgedBlocks, localWrites, history, ...options.consumers];
     const expiry = new ExpiryCoordinator({ ...context, clock: platform.clock, index, metadata });
     // The replica calls `onMembershipChange` once before `group` is set, so `LogGroupStarter` calls it again.
-    let group: LogGroup | null = null;
     const replica = await Replica.start({
       ...context,
       ...platform,
@@ -336,6 +362,20 @@ export class LogGroup {
     const components = { replica, index, expiry, localWrites, metadata, tombstoneTracker, unpurgedBlocks, history };
     group = new LogGroup(context, options, { ...components, consumers });
     return group;
+  }
+
+  get policyReport(): PolicyReport {
+    const settings = this.settings.report;
+    const { sizeCutoff } = this.expiry;
+    return { ...this.policy.report, ...(settings && { settings }), ...(settings && sizeCutoff && { sizeCutoff }) };
+  }
+
+  get jobStatuses(): JobStatus[] {
+    const localJobs = this.localWrites.readSource?.localLog.jobs ?? [];
+    return [
+      ...[...this.#jobs, ...this.index.jobs].map(({ status }) => status),
+      ...localJobs.map(({ status }) => ({ ...status, name: `local-${status.name}` })),
+    ];
   }
 
   /** The deleted traces according to the applied log. No read may return them. */
@@ -461,6 +501,7 @@ export class LogGroup {
     const { self, formats, peers, diskMonitor } = this.#context;
     raiseFormatLevel(this.replica, { ...this.#context, self: { replica: self, version, formats } });
     adoptLeaderFormatLevel(this.replica, peers);
+    this.settings.poll();
     this.policy.poll();
     this.membership.replaceLostDisks();
     this.membership.recordAddressChanges();
@@ -470,18 +511,18 @@ export class LogGroup {
       this.#pauseRemovedNode(hello);
     }
     // Skip flushes and purges when disk space is down to the reserve. The trace index can stay in memory.
-    if (diskMonitor.level !== 'reserve') {
-      for (const consumer of this.#consumers) void consumer.maybeFlush?.();
-      if (!this.tombstoneTracker.isRebuilding) this.purger.poll();
-    }
+    const hasSpace = diskMonitor.level !== 'reserve';
+    if (hasSpace) for (const consumer of this.#consumers) void consumer.maybeFlush?.();
+    this.purger.poll({ canRun: hasSpace && !this.tombstoneTracker.isRebuilding });
     this.duplicateMarker.poll();
     this.#segmentBuilder.poll();
     this.packer.poll();
     this.#scanIndexer.poll();
+    this.runIndexer.poll();
     this.localWrites.poll();
     this.markerFetcher.poll();
     this.leaderHealth.poll();
-    this.expiry.poll();
+    this.expiry.poll({ isPurgePending: this.purger.isPending });
     this.history.update(this.#observations, this.leadership.lastTransfer);
     this.#fetchArchiveJournal();
     void this.tombstoneTracker.load();
@@ -542,15 +583,9 @@ export class LogGroup {
     this.replica.stop();
     this.#appendReceiver.stop();
     this.#donor.stop();
-    this.markerFetcher.stop();
     this.policy.stop();
     for (const consumer of this.#consumers) consumer.stop?.();
-    this.scrubber.stop();
-    this.purger.stop();
-    this.packer.stop();
-    this.#scanIndexer.stop();
-    this.#segmentBuilder.stop();
-    this.duplicateMarker.stop();
+    for (const job of this.#jobs) job.stop();
     this.expiry.stop();
     this.requestRouter.close();
   }
@@ -560,13 +595,7 @@ export class LogGroup {
     await this.replica.idle();
     await this.#appendReceiver.idle();
     await this.#donor.idle();
-    await this.scrubber.idle();
-    await this.purger.idle();
-    await this.packer.idle();
-    await this.#scanIndexer.idle();
-    await this.#segmentBuilder.idle();
-    await this.duplicateMarker.idle();
-    await this.expiry.idle();
+    for (const job of this.#jobs) await job.idle();
     for (const consumer of this.#consumers) await consumer.close?.();
   }
 }

@@ -11,6 +11,7 @@ import {
   type Tuning,
 } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
+import type { LeaderSettings } from '../common/safety-policy.ts';
 import { KnownFaults } from './maintenance/known-faults.ts';
 import { AckLatencyTracker } from './membership/ack-times.ts';
 import { AddressBook } from './membership/member-addresses.ts';
@@ -42,6 +43,7 @@ import { LogGroupStarter, type LogGroupStarterOptions } from './log-group-starte
 import type { LogGroup, LogGroupOptions, NodeContext } from './log-group.ts';
 import { FilteredLog } from './filtered-log.ts';
 import { emptyPolicy, type PolicyFlags } from './policy/policy-conflicts.ts';
+import type { ArchiveRetention } from './policy/shared-settings.ts';
 
 export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly platform: Platform;
@@ -54,10 +56,12 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly logger: Logger;
   /** Limits on client requests. Defaults to the values in `limits`. */
   readonly limits?: ClientLimits;
-  /** The retention policy. By default, nothing expires. */
+  /** This node's retention flags. By default, nothing expires. */
   readonly retention?: RetentionLimits;
-  /** Whether this node archives the log. */
-  readonly hasArchive?: boolean;
+  /** This node's flags for the retention of archive files. If absent or null, it does not archive the log. */
+  readonly archiveRetention?: ArchiveRetention | null;
+  /** By default, the node reports none. */
+  readonly getLeaderSettings?: () => LeaderSettings;
   /** See `PolicyGuardOptions`. By default, the node has no safety settings. */
   readonly getPolicyFlags?: () => PolicyFlags;
   /** The age at which entries are packed, or null to turn packing off. Defaults to the value in `limits`. */
@@ -99,7 +103,7 @@ export class RaftNode {
     { log, packs, hardState, incarnation }: DataDirectory,
   ) {
     this.#options = options;
-    const { platform, logger, node, transport } = options;
+    const { platform, logger, node, transport, archiveRetention = null } = options;
     const { clock, random } = platform;
     const fatal = (error: Error): void => this.#fatal(error);
     log.onWriteFailure(fatal);
@@ -133,7 +137,9 @@ export class RaftNode {
       logger,
       limits: effectiveLimits,
       retention: options.retention ?? { ageMs: null, bytes: null },
-      hasArchive: options.hasArchive ?? false,
+      archiveRetention,
+      hasArchive: archiveRetention !== null,
+      getLeaderSettings: options.getLeaderSettings ?? (() => ({})),
       getPolicyFlags: options.getPolicyFlags ?? (() => noPolicyFlags),
       trimGuard: { current: null },
       packAfterMs: options.packAfterMs === undefined ? limits.packAfterMs : options.packAfterMs,
@@ -339,7 +345,7 @@ export class RaftNode {
     const { link, addresses, peers } = this.context;
     const report = this.#buildReport();
     this.#lastReport = report;
-    const policy = this.group?.policy.report;
+    const policy = this.group?.policyReport;
     for (const member of addresses.preferredByNode.keys()) {
       if (member === this.#options.node) continue;
       const echo = peers.get(member)?.report?.timestamp;

@@ -61,7 +61,7 @@ export async function readWithConsistency<Result extends object>(
 ): Promise<Result & Freshness> {
   const group = node.requireGroup();
   const { localWrites } = group;
-  const { platform, logger, limits } = node.context;
+  const { platform, limits } = node.context;
   const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
   const consistency = requestedConsistency ?? (localWrites.appliedMode === 'ap' ? 'stale' : 'linearizable');
   const { applied, gaps } =
@@ -75,15 +75,20 @@ export async function readWithConsistency<Result extends object>(
     );
     return withFreshness<Result>(result, { applied, mode: localWrites.mode, consistency, gaps });
   } catch (error) {
-    if (error instanceof QuorateError) throw error;
-    if (node.stoppingError !== null) throw node.stoppingError;
-    if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
-    logger.error(
-      { error: error.message },
-      'read failed because of corrupt data on disk; run `quorate verify` if this recurs',
-    );
-    throw new QuorateError('damaged', `${error.message}. Try another node, and run \`quorate verify\` on this one`);
+    throw toReadError(node, error);
   }
+}
+
+/** Converts the failure of a read into an error on which a client can act, unless it is a bug. */
+export function toReadError(node: RaftNode, error: unknown): unknown {
+  if (error instanceof QuorateError) return error;
+  if (node.stoppingError !== null) return node.stoppingError;
+  if (!(error instanceof CorruptionError || error instanceof DiskError)) return error;
+  node.context.logger.error(
+    { error: error.message },
+    'read failed because of corrupt data on disk; run `quorate verify` if this recurs',
+  );
+  return new QuorateError('damaged', `${error.message}. Try another node, and run \`quorate verify\` on this one`);
 }
 
 /**

@@ -1,79 +1,118 @@
-/** Runs an aggregation on a node or a gateway, and reports how complete its result is. */
-import type { AggregateResponse, UnsearchedRange } from '../common/aggregate-response.ts';
+/** Runs an aggregation on a node or a gateway, and reports how complete its result is, or why it is too large. */
+import type { AggregateResponse } from '../common/aggregate-response.ts';
+import { badRequest, type QuorateError } from '../common/errors.ts';
 import { describeGaps, mergeGaps } from '../common/gaps.ts';
-import { nsPerMs } from '../common/units.ts';
-import type { Executor } from '../platform/executor.ts';
+import { limits } from '../common/limits.ts';
+import { formatMeasure } from '../common/measures.ts';
 import { toCountBounds } from '../query/aggregate/count-bounds.ts';
-import { MeasureReport, type MeasureRequest } from '../query/measure/measure-report.ts';
-import { hashGroupKey } from '../query/measure/measure-table.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+import type { KeyPartition } from '../query/keys/key-partition.ts';
+import { createMemoryBusyError } from '../query/keys/memory-budget.ts';
+import { explainCaveats } from '../query/measure/caveats.ts';
+import type { MeasureRequest } from '../query/measure/group-ranking.ts';
+import { isDistinctCount } from '../query/measure/measure-plan.ts';
 import type { AggregationResult, Consistency } from './consistency.ts';
-import type { RetainedTabulation, StatisticsService } from './statistics.ts';
+import { isOverflow, MeasurePasses, type MeasureReads, TableOverflowError } from './measure-passes.ts';
 
-interface MeasureReads {
-  readonly statistics: Pick<StatisticsService, 'tabulateSpans'>;
-  readonly executor: Pick<Executor, 'run'>;
-}
+/**
+ * Rejects with `bad-request` if a measure is invalid or the aggregation is too large, with `overloaded` if other queries
+ * hold the memory that it needs, and with the errors of any read.
+ */
+export const measureSpans = (
+  reads: MeasureReads,
+  consistency: Consistency | null,
+  request: MeasureRequest,
+): Promise<AggregationResult<AggregateResponse>> =>
+  runPasses(reads, consistency, request).catch((error: unknown) => {
+    throw error instanceof TableOverflowError ? explainOverflow(error, request, reads.progress !== undefined) : error;
+  });
 
-/** Rejects with `bad-request` if a measure is invalid or there are too many groups, and with the errors of any read. */
-export async function measureSpans(
+/** Like `measureSpans`, for all groups of a hash partition. Resolves with null if the caller must divide the partition. */
+export const measurePartition = (
+  reads: MeasureReads,
+  consistency: Consistency | null,
+  request: MeasureRequest & { readonly rowPartition: KeyPartition },
+): Promise<AggregationResult<AggregateResponse> | null> =>
+  runPasses(reads, consistency, request).catch((error: unknown) => {
+    if (!(error instanceof TableOverflowError)) throw error;
+    const { overflow, plan } = error;
+    const isTooLarge = isOverflow(error, 'tallies') || isOverflow(error, 'values');
+    if (!isTooLarge || overflow.isBusy === true || plan.keys.length === 0) throw explainOverflow(error, request, true);
+    if (request.rowPartition.count < limits.exportPartitionsMax) return null;
+    throw badRequest(
+      'the groups are too many or too large to export: use a shorter step or time range, or estimate distinct counts. A cell that runs an older version cannot divide its groups',
+    );
+  });
+
+async function runPasses(
   reads: MeasureReads,
   consistency: Consistency | null,
   request: MeasureRequest,
 ): Promise<AggregationResult<AggregateResponse>> {
-  const { result: tabulation, ...freshness } = await tabulateWithSteps(reads, consistency, request);
-  const { table, maxDuplicates, groupCount } = tabulation;
-  const notSearched = listUnsearchedRanges(request.time, tabulation);
+  const isLong = reads.progress !== undefined;
+  const {
+    result: report,
+    freshness,
+    notSearched,
+    maxDuplicates,
+    caveats,
+  } = await new MeasurePasses(reads, consistency, request).run().catch((error: unknown) => {
+    const needsEstimate = isOverflow(error, 'old-cell') || (!isLong && isOverflow(error, 'values'));
+    if (!needsEstimate || (error as TableOverflowError).plan.distinctState !== 'values') throw error;
+    return new MeasurePasses(reads, consistency, { ...request, isEstimate: true }).run();
+  });
   const hasTimedOut = notSearched.some(({ reason }) => reason === 'timeout');
   const gaps = mergeGaps(freshness.gaps, hasTimedOut ? [{ kind: 'not-searched', reason: 'time' }] : []);
-  const report = await reads.executor.run(new MeasureReport(table, request).build(notSearched));
+  const doubts = explainCaveats(caveats, request);
+  const isInDoubt = request.measures.map(
+    (measure) => maxDuplicates > 0 || doubts.some(({ affects }) => affects(measure)),
+  );
   const result: AggregateResponse = {
     ...report,
-    measures: report.measures.map((measure) => (maxDuplicates > 0 ? { ...measure, isApproximate: true } : measure)),
-    groupCount: groupCount ?? report.groupCount,
-    counted: toCountBounds(table.spanCount, maxDuplicates),
+    measures: report.measures.map((measure, i) =>
+      isInDoubt[i] === true ? { ...measure, isApproximate: true } : measure,
+    ),
+    counted: toCountBounds(report.total.spans, maxDuplicates),
     isComplete: gaps.length === 0,
     notSearched,
-    warnings: describeGaps(gaps, 'time range'),
+    warnings: [...describeGaps(gaps, 'time range'), ...doubts.map(({ message }) => message)],
   };
   return { ...freshness, gaps, result };
 }
 
-/**
- * If there are too many groups to keep a series for each, the first read only ranks them. All values then come from a
- * second read of the top groups, so that they agree with each other even if spans arrive in between.
- */
-async function tabulateWithSteps(
-  { statistics, executor }: MeasureReads,
-  consistency: Consistency | null,
-  request: MeasureRequest,
-): Promise<AggregationResult<RetainedTabulation & { readonly groupCount?: number }>> {
-  const first = await statistics.tabulateSpans(consistency, request);
-  if (first.result.table.hasSteps) return first;
-  const { top, groupCount } = await executor.run(new MeasureReport(first.result.table, request).rank());
-  const selectedGroups = top.map(({ key }) => hashGroupKey(key));
-  const second = await statistics.tabulateSpans(consistency, { ...request, selectedGroups });
-  const completeFromMs = Math.max(first.result.completeFromMs, second.result.completeFromMs);
-  return {
-    ...second,
-    gaps: mergeGaps(first.gaps, second.gaps),
-    result: { ...second.result, completeFromMs, groupCount },
-  };
-}
-
-function listUnsearchedRanges(
-  time: TimeRangeNs,
-  { retainedFromMs, completeFromMs }: RetainedTabulation,
-): UnsearchedRange[] {
-  const [fromMs, toMs] = [Number(time.fromNs / nsPerMs), Number((time.toNs + nsPerMs - 1n) / nsPerMs)];
-  const ranges: UnsearchedRange[] = [
-    { fromMs, toMs: Math.min(toMs, retainedFromMs), reason: 'expired' },
-    // Imported and late spans can be in the log although their time has expired.
-    {
-      fromMs: retainedFromMs < Math.min(toMs, completeFromMs) ? Math.max(fromMs, retainedFromMs) : fromMs,
-      toMs: Math.min(toMs, completeFromMs),
-      reason: 'timeout',
-    },
-  ];
-  return ranges.filter((range) => range.fromMs < range.toMs);
+function explainOverflow(
+  { overflow, plan }: TableOverflowError,
+  { measures, by = [] }: MeasureRequest,
+  isLong: boolean,
+): QuorateError {
+  if (overflow.isBusy === true) return createMemoryBusyError();
+  const keys = by.join(', ');
+  const [extent, limit] = isLong
+    ? [`${limits.queryPartitionsMax} passes`, 'queryPartitionsMax']
+    : ['one pass', 'queryMemoryBytes'];
+  const advice = `${isLong ? '' : 'set timeout to allow more passes, '}narrow the query or the time range`;
+  switch (overflow.cause) {
+    case 'values': {
+      const names = measures.filter(isDistinctCount).map(formatMeasure).join(', ');
+      return badRequest(
+        `there are too many different values to compute ${names} exactly in ${extent}: ${advice}, or set estimate=true for an estimate with a standard error of 1%`,
+        { limit, details: { canEstimate: true } },
+      );
+    }
+    case 'tallies':
+      return plan.groupPartition === null
+        ? badRequest(
+            'the series of the aggregation do not fit in memory: use a longer step, a lower limit or fewer measures',
+            { limit: 'queryMemoryBytes' },
+          )
+        : badRequest(
+            `grouping by ${keys} gives too many groups to rank in ${extent}: ${advice}, or group by fewer keys`,
+            { limit },
+          );
+    case 'old-cell':
+      return badRequest(
+        `grouping by ${keys} gives too many groups for a cell that runs an older version: upgrade it, or narrow the query or the time range`,
+      );
+    default:
+      return overflow.cause satisfies never;
+  }
 }

@@ -12,17 +12,11 @@ import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { type Gap, listFaults, mergeGaps, toFaultGaps } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
 import { nsPerMsNumber } from '../common/units.ts';
-import { AggregatorSink } from '../query/aggregate/aggregator-sink.ts';
-import { histogramAggregation, type HistogramCounts } from '../query/aggregate/span-histogram.ts';
-import { TraceSpanFeeder } from '../query/aggregate/trace-span-feeder.ts';
 import { type AgentUsage, computeAgentUsage, type UsageRequest } from '../query/analysis/agent-usage.ts';
 import { type TraceComparison, type TraceComparisonRequest, compareTraces } from '../query/analysis/compare-traces.ts';
-import type { Query, TraceCondition } from '../query/language/query.ts';
+import type { Query } from '../query/language/query.ts';
 import type { ReadView, TraceFinder } from '../query/read-view.ts';
-import { toStepGrid } from '../query/scan/step-grid.ts';
-import type { TimeSteps } from '../query/scan/time-steps.ts';
 import { type RankedSummary, search, type SearchOptions, type SearchResults } from '../query/search/search.ts';
-import { sampleSliceCount, sampleTraces, type TraceSample } from '../query/search/trace-sample.ts';
 import { getStartUpperBound, type TimeRangeNs, toRecordTimeRange } from '../query/time-range.ts';
 import { emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
@@ -66,12 +60,6 @@ export interface SearchPageEnd {
 
 /** Yields the traces of a page as they are found. Call `return` to abandon it. */
 export type TraceStream = AsyncGenerator<RankedSummary, SearchPageEnd, void>;
-
-export interface SampledHistogram {
-  readonly steps: TimeSteps;
-  readonly histogram: HistogramCounts;
-  readonly sample: TraceSample;
-}
 
 /** All readable spans of a trace, from the archive and the log. */
 export interface CombinedTrace {
@@ -162,23 +150,6 @@ export class SearchService {
       limits.sampleMs,
       consistency,
       withRangeGaps(request.time, (options) => compareTraces(request, options)),
-    );
-  }
-
-  /**
-   * Counts spans by time and duration in traces that match the whole query, whereas
-   * `StatisticsService.computeHistogram` evaluates spans individually. Samples if there are many traces. The steps may
-   * be longer than requested, so that the sample covers each one.
-   */
-  computeHistogram(
-    query: TraceCondition,
-    steps: TimeSteps,
-    consistency: Consistency | null,
-  ): Promise<SampledHistogram & Freshness> {
-    return this.withSearchView(
-      limits.sampleMs,
-      consistency,
-      withRangeGaps(steps.time, (options) => sampleHistogram(query, steps, options)),
     );
   }
 
@@ -306,7 +277,7 @@ export class SearchService {
     read: (context: ReadContext) => Promise<Result>,
     onLateResult?: (result: Result) => void,
   ): Promise<Result & Freshness> {
-    if (archive === undefined) return readWithConsistency(this.#views.node, consistency, read, onLateResult);
+    if (archive === undefined) return this.#views.withContext(consistency, read, onLateResult);
     if (this.#archiveDeps.archive === null)
       throw badRequest('this node has no archive: search without archive=true, or start all nodes with --archive');
     const { context, ...freshness } = await readWithConsistency(this.#views.node, consistency, async (readContext) => ({
@@ -365,7 +336,9 @@ export class SearchService {
           ...(request.visit === undefined ? {} : { visit: request.visit }),
           ...this.#createArchiveSource(request, files, archiveState, snapshot),
           emptyPageDeadlineMs:
-            request.archive === undefined ? Math.min(startMs + limits.searchStreamMs, deadlineMs) : deadlineMs,
+            request.archive === undefined
+              ? Math.max(view.deadlineMs, Math.min(startMs + limits.searchStreamMs, deadlineMs))
+              : deadlineMs,
         },
       );
       const { next, ...end } = yield* markArchived(results, archiveState.archivedIds);
@@ -394,23 +367,6 @@ export async function* markArchived(results: SearchResults, archivedIds: Readonl
     if (step.done === true) return step.value;
     yield archivedIds.has(step.value.traceId) ? { ...step.value, isArchived: true } : step.value;
   }
-}
-
-/** Counts spans by time and duration in a sample of the matching traces. See `SearchService.computeHistogram`. */
-export async function sampleHistogram(
-  query: TraceCondition,
-  { fromMs, stepMs, count, time }: TimeSteps,
-  options: SearchOptions,
-): Promise<SampledHistogram> {
-  const stepsPerSlice = Math.ceil(count / sampleSliceCount);
-  const steps = { fromMs, stepMs: stepMs * stepsPerSlice, count: Math.ceil(count / stepsPerSlice), time };
-  const aggregator = histogramAggregation.create(steps);
-  const feeder = new TraceSpanFeeder(query, time, new AggregatorSink(aggregator, toStepGrid(steps)));
-  const sample = await sampleTraces(
-    { traces: query, time, maxTraces: limits.sampleTracesMax, visit: (spans) => feeder.add(spans) },
-    options,
-  );
-  return { steps, histogram: aggregator.result(1), sample };
 }
 
 const finalPageEnd: SearchPageEnd = { next: null, searchedToNs: null, isTruncated: false, gaps: [] };

@@ -4,7 +4,7 @@
  */
 import { limits } from '../common/limits.ts';
 import { hourMs, nsPerMs } from '../common/units.ts';
-import { addressGrouping, type CallRatesResult, type Grouping } from '../query/aggregate/call-rates.ts';
+import { addressGrouping, type CallRatesResult, type Grouping } from '../query/statistics/call-rates.ts';
 import type { CalleeResolver } from '../query/analysis/callee-resolver.ts';
 import type { Callee } from '../query/analysis/call-graph.ts';
 import type { SampledCallGraph } from '../query/analysis/call-graph-sampler.ts';

@@ -1,21 +1,21 @@
 /** The aggregations and listings of one node, for one client. Each runs on its own read view. */
-import { type AttributeNameList, listAttributeNames } from '../query/aggregate/attribute-names.ts';
+import { type AttributeNameList, listAttributeNames } from '../query/statistics/attribute-names.ts';
 import {
   type AttributeValueList,
   type AttributeValueRequest,
   listAttributeValues,
-} from '../query/aggregate/attribute-values.ts';
+} from '../query/statistics/attribute-values.ts';
 import {
   createOperationGrouping,
   type CallRatesResult,
   countCalls,
   type Grouping,
-} from '../query/aggregate/call-rates.ts';
-import { type GroupRequest, groupSpans, type SpanGroupsResult } from '../query/aggregate/grouped-spans.ts';
+} from '../query/statistics/call-rates.ts';
+import { type GroupRequest, groupSpans, type SpanGroupsResult } from '../query/statistics/grouped-spans.ts';
 import { toMoreFlag, type RollupCoverage } from '../query/aggregate/merge.ts';
-import { type ConditionList, suggestConditions } from '../query/aggregate/suggestions.ts';
-import { type HistogramResult, computeSpanHistogram, type SpanHistogram } from '../query/aggregate/span-histogram.ts';
-import { computeBaselines, type BaselinesResult } from '../query/aggregate/baselines.ts';
+import { type ConditionList, suggestConditions } from '../query/statistics/suggestions.ts';
+import { type HistogramResult, computeSpanHistogram, type SpanHistogram } from '../query/statistics/span-histogram.ts';
+import { computeBaselines, type BaselinesResult } from '../query/statistics/baselines.ts';
 import type { SampledCallGraph } from '../query/analysis/call-graph-sampler.ts';
 import type { Neighborhood, ServiceMapResult } from '../query/analysis/service-map-builder.ts';
 import type { TraceCondition } from '../query/language/query.ts';
@@ -27,13 +27,15 @@ import type { Consistency, Freshness, AggregationResult } from './consistency.ts
 import type { ReadViewFactory } from './read-views.ts';
 import type { SearchService } from './searches.ts';
 import { readServiceMap } from './service-map.ts';
-import type { Gap } from '../common/gaps.ts';
+import { type Gap, mergeGaps } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
 import { nsPerMs } from '../common/units.ts';
 import type { MeasureQuery } from '../query/measure/measure-plan.ts';
 import { tabulateSpans, type Tabulation } from '../query/measure/tabulate-spans.ts';
 import { emptyLog } from '../raft/types.ts';
 import type { SearchOptions } from '../query/search/search.ts';
+import { hasOnlySpanConditions } from '../query/language/query-rewrites.ts';
+import { computeTraceHistogram, groupTraceSpans } from './trace-statistics.ts';
 
 export interface RetainedTabulation extends Tabulation {
   /** Spans that start before this time may have expired from the log. 0 if none has. */
@@ -165,10 +167,12 @@ export class StatisticsService {
     query: TraceCondition,
     onProgress?: (partial: HistogramResult) => void,
   ): Promise<AggregationResult<HistogramResult>> {
-    const toResponse = ({ sample, uncountedWindows, ...counts }: SpanHistogram, steps: TimeSteps): HistogramResult => {
+    if (!hasOnlySpanConditions(query))
+      return computeTraceHistogram(this.#searchService, consistency, requestedSteps, query);
+    const toResponse = ({ uncountedWindows, ...counts }: SpanHistogram, steps: TimeSteps): HistogramResult => {
       const completeFromMs = computeCompleteFromMs(uncountedWindows);
       const searchedTo = completeFromMs === null ? null : `${completeFromMs}000000`;
-      return { fromMs: steps.fromMs, stepMs: steps.stepMs, ...counts, searchedTo, ...(sample && { sample }) };
+      return { fromMs: steps.fromMs, stepMs: steps.stepMs, ...counts, searchedTo };
     };
     return this.#read(consistency, requestedSteps.time, async (view) => {
       const steps = coarsenSteps(view, requestedSteps);
@@ -182,6 +186,7 @@ export class StatisticsService {
     request: GroupRequest,
     query: TraceCondition,
   ): Promise<AggregationResult<SpanGroupsResult>> {
+    if (!hasOnlySpanConditions(query)) return groupTraceSpans(this.#searchService, consistency, request, query);
     return this.#read(consistency, request.steps.time, async (view) => {
       const result = await groupSpans(this.#withThrottle(view), query, request);
       const { groups, others, without, counted, uncountedWindows, hasMore } = result;
@@ -191,10 +196,13 @@ export class StatisticsService {
 
   /** Returns the mergeable state of an aggregation. `measureSpans` turns it into a result. */
   tabulateSpans(consistency: Consistency | null, query: MeasureQuery): Promise<AggregationResult<RetainedTabulation>> {
-    return this.#searchService.withSearchView(limits.searchStreamMs, consistency, async (view) => ({
-      result: { ...(await tabulateSpans(view, query)), retainedFromMs: this.#retainedFromMs },
-      gaps: this.#findExpiryGaps(query.time),
-    }));
+    return this.#searchService.withSearchView(limits.searchStreamMs, consistency, async (view) => {
+      const { gaps = [], ...tabulation } = await tabulateSpans(view, query);
+      return {
+        result: { ...tabulation, retainedFromMs: this.#retainedFromMs },
+        gaps: mergeGaps(this.#findExpiryGaps(query.time), gaps),
+      };
+    });
   }
 
   get #retainedFromMs(): number {
@@ -230,6 +238,6 @@ export class StatisticsService {
 
   /** Aggregations that can fall back to a scan are throttled like searches. */
   #withThrottle(view: ReadView): ReadView {
-    return { ...view, executor: this.#views.resources.throttle.forClient(view.visibility) };
+    return { ...view, executor: this.#views.createExecutor('search') };
   }
 }

@@ -15,6 +15,7 @@ import type { LogPolicy } from '../common/log-policy.ts';
 import type { ReadAccess } from '../otlp/services.ts';
 import type { Executor } from '../platform/executor.ts';
 import type { Limiter, Semaphore } from '../platform/semaphore.ts';
+import type { QueryProgress } from '../query/progress.ts';
 import { type TraceContents, Visibility } from '../query/visibility.ts';
 import { supportedFormatLevels } from '../raft/format-level.ts';
 import { emptyLog, type NodeId, toNodeId } from '../raft/types.ts';
@@ -46,14 +47,17 @@ import {
   type TraceLookupPage,
 } from './lookup.ts';
 import { LookupArenaPool } from './lookup-arena-pool.ts';
-import { createNodeBehindError, ReadResources, ReadViewFactory } from './read-views.ts';
+import type { QueryControl } from './long-query.ts';
+import { createNodeBehindError } from './pinned-logs.ts';
+import { ReadResources } from './read-resources.ts';
+import { ReadViewFactory } from './read-views.ts';
 import { SearchService, type CombinedTrace, type CombinedTraceOptions } from './searches.ts';
 import { StatisticsService } from './statistics.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import type { ProposalOutcome } from '../replication/replica/proposals.ts';
 import { createPolicyFlagSource, type PolicyOptions } from './policy-flags.ts';
 
-export interface TraceStoreOptions extends Omit<RaftNodeOptions, 'getPolicyFlags'>, PolicyOptions {
+export interface TraceStoreOptions extends Omit<RaftNodeOptions, 'getPolicyFlags' | 'archiveRetention'>, PolicyOptions {
   /** Which log records this node accepts. The default is `events`. */
   readonly logs?: LogPolicy;
   /** Where to archive the log. If absent or null, this node does not archive. */
@@ -77,14 +81,25 @@ export interface ReadOptions
 /** A page of a trace, with its freshness. */
 export type TraceReadResult = TraceLookupPage & Freshness;
 
+export interface LongQueryRunner<Reads> {
+  /** Defined only inside `runLong`. */
+  readonly progress?: QueryProgress | undefined;
+  /**
+   * Runs a query until it is done. All searches and statistics of `reads` share one snapshot and the query's deadline.
+   * `read` is called again if the snapshot becomes stale, so it must keep no state from one call to the next.
+   */
+  runLong<Result>(control: QueryControl, read: (reads: Reads) => Promise<Result>): Promise<Result>;
+}
+
 /** The read operations behind the trace APIs. A gateway implements them across several clusters. */
-export interface TraceReadApi extends Pick<TraceStore, 'read' | 'executor'> {
+export interface TraceReadApi extends Pick<TraceStore, 'read' | 'executor'>, LongQueryRunner<TraceReadApi> {
   readonly searches: Omit<SearchService, 'startTail' | 'withContinuationView' | 'needsArchive'>;
   readonly statistics: Omit<StatisticsService, 'withRollupView'>;
 }
 
 /** All read operations of a node. */
-export type NodeReadApi = Pick<TraceStore, 'read' | 'executor' | 'searches' | 'statistics' | 'events'>;
+export interface NodeReadApi
+  extends Pick<TraceStore, 'read' | 'executor' | 'searches' | 'statistics' | 'events'>, LongQueryRunner<NodeReadApi> {}
 
 /** The part of the store that the OTLP servers and query routes use. Reads must be scoped to a client's permissions. */
 export type TraceService = Pick<
@@ -203,6 +218,7 @@ export class TraceStore {
       node,
       resources: this.#resources,
       events,
+      toReads: (views) => this.#toReadApi(views),
       getReads: (tenant) => this.#createReadApi(Visibility.all.narrowToTenant(tenant)),
     });
     this.cluster = new ClusterAdmin(node, this.#ingest);
@@ -214,7 +230,11 @@ export class TraceStore {
    */
   static async open(options: TraceStoreOptions): Promise<TraceStore> {
     const getPolicyFlags = createPolicyFlagSource(options);
-    const node = await RaftNode.open({ ...options, getPolicyFlags, hasArchive: (options.archive ?? null) !== null });
+    const node = await RaftNode.open({
+      ...options,
+      getPolicyFlags,
+      archiveRetention: options.archive?.settings ?? null,
+    });
     const store = new TraceStore(node, options);
     await node.start(store.#ingest);
     store.archive.start();
@@ -270,14 +290,20 @@ export class TraceStore {
   }
 
   #createReadApi(visibility: Visibility, untrustedThrough = 0): NodeReadApi {
-    const views = new ReadViewFactory(this.#node, this.#resources, visibility, untrustedThrough);
+    return this.#toReadApi(new ReadViewFactory(this.#node, this.#resources, visibility, untrustedThrough));
+  }
+
+  #toReadApi(views: ReadViewFactory): NodeReadApi {
+    const { visibility, query } = views;
     const searches = new SearchService(views, {
       archive: this.#readableArchive,
       readCombinedTrace: (traceId, options) => this.#readCombinedTrace(traceId, visibility, options),
     });
     return {
       read: (traceId, consistency, options) => this.read(traceId, consistency, { ...options, visibility }),
-      executor: this.executor,
+      executor: query?.schedule(this.executor) ?? this.executor,
+      progress: query?.progress,
+      runLong: (control, read) => views.runLong(control, (longViews) => read(this.#toReadApi(longViews))),
       searches,
       statistics: new StatisticsService(views, searches),
       events: new EventFeed(this.#node, this.#eventReader, visibility),
@@ -316,6 +342,11 @@ export class TraceStore {
    */
   getDeletionSearches(visibility: Visibility): SearchService {
     return this.#createReadApi(visibility, this.cluster.policy?.record.preUpgradeIndex ?? Infinity).searches;
+  }
+
+  /** Runs a long query with access to all spans. */
+  runLong<Result>(control: QueryControl, read: (reads: NodeReadApi) => Promise<Result>): Promise<Result> {
+    return this.#createReadApi(Visibility.all).runLong(control, read);
   }
 
   /** Returns the read operations for a client. Every result is computed as if no other tenants and services existed. */

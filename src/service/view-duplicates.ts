@@ -13,6 +13,7 @@ import type { DuplicateMarker } from '../replication/maintenance/duplicate-marke
 import type { SpanTimes } from '../store/blocks/block-summary.ts';
 import { DuplicateFinder, type DuplicateSource } from '../store/index/duplicate-finder.ts';
 import { WindowDuplicates } from '../store/index/duplicate-marks.ts';
+import { listStartRanges } from '../store/index/far-runs.ts';
 import type { SearchableWindow } from '../store/index/searchable-window.ts';
 import { PackedBlock } from '../store/packs/packed-block.ts';
 import { readEntryKeys, readPackedKeys } from '../store/segments/span-keys.ts';
@@ -30,6 +31,8 @@ interface RaftDuplicateOptions {
   readonly marker: Pick<DuplicateMarker, 'waitUntilMarked'>;
   readonly limiter: Limiter;
   readonly getDeadlineMs: () => number;
+  /** Whether to wait even if many older windows are unmarked, as after an upgrade. */
+  readonly awaitsBackfill: boolean;
   /** Returns the current base of the log. */
   readonly getBase: () => LogIndex;
 }
@@ -37,7 +40,7 @@ interface RaftDuplicateOptions {
 /** Must be called as the log is pinned. */
 export function createRaftDuplicateReader(
   { windows, afterIndex }: Log,
-  { marker, limiter, getDeadlineMs, getBase }: RaftDuplicateOptions,
+  { marker, limiter, getDeadlineMs, awaitsBackfill, getBase }: RaftDuplicateOptions,
 ): PinnedLog['readDuplicates'] {
   const markedWhenPinned = new Map<SearchableWindow['duplicates'], number>();
   for (const { duplicates, last } of windows)
@@ -51,7 +54,7 @@ export function createRaftDuplicateReader(
 
   return async (window) => {
     const { duplicates, last, readDuplicateMarks } = window;
-    if (duplicates.markedThrough < last) await marker.waitUntilMarked(window, getDeadlineMs());
+    if (duplicates.markedThrough < last) await marker.waitUntilMarked(window, getDeadlineMs(), awaitsBackfill);
     const pinned = markedWhenPinned.get(duplicates);
     return {
       markedThrough: pinned !== undefined && mayCopyExpiredSpan(window) ? pinned : duplicates.markedThrough,
@@ -64,7 +67,7 @@ export function createRaftDuplicateReader(
 }
 
 const shareStartTime = (a: SpanTimes, b: SpanTimes): boolean =>
-  [a.near, a.far].some((x) => [b.near, b.far].some((y) => x.min <= y.max && y.min <= x.max));
+  listStartRanges(a).some((x) => listStartRanges(b).some((y) => x.min <= y.max && y.min <= x.max));
 
 type Log = Omit<PinnedLog, 'readDuplicates'>;
 type Platform = Pick<ReadView, 'clock' | 'codec' | 'executor'>;

@@ -498,6 +498,17 @@ describe('connections', () => {
     await limitedNode.stop();
   });
 
+  test('keeps the connection open after a body that slightly exceeds the limit, so that the error arrives', async () => {
+    const limitedNode = await TestNode.start({ requestBytesMax: 100_000 });
+    const head = 'POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-type: application/json\r\n';
+    const socket = connect(limitedNode.node.http.port, '127.0.0.1');
+    const responses = receiveAll(socket);
+    socket.write(`${head}content-length: 190000\r\n\r\n${' '.repeat(190_000)}`);
+    socket.end(`${head}content-length: 2\r\n\r\n{}`);
+    expect(await responses).toMatch(/^HTTP\/1.1 413 .*HTTP\/1.1 200 /s);
+    await limitedNode.stop();
+  });
+
   test.each([
     ['gzip', gzipSync],
     ['zstd', zstdCompressSync],

@@ -145,7 +145,7 @@ describe('MCP', () => {
     const comparison = await callTool('compare_traces', { traceId, otherTraceId: deriveTraceId('crash') });
     expect(comparison).toMatch(/First: .*, 1 span, .*Second: .*, 0 spans/);
     expect(comparison).not.toContain('missing span');
-    expect(await callTool('find_traces', { query: 'exception.type=Segfault' })).toMatch(/log records only$/);
+    expect(await callTool('find_traces', { query: 'exception.type=Segfault' })).toMatch(/log records only$/m);
   });
 });
 

@@ -74,6 +74,8 @@ test.each([
   ['{"searches": [{}], "searches": []}', 'set again'],
   ['{"searches": [{"query": "error"}]}', 'searches[0].name'],
   ['{"searches": [\n{"name": "a", "query": "{error"}]}', 'line 2: searches[0].query'],
+  ['{"charts": [{"name": "a", "url": "/ui/map"}]}', 'charts[0].url'],
+  ['{"charts": [{"name": "a", "url": "/ui/explore?q={error"}]}', 'charts[0].url is invalid'],
   ['{"logUrlTemplate": "javascript:alert(1)"}', 'https://'],
   ['{"logUrlTemplate": "https://{service}.example/"}', 'host name'],
   ['{"logUrlTemplate": "https://me:secret@logs.example/"}', 'credentials'],
@@ -87,4 +89,13 @@ test('warns about a misspelled placeholder', () => {
   const warnings: string[] = [];
   parseTeamSettings('{"logUrlTemplate": "https://logs.example/{trace_id}"}', (message) => void warnings.push(message));
   expect(warnings).toEqual([expect.stringContaining('{traceId}')]);
+});
+
+test('a chart keeps only the parameters of its link, and reaches only the readers of its tenant', () => {
+  const charts = [
+    { name: 'Revenue', url: 'https://traces.example/q/ui/explore?tenant=prod&by=merchant&range=yesterday' },
+  ];
+  const lookup = parseTeamSettings(JSON.stringify({ tenants: [{ name: 'prod', charts }] }));
+  expect(lookup(new Set(['prod'])).charts).toEqual([{ name: 'Revenue', parameters: 'by=merchant&range=yesterday' }]);
+  expect(lookup(new Set(['test'])).charts).toBeUndefined();
 });

@@ -45,6 +45,7 @@ export class TestNode {
       toolPorts = {},
       serviceGraph = false,
       selfTraces = null,
+      maxQueryMs = 1_800_000,
       maxConnectionAgeMs = 300_000,
       nats = null,
       prices = null,
@@ -74,6 +75,7 @@ export class TestNode {
           | 'tenantBytesPerSecond'
           | 'audit'
           | 'maxConnectionAgeMs'
+          | 'maxQueryMs'
           | 'nats'
           | 'packAfterMs'
           | 'prices'
@@ -106,6 +108,7 @@ export class TestNode {
         peer: ephemeralAddress,
         corsOrigins: [shopOrigin],
         maxConnectionAgeMs,
+        maxQueryMs,
         auth,
         oidc,
         trustsTenantHeader,

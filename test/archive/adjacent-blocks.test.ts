@@ -65,7 +65,8 @@ class FakeLeader {
   async expire(): Promise<void> {
     const { archivedTo, base, read, windows } = this;
     const retention = new RetentionEnforcer({
-      retention: { ageMs: 1, bytes: null },
+      getLimits: () => ({ ageMs: 1, bytes: null }),
+      listSizeCutoffs: () => [],
       trimIntervalMs: 0,
       clock: { monotonicMs: () => 0 },
       index: { windows },

@@ -1,6 +1,6 @@
 /**
  * No operation destroys a span of a held trace (rule J10 in docs/protocol.md). Restores, recoveries and take-overs are
- * in test/cli/offline/inherited-state.test.ts, and accepted files in process/held-and-shared-traces.test.ts.
+ * in test/recovery/inherited-state.test.ts, and accepted files in process/held-and-shared-traces.test.ts.
  */
 import { describe, expect, test, vi } from 'vitest';
 import { asIndex } from '../../src/raft/types.ts';

@@ -365,13 +365,18 @@ test('the journal drops old hold records, and a restarted node still has all act
   }
 });
 
-test('a follower without retention limits reports unprotected spans if the leader trims the log', async () => {
+test('a follower without retention limits reports unprotected spans if the cluster has a limit', async () => {
   const cluster = new HoldCluster(new MemoryWorker(), { retention: { ageMs: 30_000, bytes: null } });
   await cluster.startAll();
   const { follower } = cluster;
   await cluster.scheduler.complete(follower.stop());
   cluster.retention = undefined;
   await cluster.start(follower);
+  const other = cluster.nodes.find((node) => node !== follower && node !== cluster.leader) as ClusterNode;
+  await cluster.runFor(2_000);
+  await cluster.scheduler.complete(other.stop());
+  Object.assign(other, { retention: { ageMs: 30_000, bytes: null }, policy: { policyConfirmations: ['retention:2'] } });
+  await cluster.start(other);
   await cluster.waitUntilCaughtUp();
   await cluster.write(follower, [2]);
   await cluster.runFor(60_000);

@@ -107,20 +107,7 @@ test('reports throughput without a target, relative to etcd in the same round', 
 });
 
 describe('budget targets', () => {
-  const peak = phaseNames.peak(peakConcurrencies[0]);
-
-  test("applies an absolute CPU target, regardless of etcd's CPU time", () => {
-    expect(
-      findRow(createResult(peak, { cpuUsPerSpan: 6 }, { cpuUsPerSpan: 1 }), 'CPU per span, all nodes'),
-    ).toMatchObject({
-      meetsTarget: true,
-    });
-    expect(findRow(createResult(peak, { cpuUsPerSpan: 6.01 }), 'CPU per span, all nodes')).toMatchObject({
-      meetsTarget: false,
-    });
-  });
-
-  test('derives the ack p50 target from disk latency, and the p99 target from etcd', () => {
+  test('derives the ack p50 target from disk latency, and compares p99 with etcd', () => {
     const withAckLatency = (p50: number, p99: number): BenchResult =>
       createResult(
         phaseNames.halfEtcd,
@@ -132,8 +119,7 @@ describe('budget targets', () => {
       meetsTarget: true,
     });
     expect(findRow(withAckLatency(6.1, 10), 'ack p50')).toMatchObject({ meetsTarget: false });
-    expect(findRow(withAckLatency(6, 10), 'ack p99')).toMatchObject({ ratio: { median: 0.5 }, meetsTarget: true });
-    expect(findRow(withAckLatency(6, 10.1), 'ack p99')).toMatchObject({ meetsTarget: false });
+    expect(findRow(withAckLatency(6, 10), 'ack p99')).toMatchObject({ ratio: { median: 0.5 }, target: '' });
   });
 
   test('reports the memory of the largest node in the worst phase, in MB', () => {

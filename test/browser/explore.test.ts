@@ -112,12 +112,54 @@ test('zooms in on a drag, and opens the traces of a point or a heatmap cell', as
   await page.close();
 });
 
+test('charts an unfinished result, and cancels and repeats its query', async () => {
+  const page = await browser.open(`${node.url}/ui/explore?${range}`);
+  await page.getByText('without sampling').waitFor();
+  // Playwright cannot stream a response, so the page turns its next result into a progress line.
+  await page.evaluate(`{
+    const realFetch = fetch;
+    window.fetch = async (path, options) => {
+      if (!path.includes('timeout=max')) return realFetch(path, options);
+      window.fetch = realFetch;
+      const partial = await (await realFetch(path.replace('timeout=max', ''))).json();
+      const line = JSON.stringify({ isPart: true, progress: { fraction: 0.4, remainingMs: 9000 }, partial });
+      const start = (stream) => {
+        stream.enqueue(new TextEncoder().encode(line + '\\n'));
+        options.signal.onabort = () => stream.error(options.signal.reason);
+      };
+      return new Response(new ReadableStream({ start }));
+    };
+  }; undefined`);
+  await page.getByLabel('Step').selectOption('5m');
+  await page.getByText('40%, about 9 s left').waitFor();
+  await page.getByText('Incomplete: based on only 120 spans').waitFor();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  await page.getByRole('button', { name: 'Cancel' }).click();
+  await page.getByText('The query was cancelled. The result shown is unfinished.').waitFor();
+  await page.getByRole('button', { name: 'Run again' }).click();
+  await page.getByText('without sampling').waitFor();
+  expect(await page.getByText('unfinished').count()).toBe(0);
+  await page.close();
+});
+
+test('offers an estimate if the exact query needs too much memory', async () => {
+  const page = await browser.open('about:blank');
+  const error = { code: 'bad-request', message: 'too many distinct values', canEstimate: true };
+  await page.route(/\/aggregate\?(?!.*estimate=true)/, (route) => route.fulfill({ json: { error } }));
+  await page.goto(`${node.url}/ui/explore?measure=traces&${range}`);
+  await page.getByRole('button', { name: 'Show an estimate' }).click();
+  await page.getByRole('button', { name: 'Count exactly' }).click();
+  expect(await page.getByRole('alert').textContent()).toContain('Too many distinct values');
+  await page.close();
+});
+
 test('claims that no spans match only after a complete search', async () => {
   const page = await browser.open(`${node.url}/ui/explore?q=error&over=134000000&${range}`);
   await page.getByText('No spans match').waitFor();
   await page.getByText('over 134 ms').waitFor();
   await page.route('**/api/v1/aggregate?*', async (route) => {
-    const body = (await (await route.fetch()).json()) as AggregateResponse;
+    const lines = (await (await route.fetch()).text()).trim().split('\n');
+    const body = JSON.parse(lines.at(-1) ?? '') as AggregateResponse;
     const notSearched = [{ fromMs, toMs: fromMs + minuteMs, reason: 'timeout' }];
     await route.fulfill({ json: { ...body, isComplete: false, notSearched, warnings: ['The query timed out.'] } });
   });
@@ -125,5 +167,27 @@ test('claims that no spans match only after a complete search', async () => {
   await page.getByText('The query timed out.').waitFor();
   await page.getByText('Not fully searched').waitFor();
   expect(await page.getByText('No spans match').count()).toBe(0);
+  await page.close();
+});
+
+test('saves a chart, downloads its series, and keeps its time range on other pages', async () => {
+  const page = await browser.open(`${node.url}/ui/explore?${range}&by=tenant.id&limit=1`);
+  await page.getByText('Saved', { exact: true }).click();
+  await page.getByLabel('Name', { exact: true }).fill('Offers');
+  await page.getByRole('button', { name: 'Save chart' }).click();
+  await page.keyboard.press('Escape');
+  const [download] = await Promise.all([page.waitForEvent('download'), page.getByText('Download time series').click()]);
+  expect(await readFile(await download.path(), 'utf8')).toMatch(/^\uFEFFtime,tenant.id,count\r\n[^]*,elm,[^]*,oak,/);
+  const { from, to } = getParameters(page);
+  for (const name of ['Services', 'Cluster', 'Explore'])
+    await page.getByRole('navigation', { name: 'Main' }).getByText(name).click();
+  expect(getParameters(page)).toEqual({ from, to });
+  await page.getByText('Custom', { exact: true }).click();
+  await page.getByRole('button', { name: 'Last month' }).click();
+  await page.getByRole('heading', { name: /last month \(.+\)$/ }).waitFor();
+  await page.reload();
+  await page.getByText('Saved', { exact: true }).click();
+  await page.getByRole('button', { name: 'Offers', exact: true }).click();
+  expect(getParameters(page)).toEqual({ from, to, step: '1m', by: 'tenant.id', limit: '1' });
   await page.close();
 });

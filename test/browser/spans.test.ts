@@ -89,6 +89,7 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   await page.getByText('Columns', { exact: true }).click();
   await page.getByLabel('Attribute', { exact: true }).fill('card');
   await page.keyboard.press('Enter');
+  await page.waitForURL(/columns=card/);
   // The menu closes on a click elsewhere.
   await page.getByRole('button', { name: 'Longest' }).click();
   expect(await page.getByLabel('Attribute', { exact: true }).isVisible()).toBe(false);
@@ -106,7 +107,8 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   ]);
   const lines = (await readFile(await file.path(), 'utf8')).trimEnd().split('\r\n');
   expect(lines).toHaveLength(31);
-  expect(lines[1]).toMatch(new RegExp(`,shop,Pay,39,false,${'b'.repeat(16)},0{30}30,card29$`));
+  // An export is in order of time, whatever the order of the list.
+  expect(lines.at(-1)).toMatch(new RegExp(`,shop,Pay,39,false,${'b'.repeat(16)},0{30}30,card29$`));
   await rows.first().click();
   await page.getByRole('complementary', { name: 'Span details' }).getByText('card29').waitFor();
   await page.goBack();

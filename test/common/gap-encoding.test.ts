@@ -1,29 +1,41 @@
-/**
- * The `quorate-partial` header lists both missing cells and reason keywords, such as `archive`. A cell can have the
- * same name as a keyword.
- */
+/** Gaps keep their kind and parameters in headers and fields. */
 import { expect, test } from 'vitest';
-import { formatGapHeaders, listMissingCells, parseGapHeaders } from '../../src/common/gap-encoding.ts';
-import type { Gap } from '../../src/common/gaps.ts';
+import { formatGapFields, formatGapHeaders, parseGapFields, parseGapHeaders } from '../../src/common/gap-encoding.ts';
+import { type Gap, toFaultGaps } from '../../src/common/gaps.ts';
+import { readGapDescriptions } from '../tooling/references/gap-descriptions.ts';
 
-test.each(['b', 'archive', 'limit', 'sample', 'archive-eu'])('a missing cell named %s is reported once', (cell) => {
-  const gaps: Gap[] = [{ kind: 'more-pages' }, { kind: 'cell-unreachable', cell }];
-  expect(parseGapHeaders(new Headers(formatGapHeaders(gaps)))).toEqual(gaps);
+const examples: Gap[] = Object.values(readGapDescriptions).map(({ example }) => example);
+
+test('every kind survives a round trip, alone and with the others', () => {
+  for (const gaps of [[], ...examples.map((gap) => [gap]), examples]) {
+    expect(parseGapHeaders(new Headers(formatGapHeaders(gaps)))).toEqual(gaps);
+    expect(parseGapFields(formatGapFields(gaps))).toEqual(gaps.filter(({ kind }) => kind !== 'more-pages'));
+    expect(formatGapFields(gaps).gaps?.join(', ')).toBe(formatGapHeaders(gaps)['quorate-gaps']);
+  }
 });
 
-test('an archive failure is still reported if a cell named archive is missing', () => {
-  const gaps: Gap[] = [{ kind: 'archive-unreachable' }, { kind: 'cell-unreachable', cell: 'archive' }];
-  expect(formatGapHeaders(gaps)).toEqual({ 'quorate-partial': 'archive, archive, cell:archive' });
+test('a parameter can contain the separators', () => {
+  const gaps = toFaultGaps([{ name: 'spans/date=1/a, b; c&d+%é.parquet', problem: 'cold', reason: '' }]);
   expect(parseGapHeaders(formatGapHeaders(gaps))).toEqual(gaps);
 });
 
-test('a faulty file does not hide an outage', () => {
-  const fault = { name: 'spans/a.parquet', problem: 'corrupt', reason: '' } as const;
-  const headers = formatGapHeaders([{ kind: 'faulty-file', fault }, { kind: 'archive-unreachable' }]);
-  expect(parseGapHeaders(headers)).toEqual([{ kind: 'archive-unreachable' }]);
+test.each(['future; x=1', 'cell-gone', 'not-searched; reason=%'])(
+  'the item "%s" stays a gap, and is passed on',
+  (item) => {
+    const gaps = parseGapHeaders({ 'quorate-gaps': item });
+    expect(gaps).toEqual([{ kind: 'unrecognized', item }]);
+    expect(formatGapHeaders(gaps)['quorate-gaps']).toBe(item);
+  },
+);
+
+test('the header lists five faulty files, and the fields list all of them with their reasons', () => {
+  const faults = Array.from({ length: 9 }, (_, i) => ({ name: `f${i}`, problem: 'cold', reason: 'why' }) as const);
+  const gaps: Gap[] = [{ kind: 'expired' }, ...toFaultGaps(faults)];
+  expect(parseGapHeaders(formatGapHeaders(gaps))).toHaveLength(6);
+  expect(parseGapFields(formatGapFields(gaps))).toEqual(gaps);
 });
 
-test('keywords are not reported as cells', () => {
-  expect(listMissingCells({ 'quorate-partial': 'archive, limit, sample' })).toEqual([]);
-  expect(listMissingCells(new Headers())).toEqual([]);
+test('the headers and fields of 1.0.0 are still parsed', () => {
+  expect(parseGapHeaders({ 'quorate-partial': 'expired', 'quorate-lost': 'true' })).toEqual([{ kind: 'lost' }]);
+  expect(parseGapFields({ expired: true, lost: true })).toEqual([{ kind: 'lost' }]);
 });

@@ -64,6 +64,7 @@ describe('flags and variables', () => {
     ['archive-keep', 'a|b=400d,*=7d@staging'],
     ['archive-keep', ['*=30d', 'pay=400d,*=60d']],
     ['archive', 's3:/traces'],
+    ['archive', 'user@nas:/traces'],
     ['audit', 'stdout'],
     ['data', '~/quorate'],
     ['retention', '7d,30d'],

@@ -49,8 +49,10 @@ const candidates: readonly (readonly [RegExp, readonly string[]])[] = [
   [/FILE|DIR/, ['/srv/a', '/srv/my files/b']],
   [/^AGE/, ['7d', '30d']],
   [/^TIME/, ['2026-12-21T13:52Z', '2026-12-22 10:00 UTC']],
+  [/^RANGE/, ['yesterday', 'last-month']],
+  [/^ZONE/, ['UTC', 'Europe/Berlin']],
   [/SIZE|BYTES/, ['64KiB', '128KiB', '2MiB', '50MB']],
-  [/NUMBER|PORT|INDEX/, ['5', '12', '100', '4000']],
+  [/NUMBER|PORT|INDEX/, ['5', '12', '100', '4000', '9000']],
   [/^ROLE/, ['read', 'write']],
   [/^[A-Z]/, ['cart', 'user.email', 'eu-west']],
 ];
@@ -95,8 +97,9 @@ describe.for(settings)('--$name $setting.placeholder', ({ name, setting }) => {
       expect(read(name, setting, 'file', [wrong]).reports).not.toEqual([]);
   });
 
-  // `recover` opens each directory, and reports one that does not exist. `token create` validates the finished entry.
-  if (placeholder === 'DIR,...' || name === 'writes') return;
+  // `recover` and `trace delete` open each location, and report one that does not exist. `token create` validates the
+  // finished entry.
+  if (/^DIR.*,\.{3}$/.test(placeholder) || name === 'writes') return;
 
   test('separators and punctuation are understood or reported', () => {
     const punctuation = fc.string({ unit: fc.constantFrom(' ', '#', '"', "'", ',', '=', 'a', '\n'), maxLength: 8 });

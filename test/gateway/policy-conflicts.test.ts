@@ -22,7 +22,7 @@ test.each([
       onStatus: () => undefined,
     });
     onTestFinished(() => member.close());
-    const policy = { conflicts: [{ node, settings: [setting] }] };
+    const policy = { settings: [], conflicts: [{ node, settings: [setting], message: '' }] };
     member.status = {
       id: 'n1',
       clusterId: 'c',

@@ -33,6 +33,7 @@ export class TestGateway {
         corsOrigins: [],
         logs: (config.signalForwarding?.logs ?? null) === null ? 'all' : 'off',
         signalForwarding: { metrics: null, logs: null },
+        maxQueryMs: 1_800_000,
         maxConnectionAgeMs: 300_000,
         auth: null,
         oidc: null,

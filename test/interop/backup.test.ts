@@ -18,6 +18,7 @@ import {
 } from '../support/keyword-traces.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
+import { fullSizeTest } from '../support/reduced-size.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { BucketProxy } from './bucket-proxy.ts';
@@ -150,7 +151,7 @@ test('restores all spans, holds and deletions after the backup was killed repeat
   expect(await listProduction()).toEqual(production);
 });
 
-test('--until gives the same result from an unversioned bucket as from a directory', async ({ skip }) => {
+fullSizeTest('--until gives the same result from an unversioned bucket as from a directory', async ({ skip }) => {
   const { directory, quorate, backUp, restore } = await setUp(skip, { isVersioned: false });
   const { url } = await startNode();
   const copy = join(directory, 'backup');
@@ -171,21 +172,24 @@ test('--until gives the same result from an unversioned bucket as from a directo
     }
 });
 
-test('one run removes a deleted trace from all versions, and downloads only the affected file', async ({ skip }) => {
-  const { proxy, backUp, findKeywordsInVersions } = await setUp(skip);
-  const { url } = await startNode();
-  for (const keyword of keywords) {
-    await sendKeywordTrace(url, keyword);
-    await backUp(url);
-  }
-  expect(await findKeywordsInVersions()).toEqual(keywords);
-  await deleteKeywordTrace(url, charles);
-  expect(await backUp(url)).toContain('Purged deleted traces from 1 file');
-  expect(await findKeywordsInVersions()).toEqual([ada, grace]);
-  expect(new Set(proxy.requests.filter((request) => /^GET [^?]*\.log$/.test(request))).size).toBe(1);
-});
+fullSizeTest(
+  'one run removes a deleted trace from all versions, and downloads only the affected file',
+  async ({ skip }) => {
+    const { proxy, backUp, findKeywordsInVersions } = await setUp(skip);
+    const { url } = await startNode();
+    for (const keyword of keywords) {
+      await sendKeywordTrace(url, keyword);
+      await backUp(url);
+    }
+    expect(await findKeywordsInVersions()).toEqual(keywords);
+    await deleteKeywordTrace(url, charles);
+    expect(await backUp(url)).toContain('Purged deleted traces from 1 file');
+    expect(await findKeywordsInVersions()).toEqual([ada, grace]);
+    expect(new Set(proxy.requests.filter((request) => /^GET [^?]*\.log$/.test(request))).size).toBe(1);
+  },
+);
 
-test('a deletion is incomplete for as long as Object Lock protects an old version', async ({ skip }) => {
+fullSizeTest('a deletion is incomplete for as long as Object Lock protects an old version', async ({ skip }) => {
   const { client, backUp, spawnBackup, listVersions, findKeywordsInVersions } = await setUp(skip);
   const { url } = await startNode();
   await sendKeywordTrace(url, ada);
@@ -256,12 +260,16 @@ test('a pruned backup restores its holds and deletions, and the held trace is re
   await backUp(url);
   await sendKeywordTrace(url, grace);
   await waitForArchive(2);
-  await eventually('a file to be pruned', async () => (await backUp(url, '--keep', '1s')).includes('Pruned'));
+  await eventually('a file to be pruned', async () =>
+    (await backUp(url, '--keep', '1s', '--prune-unexpired')).includes('Pruned'),
+  );
   expect(await findKeywordsInVersions()).not.toContain(charles);
   await node.stop();
   await quorate('backup', 'verify', location);
   rmSync(node.data, { recursive: true });
-  expect(await quorate('restore', '--from', location, '--data', node.data)).not.toMatch(/may be lost|entries 1 to/);
+  expect(await quorate('restore', '--from', location, '--data', node.data)).toMatch(
+    /^may be lost: .* the backup starts after them/m,
+  );
   await node.start();
   await sendKeywordTrace(url, ada);
   expect(await findKeywordTraces(url, keywords)).toEqual([charles, grace]);
@@ -307,32 +315,35 @@ function expectAlerts(
   expect(status, stdout + stderr).toBe(0);
 }
 
-test('an unreachable bucket triggers the alert, the backup catches up afterward, and a lost file is a gap', async ({
-  skip,
-}) => {
-  const { client, proxy, spawnBackup, restore, listVersions } = await setUp(skip);
-  const { url } = await startNode();
-  const address = `127.0.0.1:${await allocatePort()}`;
-  await sendKeywordTrace(url, ada);
-  const backup = spawnBackup(url, '--every', '1s', '--metrics', address);
-  const waitForRun = async (text: string): Promise<Record<string, number>> => {
-    backup.output = '';
-    await eventually(text, async () => backup.output.includes(text));
-    return scrape(address);
-  };
-  await waitForRun('backup complete');
-  proxy.intercept = () => false;
-  const failed = await waitForRun('is unreachable');
-  await sendKeywordTrace(url, charles);
-  const failedAgain = await waitForRun('is unreachable');
-  expect(failedAgain['quorate_backup_failures_total']).toBeGreaterThan(1);
-  expectAlerts(failedAgain, ['QuorateBackupStale'], 15, failed);
-  proxy.intercept = () => true;
-  expectAlerts(await waitForRun('backup complete'), [], 15, failedAgain);
-  expect(await findKeywordTraces((await startNode((await restore()).data)).url, keywords)).toEqual([ada, charles]);
+fullSizeTest(
+  'an unreachable bucket triggers the alert, the backup catches up afterward, and a lost file is copied again',
+  async ({ skip }) => {
+    const { client, proxy, spawnBackup, restore, listVersions } = await setUp(skip);
+    const { url } = await startNode();
+    const address = `127.0.0.1:${await allocatePort()}`;
+    await sendKeywordTrace(url, ada);
+    const backup = spawnBackup(url, '--every', '1s', '--metrics', address);
+    const waitForRun = async (text: string): Promise<Record<string, number>> => {
+      backup.output = '';
+      await eventually(text, async () => backup.output.includes(text));
+      return scrape(address);
+    };
+    await waitForRun('backup complete');
+    proxy.intercept = () => false;
+    const failed = await waitForRun('is unreachable');
+    await sendKeywordTrace(url, charles);
+    const failedAgain = await waitForRun('is unreachable');
+    expect(failedAgain['quorate_backup_failures_total']).toBeGreaterThan(1);
+    expectAlerts(failedAgain, ['QuorateBackupStale'], 15, failed);
+    proxy.intercept = () => true;
+    expectAlerts(await waitForRun('backup complete'), [], 15, failedAgain);
+    expect(await findKeywordTraces((await startNode((await restore()).data)).url, keywords)).toEqual([ada, charles]);
 
-  await client.fetch((await listVersions()).find((version) => version.includes('.log?')) ?? '', { method: 'DELETE' });
-  expectAlerts(await waitForRun('is missing'), ['QuorateBackupGap'], 15);
-  backup.child.kill('SIGTERM');
-  expect(await backup.exited).toEqual([0, null]);
-});
+    await client.fetch((await listVersions()).find((version) => version.includes('.log?')) ?? '', { method: 'DELETE' });
+    await waitForRun('has been copied again');
+    await waitForRun('backup complete');
+    expect(await findKeywordTraces((await startNode((await restore()).data)).url, keywords)).toEqual([ada, charles]);
+    backup.child.kill('SIGTERM');
+    expect(await backup.exited).toEqual([0, null]);
+  },
+);

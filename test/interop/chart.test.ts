@@ -228,6 +228,63 @@ test("backup.to adds one monitored backup pod, with the members' credentials", a
   expect(helm(['install', 'quorate', chart, ...flags])).toMatchObject({ status: 0, stderr: '' });
 });
 
+/** Renders a release with a backup. */
+function renderWithBackup(helm: string, values: { readonly backup?: object } & Record<string, unknown>): Manifest[] {
+  const path = join(directory, 'backup-values.json');
+  writeFileSync(path, JSON.stringify({ ...values, backup: { to: 's3://backups/quorate', ...values.backup } }));
+  return parseManifests(renderChart(helm, 'quorate', chart, `--values=${path}`));
+}
+
+test('an upgrade stops the old backup pod before it replaces the members', async ({ skip }) => {
+  const helm = join(await installKubernetes(skip), 'helm');
+  // Helm renders the objects in the order in which it applies them.
+  const workloads = renderWithBackup(helm, { image: 'quorate:1.1.0' }).filter(({ kind }) =>
+    ['Deployment', 'StatefulSet'].includes(kind),
+  );
+  const template = { spec: { containers: [{ image: 'quorate:1.1.0' }] } };
+  expect(workloads).toMatchObject([
+    { metadata: { name: 'quorate-backup' }, spec: { strategy: { type: 'Recreate' }, template } },
+    { metadata: { name: 'quorate' }, spec: { template } },
+  ]);
+});
+
+test('backup.image upgrades only the backup, and cannot be left behind by the members', async ({ skip }) => {
+  const helm = join(await installKubernetes(skip), 'helm');
+  const render = (image: string, backupImage: string): Record<string, Manifest> =>
+    normalize(renderWithBackup(helm, { image, backup: { image: backupImage } }));
+  const before = render('registry:5000/quorate:1.9.0', '');
+  const after = render('registry:5000/quorate:1.9.0', 'registry:5000/quorate:1.10.0');
+  expect(after['StatefulSet quorate']).toEqual(before['StatefulSet quorate']);
+  expect(JSON.stringify(after['Deployment quorate-backup'])).toBe(
+    JSON.stringify(before['Deployment quorate-backup']).replace('1.9.0', '1.10.0'),
+  );
+  expect(() => render('quorate:1.10.0', 'quorate:v1.9.0@sha256:00')).toThrow('is older than image');
+  expect(() => render('quorate:1.10.0', 'quorate:latest')).not.toThrow();
+});
+
+test("the backup pod may share a member's machine, and can have its own affinity", async ({ skip }) => {
+  const helm = join(await installKubernetes(skip), 'helm');
+  const required = 'requiredDuringSchedulingIgnoredDuringExecution';
+  const avoid = (name: string): object => ({
+    topologyKey: 'kubernetes.io/hostname',
+    labelSelector: { matchLabels: { 'app.kubernetes.io/name': name } },
+  });
+  const nodeAffinity = {
+    [required]: { nodeSelectorTerms: [{ matchExpressions: [{ key: 'ssd', operator: 'Exists' }] }] },
+  };
+  const affinity = { nodeAffinity, podAntiAffinity: { [required]: [avoid('quorate'), avoid('kafka')] } };
+  const path = 'spec.template.spec.affinity';
+  const inherited = normalize(renderWithBackup(helm, { affinity, gateways: 1 }));
+  expect(inherited['StatefulSet quorate']).toHaveProperty(path, affinity);
+  expect(inherited['Deployment quorate-gateway']).toHaveProperty(path, affinity);
+  expect(inherited['Deployment quorate-backup']).toHaveProperty(path, {
+    nodeAffinity,
+    podAntiAffinity: { [required]: [avoid('kafka')] },
+  });
+  const replaced = normalize(renderWithBackup(helm, { affinity, backup: { affinity: { nodeAffinity } } }));
+  expect(replaced['Deployment quorate-backup']).toHaveProperty(path, { nodeAffinity });
+});
+
 test('renders pods without a fixed user or group, for OpenShift', async ({ skip }) => {
   const ids = ['runAsUser', 'runAsGroup', 'fsGroup'].map((name) => `podSecurityContext.${name}=null`);
   const text = renderChart(

@@ -1,14 +1,9 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { MiB } from '../../src/common/units.ts';
 import { TaskTimeoutError, WorkerCrashError } from '../../src/platform/compute.ts';
 import { runSync } from '../../src/platform/executor.ts';
 import { realClock } from '../../src/platform/real/clock.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../src/platform/real/executor.ts';
-import { computeWorkerCount, readAvailableCores } from '../../src/platform/real/worker-count.ts';
 import { startWorkerThread } from '../../src/platform/real/worker-threads.ts';
 import { sleep } from '../../src/platform/timers.ts';
 import { type WorkerHandle, WorkerPool } from '../../src/platform/worker-pool.ts';
@@ -121,19 +116,4 @@ describe('real threads', () => {
   test('a task fails if no thread can start', async () => {
     await expect(createPool('missing.js').run(countTask, 1)).rejects.toThrow(WorkerCrashError);
   });
-});
-
-test.each<[Record<string, string>, number, number]>([
-  [{}, 65_536, 16],
-  [{ 'cpu.max': 'max 100000\n' }, 1_024, 2],
-  [{ 'cpu.max': '400000 100000\n' }, 65_536, 3],
-  [{ 'cpu.max': '50000 100000\n' }, 65_536, 1],
-  [{ 'cpu/cpu.cfs_quota_us': '250000\n', 'cpu/cpu.cfs_period_us': '100000\n' }, 65_536, 2],
-  [{ 'cpu/cpu.cfs_quota_us': '-1\n', 'cpu/cpu.cfs_period_us': '100000\n' }, 65_536, 16],
-])('64 cores with the cgroup files %j and %i MiB give %i workers', (files, memoryMiB, expected) => {
-  const root = mkdtempSync(join(tmpdir(), 'quorate-cgroup-'));
-  onTestFinished(() => rmSync(root, { recursive: true }));
-  mkdirSync(join(root, 'cpu'));
-  for (const [name, content] of Object.entries(files)) writeFileSync(join(root, name), content);
-  expect(computeWorkerCount(readAvailableCores(root, 64), memoryMiB * MiB)).toBe(expected);
 });

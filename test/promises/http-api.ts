@@ -12,11 +12,13 @@ import { ConversationGenerator } from '../support/agents/conversation-generator.
 import { getFixtureStartMs } from '../support/fixture-time.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { sendSpans, toNs } from '../support/json-spans.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { describeFields, describeResponse } from './http-responses.ts';
 import { recordRoutes } from './http-routes.ts';
 import { recordMetrics } from './metrics.ts';
 import { pathParameters, queriesByRoute, zipkinSpan } from './requests.ts';
+import { routes } from '../../src/api/v1/routes.ts';
 import { InProcessCluster } from './in-process-cluster.ts';
 import { failoverHeader, gatewayHeader } from '../../src/api/auth/authorizer.ts';
 
@@ -31,6 +33,9 @@ export async function listHttpContract(
     lines.add(`gateway gRPC ${method}`);
   // No response here has this field: a gateway passes it on from older cells (see test/api/query/gaps.test.ts).
   lines.add(`GET /api/v1/traces 200 patternBytes: ${typeof searchPage.shape.patternBytes.parse(1)}`);
+  // These appear only while the watcher is catching up, which can be over before the first request.
+  for (const name of Object.keys(routes.listChanges.response.headers))
+    lines.add(`GET /api/v1/changes 200 header ${name.toLowerCase()}`);
   const describeMetrics = recordMetrics();
   let serverPrefix = '';
   recordRoutes(lines, () => serverPrefix);
@@ -135,6 +140,9 @@ export async function listHttpContract(
     // Another cell may have these spans too, so even the scans of the next round report possible duplicates.
     const headers = { 'content-type': 'application/json', [gatewayHeader]: '1', [failoverHeader]: '1' };
     await fetch(`${firstUrl}/v1/traces`, { method: 'POST', headers, body: reroutedBody });
+    const startNs = toNs(Date.now() - 1_000);
+    const payment = { trace: 'rerouted', id: 'charge', service: 'payment', kind: 2, startNs, endNs: startNs + 1_000n };
+    await sendSpans(firstUrl, [payment], headers);
   };
   const deadlineMs = performance.now() + hangTimeoutMs;
   do await recordReadRoutes();

@@ -46,6 +46,16 @@ export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
   '/api/v1/aggregate': [
     `q=root&by=operation&measure=count&measure=p99&sort=p99&order=asc&limit=1&heatmap=duration&over=1&upTo=99999999999&${rangeParams}`,
     'by=exception.type&q=service:payment&mergeable=false&selectedGroups=1',
+    'range=yesterday&timeZone=Europe/Berlin&step=1d&toInclusive=false&rowPartition=0/1',
+    'measure=traces&estimate=true&groupPartition=0/1&valuePartition=0/1&distinctState=both&maxStateBytes=1000',
+  ],
+  '/api/v1/export/spans': [
+    'q=root&format=csv&column=start&from=now-1h&to=now&over=1&upTo=99999999999',
+    'range=today&timeZone=UTC',
+  ],
+  '/api/v1/export/groups': [
+    'q=root&by=operation&measure=count&sort=count&order=asc&step=1h&from=now-1h&to=now&over=1&upTo=99999999999&estimate=true',
+    'range=today&timeZone=UTC',
   ],
   '/api/v1/turns': [`q=agent:*&over=1&upTo=99999999999&${rangeParams}`, 'after=1'],
   '/api/v1/usage': [`by=agent&q=&${rangeParams}`],

@@ -10,7 +10,7 @@ import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import { createReadView, type PinnedLog } from '../../src/query/read-view.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { hourMs } from '../../src/common/units.ts';
-import { computeSpanHistogram } from '../../src/query/aggregate/span-histogram.ts';
+import { computeSpanHistogram } from '../../src/query/statistics/span-histogram.ts';
 import { readNoDuplicates } from './no-duplicates.ts';
 
 test('counts each span once when a window that shares an hourly rollup has unpurged blocks', async () => {

@@ -1,7 +1,7 @@
 /** Statistics over too many spans return a coarser or a partial result instead of failing. */
 import { expect, test } from 'vitest';
 import { hourMs, MiB, minuteMs } from '../../src/common/units.ts';
-import { computeSpanHistogram } from '../../src/query/aggregate/span-histogram.ts';
+import { computeSpanHistogram } from '../../src/query/statistics/span-histogram.ts';
 import { sumCounts } from '../../src/query/counts.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { createReadView, type PinnedLog, type ScanWindow } from '../../src/query/read-view.ts';

@@ -15,7 +15,7 @@ import type { SearchPageRequest } from '../../src/service/searches.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { PackStore } from '../../src/store/packs/pack-store.ts';
 import { toHex } from '../../src/store/record.ts';
-import { createBackup } from '../cli/offline/simulated-recovery.ts';
+import { createBackup } from '../recovery/simulated-recovery.ts';
 import { type NaiveSpan, parseNaiveSpans } from '../query/naive-search.ts';
 import { generateSpanCondition, generateTraceCondition } from '../query/random-query.ts';
 import { epochMs } from '../sim/platform/clock.ts';

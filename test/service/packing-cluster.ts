@@ -1,11 +1,11 @@
 /** Helpers for simulated clusters whose nodes pack their logs within seconds. */
-import { verifyDirectory } from '../../src/cli/offline/verify-directory.ts';
+import { verifyDirectory } from '../../src/recovery/verify-directory.ts';
 import { minFormatLevelForStateTransfer } from '../../src/raft/format-level.ts';
 import type { PackingStatus } from '../../src/replication/maintenance/packer.ts';
 import { parsePackKey } from '../../src/store/packs/pack-catalog.ts';
 import { packStoreName } from '../../src/store/packs/pack-store.ts';
 import { successorKey } from '../../src/store/record.ts';
-import { bootPlatform } from '../cli/offline/simulated-recovery.ts';
+import { bootPlatform } from '../recovery/simulated-recovery.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './store-cluster.ts';
 
 export const packAfterMs = 500;

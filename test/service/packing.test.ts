@@ -2,11 +2,11 @@
  * When a cluster packs its log, and how packs interact with its other features (rules P1 to P5 in docs/protocol.md).
  */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { recoverDirectory } from '../../src/cli/offline/recover-directory.ts';
-import { planRecovery } from '../../src/cli/offline/recovery-plan.ts';
-import { readRecoverySource } from '../../src/cli/offline/recovery-source.ts';
-import { reindexDirectory } from '../../src/cli/offline/reindex-directory.ts';
-import { restoreBackup } from '../../src/cli/offline/restore-backup.ts';
+import { recoverDirectory } from '../../src/recovery/recover-directory.ts';
+import { planRecovery } from '../../src/recovery/recovery-plan.ts';
+import { readRecoverySource } from '../../src/recovery/recovery-source.ts';
+import { reindexDirectory } from '../../src/recovery/reindex-directory.ts';
+import { restoreBackup } from '../../src/recovery/restore-backup.ts';
 import { KiB } from '../../src/common/units.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { minFormatLevelForPacks, supportedFormatLevels } from '../../src/raft/format-level.ts';
@@ -18,7 +18,7 @@ import { PackStore, packStoreName } from '../../src/store/packs/pack-store.ts';
 import { PackedLogStore } from '../../src/store/packs/packed-log-store.ts';
 import { toHex } from '../../src/store/record.ts';
 import { MemoryWorker } from '../archive/memory-worker.ts';
-import { bootPlatform, createBackup, startSingleNode } from '../cli/offline/simulated-recovery.ts';
+import { bootPlatform, createBackup, startSingleNode } from '../recovery/simulated-recovery.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { SimDiskState } from '../sim/platform/disk-state.ts';
 import { encodeTestExport } from '../store/export-fixtures.ts';

@@ -3,6 +3,7 @@
  * the local log to the Raft log (rule S3 in docs/protocol.md). A suffix of the page token, after `=`, records the end
  * of the local log.
  */
+import { createHash } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import type { SearchPageRequest } from '../../src/service/searches.ts';
@@ -135,12 +136,16 @@ describe.each<[string, Partial<SearchPageRequest>]>([
 
   test.each([0, 1] as const)('continues on node %i with the local blocks of an earlier incarnation', async (index) => {
     const cluster = await startCluster();
-    const [n1] = cluster.nodes;
-    await writeSpan(cluster, n1, 2, 20);
+    const [n1, ...peers] = cluster.nodes;
+    const text = createHash('shake256', { outputLength: 8_192 }).digest('hex');
+    const span = { trace: 2, resource: 'r', scope: 's', text, startNs: 20, endNs: 21 };
+    await cluster.scheduler.complete(n1.runningStore.write(encodeTestExport([span])));
     n1.crash();
     n1.disk.slotFiles.delete('hard-state');
     await cluster.start(n1);
     cluster.network.heal();
+    // The node can rejoin, but cannot replicate its large block before the first page.
+    for (const { id } of peers) cluster.network.cut(n1.id, id, 'large');
     await cluster.runUntil(() => n1.runningStore.ready);
     const token = await readFirstPage(cluster);
     expect(token).toMatch(/=[\da-f]{16}\./);

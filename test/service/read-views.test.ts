@@ -11,7 +11,8 @@ import { type RollupCountsByKey, IndexedNode, nowMs, sumRollups } from '../store
 import { Visibility } from '../../src/query/visibility.ts';
 import type { TimeRangeNs } from '../../src/query/time-range.ts';
 import { limits } from '../../src/common/limits.ts';
-import { ReadResources, ReadViewFactory } from '../../src/service/read-views.ts';
+import { ReadResources } from '../../src/service/read-resources.ts';
+import { ReadViewFactory } from '../../src/service/read-views.ts';
 import type { RaftNode } from '../../src/replication/raft-node.ts';
 import { noPacks } from '../support/no-packs.ts';
 import { MutableTombstoneSet } from '../../src/store/tombstone-set.ts';

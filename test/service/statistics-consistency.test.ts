@@ -1,7 +1,7 @@
 /** Compares the statistics of every node in a cluster with a full scan of the exports that the cluster accepted. */
 import { describe, expect, test } from 'vitest';
 import { asNodeId } from '../../src/raft/types.ts';
-import { createOperationGrouping, serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
+import { createOperationGrouping, serviceGrouping } from '../../src/query/statistics/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
 import { epochMs } from '../sim/platform/clock.ts';

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Limits, limits } from '../../src/common/limits.ts';
 import { minuteMs, nsPerMs } from '../../src/common/units.ts';
 import type { Mode } from '../../src/raft/types.ts';
-import { serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
+import { serviceGrouping } from '../../src/query/statistics/call-rates.ts';
 import { everySpan } from '../../src/query/language/query.ts';
 import { scanSpans, SpanScan } from '../../src/query/scan/span-scan.ts';
 import { createStepsBetween, createStepsWithin } from '../../src/query/scan/time-steps.ts';
@@ -120,19 +120,24 @@ async function getAccuracies(cluster: StoreCluster, { runningStore }: ClusterNod
 }
 const twice = (accuracy: unknown): unknown[] => [accuracy, accuracy];
 
-test('counts a resent export in atMost but not in atLeast, on every node and after a restart', async () => {
+async function expectExactCount(cluster: StoreCluster, node: ClusterNode, spanCount: number): Promise<void> {
+  expect(await getAccuracies(cluster, node)).toEqual(twice('all'));
+  expect((await countSpans(cluster, node))[0]).toBe(spanCount);
+}
+
+test('counts a resent export once, on every node and after a restart', async () => {
   const cluster = await startCluster('cp');
   const [n1, n2, n3] = cluster.nodes;
   await write(cluster, n1, [1, 2]);
   expect(await getAccuracies(cluster, n1)).toEqual(twice('all'));
   await write(cluster, n2, [2]);
   await cluster.waitUntilCaughtUp();
-  for (const node of [n1, n2, n3]) expect(await getAccuracies(cluster, node)).toEqual(twice({ atLeast: 2, atMost: 3 }));
+  for (const node of [n1, n2, n3]) await expectExactCount(cluster, node, 2);
   n3.crash();
   await cluster.start(n3);
   await cluster.waitUntilCaughtUp();
   await write(cluster, n3, [1]);
-  expect(await getAccuracies(cluster, n3)).toEqual(twice({ atLeast: 2, atMost: 4 }));
+  await expectExactCount(cluster, n3, 2);
 });
 
 test.each([
@@ -175,7 +180,7 @@ test('counts an export in atMost but not in atLeast if another cell may also hav
   expect(await getAccuracies(cluster, n1)).toEqual(twice({ atLeast: 1, atMost: 2 }));
 });
 
-test('in mode ap, counts an export that two nodes received once in atLeast, before and after replication', async () => {
+test('in mode ap, counts an export that two nodes received once, before and after replication', async () => {
   const cluster = await startCluster('ap');
   const [n1, n2, n3] = cluster.nodes;
   await write(cluster, n1, [1, 2]);
@@ -185,9 +190,9 @@ test('in mode ap, counts an export that two nodes received once in atLeast, befo
   await cluster.runFor(3_000);
   await write(cluster, n3, [2, 3]);
   expect(n3.runningStore.cluster.unreplicated.blocks).toBe(2);
-  expect(await getAccuracies(cluster, n3)).toEqual(twice({ atLeast: 3, atMost: 4 }));
+  await expectExactCount(cluster, n3, 3);
   await cluster.start(n1, n2);
   await cluster.runUntil(() => n3.runningStore.cluster.unreplicated.blocks === 0);
   await cluster.waitUntilCaughtUp();
-  for (const node of [n1, n2, n3]) expect(await getAccuracies(cluster, node)).toEqual(twice({ atLeast: 3, atMost: 4 }));
+  for (const node of [n1, n2, n3]) await expectExactCount(cluster, node, 3);
 });

@@ -4,6 +4,7 @@
  */
 import type { ArchiveReader } from '../../src/archive/archive-reader.ts';
 import { limits } from '../../src/common/limits.ts';
+import type { LeaderSettings } from '../../src/common/safety-policy.ts';
 import type { Codec } from '../../src/platform/codec.ts';
 import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asNodeId, type Mode, type NodeId } from '../../src/raft/types.ts';
@@ -53,6 +54,9 @@ export class ClusterNode {
   codec: Codec = simCodec;
   /** The flags that the safety policy covers. */
   policy: PolicyOptions = {};
+  /** The retention flags. If undefined, those of the cluster are used. */
+  retention: StoreOptions['retention'];
+  leaderSettings: LeaderSettings = {};
   /** The `--archive` flag. If undefined, the cluster's archive is used. */
   archive: StoreOptions['archive'];
   /** Without a reader, the node rejects searches of the archive. */
@@ -124,7 +128,8 @@ export class ClusterNode {
         scrubRestMs: scrubIntervalMs,
         ...this.#cluster.tuning,
       },
-      ...(this.#cluster.retention === undefined ? {} : { retention: this.#cluster.retention }),
+      retention: this.retention ?? this.#cluster.retention ?? { ageMs: null, bytes: null },
+      getLeaderSettings: () => this.leaderSettings,
       archive: (this.archive === undefined ? this.#cluster.archive : this.archive) ?? null,
       archiveReader: this.archiveReader,
       formats: this.formats,

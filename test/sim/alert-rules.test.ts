@@ -6,8 +6,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { AlertTransition } from '../../src/common/alert-types.ts';
 import { ControlProposer } from '../../src/replication/replica/control-proposer.ts';
-import { readSegment } from '../../src/store/log/log-segment.ts';
-import { createBackup } from '../cli/offline/simulated-recovery.ts';
+import { readLogStream } from '../../src/store/log/log-stream.ts';
+import { createBackup } from '../recovery/simulated-recovery.ts';
 import { AlertCluster, encodeRecord, encodeSpans, toTraceId } from '../service/alerts/alert-cluster.ts';
 import { isDeep } from '../support/depth.ts';
 import { testSeed } from '../support/seeded-random.ts';
@@ -81,7 +81,7 @@ async function runWorkload(cluster: AlertCluster, random: SimRandom, steps: numb
 /** Returns the firings that the log implies, and the traces that still match. The copy of the log omits deleted traces. */
 async function computeExpected(cluster: AlertCluster, items: readonly Item[]) {
   const arrivals: (Item & { readonly timeMs: number })[] = [];
-  const { entries } = await readSegment((await createBackup(cluster, cluster.nodes[0])).read());
+  const { entries } = await readLogStream((await createBackup(cluster, cluster.nodes[0])).read());
   for await (const { kind, payload, timeMs } of entries) {
     const text = kind === 'block' ? Buffer.from(payload).toString('latin1') : '';
     for (const item of items) if (text.includes(item.name)) arrivals.push({ ...item, timeMs });

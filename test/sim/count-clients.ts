@@ -3,11 +3,12 @@
  * rollups and by scanning (invariants Q6 and Q8 in invariants.ts).
  */
 import type { CountAccuracy } from '../../src/common/api-types.ts';
-import { serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
+import { serviceGrouping } from '../../src/query/statistics/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { everySpan, matchName, type SpanCondition } from '../../src/query/language/query.ts';
 import { createStepsWithin, type TimeSteps } from '../../src/query/scan/time-steps.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
+import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
 import { findAccuracyError, isSampled } from './count-accuracy.ts';
 import {
@@ -18,15 +19,22 @@ import {
   type CountedRange,
   serviceAttribute,
 } from './counted-spans.ts';
+import { groupByJoin, longCountExtraMs, runInLaterSlice } from './long-counts.ts';
 import type { SimRandom } from './platform/random.ts';
 
 export interface CountClientsOptions extends ClientOptions {
   readonly random: SimRandom;
-  /** Waits for a response until the client's timeout. Resolves to null on a timeout or a rejection. */
-  readonly awaitResponse: <Result>(target: ClientTarget, response: Promise<Result>) => Promise<Result | null>;
+  /** Waits for a response until `extraMs` after the client's timeout. Resolves to null on a timeout or a rejection. */
+  readonly awaitResponse: <Result>(
+    target: ClientTarget,
+    response: Promise<Result>,
+    extraMs?: number,
+  ) => Promise<Result | null>;
   readonly spans: CountedSpans;
   /** True if blocks are large enough to exceed the limit on distinct span names in their per-minute statistics. */
   readonly hasLargeBlocks: boolean;
+  /** If undefined, the seed decides. */
+  readonly hasLongQueries?: boolean | undefined;
 }
 
 /** The rollups lack attributes, so grouping by one always scans. */
@@ -53,9 +61,14 @@ export class CountClients {
   /** Exports that got no response, and that clients will resend. */
   readonly #pendingRetries: CountedExport[] = [];
   readonly counts = { responses: 0, deduplicated: 0, bounded: 0 };
+  /** Whether some exports look as if another cell may have them too, which leaves their counts with bounds. */
+  readonly #flagsExports: boolean;
+  readonly #hasLongQueries: boolean;
 
   constructor(options: CountClientsOptions) {
     this.#options = options;
+    this.#hasLongQueries = options.hasLongQueries ?? options.random.fork('long queries').below(2) === 0;
+    this.#flagsExports = options.random.fork('flagged exports').below(4) === 0;
   }
 
   /**
@@ -81,7 +94,8 @@ export class CountClients {
     const request = resent ?? spans.createExport(random, hasLargeBlocks && random.below(8) === 0);
     const startMs = scheduler.nowMs;
     spans.onSend(request, target.id);
-    const result = await awaitResponse(target, target.store.write(request.body));
+    const source = this.#flagsExports && random.below(2) === 0 ? { origin: { isSecondTry: true } } : {};
+    const result = await awaitResponse(target, target.store.write(request.body, source));
     if (result === null) this.#pendingRetries.push(request);
     else if (result.mode === 'cp' && !spans.isCommitted(request))
       reportViolation(
@@ -106,7 +120,9 @@ export class CountClients {
 
   /** A final check that all duplicates get marked. Resolves to null unless the node reports an exact count. */
   async countExactly(target: ClientTarget): Promise<true | null> {
-    return (await this.#count(finalCheckClient, target, allMinutes, 'scan')) === 'all' ? true : null;
+    for (const source of this.#flagsExports ? [] : (['scan', 'rollups'] as const))
+      if ((await this.#count(finalCheckClient, target, allMinutes, source)) !== 'all') return null;
+    return true;
   }
 
   /** Resolves to null if the node rejects the query, or does not finish it. */
@@ -126,7 +142,13 @@ export class CountClients {
       applied: spans.takeSnapshot({ id: target.id, applied: replica?.applied ?? 0, base: retention.trimmedTo }),
     };
     const steps = createStepsWithin(time, minuteMs);
-    const response = await awaitResponse(target, this.#query(target, consistency, steps, source));
+    const isLong = this.#hasLongQueries && !isFinalCheck && random.below(2) === 0;
+    const query = (reads: NodeReadApi): Promise<CountResponse> => this.#query(reads, consistency, steps, source);
+    const response = await awaitResponse(
+      target,
+      isLong ? runInLaterSlice(target.store, consistency, query) : query(target.store),
+      isLong ? longCountExtraMs : 0,
+    );
     const isComplete = response !== null && response.summarisedFrom === null && !isSampled(response.counted);
     recordOperation({ client, node: target.id, action: 'count', startMs, outcome: isComplete ? 'ok' : 'refused' });
     if (!isComplete) return null;
@@ -159,18 +181,22 @@ export class CountClients {
   }
 
   async #query(
-    { store: { statistics } }: ClientTarget,
+    reads: NodeReadApi,
     requestedConsistency: Consistency | null,
     steps: TimeSteps,
     source: CountSource,
   ): Promise<CountResponse> {
+    const { statistics, progress } = reads;
     if (source === 'rollups') {
       const { consistency, result } = await statistics.computeCallRates(requestedConsistency, steps, serviceGrouping);
       return { ...result, consistency };
     }
     const request = { key: { attribute: serviceAttribute }, steps, limit: countedServices.length };
     const query = { kind: 'some', spans: this.#options.random.pick(scanConditions) } as const;
-    const { consistency, result } = await statistics.groupSpans(requestedConsistency, request, query);
+    const isJoin = progress !== undefined && this.#options.random.below(2) === 0;
+    const { consistency, result } = await (isJoin
+      ? groupByJoin(reads, request, query)
+      : statistics.groupSpans(requestedConsistency, request, query));
     const series = [
       ...result.groups.map(({ value, calls }) => ({ name: value, calls })),
       // No other spans start in these minutes, so any count here is a violation.

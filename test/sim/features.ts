@@ -1,6 +1,14 @@
 /** The optional features of a run. The seed decides whether each one is enabled, unless the caller does. */
 
-export const features = ['archive', 'deletions', 'pack-transfer', 'policy', 'records', 'tenants'] as const;
+export const features = [
+  'archive',
+  'deletions',
+  'long-queries',
+  'pack-transfer',
+  'policy',
+  'records',
+  'tenants',
+] as const;
 export type Feature = (typeof features)[number];
 
 /** The features that are switched on or off regardless of the seed. */

@@ -86,7 +86,7 @@ export const invariants = {
 
   // Statistics
   Q6: 'On every node, the count for each minute and service includes all spans that were acknowledged and have not expired. Exports without a response may be counted too. This holds for rollups and for scans.',
-  Q8: 'A count that is reported as exact includes a resent span once, however its copies were batched. Otherwise, the reported bounds contain the number of distinct spans. Once the faults have ended, a scan on an undamaged node is exact (rule S7).',
+  Q8: 'A count that is reported as exact includes a resent span once, however its copies were batched. Otherwise, the reported bounds contain the number of distinct spans. Once the faults have ended, counts on an undamaged node are exact, from scans and from rollups, unless another cell may have a copy (rule S7).',
   Q9: 'The columns and the packs that a node holds in memory never exceed the capacity of its column cache.',
 
   // Change events
@@ -158,7 +158,7 @@ export const invariants = {
   // Liveness
   L1: 'When the faults end for a majority, its nodes become ready and converge, accept writes, and serve every read within a bounded time, regardless of the other nodes. When the faults end for all nodes, all nodes do so.',
   L2: 'A running node responds to a write, a read or a leadership transfer request within its deadline, regardless of other faults.',
-  L3: 'There is no livelock: nodes never exchange messages indefinitely without making progress.',
+  L3: 'There is no livelock: steps lead to a commit or let time pass, and every operation finishes.',
   L4: 'A leader steps down when its oldest uncommitted entry has waited for two election timeouts, even if its heartbeats succeed. It also steps down when its own disk has completed no write for that long and it can accept no more entries. It then lets the other voters campaign first. Each time that this does not help, it waits longer before it steps down again.',
   L5: 'A node stops on its own only after a failed write, when a majority rejects it, or when the cluster was recovered without it.',
   L6: 'A client receives either a result or one of the errors in docs/http.md, and never any other error.',

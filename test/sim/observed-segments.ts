@@ -1,5 +1,5 @@
 /** The production segment cache, extended to report what it does and to list the packs that it holds in memory. */
-import { ScanCaches } from '../../src/query/tasks/scan-session.ts';
+import { ScanCaches } from '../../src/query/tasks/compiled-scan.ts';
 import type { EntryRange } from '../../src/store/packs/pack-format.ts';
 import type { ColumnCache } from '../../src/store/segments/column-cache.ts';
 import { type BuiltSegment, raftLogName, SegmentCache } from '../../src/store/segments/segment-cache.ts';
@@ -58,4 +58,7 @@ export class ObservedSegmentCache extends SegmentCache {
 }
 
 export const listColumnCaches = ({ threads }: SimCompute): ColumnCache[] =>
-  [...threads.runners].flatMap(({ caches }) => caches.get(ScanCaches).columns ?? []);
+  [...threads.runners].flatMap(({ caches }) => {
+    const { columns, results } = caches.get(ScanCaches);
+    return [columns, results].filter((cache) => cache !== null);
+  });

@@ -17,6 +17,7 @@ import {
 } from '../../src/store/packs/pack-catalog.ts';
 import type { EntryRange } from '../../src/store/packs/pack-format.ts';
 import { Pack } from '../../src/store/packs/pack.ts';
+import { parseChunkKey } from '../../src/store/packs/run-records.ts';
 import { type EntryOnDisk, tryDecodeEntry } from './entry-on-disk.ts';
 import { simCodec } from './platform/codec.ts';
 import type { KeyValueState } from './platform/key-value-state.ts';
@@ -100,19 +101,27 @@ export function listPackVersions(packStore: KeyValueState | undefined): PackOnDi
   });
 }
 
-export const isIndexPart = (key: ByteKey): boolean => key.length === packKeyBytes + 1;
+/** Whether a key is that of a part of a scan index, or of a chunk of a run index. */
+export const isIndexPart = (key: ByteKey): boolean =>
+  key.length === packKeyBytes + 1 || parseChunkKey(fromByteKey(key)) !== null;
 
-/** For each part of a scan index, the pack from which it was derived. */
-const packsByIndexPart = new WeakMap<Uint8Array, PackOnDisk>();
+/** For each part of an index, the packs from which it was derived. */
+const packsByIndexPart = new WeakMap<Uint8Array, readonly PackOnDisk[]>();
 
 /** Call this before each write to the pack store. */
 export function recordIndexPart({ contents }: KeyValueState, key: ByteKey, value: Uint8Array | undefined): void {
   if (value === undefined || !isIndexPart(key)) return;
-  const [range, record] = [parseRange(key.slice(0, -1)), contents.get(key.slice(0, -1))];
-  if (range !== null && record !== undefined) packsByIndexPart.set(value, unpack(range, record));
+  const run = parseChunkKey(fromByteKey(key));
+  const packs = (run === null ? [key.slice(0, -1)] : contents.keys(...catalogKeyBounds)).flatMap((packKey) => {
+    const [range, record] = [parseRange(packKey), contents.get(packKey)];
+    return range === null || record === undefined || (run !== null && !overlaps(run, range))
+      ? []
+      : unpack(range, record);
+  });
+  packsByIndexPart.set(value, packs);
 }
 
-/** Returns the packs whose scan index is at least partly in the store's files, even if the pack itself is gone. */
+/** Returns the packs of which an index is at least partly in the store's files, even if the pack itself is gone. */
 export function listIndexedPacks(packStore: KeyValueState | undefined): PackOnDisk[] {
   if (packStore === undefined) return [];
   const { contents, obsoleteValues } = packStore;
@@ -120,7 +129,7 @@ export function listIndexedPacks(packStore: KeyValueState | undefined): PackOnDi
     ...contents.all().map((key) => contents.get(key)),
     ...(obsoleteValues ?? []).map(({ value }) => value),
   ];
-  return [...new Set(values.map((value) => value && packsByIndexPart.get(value)))].filter((pack) => pack !== undefined);
+  return [...new Set(values.flatMap((value) => (value && packsByIndexPart.get(value)) ?? []))];
 }
 
 /** Returns the packs or catalog records that would survive a power loss. */

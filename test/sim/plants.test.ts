@@ -7,27 +7,17 @@ import { plantedBugs } from './plants.ts';
 import { readPlantSeeds } from './run-planted-bug.ts';
 import { findCatchingSeed } from './seed-search.ts';
 
-/** Set by CI. A bug is rerun only if its target file or the simulator has changed. */
-const changed = process.env['CHANGED_FILES']?.split('\n');
-const selected =
-  changed === undefined || changed.some((path) => path.startsWith('test/sim/'))
-    ? plantedBugs
-    : plantedBugs.filter(({ file }) => changed.includes(file));
-/** Set by CI. Searches for new seeds end this long after the process starts, and an unfinished one skips its test. */
-const searchSeconds = Number(process.env['PLANT_SEARCH_SECONDS'] ?? Infinity);
-
 test('every planted bug has a recorded seed', () => {
   expect(Object.keys(readPlantSeeds()), 'run `make plant-seeds`').toEqual(plantedBugs.map(({ id }) => id));
 });
 
 describe('planted bugs are caught', { concurrent: true }, () => {
   // Outside the deep test tier, run only one bug, to show that the simulator can fail. Most seeds catch that bug.
-  const bugs = plantedBugs.filter((bug) => bug.id === 'ack-before-sync' || (isDeep && selected.includes(bug)));
-  const limits = isDeep ? { maxSeeds: 300, deadlineMs: 1_000 * searchSeconds } : { maxSeeds: 20 };
+  const bugs = plantedBugs.filter((bug) => isDeep || bug.id === 'ack-before-sync');
+  const limits = { maxSeeds: isDeep ? 300 : 20 };
   // A search is bounded by its number of seeds, so the timeout only detects hangs.
-  test.for(bugs)('$id: $name', { timeout: 6 * 3_600_000 }, async (bug, { skip }) => {
+  test.for(bugs)('$id: $name', { timeout: 6 * 3_600_000 }, async (bug) => {
     const result = await findCatchingSeed(bug, limits);
-    if (result.kind === 'timed-out') skip(result.message);
     if (result.kind === 'found')
       process.stderr.write(`${bug.id}: caught by seed ${result.seed}; run \`make plant-seeds\` to record it\n`);
     expect(result.kind, 'message' in result ? result.message : '').not.toBe('failed');
@@ -50,12 +40,6 @@ describe.runIf(isDeep)('a recorded seed that misses its bug', () => {
     expect(await findCatchingSeed(undetectable, { maxSeeds: 1 }, staleSeed)).toMatchObject({
       kind: 'failed',
       message: expect.stringContaining('1 seeds from 1'),
-    });
-  });
-
-  deepTest('is inconclusive if no time is left for a search', async () => {
-    expect(await findCatchingSeed(bug, { maxSeeds: 20, deadlineMs: 0 }, staleSeed)).toMatchObject({
-      kind: 'timed-out',
     });
   });
 });

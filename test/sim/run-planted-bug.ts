@@ -24,22 +24,27 @@ export function readPlantSeeds(): Record<string, number> {
 /** Some features are off unless the bug needs them, so that changes to their workloads do not invalidate its seed. */
 export function getFeatureOverrides({ needs = [] }: PlantedBug): FeatureOverrides {
   const needed = Object.fromEntries(needs.map((feature) => [feature, true]));
-  return { 'pack-transfer': false, policy: false, records: false, tenants: false, ...needed };
+  return { 'long-queries': false, 'pack-transfer': false, policy: false, records: false, tenants: false, ...needed };
 }
 
 /** Runs the bug's recorded seed, unless `overrides.options` selects other seeds. */
 export async function runPlantedBug(
   bug: PlantedBug,
-  overrides: { readonly options?: readonly string[]; readonly shouldShrink?: boolean } = {},
+  overrides: {
+    readonly options?: readonly string[];
+    readonly shouldShrink?: boolean;
+    readonly timeoutMs?: number;
+  } = {},
 ): Promise<PlantedBugResult> {
-  const { code, output } = await runPlanted(bug, 'test/sim/main.ts', [
+  const args = [
     ...(bug.modes === true ? ['--modes'] : []),
     '--features',
     formatFeatures(getFeatureOverrides(bug)),
     ...(bug.faultMs === undefined ? [] : ['--fault-ms', String(bug.faultMs)]),
     ...(overrides.options ?? ['--seed', String(readPlantSeeds()[bug.id] ?? 1)]),
     ...(overrides.shouldShrink === true ? [] : ['--no-shrink']),
-  ]);
+  ];
+  const { code, output } = await runPlanted(bug, 'test/sim/main.ts', args, overrides.timeoutMs);
   const verdicts = [...output.matchAll(/^ *(seed \d+: ([A-Z]\d+):.*)/gm)];
   const expected = verdicts.find((match) => bug.caughtBy.some((name) => name === match[2]));
   return { caught: code === 1 && expected !== undefined, verdict: (expected ?? verdicts[0])?.[1] ?? '', output };

@@ -9,13 +9,11 @@ import { getFeatureOverrides, readPlantSeeds, runPlantedBug } from './run-plante
 export interface SearchLimits {
   /** The search tries the seeds from 1 to this number. */
   readonly maxSeeds: number;
-  /** The search starts no seed after this value of `performance.now()`. The recorded seed always runs. */
-  readonly deadlineMs?: number;
 }
 
 export type SearchResult =
   | { readonly kind: 'recorded' | 'found'; readonly seed: number }
-  | { readonly kind: 'failed' | 'timed-out'; readonly message: string };
+  | { readonly kind: 'failed'; readonly message: string };
 
 const controlRuns = new Map<string, Promise<SeedOutcome>>();
 
@@ -36,24 +34,15 @@ function runControl(seed: number, bug: PlantedBug): Promise<SeedOutcome> {
 /** Tries the recorded seed first. A new seed counts only if it passes without the bug. */
 export async function findCatchingSeed(
   bug: PlantedBug,
-  { maxSeeds, deadlineMs = Infinity }: SearchLimits,
+  { maxSeeds }: SearchLimits,
   recordedSeed = readPlantSeeds()[bug.id],
 ): Promise<SearchResult> {
   if (recordedSeed !== undefined && (await runPlantedBug(bug, { options: ['--seed', String(recordedSeed)] })).caught)
     return { kind: 'recorded', seed: recordedSeed };
 
-  const timedOut: SearchResult = {
-    kind: 'timed-out',
-    message: `no time left to search for a new seed: run \`make plant-seeds ONLY=${bug.id}\``,
-  };
-  const remainingSeconds = Math.ceil((deadlineMs - performance.now()) / 1_000);
-  if (remainingSeconds <= 0) return timedOut;
   const options = ['--from', '1', '--seeds', String(maxSeeds), '--jobs', '1', '--until', bug.caughtBy.join(',')];
-  if (Number.isFinite(remainingSeconds)) options.push('--seconds', String(remainingSeconds));
   const { caught, verdict, output } = await runPlantedBug(bug, { options });
   if (!caught) {
-    // A search that crashed prints no summary, and counts as failed.
-    if (Number(/^(\d+) seeds from 1,/m.exec(output)?.[1]) < maxSeeds) return timedOut;
     const message = `not caught by ${bug.caughtBy.join(', ')} in ${maxSeeds} seeds\n${output.slice(-2_000)}`;
     return { kind: 'failed', message };
   }

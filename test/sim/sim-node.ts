@@ -108,6 +108,7 @@ function drawPacking(random: SimRandom): Partial<Tuning> & { readonly packAfterM
     // The simulated codec does not compress, so a pack can be larger than its entries.
     packSavingsPercentMin: random.pick([-1_000, -1_000, 25, 40]),
     transferChunkBytes: random.pick([4_096, 16_384, 65_536]),
+    runPacks: random.pick([1, 2, 3, 5]),
   };
 }
 

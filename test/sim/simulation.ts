@@ -25,6 +25,7 @@ import { checkReceivedFormat, checkWrittenFormat, drawOldFormats, getNewFormats 
 import type { InvariantName } from './invariants.ts';
 import { Journal, type TimedEvent } from './journal.ts';
 import type { SimLinks } from './links.ts';
+import { LivelockDetector } from './livelock-detector.ts';
 import { MessageLinks } from './message-links.ts';
 import { Nemesis } from './nemesis.ts';
 import { listColumnCaches, segmentEvents } from './observed-segments.ts';
@@ -131,6 +132,7 @@ export const coverageMarks = [
   'crash while packing',
   'trim inside a pack',
   'purged pack',
+  'run index',
   'corrupt pack dropped',
   'pack restored to catalog',
   'new member catch-up from packs',
@@ -180,8 +182,8 @@ const convergenceTimeoutMs = 25_000;
 const archivePurgeTimeoutMs = 60_000;
 /** Allows for two scrub passes, the delay between them, and a repair. */
 const scrubTimeoutMs = 25_000;
-/** Several times the steps of a normal run. More indicates a livelock. */
-const maxSteps = 1_000_000;
+/** Far longer than the deadline of any request, or of all requests of one final check. */
+const operationTimeoutMs = 600_000;
 /** The minimum interval between transfers for disk health, on a clock that runs 10% fast. */
 const minHealthTransferGapMs = 0.9 * limits.diskTransferIntervalMs;
 /**
@@ -224,6 +226,7 @@ class Simulation {
   readonly #policy: SimPolicy | null;
   readonly #countedSpans = new CountedSpans();
   readonly #scheduler = new SimScheduler();
+  readonly #livelockDetector = new LivelockDetector();
   readonly #journal: Journal;
   readonly #marks = new Set<CoverageMark>();
   readonly #configurations: ConfigurationTracker;
@@ -362,6 +365,7 @@ class Simulation {
       apObserver: this.#apChecker && createApObserver(this.#apChecker, (check) => this.#captureViolation(check)),
       recordOperation: (operation) => this.#journal.add({ kind: 'client', ...operation }),
       countedSpans: this.#countedSpans,
+      hasLongQueries: options.features?.['long-queries'],
       hasDeletions: options.features?.deletions,
       hasHolds: this.#archive.hasHolds,
       holdHistory: this.#archive.holdHistory,
@@ -482,7 +486,8 @@ class Simulation {
       this.#journal.add({ kind: 'note', text: `${node.id} marks entries ${first} to ${last} as ${state}` });
       if (state === 'packed' && isTransferring(node))
         for (const entry of view.packs.find(first)?.entries ?? []) this.#purgeChecker.onWritten(node.id, entry);
-      if (state === 'packed' && record.scanIndex !== undefined) continue;
+      if (state === 'packed' && record.runIndex !== undefined) this.#marks.add('run index');
+      if (state === 'packed' && (record.scanIndex ?? record.runIndex) !== undefined) continue;
       if (state === 'skipped') this.#marks.add('skipped range');
       else if (state === 'packed' && deletedIndexes.size === 0) this.#marks.add('pack restored to catalog');
       else if (state === 'packed') {
@@ -836,8 +841,13 @@ class Simulation {
 
   /** Runs the simulation until `operation` settles. */
   async #complete<Result>(operation: Promise<Result>): Promise<Result> {
+    const deadlineMs = this.#scheduler.nowMs + operationTimeoutMs;
     try {
-      return await this.#scheduler.complete(operation, () => this.#checkAfterEvent());
+      return await this.#scheduler.complete(operation, () => {
+        if (this.#scheduler.nowMs > deadlineMs)
+          this.#failure ??= createViolation(`L3: livelock: an operation did not finish in ${operationTimeoutMs} ms`);
+        return this.#checkAfterEvent();
+      });
     } finally {
       this.#throwIfFailed();
     }
@@ -885,8 +895,7 @@ class Simulation {
   /** Checks the per-step invariants after every event. Returns true, which stops the run, if there is a violation. */
   #checkAfterEvent(): boolean {
     this.#captureViolation(() => {
-      if (this.#scheduler.eventCount > maxSteps)
-        throw createViolation(`L3: possible livelock: the run exceeded ${maxSteps} steps`);
+      this.#livelockDetector.check(this.#scheduler.eventCount, this.#scheduler.nowMs, this.#checker.highestCommitted);
       for (const node of this.#nodes) this.#inspectNode(node);
     });
     return this.#failure !== null;

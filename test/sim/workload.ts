@@ -23,7 +23,7 @@ import { parseTraceKey } from '../support/trace-keys.ts';
 import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
 import { type Contents, type ExportRequest, sendExport, toSetName } from './export-request.ts';
 import type { SimRandom } from './platform/random.ts';
-import { CountClients } from './count-clients.ts';
+import { CountClients, type CountClientsOptions } from './count-clients.ts';
 import type { CountedSpans } from './counted-spans.ts';
 import { DeletionClients, type DeletionClientsOptions } from './deletion-clients.ts';
 import { HoldClients, type HoldClientsOptions } from './hold-clients.ts';
@@ -33,7 +33,10 @@ import { SearchClients } from './search-clients.ts';
 import { readSpanTenant, SimTenants } from './tenants.ts';
 
 export interface WorkloadOptions
-  extends ClientOptions, Pick<DeletionClientsOptions, 'getDurableState' | 'hasDeletions'> {
+  extends
+    ClientOptions,
+    Pick<DeletionClientsOptions, 'getDurableState' | 'hasDeletions'>,
+    Pick<CountClientsOptions, 'hasLongQueries'> {
   readonly random: SimRandom;
   readonly history: HistoryRecorder;
   /** Called when a write of these spans has been acknowledged as committed. */
@@ -130,7 +133,8 @@ export class SimWorkload {
     this.countClients = new CountClients({
       ...options,
       random: options.random.fork('counters'),
-      awaitResponse: (target, response) => this.#withTimeout(response.catch(ignoreRejection), null, target),
+      awaitResponse: (target, response, extraMs) =>
+        this.#withTimeout(response.catch(ignoreRejection), null, target, extraMs),
       spans: options.countedSpans,
     });
     this.changes = new ChangeClients({
@@ -474,13 +478,18 @@ export class SimWorkload {
     return targets[this.#options.random.below(Math.max(1, targets.length))];
   }
 
-  #withTimeout<Result>(operation: Promise<Result>, timeoutResult: Result, target: ClientTarget): Promise<Result> {
+  #withTimeout<Result>(
+    operation: Promise<Result>,
+    timeoutResult: Result,
+    target: ClientTarget,
+    extraMs = 0,
+  ): Promise<Result> {
     const { scheduler, reportViolation } = this.#options;
     const startMs = scheduler.nowMs;
     return new Promise((resolve, reject) => {
-      const cancel = scheduler.after(timeoutMs, () => {
+      const cancel = scheduler.after(timeoutMs + extraMs, () => {
         if (target.process.hasRunSince(startMs))
-          reportViolation(`L2: ${target.id} stayed up but did not respond within ${timeoutMs} ms`);
+          reportViolation(`L2: ${target.id} stayed up but did not respond within ${timeoutMs + extraMs} ms`);
         resolve(timeoutResult);
       });
       operation.then(

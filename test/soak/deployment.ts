@@ -11,7 +11,7 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import type { ClusterStatus } from '../../src/cli/client/cluster-api.ts';
 import { toError } from '../../src/common/errors.ts';
 import { anyTenant } from '../../src/common/tenants.ts';
-import { createBucketEnvironment, MockBucket } from '../archive/process/object-store/mock-bucket.ts';
+import { createBucketEnvironment, MockBucket } from '../object-store/mock-bucket.ts';
 import { TestAuthority, trustAuthorities, writeCertificates } from '../support/certificates.ts';
 import { type BufferedResponse, HttpClient } from '../support/http.ts';
 import { NatsServer } from '../support/nats-server.ts';

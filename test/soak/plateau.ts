@@ -33,6 +33,8 @@ export const plateauRules = {
   memory: { relative: 0.03, absolute: 4 },
   /** The memory of a process that restarts also varies with its age. */
   restartedMemory: { relative: 0.15, absolute: 8 },
+  /** The parts only explain the growth of the total, which has the limit. */
+  memoryPart: { relative: 0, absolute: Infinity },
   descriptors: { relative: 0, absolute: 6 },
   disk: { relative: 0.1, absolute: 4 },
   archive: { relative: 0.1, absolute: 0 },

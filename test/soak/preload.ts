@@ -1,6 +1,6 @@
 /**
  * Loaded with `--import` into the nodes of a soak run. It makes them run their tasks on worker threads from the start,
- * and reports each task that a thread completes to the parent process.
+ * and reports each task that a thread completes to the parent process. It also reports the node's memory on request.
  *
  * A node normally starts its first worker under load. The soak test's load is so light that this would happen at a
  * random time or never, and a thread that first appeared late in the run would look like a leak.
@@ -8,6 +8,7 @@
 import { registerHooks } from 'node:module';
 import { isMainThread, type Worker } from 'node:worker_threads';
 import type { RunnerRequest, RunnerResponse } from '../../src/platform/task-runner.ts';
+import { measureMemory, memoryRequest } from './memory-breakdown.ts';
 
 const inlineCondition = 'options.inlineBudgetMs > 0';
 
@@ -40,8 +41,23 @@ function reportTasks(worker: Worker): void {
   });
 }
 
+function serveMemoryRequests(): void {
+  const workers = new Set<Worker>();
+  process.on('worker', (worker) => {
+    workers.add(worker);
+    worker.once('exit', () => workers.delete(worker));
+  });
+  process.on('message', (message) => {
+    if (message === memoryRequest)
+      void measureMemory(workers).then((memory) => process.connected && process.send?.(memory));
+  });
+  // The listener must not keep a stopped node alive.
+  process.channel?.unref();
+}
+
 if (isMainThread) {
   disableInlineTasks();
+  serveMemoryRequests();
   process.on('worker', reportTasks);
   // The archive's processes need their IPC channels for themselves.
   delete process.env['NODE_OPTIONS'];

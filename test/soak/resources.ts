@@ -2,12 +2,15 @@
 import { appendFileSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LocalNode } from '../../cluster/local-node.ts';
-import { KiB, MiB } from '../../src/common/units.ts';
+import { MiB } from '../../src/common/units.ts';
 import type { ContinuousBackup } from './continuous-backup.ts';
+import { type MemoryBreakdown, memoryParts, memoryRequest, parseAnonymousBytes } from './memory-breakdown.ts';
 import { assessPlateau, type PlateauRule, plateauRules, type Sample } from './plateau.ts';
 import type { SoakRun } from './run.ts';
 
 const sampleIntervalMs = 2_000;
+/** Each breakdown forces a garbage collection. */
+const breakdownIntervalMs = 8_000;
 
 /** This file reserves a fixed amount of disk space. It is not counted, because it would inflate the allowed growth. */
 const ballastName = 'ballast';
@@ -57,6 +60,7 @@ export class ResourceMonitor {
       declareProcess(node.id, node === survivor);
       declare(`${node.id}: disk, MiB`, plateauRules.disk);
     }
+    for (const part of memoryParts) declare(`${survivor.id}: ${part}, MiB`, plateauRules.memoryPart);
     declareProcess(`${survivor.id} archive reader`, true);
     // The archive writer process exits while its node is a follower, so its restarts are expected.
     declareProcess(`${survivor.id} archive writer`, false);
@@ -79,6 +83,16 @@ export class ResourceMonitor {
     }
   }
 
+  async sampleMemoryPartsUntilEnd(): Promise<void> {
+    const { survivor } = this.#run.deployment;
+    // preload.ts responds. Its other messages are strings.
+    survivor.process?.on('message', (message: MemoryBreakdown | string) => {
+      if (typeof message === 'string') return;
+      for (const part of memoryParts) this.#add(`${survivor.id}: ${part}, MiB`, message[part] / MiB);
+    });
+    while (await this.#run.sleep(breakdownIntervalMs)) survivor.process?.send(memoryRequest);
+  }
+
   /** Prints a table of all series, and returns a message for each one that has not leveled off. */
   report(): string[] {
     const failures: string[] = [];
@@ -88,7 +102,9 @@ export class ResourceMonitor {
     for (const [name, { rule, samples }] of this.#series) {
       const { verdict, medians, growth, allowedGrowth } = assessPlateau(samples, this.#run.durationMs, rule);
       const cells = [...medians, growth, allowedGrowth].map((value) => value.toFixed(1));
-      console.log(`${formatRow(name, cells)}  ${verdict}`);
+      console.log(
+        `${formatRow(name, cells)}  ${verdict === 'level' && allowedGrowth === Infinity ? 'recorded' : verdict}`,
+      );
       if (verdict !== 'level') failures.push(`"${name}" has not leveled off (${verdict})`);
     }
     return failures;
@@ -110,12 +126,11 @@ export class ResourceMonitor {
   }
 
   #sampleProcess(name: string, pid: number): void {
-    // Mapped files are left out, because the kernel loads and evicts their pages at will.
-    const [, residentKiB, swappedKiB] = /^RssAnon:\s*(\d+).*^VmSwap:\s*(\d+)/ms.exec(readProcFile(pid, 'status')) ?? [];
-    if (residentKiB === undefined) return;
+    const memoryBytes = parseAnonymousBytes(readProcFile(pid, 'status'));
+    if (memoryBytes === null) return;
     const descriptors = readUnlessGone(() => readdirSync(`/proc/${pid}/fd`));
     if (descriptors === null) return;
-    this.#add(`${name}: memory, MiB`, (Number(residentKiB) + Number(swappedKiB)) / KiB, pid);
+    this.#add(`${name}: memory, MiB`, memoryBytes / MiB, pid);
     this.#add(`${name}: descriptors`, descriptors.length, pid);
   }
 

@@ -45,6 +45,7 @@ export async function runSoak(
     watchBackupUntilEnd(run, backup),
     injectFaultsUntilEnd(run),
     resources.sampleUntilEnd(backup),
+    resources.sampleMemoryPartsUntilEnd(),
     watchStatusUntilEnd(run),
     readEventsUntilEnd(run, nats),
     printProgressUntilEnd(run),

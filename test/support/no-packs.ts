@@ -12,7 +12,7 @@ export const noPacks = {
     eraseDroppedPacks: async (): Promise<void> => undefined,
   },
   packer: { repackGaps: async (): Promise<void> => undefined },
-  scanIndexer: { verify: async (): Promise<boolean> => true },
+  indexers: [],
   // With no capacity, nothing is shared between the tests that use this object.
   segments: new SegmentCache(0),
 };

@@ -17,10 +17,12 @@ export function runPlanted(
   { file, find, replace, imports }: Plant,
   program: string,
   args: readonly string[],
+  timeoutMs?: number,
 ): Promise<PlantedRun> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, ['--import', './test/support/plant.ts', program, ...args], {
       cwd: root,
+      timeout: timeoutMs,
       env: { ...process.env, NODE_OPTIONS: '', PLANT: JSON.stringify({ file, find, replace, imports }) },
     });
     let output = '';

@@ -7,6 +7,8 @@ import { subscribe } from 'node:diagnostics_channel';
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { z } from 'zod';
+import { cellStreamContentType, snapshotHeader } from '../../src/api/query/cell-stream.ts';
+import { queryTimeout } from '../../src/api/v1/fields.ts';
 import type { Route, SchemaName } from '../../src/api/v1/route.ts';
 import * as schemas from '../../src/api/v1/schemas/index.ts';
 import { strictServicesHeader } from '../../src/api/auth/strict-services.ts';
@@ -16,7 +18,12 @@ import { strictTenantsHeader } from '../../src/common/tenants.ts';
 const maxCheckedBytes = 256 * 1_024;
 
 /** Any route can return these, so no route declares them. */
-const routeIndependentHeaders = ['quorate-ignored-parameters', strictTenantsHeader, strictServicesHeader];
+const routeIndependentHeaders = [
+  'quorate-ignored-parameters',
+  snapshotHeader,
+  strictTenantsHeader,
+  strictServicesHeader,
+];
 
 const violations = new Set<string>();
 
@@ -38,15 +45,30 @@ export function findViolations(route: Route, status: number, type: string, body:
     'application/x-ndjson': [lines, completeLines],
     'text/event-stream': [events, completeLines.flatMap((line) => /^data: ?(.+)/.exec(line)?.[1] ?? [])],
   };
-  if (status === 200 && type === binary) return [];
+  if (status === 200 && [binary].flat().includes(type)) return [];
+  const isLongQuery = route.query?.['timeout'] === queryTimeout;
+  if (isLongQuery && type === cellStreamContentType) return [];
+  if (isLongQuery && type === 'application/x-ndjson')
+    return completeLines.flatMap((line) => checkQueryLine(route, line));
   const [name, documents = []] = formats[type] ?? [];
   if (name === undefined) return [`undeclared media type "${type}"`];
+  return documents.flatMap((document) => checkDocument(name, JSON.parse(document)));
+}
+
+function checkDocument(name: SchemaName, document: unknown): string[] {
   // oxlint-disable-next-line import/namespace -- The type of the name guarantees that the export exists.
   const schema: z.ZodType = schemas[name];
-  return documents.flatMap((document) => {
-    const { error } = schema.safeParse(JSON.parse(document));
-    return error === undefined ? [] : [z.prettifyError(error).slice(0, 500)];
-  });
+  const { error } = schema.safeParse(document);
+  return error === undefined ? [] : [z.prettifyError(error).slice(0, 500)];
+}
+
+/** Without `timeout`, some routes stream lines of their own. */
+function checkQueryLine({ response: { json = 'queryLine', lines } }: Route, text: string): string[] {
+  const line = JSON.parse(text) as Record<string, unknown>;
+  const { gaps: _gaps, ...result } = line;
+  if (lines !== undefined && checkDocument(lines, line).length === 0) return [];
+  if ('progress' in line) return 'partial' in line ? checkDocument(json, line['partial']) : [];
+  return checkDocument('error' in line ? 'errorResponse' : json, result);
 }
 
 function findUndeclaredHeaders({ response }: Route, reply: FastifyReply): string[] {

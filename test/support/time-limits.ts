@@ -13,7 +13,7 @@ function extendLimits(names: readonly (keyof Limits)[]): void {
 
 /** Extends the time after which a search or a sample returns a partial result. */
 export function extendSearchBudgets(): void {
-  extendLimits(['searchWorkMs', 'searchStreamMs', 'sampleWorkMs', 'sampleMs', 'tailWorkMs']);
+  extendLimits(['searchWorkMs', 'searchStreamMs', 'traceqlQueryMs', 'sampleWorkMs', 'sampleMs', 'tailWorkMs']);
 }
 
 /** vitest.config.ts sets the variable, and a test file opts out with `useProductionDeadlines`. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, test } from 'vitest';
 import { toParquetKey } from '../../src/archive/file-name.ts';
-import { DirectoryStore } from '../../src/archive/process/object-store/directory-store.ts';
+import { DirectoryStore } from '../../src/object-store/directory-store.ts';
 import { writeRangeFiles } from '../../src/archive/process/range-writer.ts';
 import { ReadingProcess } from '../../src/archive/process/reading-process.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';

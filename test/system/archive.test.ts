@@ -10,7 +10,7 @@ import { readTraceFromFile } from '../../src/archive/process/parquet/read-trace.
 import { createWritingProcess } from '../../src/archive/process/writing-process.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import type { Entry } from '../../src/raft/types.ts';
-import { readSegment } from '../../src/store/log/log-segment.ts';
+import { readLogStream } from '../../src/store/log/log-stream.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { createSmallExport, type SmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
@@ -72,7 +72,7 @@ test('archives each acknowledged span exactly once, byte for byte, while leaders
     const { clusterId } = await fetchStatus(follower);
     const entries: Entry[] = [];
     const { body } = await fetch(`${follower.url}/api/v1/log`);
-    for await (const entry of (await readSegment(body as unknown as AsyncIterable<Uint8Array>)).entries)
+    for await (const entry of (await readLogStream(body as unknown as AsyncIterable<Uint8Array>)).entries)
       entries.push(entry);
     for (const name of globSync('spans/**/*.parquet', { cwd: location }).toSorted()) {
       const range = parseFileRange(name.replace('.parquet', ''));

@@ -81,7 +81,7 @@ test('restores a backup taken under load after all disks are lost', async () => 
   await writers.stop();
   for (const { data } of cluster.nodes) rmSync(data, { recursive: true });
 
-  const files = readdirSync(backup);
+  const files = readdirSync(backup).filter((name) => name.endsWith('.log'));
   expect(files).toHaveLength(3);
   const { stdout } = await runCli(['backup', 'verify', backup]);
   const [, cutoff = ''] =

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { CountAccuracy } from '../../src/common/api-types.ts';
-import type { HistogramCounts } from '../../src/query/aggregate/span-histogram.ts';
+import type { HistogramCounts } from '../../src/query/statistics/span-histogram.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { useProductionDeadlines } from '../support/fixtures.ts';
 import { type AddOperation, checkHistory, type History, type HistoryOperation } from '../support/history.ts';

@@ -1,7 +1,7 @@
 /**
  * `kill -9` at random moments while a node trims, archives, packs, removes deleted traces, flushes its index and
  * catches up. After each kill, `verify --data` must pass and the node must start without reporting damage.
- * test/cli/offline/crash-points.test.ts covers every crash point of these jobs on a simulated disk; this test adds real
+ * test/recovery/crash-points.test.ts covers every crash point of these jobs on a simulated disk; this test adds real
  * LevelDB files and the archive.
  */
 import { cpSync, rmSync } from 'node:fs';

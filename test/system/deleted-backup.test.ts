@@ -99,13 +99,13 @@ test('a deleted trace is purged from all nodes, the archive and the backup while
     await leader.start();
   }
   await traffic.finish();
+  await eventually('a backup', async () => (await runCli(['backup', '--url', url, '--to', backup])).code === 0);
   // The output lists where each deleted trace still exists.
   await eventually(
     'all copies to be purged',
     async () => /nowhere/.test((await runCli(['deletions', '--url', url])).stdout),
     waitOptions,
   );
-  await quorate('backup', '--url', url, '--to', backup);
   for (const node of cluster.nodes) expect(await node.stop()).toBe('exit code 0');
   for (const copy of [location, backup, ...cluster.nodes.map(({ data }) => data)])
     expect([copy, await findStoredKeywords(copy, [secret, harmless])]).toEqual([copy, [harmless]]);

@@ -2,10 +2,11 @@
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';
+import { isReduced } from '../support/reduced-size.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
 
-const rounds = 20;
+const rounds = isReduced ? 6 : 20;
 
 test(
   `the history is linearizable across ${rounds} rounds of killing leaders and followers under load`,

@@ -8,6 +8,7 @@ import { startTestCluster } from '../support/fixtures.ts';
 import { fetchPackingStatus, packLog } from '../support/node-packing.ts';
 import { createSmallExport, OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
+import { isReduced } from '../support/reduced-size.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { createFileDamager } from './corruption/rows.ts';
 
@@ -32,14 +33,17 @@ async function prepareCluster() {
   return { node, client: cluster.client('n3'), traces, packedEntryBytes: entryBytes };
 }
 
-test.each([
+const damages = [
   { damage: 'one bit in a table', inflict: createFileDamager(packStoreName, '.ldb', { method: 'flip' }) },
   {
     damage: 'a page of a table zeroed',
     inflict: createFileDamager(packStoreName, '.ldb', { method: 'zero', extent: 4096 }),
   },
   { damage: 'all packs lost', inflict: (data: string) => rmSync(join(data, packStoreName), { recursive: true }) },
-])('$damage: the node repairs its entries and packs them again', async ({ inflict }) => {
+];
+const cases = isReduced ? damages.slice(0, 1) : damages;
+
+test.each(cases)('$damage: the node repairs its entries and packs them again', async ({ inflict }) => {
   const { node, client, traces, packedEntryBytes } = await prepareCluster();
   inflict(node.data);
   expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 1 });

@@ -15,6 +15,7 @@ import { deriveTraceId, postSpans, toNs } from '../support/json-spans.ts';
 import { packLog } from '../support/node-packing.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
+import { isReduced } from '../support/reduced-size.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
 
@@ -61,7 +62,7 @@ const releases: readonly Release[] = [
   '1.0.0',
 ];
 
-test.each(releases)(
+test.each<Release>(isReduced ? ['1.0.0'] : releases)(
   'upgrades from %s under load, rolls back before the last node, upgrades again, and adds a member',
   { timeout: 600_000 },
   async (release) => {
@@ -166,11 +167,11 @@ async function fetchItems(firstUrl: string, field: string): Promise<unknown[]> {
   return items;
 }
 
-test(
-  'queries return the same results while 5dcdaf9c is upgraded under load, and on a node that then copies its data',
+test.each<Release>(isReduced ? ['1.0.0'] : ['5dcdaf9c', '1.0.0'])(
+  'queries return the same results while %s is upgraded under load, and on a node that then copies its data',
   { timeout: 600_000 },
-  async () => {
-    const { program, remove } = unpackRelease('5dcdaf9c');
+  async (release) => {
+    const { program, remove } = unpackRelease(release);
     onTestFinished(remove);
     const cluster = await TestCluster.start({ program });
     onTestFinished(() => cluster.stop());

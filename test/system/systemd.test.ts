@@ -32,6 +32,24 @@ test.each(['quorate', 'quorate-backup'])('systemd accepts %s, and rates its expo
   await run('systemd-analyze', ['security', '--offline=yes', '--threshold=30', '--no-pager', service]);
 });
 
+test('a node may lower the priority of its workers', async () => {
+  const filters = Array.from(install().text.matchAll(/^SystemCallFilter=(~?)(.*)$/gm));
+  let isAllowed = false;
+  // Later lines override earlier ones.
+  for (const [, negation, list = ''] of filters)
+    for (const name of list.split(' ')) {
+      const calls = name.startsWith('@') ? (await run('systemd-analyze', ['syscall-filter', name])).stdout : name;
+      if (/\bsetpriority\b/.test(calls)) isAllowed = negation === '';
+    }
+  expect(isAllowed).toBe(true);
+});
+
+test('instances of the backup unit share no port, and each has a directory that survives a change of its user ID', () => {
+  const directives = install('quorate-backup').text.match(/^\w+=.*/gm) ?? [];
+  expect(directives.filter((line) => /metrics/i.test(line))).toEqual([]);
+  expect(directives).toEqual(expect.arrayContaining(['StateDirectory=quorate-backup/%i', 'StateDirectoryMode=0700']));
+});
+
 test('ExecStart starts a node that survives a reload and stops cleanly', async () => {
   const { directory, text } = install();
   const getDirective = (name: string): string[] =>

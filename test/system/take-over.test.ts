@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { OwnershipStatus } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
-import { openObjectStore } from '../../src/archive/process/object-store/store-ownership.ts';
+import { openObjectStore } from '../../src/archive/process/store-ownership.ts';
 import { readPublishedState } from '../../src/archive/process/published-state.ts';
 import { sha256Hex } from '../../src/platform/digest.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';

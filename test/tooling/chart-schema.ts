@@ -37,9 +37,12 @@ export function renderChartSchema(): string {
       settings: flagsSchema(nodeSettingNames),
       gatewaySettings: flagsSchema(Object.keys(gatewaySettings).filter((name) => !managedFlags.has(name))),
       backup: objectSchema({
-        ...Object.fromEntries(['to', 'every', 'keep', 'url', 'token-file'].map((name) => [name, stringSchema])),
+        ...Object.fromEntries(
+          ['to', 'every', 'keep', 'url', 'token-file', 'image'].map((name) => [name, stringSchema]),
+        ),
         env: listSchema,
         resources: { type: 'object' },
+        affinity: { type: 'object' },
       }),
       secret: stringSchema,
       teamSettings: { type: ['object', 'string', 'null'] },

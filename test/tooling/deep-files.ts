@@ -16,6 +16,7 @@ export const deepOnlyFiles: readonly string[] = [
   'test/cli/commands/data/backup-deletions.test.ts',
   'test/cli/commands/auth/login.test.ts',
   'test/platform/damage-differential.test.ts',
+  'test/sim/plant-rotation.test.ts',
   'test/stories/members.test.ts',
   'test/stories/mode-ap.test.ts',
   'test/stories/retention.test.ts',

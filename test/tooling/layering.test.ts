@@ -14,29 +14,22 @@ test.each(modules)('%s cannot import a later module', (name) => {
   expect(isAllowed(`${name}/a.ts`, `${name}/b.ts`)).toBe(true);
 });
 
-test.each([
-  'raft',
-  'store',
-  'store/log',
-  'replication',
-  'replication/ap',
-  'query',
-  'archive',
-  'service',
-  'cli/offline',
-])('%s cannot do I/O except through the platform interfaces', (directory) => {
-  const io = [
-    'fs',
-    'node:fs',
-    'node:timers',
-    'node:zlib',
-    'node:crypto',
-    'node:net',
-    'level',
-    'platform/real/clock.ts',
-  ];
-  expect(io.filter((target) => isAllowed(`${directory}/a.ts`, target))).toEqual([]);
-});
+test.each(['raft', 'store', 'store/log', 'replication', 'replication/ap', 'query', 'archive', 'service', 'recovery'])(
+  '%s cannot do I/O except through the platform interfaces',
+  (directory) => {
+    const io = [
+      'fs',
+      'node:fs',
+      'node:timers',
+      'node:zlib',
+      'node:crypto',
+      'node:net',
+      'level',
+      'platform/real/clock.ts',
+    ];
+    expect(io.filter((target) => isAllowed(`${directory}/a.ts`, target))).toEqual([]);
+  },
+);
 
 test.each([
   ['raft/a.ts', 'common/limits.ts', false],

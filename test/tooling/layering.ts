@@ -10,12 +10,14 @@ export const modules = [
   'common',
   'raft',
   'platform',
+  'object-store',
   'otlp',
   'store',
   'replication',
   'query',
   'archive',
   'service',
+  'recovery',
   'config',
   'api',
   'gateway',
@@ -44,7 +46,7 @@ const purePackages = ['node:assert', 'node:buffer', 'node:util'];
 /** The only parts of the Raft core that storage and queries need. */
 const raftTypes = ['src/raft/types.ts', 'src/raft/format-level.ts', 'src/raft/invariant.ts'];
 /** Code that does real I/O. The simulator replaces it. */
-const realIoDirectories = ['src/platform/real', 'src/archive/process'];
+const realIoDirectories = ['src/platform/real', 'src/object-store', 'src/archive/process'];
 
 const listModulesBefore = (name: (typeof modules)[number]): string[] =>
   modules.slice(0, modules.indexOf(name)).map((earlier) => `src/${earlier}`);
@@ -59,6 +61,8 @@ const createSimulatedRule = (
   deny: [...realIoDirectories, ...deny],
   packages: purePackages,
 });
+
+const storeLayersAfterPacks = ['src/store/segments', 'src/store/runs', 'src/store/index'];
 
 const createStoreRule = (...deny: string[]): ImportRule =>
   createSimulatedRule('store', ['src/store', ...raftTypes], ['src/raft', ...deny]);
@@ -79,6 +83,7 @@ const rules: Readonly<Record<string, ImportRule>> = {
     allow: ['src/platform', 'src/common'],
     packages: ['node:*', 'level', 'classic-level', 'undici'],
   },
+  'src/object-store': { allow: ['src/common', 'src/platform'], packages: ['*'] },
   'src/otlp': { allow: ['src/common', 'src/platform/digest.ts'], packages: purePackages },
   // Shared with the web UI.
   'src/otlp/agents': {
@@ -95,10 +100,11 @@ const rules: Readonly<Record<string, ImportRule>> = {
     packages: [],
   },
   'src/store': createStoreRule(),
-  'src/store/blocks': createStoreRule('src/store/log', 'src/store/packs', 'src/store/segments', 'src/store/index'),
-  'src/store/log': createStoreRule('src/store/packs', 'src/store/segments', 'src/store/index'),
-  'src/store/packs': createStoreRule('src/store/segments', 'src/store/index'),
-  'src/store/segments': createStoreRule('src/store/index'),
+  'src/store/blocks': createStoreRule('src/store/log', 'src/store/packs', ...storeLayersAfterPacks),
+  'src/store/log': createStoreRule('src/store/packs', ...storeLayersAfterPacks),
+  'src/store/packs': createStoreRule(...storeLayersAfterPacks),
+  'src/store/segments': createStoreRule('src/store/runs', 'src/store/index'),
+  'src/store/runs': createStoreRule('src/store/index'),
   'src/replication': createSimulatedRule('replication', [], ['src/otlp']),
   ...Object.fromEntries(
     replicationLayers.map((layer, index) => [
@@ -131,6 +137,7 @@ const rules: Readonly<Record<string, ImportRule>> = {
     packages: ['*'],
   },
   'src/service': createSimulatedRule('service'),
+  'src/recovery': createSimulatedRule('recovery'),
   'src/config': {
     allow: ['src/common', 'src/platform', 'src/raft/types.ts', 'src/otlp/redaction/redaction-rules.ts'],
     deny: realIoDirectories,
@@ -154,10 +161,10 @@ const rules: Readonly<Record<string, ImportRule>> = {
   'src/gateway.ts': { allow: listModulesBefore('cli'), packages: ['*'] },
   // `quorate dev` runs a cluster of local processes.
   'src/cli': { allow: ['src', 'cluster'], packages: ['*'] },
-  'src/cli/offline': createSimulatedRule('config'),
   // The UI runs in browsers, so it shares only code that needs no built-in module.
   ui: {
     allow: [
+      'src/api/v1/client-types.ts',
       'src/common',
       'src/otlp/constants.ts',
       'src/otlp/wire.ts',

@@ -72,7 +72,7 @@ const cases: Readonly<Record<string, Case>> = {
       'crypto.randomUUID': 'crypto.randomUUID()',
       globalThis: 'globalThis',
     }).flatMap(([name, code], index) =>
-      ['raft', 'store/log', 'replication/replica', 'query', 'service', 'cli/offline', 'otlp'].map((folder) => [
+      ['raft', 'store/log', 'replication/replica', 'query', 'service', 'recovery', 'otlp'].map((folder) => [
         `${folder} calls ${name}`,
         { file: `src/${folder}/global-${index}.ts`, code: `export const x = ${code};\n`, rule: globalsRule },
       ]),

@@ -9,10 +9,9 @@
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { testSeed } from '../support/seeded-random.ts';
-import { listDeepFiles } from './deep-files.ts';
 import { listTestFiles, readFileCosts, recordFileCosts, selectQuickFiles } from './file-costs.ts';
 import { countsFileVariable } from './pipeline/job-runner.ts';
-import { printSummary, type TestCounts } from './test-report.ts';
+import { printSummary, type SkippedTest, type TestCounts } from './test-report.ts';
 import { runVitest } from './vitest-run.ts';
 
 const { values, positionals: projects } = parseArgs({
@@ -38,10 +37,10 @@ if (values.quick)
 const { passed, failures, skipped, durations, costs, rerunCommands } = runVitest(projects, filters);
 if (values.durations) recordFileCosts(costs);
 
-// A quick tier may skip tests in a deep file: the deep tier runs that file again, and reports anything that it skips.
+// A quick tier may leave a test to the deep tier with `runIf(isDeep)`. Every other skip is reported.
 const isQuickTier = projects.every((name) => ['unit', 'sim', 'stories'].includes(name));
-const deferredFiles = isQuickTier ? listDeepFiles() : [];
-const counts: TestCounts = { passed, failures, skipped: skipped.filter(({ file }) => !deferredFiles.includes(file)) };
+const isDeferred = ({ reason }: SkippedTest): boolean => isQuickTier && reason.includes('isDeep');
+const counts: TestCounts = { passed, failures, skipped: skipped.filter((test) => !isDeferred(test)) };
 
 for (const { file, seconds } of durations.toSorted((a, b) => b.seconds - a.seconds).slice(0, Number(values.slowest)))
   console.log(`${seconds.toFixed(1).padStart(7)} s  ${file}`);

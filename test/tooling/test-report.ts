@@ -84,7 +84,13 @@ export function sumCounts(runs: readonly TestCounts[]): TestCounts {
 
 export const toFailureCounts = (failure: string): TestCounts => ({ passed: 0, failures: [failure], skipped: [] });
 
-export const formatSkip = ({ file, name, reason }: SkippedTest): string => `${file} > ${name}: ${reason}`;
+const formatSkip = ({ file, name, reason }: SkippedTest): string => `${file} > ${name}: ${reason}`;
+
+/** Turns each skipped test into a failure. */
+export function failSkippedTests<Counts extends TestCounts>(counts: Counts): Counts {
+  const skips = counts.skipped.map((test) => `skipped ${formatSkip(test)}`);
+  return { ...counts, failures: [...counts.failures, ...skips], skipped: [] };
+}
 
 /** Formats a duration as right-aligned `m:ss`. */
 export function formatSeconds(seconds: number): string {

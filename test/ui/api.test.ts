@@ -22,7 +22,7 @@ test.each([
   ['limit, b, archive-eu', ['b', 'archive-eu']],
 ])('finds the unavailable cells in Quorate-Partial: %s', async (reasons, expected) => {
   const cells: string[] = [];
-  onMissingCells((names) => cells.push(...names));
+  onMissingCells((gaps) => cells.push(...gaps.map(({ cell }) => cell)));
   vi.stubGlobal('fetch', async () => new Response('{}', { headers: { 'quorate-partial': reasons } }));
   await sendRequest('/api/v1/services');
   expect(cells).toEqual(expected);

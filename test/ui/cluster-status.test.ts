@@ -18,6 +18,8 @@ import {
   getImpairedVoters,
   excludeRemovedMembers,
 } from '../../ui/views/cluster/cluster-summary.ts';
+import { formatDisagreement } from '../../src/api/admin/disagreement-status.ts';
+import { asNodeId } from '../../src/raft/types.ts';
 import { describeDroppedRecords } from '../../src/common/log-policy.ts';
 
 const threeVoters = [['n1', 'n2', 'n3']];
@@ -235,7 +237,7 @@ test.each([
     'n3 has no quorum: 1 of 3 voters is available, but it needs 2. Writes to n3 are blocked. Stale reads from n3 still work, but may miss the newest spans.',
   ],
   [
-    { ...withMembers({}, { uncopied: { spans: 9, bytes: 800_000, ageMs: 14_100 } }), mode: 'ap' as const },
+    { ...withMembers({}, { uncopied: { blocks: 1, spans: 9, bytes: 800_000, ageMs: 14_100 } }), mode: 'ap' as const },
     'n2 has been leader since 14:02:11. Unreplicated spans: 800 KB on n2 (up to 14.1 s old). Writes are acknowledged once the receiving node has them on disk, and are replicated afterward.',
   ],
 ])("summarizes the cluster's state in the headline, case %#", (overrides, expected) => {
@@ -294,6 +296,15 @@ test('keeps a node that lost its disk as a member, but does not count its vote',
   expect(describeFailureImpact(status, getUnavailableNodes(status), getImpairedVoters(status)).remedy).toMatch(
     /^Restart n2\./,
   );
+});
+
+test('shows a pending change of the retention', () => {
+  const pending = { inForce: 604_800_000, confirmation: 'retention:1' };
+  const nodes = [{ node: asNodeId('n3'), value: 7_000 }];
+  const disagreements = [formatDisagreement({ setting: 'retention', nodes, pending })];
+  expect(getClusterNotes(createStatus({ disagreements }))).toEqual([
+    expect.stringMatching(/--retention is pending.*n3 7s.*7d.*--confirm-policy-change retention:1/),
+  ]);
 });
 
 test('warns about an election only if it does not finish', () => {

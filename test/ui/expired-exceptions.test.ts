@@ -12,7 +12,7 @@ test('the totals exclude the parts of steps that extend beyond the period', asyn
   });
   onTestFinished(() => void vi.unstubAllGlobals());
   const period = getPeriod(parseLocation('/ui/exceptions'));
-  expect(await fetchExceptions(null, period, new AbortController().signal)).toMatchObject({
+  expect(await fetchExceptions(null, period, new AbortController())).toMatchObject({
     groups: [{ total: 2 }],
     isPartial: true,
   });

@@ -97,6 +97,6 @@ test('the comparison with last week requests the same range and step, seven days
   });
   onTestFinished(() => void vi.unstubAllGlobals());
   const location = parseLocation('/ui/explore?compare=week');
-  await fetchExploreResult(parseExploreQuery(location), getPeriod(location), new AbortController().signal, () => {});
-  expect(requests[1]).toMatchObject({ from: '1799395200000000000', to: '1799398829999999999', step: '60s' });
+  await fetchExploreResult(parseExploreQuery(location), getPeriod(location), new AbortController(), () => {});
+  expect(requests[1]).toMatchObject({ from: '1799395200000000000', to: '1799398830000000000', step: '60s' });
 });

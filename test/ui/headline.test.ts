@@ -110,7 +110,7 @@ test.each([
   [
     'only older traces match',
     createInput('a=b', 0, { traces: traces.slice(2), trailer: lastPage }),
-    'No traces in the last hour. Older traces are listed below.',
+    '1 older trace, none in the last hour.',
   ],
 ])('counts traces when %s', (_, input, expected) => {
   expect(buildTraceHeadline(input)).toBe(expected);
@@ -143,7 +143,7 @@ test.each([
 
 test.each([
   [{ from: '1767589200000000000' }, /^2 traces since .*05:00, /],
-  [{ from: '2026-01-05T05:00:00Z', to: '2026-01-05T06:30:00Z' }, /^2 traces from .*05:00 to .*06:30, /],
+  [{ from: '2026-01-05T05:00:00Z', to: '2026-01-05T06:30:00Z' }, /^2 traces from .*05:00 to .*06:30 \(UTC\), /],
   [{ from: 'now-2d' }, /^2 traces in the selected time range, /],
 ])('does not call the range %j the last hour', (range, expected) => {
   const input = createInput('service:a', 2, { traces, trailer: lastPage });

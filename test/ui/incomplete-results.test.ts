@@ -32,7 +32,7 @@ test.each([
   [{ more: true }, false],
   [{ summarisedFrom: 1 }, false],
   [{ hasExpired: true }, false],
-])('with an empty map and %j, claims that there were no spans: %s', async (coverage, isComplete) => {
+] as const)('with an empty map and %j, claims that there were no spans: %s', async (coverage, isComplete) => {
   const page = createPage(() => null);
   const map = { nodes: [], edges: [], periodSeconds: 60, periodLabel: 'today', ...coverage };
   const describeMap = (center: string | null) => page.show(h(MapHeadline, { map, subgraph: { ...map, center } }));
@@ -109,7 +109,7 @@ test.each([
 
 test.each([
   [{}, false],
-  [{ 'quorate-partial': 'search' }, true],
+  [{ 'quorate-gaps': 'split-records' }, true],
 ])('with the headers %j, the comparison table warns of log records in another cell: %s', async (headers, hasGap) => {
   const table = h(ExplanationTable, {
     comparison: { query: '', inside: 50, outside: 50, differences: [], sampled: false },

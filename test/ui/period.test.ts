@@ -31,7 +31,7 @@ test('keeps an absolute period fixed', () => {
   expect(getEffectivePeriod(period, nowMs - 40 * minuteMs, nowMs)).toEqual({
     durationMs: 10 * minuteMs,
     // The rates cover only this part of the period.
-    label: expect.stringMatching(/^from \d\d:[25]0 to \d\d:[03]0$/),
+    label: expect.stringMatching(/^from .*\d\d:\d[05] to .*\d\d:\d[05] \(.+\)$/),
   });
 });
 

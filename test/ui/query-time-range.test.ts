@@ -62,8 +62,9 @@ test('starts the chart and the list at the same whole minute', () => {
   expect(getChartPeriod({ q: 'root', ...unbounded })).toEqual({ q: 'root', from: 'now-1h/m', to: null });
   expect(getListPeriod({ q: '', ...unbounded })).toEqual({ q: '', ...unbounded });
   const absolute = { q: 'error', from: '60000000000', to: '120000000000' };
-  expect(getChartPeriod(absolute)).toEqual({ ...absolute, to: '119999999999' });
-  expect(getListPeriod(absolute)).toEqual(getChartPeriod(absolute));
+  // Only a list includes its end.
+  expect(getChartPeriod(absolute)).toEqual(absolute);
+  expect(getListPeriod(absolute)).toEqual({ ...absolute, to: '119999999999' });
   // The API accepts a compound duration only inside the query.
   expect(getChartPeriod({ q: 'last:1h30m', ...unbounded })).toEqual({ q: 'last:1h30m', ...unbounded });
 });

@@ -58,19 +58,33 @@ export interface TestPage {
   show(content: ComponentChild): Promise<string>;
   /** Clicks the button with this label, and returns the text once all requests have been answered. */
   click(label: string): Promise<string>;
+  /** Runs `action`, and returns the text once all requests have been answered. */
+  settleAfter(action: () => void): Promise<string>;
 }
 
-/** `respond` returns the JSON body of each response, or null if the node is unreachable. */
-export function createPage(respond: (url: URL) => object | null, headers: Record<string, string> = {}): TestPage {
+/** `respond` returns the JSON body of each response, a stream, or null if the node is unreachable. */
+export function createPage(
+  respond: (url: URL, signal: RequestInit['signal']) => object | null,
+  headers: Record<string, string> = {},
+): TestPage {
   const root = new FakeNode('body');
   let requestCount = 0;
   vi.stubGlobal('document', fakeDocument);
-  vi.stubGlobal('fetch', async (path: string) => {
+  vi.stubGlobal('fetch', async (path: string, { signal }: RequestInit) => {
     requestCount += 1;
-    const body = respond(new URL(path, 'http://node'));
+    const body = respond(new URL(path, 'http://node'), signal);
     if (body === null) throw new TypeError('Failed to fetch');
     // A real `Response` can take several event loop turns to read, and `settleAfter` waits for only one.
-    return { ok: true, headers: new Headers(headers), json: async () => body };
+    const stream =
+      body instanceof ReadableStream
+        ? body
+        : new ReadableStream({
+            start(controller) {
+              controller.enqueue(new TextEncoder().encode(JSON.stringify(body)));
+              controller.close();
+            },
+          });
+    return { ok: true, headers: new Headers(headers), body: stream, json: async () => body };
   });
   const renderRoot = (content: ComponentChild): void => render(content, root as unknown as Element);
   onTestFinished(async () => {
@@ -86,6 +100,7 @@ export function createPage(respond: (url: URL) => object | null, headers: Record
     return root.textContent;
   };
   return {
+    settleAfter,
     show: (content) => settleAfter(() => renderRoot(content)),
     click: (label) => settleAfter(() => void root.findButton(label)?.dispatchEvent(new Event('click'))),
   };

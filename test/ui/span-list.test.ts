@@ -88,7 +88,7 @@ test('exports the selected columns of each span as CSV', () => {
   const trace = createRankedTrace('a1', [1_797_908_928_407_000_000, 60_000_000]);
   const matching = trace.matching?.map((span) => ({ ...span, columns: { 'user.id': ['=7'] } })) ?? [];
   expect(
-    formatSpansCsv(rankSpans([{ ...trace, matching }], 'newest', false), ['user.id', 'absent']).split('\r\n'),
+    formatSpansCsv(rankSpans([{ ...trace, matching }], 'newest', false), ['user.id', 'absent'], 'UTC').split('\r\n'),
   ).toEqual([
     'start,service,operation,duration_ms,failed,span_id,trace_id,user.id,absent',
     "2026-12-22T03:08:48.407Z,shop,order,60,true,1797908928407000000/60000000,a1,'=7,",

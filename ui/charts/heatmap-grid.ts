@@ -2,29 +2,12 @@
  * Data model of the duration heatmap. Columns are time steps. Rows are duration buckets on a logarithmic scale: each
  * row's upper bound is twice its lower bound, or a higher power of two if there would otherwise be too many rows.
  */
-import type { CountAccuracy } from '../../src/common/api-types.ts';
 import { formatDuration, toMs } from '../format.ts';
+import type { ApiResponse } from '../../src/api/v1/client-types.ts';
 
 /** Response of `GET /api/v1/traces/histogram` (docs/http.md). */
-export interface TraceHistogram {
-  readonly fromMs: number;
-  readonly stepMs: number;
-  /** Number of matches in each step. */
-  readonly counts: readonly number[];
-  /** Number of failed matches in each step. */
-  readonly errors: readonly number[];
-  /** `durations[step][k]` counts the matches with a duration in (2^(k-1), 2^k] ns. */
-  readonly durations: readonly (readonly number[])[];
-  readonly errorDurations: readonly (readonly number[])[];
-  /** Counts are incomplete for spans that started before this time, in ns. Null if all spans were counted. */
-  readonly searchedTo: string | null;
-  /** Whether the counts are exact, bounded or estimated from a sample. */
-  readonly counted: CountAccuracy;
-  /** Set if part of the time range has expired. Queries with several groups of conditions do not report it. */
-  readonly expired?: true;
-  /** Set on a partial result that will be followed by another. */
-  readonly isPart?: true;
-  /** Present if only a sample was counted. `traces` is the number of traces in the sample, or else `blocks` of `of` were read. */
+export interface TraceHistogram extends Omit<ApiResponse<'getSpanHistogram'>, 'sample'> {
+  /** The fields of either kind of sample. */
   readonly sample?: { readonly traces?: number; readonly blocks?: number; readonly of?: number };
 }
 

@@ -1,10 +1,8 @@
 /** Turns bare words in a query into conditions, based on the stored data: `acme` becomes `tenant.id=acme`. */
 import { getCachedJson } from './request-cache.ts';
+import type { ApiResponse } from '../../src/api/v1/client-types.ts';
 
-interface ConditionMatch {
-  readonly condition: string;
-  readonly isExact: boolean;
-}
+type ConditionMatch = ApiResponse<'suggestConditions'>['conditions'][number];
 export type ConditionLookup = (text: string) => Promise<readonly ConditionMatch[]>;
 
 /** Returns the conditions that the text could stand for, best match first. */

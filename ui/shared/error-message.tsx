@@ -1,4 +1,5 @@
 /** Shows an error and the ways to recover from it. Retries automatically when the node recovers. */
+import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { replaceParameters, currentLocation } from '../router.ts';
 import { ApiError, getErrorMessage } from '../api.ts';
@@ -13,7 +14,14 @@ const permanentErrorCodes = ['bad-request', 'not-found', 'conflict', 'forbidden'
 /** Error codes that mean the cluster has no quorum, or this node is cut off from the quorum. */
 const noQuorumCodes = ['unavailable', 'not-ready'];
 
-export function ErrorMessage({ error, retry }: { readonly error: unknown; readonly retry?: () => void }) {
+interface ErrorMessageProps {
+  readonly error: unknown;
+  readonly retry?: () => void;
+  /** Further ways to recover. */
+  readonly children?: ComponentChildren;
+}
+
+export function ErrorMessage({ error, retry, children }: ErrorMessageProps) {
   const code = error instanceof ApiError ? error.code : '';
   useRetryOnRecovery(code, retry);
   // The shell prompts for credentials (shell/auth-banner.tsx).
@@ -38,6 +46,7 @@ export function ErrorMessage({ error, retry }: { readonly error: unknown; readon
       {noQuorumCodes.includes(code) && !allowsStaleReads ? (
         <button onClick={() => replaceParameters({ consistency: 'stale' })}>Show local data</button>
       ) : null}
+      {children}
     </p>
   );
 }

@@ -5,21 +5,20 @@ import { TimeRangePicker } from './time-range-picker.tsx';
 import { periodOptions, getPeriod, defaultPreset } from './period.ts';
 
 export function PeriodButtons() {
-  const { last: selectedPreset, durationMs } = getPeriod(currentLocation.value);
-  const { from = null, to = null } = currentLocation.value.parameters;
+  const { last: selectedPreset, durationMs, getParameters } = getPeriod(currentLocation.value);
+  const { from = null, to = null } = selectedPreset === null ? getParameters() : {};
+  const cleared = { last: null, range: null, from: null, to: null };
   return (
     <div class="toolbar">
       <SegmentedControl
         label="Time range"
         options={periodOptions}
         value={selectedPreset}
-        onChange={(preset) =>
-          replaceParameters({ last: preset === defaultPreset ? null : preset, from: null, to: null })
-        }
+        onChange={(preset) => replaceParameters({ ...cleared, last: preset === defaultPreset ? null : preset })}
       />
       <TimeRangePicker
         displayed={{ from, to, durationMs }}
-        onSelect={(range) => replaceParameters({ last: null, ...range })}
+        onSelect={(bounds, range) => replaceParameters({ ...cleared, ...(range === undefined ? bounds : { range }) })}
       />
     </div>
   );

@@ -1,12 +1,13 @@
 /**
- * The time period of the statistics views: `last=6h` in the URL, or `from` and `to` in ns. Defaults to the last hour.
+ * The time period of the statistics views: `last=6h` or `range=yesterday` in the URL, or `from` and `to` in ns. Defaults to the last hour.
  */
 import { withParameters, currentLocation, type UiLocation, formatUrl } from '../router.ts';
-import type { QueryParameters } from '../api.ts';
-import { formatClock, parseTimestampNs, toMs, toNs } from '../format.ts';
+import { formatClock, formatTime, parseTimestampNs, type TimeZone, toMs, toNs } from '../format.ts';
 import { getNodeUrl } from '../proxy-path.ts';
 import { settings } from '../settings.ts';
 import { copyToClipboard } from '../shell/clipboard.ts';
+import { isRangeName, resolveNamedRange } from '../../src/common/calendar.ts';
+import { getLocalTimeZone } from '../../src/common/time-zone.ts';
 import { dayMs, hourMs, minuteMs } from '../../src/common/units.ts';
 import { getServerTimeMs } from '../server-clock.ts';
 
@@ -45,6 +46,20 @@ export function toAlignedRelativeTime(durationText: string): string {
   return `now-${durationText}/${(parseDurationMs(durationText) ?? 0) >= unitMs.d ? 'h' : 'm'}`;
 }
 
+/** Returns the IANA name of the user's zone. */
+export const getZoneName = (zone = settings.value.zone): string => (zone === 'utc' ? 'UTC' : getLocalTimeZone());
+
+/** For example, `from 2026-12-20 19:00 to 2026-12-21 19:00 (Europe/Berlin)`. A range within today has no dates. */
+export function formatRange(fromMs: number, endMs: number, zone: TimeZone, nowMs = getServerTimeMs()): string {
+  const [from = '', end = '', now = ''] = [fromMs, endMs, nowMs].map((ms) =>
+    formatTime(ms, zone, { date: true }).slice(0, 16),
+  );
+  const omitDate = (time: string, other: string): string =>
+    time.startsWith(other.slice(0, 10)) ? time.slice(11) : time;
+  const shortEnd = omitDate(end, from);
+  return `from ${shortEnd === end ? from : omitDate(from, now)} to ${shortEnd} (${getZoneName(zone)})`;
+}
+
 export interface ViewPeriod {
   /** The preset, from the `last` URL parameter. Null if the period has an absolute start and end. */
   readonly last: PeriodPreset | null;
@@ -56,23 +71,28 @@ export interface ViewPeriod {
   /** Null if the period ends now. */
   readonly endMs: number | null;
   /** Returns the `from` and `to` request parameters. */
-  readonly getParameters: () => QueryParameters;
+  readonly getParameters: () => Readonly<Record<string, string>>;
 }
 
 export function getPeriod({ parameters }: UiLocation): ViewPeriod {
-  const { last = defaultPreset } = parameters;
+  const { last = defaultPreset, range = '' } = parameters;
   const [fromNs, endNs] = [parameters['from'], parameters['to']].map((time) => parseTimestampNs(time ?? ''));
   if (typeof fromNs === 'string' && typeof endNs === 'string') {
-    const { zone } = settings.value;
-    const formatNs = (ns: string): string => formatClock(toMs(ns), zone);
     return {
       last: null,
       key: `${fromNs} ${endNs}`,
-      label: `from ${formatNs(fromNs)} to ${formatNs(endNs)}`,
+      label: formatRange(toMs(fromNs), toMs(endNs), settings.value.zone),
       durationMs: Math.max(1, toMs(endNs) - toMs(fromNs)),
       endMs: toMs(endNs),
       getParameters: () => ({ from: fromNs, to: endNs }),
     };
+  }
+  if (isRangeName(range) && !('last' in parameters)) {
+    const timeZone = getZoneName();
+    const { fromMs, toMs: endMs } = resolveNamedRange(range, timeZone, getServerTimeMs());
+    const label = `${range.replace('-', ' ')} (${timeZone})`;
+    const getParameters = () => ({ from: toNs(fromMs), to: toNs(endMs) });
+    return { last: null, key: `${label} ${fromMs}`, label, durationMs: endMs - fromMs, endMs, getParameters };
   }
   const preset = Object.hasOwn(periodPresets, last) ? (last as PeriodPreset) : defaultPreset;
   return {
@@ -105,34 +125,40 @@ export function getEffectivePeriod(
   const periodEndMs = endMs ?? nowMs;
   if (firstSpanMs === null || firstSpanMs - (periodEndMs - durationMs) < negligibleFraction * durationMs)
     return { durationMs, label };
-  const startLabel = formatClock(firstSpanMs, settings.value.zone, nowMs);
+  const { zone } = settings.value;
   return {
     durationMs: Math.max(minPeriodMs, periodEndMs - firstSpanMs),
     label:
-      endMs === null
-        ? `since ${startLabel}`
-        : `from ${startLabel} to ${formatClock(endMs, settings.value.zone, nowMs)}`,
+      endMs === null ? `since ${formatClock(firstSpanMs, zone, nowMs)}` : formatRange(firstSpanMs, endMs, zone, nowMs),
   };
 }
 
 /** Returns the URL parameters that carry the period over to another view. */
-export function getPeriodParameters(): Readonly<Record<string, string>> {
-  const { last, from, to } = currentLocation.value.parameters;
+export function pickPeriodParameters({
+  last,
+  range,
+  from,
+  to,
+}: UiLocation['parameters']): Readonly<Record<string, string>> {
   return Object.fromEntries(
-    Object.entries({ last, from, to }).filter((entry): entry is [string, string] => entry[1] !== undefined),
+    Object.entries({ last, range, from, to }).filter((entry): entry is [string, string] => entry[1] !== undefined),
   );
 }
 
 /** Returns a link to the traces that match `query` in the current period. */
 export function buildTracesLink(query: string): string {
-  const { last } = getPeriod(currentLocation.value);
-  const { from = '', to = '' } = currentLocation.value.parameters;
-  const parameters = last === null ? { q: query, from, to } : { q: `${query} last:${last}` };
+  const { last, getParameters } = getPeriod(currentLocation.value);
+  const parameters = last === null ? { q: query, ...getParameters() } : { q: `${query} last:${last}` };
   return formatUrl({ path: '/ui/', parameters });
 }
 
 /** Copies a link with an absolute time range, so that it shows the same data later. */
 export function copyPeriodLink(fromMs: number, endMs: number): void {
-  const absoluteLocation = withParameters(currentLocation.peek(), { last: null, from: toNs(fromMs), to: toNs(endMs) });
+  const absoluteLocation = withParameters(currentLocation.peek(), {
+    last: null,
+    range: null,
+    from: toNs(fromMs),
+    to: toNs(endMs),
+  });
   void copyToClipboard(getNodeUrl() + formatUrl(absoluteLocation), 'link to this view');
 }

@@ -1,8 +1,10 @@
-/** A form for selecting an arbitrary time range, prefilled with the range currently displayed. */
-import { formatTime, toMs, toNs } from '../format.ts';
+/** Selects a calendar range, or an arbitrary one in a form that is prefilled with the range currently displayed. */
+import { type RangeName, rangeNames, resolveNamedRange } from '../../src/common/calendar.ts';
+import { capitalize, formatTime, toMs, toNs } from '../format.ts';
 import { settings, type UserSettings } from '../settings.ts';
 import { showToast } from '../shell/clipboard.ts';
-import { closeMenu, Menu } from './menu.tsx';
+import { closeMenu, Menu, MenuItem } from './menu.tsx';
+import { getZoneName } from './period.ts';
 import { getServerTimeMs } from '../server-clock.ts';
 
 export interface DisplayedRange {
@@ -16,7 +18,7 @@ export interface DisplayedRange {
 
 export interface TimeRangePickerProps {
   readonly displayed: DisplayedRange;
-  readonly onSelect: (range: { readonly from: string; readonly to: string }) => void;
+  readonly onSelect: (range: { readonly from: string; readonly to: string }, name?: RangeName) => void;
 }
 
 const parseNsToMs = (ns: string | null, fallbackMs: number): number =>
@@ -50,8 +52,20 @@ export function TimeRangePicker({ displayed, onSelect }: TimeRangePickerProps) {
     form.reset();
     onSelect({ from: toNs(fromMs), to: toNs(endMs) });
   };
+  const selectNamed = (name: RangeName): void => {
+    const { fromMs, toMs: endMs } = resolveNamedRange(name, getZoneName(), getServerTimeMs());
+    onSelect({ from: toNs(fromMs), to: toNs(endMs) }, name);
+  };
   return (
     <Menu label="Custom">
+      <div class="menu-pairs">
+        {rangeNames.map((name) => (
+          <MenuItem key={name} onSelect={() => selectNamed(name)}>
+            {capitalize(name.replace('-', ' '))}
+          </MenuItem>
+        ))}
+      </div>
+      <hr />
       <form onSubmit={submit}>
         <label>
           From <input type="datetime-local" step="1" required defaultValue={startInputValue} />
@@ -61,6 +75,7 @@ export function TimeRangePicker({ displayed, onSelect }: TimeRangePickerProps) {
         </label>{' '}
         <button class="primary">Apply</button>
       </form>
+      <p class="quiet">Time zone: {getZoneName()}</p>
     </Menu>
   );
 }

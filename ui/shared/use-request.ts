@@ -16,7 +16,7 @@ interface PollOptions<Value> {
   readonly isIncomplete?: (value: Value) => boolean;
 }
 
-interface RequestOptions<Value> extends PollOptions<Value> {
+export interface LoadOptions<Value> extends PollOptions<Value> {
   /**
    * Keeps the previous key's result until a new one arrives, even if the new request fails. The view must then label
    * the result by what it was requested for, and not by the current parameters.
@@ -60,7 +60,7 @@ const maxBackoffMs = 30_000;
 export function useRequest<Value>(
   key: string | null,
   load: (signal: AbortSignal, onPartial: (partialValue: Value) => void) => Promise<Value>,
-  options: RequestOptions<Value> = {},
+  options: LoadOptions<Value> = {},
 ): RequestState<Value> {
   type KeyedState = Omit<RequestState<Value>, 'retry'> & { readonly key: string | null };
   const toLoading = (previous: KeyedState): KeyedState => {

@@ -11,6 +11,7 @@ import { matchPath } from '../match-path.ts';
 import { type UiRoute, uiRoutes } from '../routes.ts';
 import { updateSettings, settings } from '../settings.ts';
 import { clearStoredToken, authError, tokenVersion } from '../token.ts';
+import { buildRouteLink, rememberPeriod } from './carried-period.ts';
 import { copyToClipboard, toastMessage } from './clipboard.ts';
 import { HelpDialog, isHelpOpen } from './help.tsx';
 import { isLogUrlTemplate, logPlaceholders } from '../../src/common/log-link.ts';
@@ -29,6 +30,7 @@ const getNavRoutes = (): UiRoute[] =>
 export function Shell() {
   const { path } = currentLocation.value;
   const match = matchRoute(path);
+  if (match !== null) rememberPeriod(match.route, currentLocation.value);
   const navRoutes = getNavRoutes();
   const title = match?.route.title ?? 'Page not found';
   useEffect(() => {
@@ -39,7 +41,7 @@ export function Shell() {
       focusSearch: focusSearchBox,
       view: (key) => {
         const route = navRoutes.find(({ shortcut }) => shortcut === key);
-        if (route !== undefined) navigate(route.path);
+        if (route !== undefined) navigate(buildRouteLink(route));
       },
       copyLink: () => void copyToClipboard(location.href, 'link to this page'),
       zone: () => updateSettings({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
@@ -62,7 +64,7 @@ export function Shell() {
           {navRoutes.map((route) => (
             <a
               key={route.path}
-              href={route.path}
+              href={buildRouteLink(route)}
               title={`Shortcut: ${route.shortcut}`}
               {...(match?.route === route || path.startsWith(`${route.path}/`) ? { 'aria-current': 'page' } : {})}
             >
@@ -97,6 +99,7 @@ export function Shell() {
         </button>
       </header>
       <StaleReadBanner />
+      <GoneCellsBanner />
       <AuthBanner />
       <main id="view" tabIndex={-1}>
         {unavailableTenant !== null ? (
@@ -180,10 +183,23 @@ const isStaleReadEnabled = (): boolean => currentLocation.value.parameters['cons
 
 /** The cells that a gateway has left out of any response since stale reads were enabled. */
 const missingCells = signal<readonly string[]>([]);
-onMissingCells((cells) => {
-  const newCells = cells.filter((cell) => !missingCells.peek().includes(cell));
-  if (newCells.length > 0) missingCells.value = [...missingCells.peek(), ...newCells];
+/** The cells in the state `gone` that a gateway has skipped since the page was loaded. */
+const goneCells = signal<readonly string[]>([]);
+onMissingCells((gaps) => {
+  for (const { kind, cell } of gaps) {
+    const cells = kind === 'cell-gone' ? goneCells : missingCells;
+    if (!cells.peek().includes(cell)) cells.value = [...cells.peek(), cell];
+  }
 });
+
+function GoneCellsBanner() {
+  if (goneCells.value.length === 0) return null;
+  return (
+    <p class="banner" role="status">
+      Results may be incomplete, because these cells are marked as gone: {goneCells.value.join(', ')}.
+    </p>
+  );
+}
 
 function disableStaleReads(): void {
   missingCells.value = [];

@@ -1,12 +1,16 @@
 /** Builds the span tree, adjusts clock skew, and computes the critical path and the cause of failure. */
 import { adjustClockSkew } from './clock-skew.ts';
-import type { AnalyzedTrace, TraceSource } from './worker-protocol.ts';
+import type { AnalyzedTrace } from './worker-protocol.ts';
 import type { SpanColumnTable } from './span-columns.ts';
 import { buildTrace } from './trace.ts';
 import { computeCriticalPath } from './critical-path.ts';
 import { findFailureCause } from './failure-cause.ts';
 
-export function analyzeTrace(columns: SpanColumnTable, source: TraceSource, isComplete: boolean): AnalyzedTrace {
+export function analyzeTrace<Source>(
+  columns: SpanColumnTable,
+  source: Source,
+  isComplete: boolean,
+): AnalyzedTrace<Source> {
   const trace = adjustClockSkew(buildTrace(columns));
   return {
     kind: 'trace',

@@ -4,6 +4,7 @@
 import { getJson } from '../api.ts';
 import { formatQueryValue } from '../search-box/query-syntax.ts';
 import { getReportedStartNs, getSpanOperation, type Trace } from './trace.ts';
+import type { ApiResponse } from '../../src/api/v1/client-types.ts';
 
 export interface RootOperation {
   readonly service: string;
@@ -17,9 +18,8 @@ export const getRootOperation = (trace: Trace, span: number): RootOperation => (
   startNs: getReportedStartNs(trace, span),
 });
 
-interface SearchPage {
-  readonly traces: readonly { readonly traceId: string }[];
-  readonly next: string | null;
+interface SearchPage extends Pick<ApiResponse<'searchTraces'>, 'next'> {
+  readonly traces: readonly Pick<ApiResponse<'searchTraces'>['traces'][number], 'traceId'>[];
 }
 /** Searches like `GET /api/v1/traces`, newest first. Both bounds are inclusive, in ns since the epoch. */
 export type SearchFunction = (range: {

@@ -6,6 +6,7 @@ import type { SpanDetails } from './span-details.ts';
 import type { AnalyzedTrace, WorkerQuery, WorkerRequest, WorkerResponse, WorkerResults } from './worker-protocol.ts';
 import type { SpanDataSource } from './trace-state.ts';
 import workerUrl from './worker.ts?worker&url';
+import { toTraceSource } from './trace-source.ts';
 
 export interface TraceListener {
   /** Called as the trace loads, each time with all spans received so far. */
@@ -22,7 +23,7 @@ export class TraceReader implements SpanDataSource {
     const path = buildRequestPath(`/api/v1/traces/${encodeURIComponent(traceId)}`);
     const token = getAuthToken();
     this.#worker.addEventListener('message', ({ data }: MessageEvent<WorkerResponse>) => {
-      if (data.kind === 'trace') onTrace(data);
+      if (data.kind === 'trace') onTrace({ ...data, source: toTraceSource(data.source) });
       else if (data.kind === 'failed') {
         const error = new ApiError(data.code, data.message);
         reportApiError(error, token);

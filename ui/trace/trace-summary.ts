@@ -84,26 +84,27 @@ export function summarizeCompleteness(
   zone: TimeZone,
 ): CompletenessSummary {
   if (!isLoaded) return { severity: 'warn', text: `${pluralize(trace.spanCount, 'span')} loaded so far.` };
-  const { node, isLinearizable, askedMs: requestedAtMs, unsettled: undrainedMembers } = source;
+  const { node, isLinearizable, askedMs: requestedAtMs, unsettled: undrainedMembers, warnings = [] } = source;
   const isArchiveUnavailable = source.lacksArchive === true;
-  const mayLackOlderSpans = source.hasExpired || isArchiveUnavailable;
+  const mayLackStoredSpans = source.hasExpired || isArchiveUnavailable || warnings.length > 0;
   const { orphanCount } = trace;
   const missingLeafCount = countMissingLeaves(trace);
   const time = formatTime(requestedAtMs, zone, { fraction: false });
   const hasAllSpans =
-    isLinearizable && !mayLackOlderSpans && undrainedMembers === '' && orphanCount + missingLeafCount === 0;
+    isLinearizable && !mayLackStoredSpans && undrainedMembers === '' && orphanCount + missingLeafCount === 0;
   const sentences: string[] = [];
   if (!isLinearizable) sentences.push(`Stale read from ${node} at ${time}. Other nodes may have more spans.`);
-  else if (!mayLackOlderSpans)
+  else if (!mayLackStoredSpans)
     sentences.push(hasAllSpans ? `Complete as of ${time}` : `Includes all spans received by ${time}.`);
   if (isArchiveUnavailable) sentences.push('Older spans may be in the archive, which is unavailable.');
   else if (source.hasLostSpans === true) sentences.push('Spans may have been in an archive file that was lost.');
   else if (source.hasExpired) sentences.push('Older spans may have expired.');
+  sentences.push(...warnings);
   if (undrainedMembers !== '') sentences.push(`${undrainedMembers} may have spans that are not replicated yet.`);
   if (orphanCount > 0) {
     const missingText = `${pluralize(orphanCount, 'parent span is', 'parent spans are')} missing`;
     sentences.push(
-      isLinearizable && !mayLackOlderSpans ? `${missingText} (dropped, or not exported yet).` : `${missingText}.`,
+      isLinearizable && !mayLackStoredSpans ? `${missingText} (dropped, or not exported yet).` : `${missingText}.`,
     );
   }
   if (missingLeafCount > 0)

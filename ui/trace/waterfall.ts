@@ -235,8 +235,10 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
     ctx.fillRect(startX, top + barTopPx + barHeightPx + 1, Math.max(1, Math.min(width, pathEndX) - startX), 1);
   }
   const text = `${formatSpanDuration(trace, rows.span[row] as number, sumNs)}${groupSize > 1 ? ' total' : ''}`;
-  drawLabel(ctx, text, { left: leftmostX, right: rightmostX, width, top, palette });
-  if (trace.eventLevel.length > 0) drawEventMarkers(ctx, scene, row, { top, width, scale });
+  const hasMarkers = trace.eventLevel.length > 0;
+  // The marker of an event at the end of a span reaches 7 px beyond its bar.
+  drawLabel(ctx, text, { left: leftmostX, right: rightmostX, width, top, palette }, hasMarkers ? 12 : 6);
+  if (hasMarkers) drawEventMarkers(ctx, scene, row, { top, width, scale });
 }
 
 /** Draws a diamond for each event, and a larger triangle for each exception. Important events are drawn on top. */
@@ -277,6 +279,7 @@ function drawLabel(
   ctx: CanvasRenderingContext2D,
   text: string,
   { left, right, width, top, palette }: { left: number; right: number; width: number; top: number; palette: Palette },
+  gapPx: number,
 ): void {
   const centerY = top + barTopPx + barHeightPx / 2 + 0.5;
   ctx.fillStyle = palette.quiet;
@@ -286,8 +289,8 @@ function drawLabel(
     ctx.fillText(labelWithArrow, width - 4 - ctx.measureText(labelWithArrow).width, centerY);
   } else {
     const textWidth = ctx.measureText(text).width;
-    if (right + 6 + textWidth < width) ctx.fillText(text, right + 6, centerY);
-    else if (left - 6 - textWidth > 0) ctx.fillText(text, left - 6 - textWidth, centerY);
+    if (right + gapPx + textWidth < width) ctx.fillText(text, right + gapPx, centerY);
+    else if (left - gapPx - textWidth > 0) ctx.fillText(text, left - gapPx - textWidth, centerY);
     else {
       const x = Math.max(left, 0) + 4;
       ctx.fillStyle = palette.raised;

@@ -18,8 +18,16 @@ export interface TraceSource {
   readonly hasLostSpans?: boolean;
   /** Whether the archive was unavailable, and may hold more spans. */
   readonly lacksArchive?: boolean;
+  /** Describes the gaps that no other field covers, such as a cell that a gateway skipped. */
+  readonly warnings?: readonly string[];
   /** After a mode switch, the members that may still hold unreplicated spans. */
   readonly unsettled: string;
+}
+
+/** What the worker reports instead of a `TraceSource`. */
+export interface TraceResponses {
+  readonly requestedAtMs: number;
+  readonly pageHeaders: readonly Readonly<Record<string, string>>[];
 }
 
 /** A request for data of the loaded trace. */
@@ -41,18 +49,18 @@ export type WorkerRequest =
   | { readonly kind: 'open'; readonly path: string; readonly token: string | null; readonly tenant: string | null }
   | (WorkerQuery & { readonly requestId: number });
 
-export interface AnalyzedTrace {
+export interface AnalyzedTrace<Source = TraceSource> {
   readonly kind: 'trace';
   readonly trace: Trace;
   readonly path: CriticalPath;
   /** Null if no span failed. */
   readonly failure: FailureCause | null;
-  readonly source: TraceSource;
+  readonly source: Source;
   /** False while more pages are loading. */
   readonly isComplete: boolean;
 }
 
 export type WorkerResponse =
-  | AnalyzedTrace
+  | AnalyzedTrace<TraceResponses>
   | { readonly kind: 'failed'; readonly code: string; readonly message: string }
   | { readonly kind: 'result'; readonly requestId: number; readonly result: WorkerResults[keyof WorkerResults] };

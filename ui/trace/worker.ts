@@ -5,14 +5,12 @@
  * A log record can be on any page, so a trace with log records is decoded again after the last page, once they have
  * been joined to their spans. Joining preserves span order, so span indexes in the partial trace remain valid.
  */
-import { parseGapHeaders } from '../../src/common/gap-encoding.ts';
-import { type Gap, hasGap, isPermanentGap, paginate, selectGaps } from '../../src/common/gaps.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../src/otlp/logs/stored-record.ts';
 import { getErrorMessage, sendRequest, setAuthToken, setTenant } from '../api.ts';
 import { buildAgentRun, runToCompletion } from './agents/build-run.ts';
 import { decodeSpanDetails } from './span-details.ts';
 import { findSpans } from './find-spans.ts';
-import type { WorkerQuery, WorkerRequest, WorkerResponse, WorkerResults, TraceSource } from './worker-protocol.ts';
+import type { WorkerQuery, WorkerRequest, WorkerResponse, WorkerResults, TraceResponses } from './worker-protocol.ts';
 import { analyzeTrace } from './analyze-trace.ts';
 import { SpanColumnTable } from './span-columns.ts';
 
@@ -46,12 +44,12 @@ function runQuery(query: WorkerQuery): WorkerResults[keyof WorkerResults] {
 }
 
 async function loadTrace(firstPath: string): Promise<void> {
-  const requestedAtMs = Date.now();
+  const pageHeaders: Record<string, string>[] = [];
+  const source = { pageHeaders, requestedAtMs: Date.now() };
   try {
-    let firstHeaders: Headers | null = null;
     let hasSentFirstBatch = false;
     let hasLogRecords = false;
-    const decodePage = (page: Uint8Array, source: TraceSource): void => {
+    const decodePage = (page: Uint8Array): void => {
       // Post once with the first rows, and once more when the trace is complete.
       for (const _ of columns.addIncrementally(page))
         if (!hasSentFirstBatch && columns.count >= firstBatchSpanCount) {
@@ -60,22 +58,23 @@ async function loadTrace(firstPath: string): Promise<void> {
         }
     };
     let pendingPage = fetchPage(firstPath);
-    for await (const { headers, bytes, next, gaps } of paginate(() => pendingPage)) {
+    for (;;) {
+      const { headers, bytes, next } = await pendingPage;
       // Prefetch the next page while decoding this one.
       if (next !== null) pendingPage = fetchPage(next);
       pages.push(bytes);
-      firstHeaders ??= headers;
-      const source = toTraceSource(firstHeaders, gaps, requestedAtMs);
+      pageHeaders.push(Object.fromEntries(headers));
       hasLogRecords ||= mayHaveRecords(bytes);
-      if (!hasLogRecords) decodePage(bytes, source);
+      if (!hasLogRecords) decodePage(bytes);
       if (next !== null) continue;
       if (hasLogRecords) {
         const { joinRecords } = await import('../../src/otlp/logs/record-joiner.ts');
         pages = runToCompletion(joinRecords(pages)) as Uint8Array<ArrayBuffer>[];
         columns = new SpanColumnTable();
-        for (const page of pages) decodePage(page, source);
+        for (const page of pages) decodePage(page);
       }
       postTrace(source, true);
+      return;
     }
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : 'unknown';
@@ -88,7 +87,6 @@ interface FetchedPage {
   readonly bytes: Uint8Array<ArrayBuffer>;
   /** The path of the next page, or null on the last page. */
   readonly next: string | null;
-  readonly gaps: readonly Gap[];
 }
 
 async function fetchPage(pagePath: string): Promise<FetchedPage> {
@@ -100,27 +98,11 @@ async function fetchPage(pagePath: string): Promise<FetchedPage> {
   return {
     headers,
     bytes,
-    gaps: parseGapHeaders(headers),
     next: /<([^>]+)>; rel="next"/.exec(headers.get('link') ?? '')?.[1] ?? null,
   };
 }
 
-function toTraceSource(headers: Headers, gaps: readonly Gap[], requestedAtMs: number): TraceSource {
-  return {
-    node: headers.get('quorate-node') ?? '',
-    mode: headers.get('quorate-mode') ?? '',
-    isLinearizable: headers.get('quorate-consistency') === 'linearizable',
-    askedMs: requestedAtMs,
-    hasExpired: gaps.some(isPermanentGap),
-    ...(hasGap(gaps, 'lost') && { hasLostSpans: true }),
-    lacksArchive: hasGap(gaps, 'archive-unreachable', 'faulty-file'),
-    unsettled: selectGaps(gaps, 'unreplicated')
-      .map(({ member }) => member)
-      .join(', '),
-  };
-}
-
-function postTrace(source: TraceSource, isComplete: boolean): void {
+function postTrace(source: TraceResponses, isComplete: boolean): void {
   const loaded = analyzeTrace(columns, source, isComplete);
   const fields: unknown[] = Object.values({ ...loaded.trace, ...loaded.path });
   const buffers = fields.flatMap((value) => (ArrayBuffer.isView(value) ? [value.buffer as ArrayBuffer] : []));

@@ -55,14 +55,46 @@ csi:
 {{- (.Values.serviceAccount).name | default ((.Values.serviceAccount).create | default false | ternary (include "quorate.name" .) "") -}}
 {{- end }}
 
-{{/* The fields of a pod's spec that members and gateways share. */}}
+{{/* The fields of a pod's spec that members, gateways and the backup share. */}}
 {{- define "quorate.pod" -}}
 automountServiceAccountToken: {{ (.Values.serviceAccount).automountToken | default false }}
-{{- range $field, $value := pick .Values.AsMap "imagePullSecrets" "tolerations" "nodeSelector" "affinity" }}
+{{- range $field, $value := pick .Values.AsMap "imagePullSecrets" "tolerations" "nodeSelector" }}
 {{- with $value }}
 {{ $field }}: {{ toJson . }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/*
+The backup pod's affinity: its own, or else that of the members. It does not inherit a rule that forbids a machine with a
+member, because with one member on every machine, that would leave it Pending.
+*/}}
+{{- define "quorate.backup.affinity" -}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) }}
+{{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- with $affinity.podAntiAffinity }}
+{{- $terms := list }}
+{{- range get . $required | default list }}
+{{- if not (contains (include "quorate.name" $ | quote) (toJson .labelSelector)) }}
+{{- $terms = append $terms . }}
+{{- end }}
+{{- end }}
+{{- $_ := set . $required $terms }}
+{{- end }}
+{{- .Values.backup.affinity | default $affinity | toJson }}
+{{- end }}
+
+{{/* The backup pod's image. An older command may be unable to copy the log of newer members. */}}
+{{- define "quorate.backup.image" -}}
+{{- $image := .Values.backup.image | default .Values.image }}
+{{- $versions := list }}
+{{- range list $image .Values.image }}
+{{- $versions = append $versions (splitList "@" . | first | regexFind `:v?\d+\.\d+\.\d+(-[\w.]+)?$` | regexFind `\d+\.\d+\.\d+`) }}
+{{- end }}
+{{- if and (not (has "" $versions)) (semverCompare (printf "<%s" (last $versions)) (first $versions)) }}
+{{- fail (printf "backup.image (%s) is older than image (%s): upgrade the backup first, or remove backup.image" $image .Values.image) }}
+{{- end }}
+{{- $image }}
 {{- end }}
 
 {{/* Ends the `env` list of a container. */}}

@@ -3,7 +3,7 @@
 {{- $labels := include "quorate.backup.labels" . }}
 {{- $url := printf "%s://%s:4318" (.Values.tls | ternary "https" "http") $name }}
 {{- /* A backup needs the admin role, which the members' token has. */}}
-{{- $settings := merge dict (omit .Values.backup "env" "resources" "keep") (pick .Values.settings "token-file") (dict "url" $url "every" "1m" "metrics" "[::]:4320") }}
+{{- $settings := merge dict (omit .Values.backup "env" "resources" "keep" "image" "affinity") (pick .Values.settings "token-file") (dict "url" $url "every" "1m" "metrics" "[::]:4320") }}
 {{- with .Values.backup.keep }}
 {{- $settings = merge $settings (dict "backup-keep" .) }}
 {{- end }}
@@ -29,6 +29,8 @@ metadata:
 spec:
   # A second writer is harmless, but the two would make each other's runs fail.
   replicas: 1
+  # Helm applies Deployments before StatefulSets, and Recreate stops the old pod without waiting for the new one.
+  # An upgrade therefore replaces the backup before the members, even if the new pod cannot start yet.
   strategy: { type: Recreate }
   selector:
     matchLabels: {{ $labels }}
@@ -40,6 +42,9 @@ spec:
       {{- end }}
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
+      {{- with include "quorate.backup.affinity" . | fromJson }}
+      affinity: {{ toJson . }}
+      {{- end }}
       {{- with include "quorate.serviceAccount" . }}
       serviceAccountName: {{ quote . }}
       {{- end }}
@@ -47,7 +52,7 @@ spec:
       securityContext: {{ include "quorate.podSecurityContext" . }}
       containers:
         - name: backup
-          image: {{ .Values.image | quote }}
+          image: {{ include "quorate.backup.image" . | quote }}
           args: [backup]
           env:
             - { name: TMPDIR, value: /backup-scratch }

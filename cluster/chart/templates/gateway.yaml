@@ -33,6 +33,9 @@ spec:
       {{- end }}
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       enableServiceLinks: false
       securityContext: {{ omit (include "quorate.podSecurityContext" . | fromJson) "fsGroup" "fsGroupChangePolicy" | toJson }}
       topologySpreadConstraints:

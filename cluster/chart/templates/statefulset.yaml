@@ -43,6 +43,9 @@ spec:
     spec:
       terminationGracePeriodSeconds: 330
       {{- include "quorate.pod" . | nindent 6 }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       {{- with include "quorate.serviceAccount" . }}
       serviceAccountName: {{ quote . }}
       {{- end }}

@@ -17,7 +17,7 @@ const digestSet = (items: readonly string[]): string | null =>
 
 export type CellSummary = ResponseBody<typeof routes.getCellSummary>;
 
-function createCellSummarizer({
+function createTallySummarizer({
   archive,
   cluster,
   executor,
@@ -40,7 +40,7 @@ function createCellSummarizer({
 
 export async function cellRoutes(server: FastifyInstance, options: ApiOptions): Promise<void> {
   const serve = createRouter(server, options.clock);
-  const summarize = createCellSummarizer(options);
+  const summarize = createTallySummarizer(options);
 
   serve(routes.getCellSummary, ({ query }) => summarize(query.consistency === 'linearizable'));
 

@@ -7,15 +7,19 @@ import { hideOtherTenantsRules } from '../../archive/archive-status.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { routingHeader } from '../../common/routing-history.ts';
+import { retentionSettings } from '../../common/safety-policy.ts';
 import { getVoterSets, isJoint } from '../../raft/configuration.ts';
 import { type IndexedConfiguration, toNodeId } from '../../raft/types.ts';
+import { describeBackups } from '../../service/known-backups.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { createRouter, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { formatDisagreement } from './disagreement-status.ts';
+import { canSeeBackupDestinations } from './backup-routes.ts';
 
 export async function clusterRoutes(
   server: FastifyInstance,
-  { archive, cluster, clock, ingestPipeline, loopDelay, store }: StatusOptions,
+  { archive, authorizer, cluster, clock, ingestPipeline, loopDelay, store }: StatusOptions,
 ): Promise<void> {
   const serve = createRouter(server, clock);
   let hasCheckedForSpans = false;
@@ -31,7 +35,8 @@ export async function clusterRoutes(
 
   serve(routes.getClusterStatus, async ({ principal, request }, reply) => {
     if (request.headers[routingHeader] !== undefined) void reply.header(routingHeader, formatRoutingHistory());
-    const { status } = cluster;
+    const showsDestinations = cluster.backups.items.length > 0 && (await canSeeBackupDestinations(authorizer, request));
+    const { status, settings } = cluster;
     const { id, mode, clusterId, formatLevel, ready, waiting, replica, members, applicants } = status;
     const { lastHandOver: lastTransfer, retention, clockAlarm, leaderSinceMs, stalledMs, acks, lastWrite } = status;
     const { disk, logWrites, queues } = cluster.health;
@@ -77,6 +82,12 @@ export async function clusterRoutes(
         atMs: Math.round(clock.nowMs() - (clock.monotonicMs() - lastTransfer.atMs)),
       },
       retention,
+      retentionPolicy: settings && {
+        ...settings.retention,
+        settings: retentionSettings.map((name) => ({ name, version: settings.inForce[name].version })),
+      },
+      disagreements: settings?.disagreements.map(formatDisagreement) ?? [],
+      backups: describeBackups({ cluster, archive }, showsDestinations),
       packing: cluster.packingStatus,
       clockAlarm,
       alertRules: store.alerts.summary,

@@ -6,6 +6,8 @@ import type { AlertRule } from '../../service/alerts/alert-rule.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import { noPrices } from '../prices/prices.ts';
+import { markGaps } from '../query/gap-responses.ts';
+import { serveLongQuery } from '../query/long-query.ts';
 import { resolveRange, toRangeMs } from '../query/time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -28,7 +30,9 @@ export async function alertRoutes(
       estimateCost: prices.computeCost.bind(prices),
       isCanceled: () => reply.raw.destroyed,
     };
-    return store.alerts.backtest(request, principal);
+    return serveLongQuery(reply, store.alerts.getBacktester(principal), query.timeout, (tester, headers) =>
+      tester.backtest({ ...request, onGap: (gap) => markGaps(headers, [gap]) }),
+    );
   });
 }
 

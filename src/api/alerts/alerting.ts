@@ -20,6 +20,7 @@ interface AlertingDeps extends Omit<DeliveryDeps, 'store'> {
 
 export interface Alerting {
   readonly files: readonly WatchedFile[];
+  readonly getRulesDigest: () => string;
   readonly start: (store: DeliveryDeps['store'], prices: PriceList | undefined) => void;
   /** Stops delivery. Evaluation stops with the store. */
   readonly close: () => void;
@@ -66,6 +67,7 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
 
   return {
     files,
+    getRulesDigest: () => getRuleSet().digest,
     start: (store, prices = noPrices) => {
       store.alerts.start({
         getRuleSet,

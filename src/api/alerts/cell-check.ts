@@ -57,7 +57,7 @@ export function createCellCheck(options: CellCheckOptions): CellCheck {
   };
 }
 
-/** Rejects unless the result covers all cells. */
+/** Rejects unless the result covers all cells, except those in the state `gone`, which may never return. */
 async function searchGateway(
   traces: TraceCondition,
   tenant: string,

@@ -10,10 +10,9 @@ const nsByUnit = { ns: 1, us: 1e3, µs: 1e3, ms: 1e6, s: 1e9, m: 60e9, min: 60e9
 export function parseThreshold(condition: string): Threshold {
   const [, left, operator, right = ''] = /^(.+)([<>]=?)([^<>]+)$/.exec(condition) ?? [];
   if (left === undefined) throw new Error('use a measure, one of > >= < <=, and a value, as in `error_rate > 5%`');
-  const measure = left.trim().toLowerCase() === 'cost' ? ({ kind: 'cost' } as const) : parseMeasure(left);
+  const measure = parseMeasure(left);
   // Planning rejects an operand that cannot be measured.
-  if (measure.kind !== 'cost')
-    planMeasures({ traces: { kind: 'some', spans: everySpan }, time: { fromNs: 0n, toNs: 1n }, measures: [measure] });
+  planMeasures({ traces: { kind: 'some', spans: everySpan }, time: { fromNs: 0n, toNs: 1n }, measures: [measure] });
   const bound =
     measure.kind === 'cost'
       ? parseBound(right.trim().replace(/^\$/, ''), 'number')

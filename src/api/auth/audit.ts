@@ -82,7 +82,7 @@ export class AuditLog {
   }
 
   /**
-   * Logs the start of an endless stream, whose `read` record a crash would lose. This record has its own type, so that
+   * Logs the start of an endless stream or an export, whose `read` record a crash would lose. This record has its own type, so that
    * each request still has exactly one `read` record.
    */
   logStreamStart(request: FastifyRequest): void {
@@ -179,7 +179,7 @@ export const describeClient = ({ name, issuer, tenants }: Principal): AuditedCli
 /** Allowlist of the parameters that identify what is read or changed. Any other parameter could contain a token. */
 const auditedParameters = [
   ...'service key q query against text prefix at from to last otherTraceId spanId conversation'.split(' '),
-  ...'by columns attribute model slow failed over upTo'.split(' '),
+  ...'by columns column measure range timeZone attribute model slow failed over upTo'.split(' '),
   ...'id replaces mode force ticket'.split(' '),
   // Parameters of the Jaeger, Zipkin and Tempo APIs. `*` is the rest of a path that names a service or an attribute.
   ...'operation tags tag traceID traceIds spanName remoteServiceName annotationQuery *'.split(' '),

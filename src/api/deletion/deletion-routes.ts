@@ -2,7 +2,7 @@
  * `/api/v1/deletions`: previews, performs and reports the progress of deletions. The condition is sent in the body,
  * because it can identify a person, and URLs end up in proxy logs.
  */
-import type { FastifyInstance, FastifyReply } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
 import { getReportedGaps, summarizeGaps } from '../../service/deletion/gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
@@ -10,8 +10,9 @@ import type { DeletionPreviewChunk, DeletionPreview, DeletionResult } from '../.
 import type { ApiOptions } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel } from '../http/streaming.ts';
 import type { DeletionBackend } from '../../service/deletion/deletion-backend.ts';
-import { createRouter, checkRouteAccess } from '../v1/route.ts';
+import { canAccessRoute, createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { canSeeBackupDestinations } from '../admin/backup-routes.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import {
   accumulateMatches,
@@ -35,6 +36,10 @@ export async function deletionRoutes(
     done(null, ids),
   );
   const serve = createRouter(server, clock);
+  const getClient = async (request: FastifyRequest): Promise<Principal> => ({
+    ...request.principal,
+    seesBackupDestinations: await canSeeBackupDestinations(authorizer, request),
+  });
 
   serve(routes.previewDeletion, async ({ body: selection, request }, reply) => {
     const batches = accumulateMatches(deletionBackend.find(selection, request.principal, createCancelSignal(reply)));
@@ -50,7 +55,8 @@ export async function deletionRoutes(
     return sendStream(reply.type(ndjsonContentType), formatLines(firstResult, batches, recordTotals));
   });
 
-  serve(routes.deleteTraces, async ({ body, query, principal, request }, reply): Promise<DeletionResult> => {
+  serve(routes.deleteTraces, async ({ body, query, request }, reply): Promise<DeletionResult> => {
+    const principal = await getClient(request);
     const actor = principal.name === anonymousName ? null : principal.name;
     const { gaps, found, ...resolvedDeletion }: ResolvedDeletion =
       body instanceof Uint8Array
@@ -74,24 +80,20 @@ export async function deletionRoutes(
 
   // The web UI calls this route to decide whether to show its delete button. Probing with a real deletion request would
   // fill the audit log with rejections.
-  serve(routes.getDeletionPermission, async ({ request: { raw } }) => {
-    try {
-      checkRouteAccess(await authorizer.authorize(raw, routes.deleteTraces.role), routes.deleteTraces);
-      return { allowed: true };
-    } catch (error) {
-      if (error instanceof QuorateError) return { allowed: false };
-      throw error;
-    }
-  });
+  serve(routes.getDeletionPermission, async ({ request }) => ({
+    allowed: await canAccessRoute(authorizer, request, routes.deleteTraces),
+  }));
 
   serve(routes.listStoredTenants, ({ principal }, reply) =>
     deletionBackend.listTenants(principal, createCancelSignal(reply)),
   );
 
-  serve(routes.listDeletions, async ({ principal }) => ({ deletions: await deletionBackend.list(principal) }));
+  serve(routes.listDeletions, async ({ request }) => ({
+    deletions: await deletionBackend.list(await getClient(request)),
+  }));
 
-  serve(routes.getDeletion, async ({ params: { number: deletionNumber }, principal }) => {
-    const [match, duplicate] = (await deletionBackend.list(principal)).filter(
+  serve(routes.getDeletion, async ({ params: { number: deletionNumber }, request }) => {
+    const [match, duplicate] = (await deletionBackend.list(await getClient(request))).filter(
       ({ deletion }) => String(deletion) === deletionNumber,
     );
     if (match === undefined)

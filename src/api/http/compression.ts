@@ -11,6 +11,9 @@ const minCompressibleBytes = 4 * 1024;
 /** Size of each compressed output chunk, in bytes. */
 const chunkSize = 64 * 1024;
 
+/** With the value `no`, each chunk must reach the client at once. nginx honors this header too. */
+export const unbufferedHeader = 'x-accel-buffering';
+
 const compressors = {
   zstd: () => createZstdCompress({ chunkSize, params: { [constants.ZSTD_c_compressionLevel]: 1 } }),
   gzip: () => createGzip({ chunkSize, level: 1 }),
@@ -27,6 +30,7 @@ export async function compressResponse(
   const isLarge =
     (typeof payload === 'string' || payload instanceof Uint8Array) && payload.length >= minCompressibleBytes;
   if (method !== 'GET' || !(isStream || isLarge) || reply.hasHeader('content-encoding')) return payload;
+  if (reply.hasHeader(unbufferedHeader)) return payload;
   // Append, because `OriginPolicy` may have set this header too.
   reply.raw.appendHeader('vary', 'accept-encoding');
   const coding = negotiateCoding(headers['accept-encoding'], ['zstd', 'gzip']);

@@ -21,6 +21,7 @@ const exposedHeaders = [
   'quorate-commit-index',
   'quorate-consistency',
   'quorate-ignored-parameters',
+  'quorate-gaps',
   'quorate-lost',
   'quorate-mode',
   'quorate-more',

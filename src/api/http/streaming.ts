@@ -1,8 +1,11 @@
 /** Helpers for streaming responses. */
 import { PassThrough, Readable } from 'node:stream';
 import type { FastifyReply } from 'fastify';
-import { toError } from '../../common/errors.ts';
+import { QuorateError, toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+
+/** A `QuorateError`, so that the aborted request is not logged as an internal error. */
+export const createDisconnectError = (): QuorateError => new QuorateError('unavailable', 'the client disconnected');
 
 /**
  * Calls `callback` when the client's connection closes, or immediately if it is already closed, so that an abandoned

@@ -7,6 +7,7 @@ import { type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import { type Duplex, pipeline } from 'node:stream';
 import type { FastifyReply } from 'fastify';
 import { type WebSocket, WebSocketServer } from 'ws';
+import { gapsHeader } from '../../common/gap-encoding.ts';
 
 /** Clients are not expected to send messages. */
 const maxMessageBytes = 1_024;
@@ -20,6 +21,12 @@ interface Upgrade {
   readonly head: Buffer;
 }
 const upgrades = new WeakMap<IncomingMessage, Upgrade>();
+/** The `Quorate-Gaps` header of each handshake that has one. */
+const handshakeGaps = new WeakMap<IncomingMessage, string>();
+upgrader.on('headers', (lines, request) => {
+  const gaps = handshakeGaps.get(request);
+  if (gaps !== undefined) lines.push(`${gapsHeader}: ${gaps}`);
+});
 
 /**
  * Returns true if the request asks for a WebSocket. Other upgrade offers, such as HTTP/2 from Java's HTTP client, are
@@ -52,6 +59,8 @@ export function acceptWebSockets(server: Server): void {
 
 /** Takes over the connection from Fastify. Resolves once the handshake is complete. */
 export function openWebSocket(reply: FastifyReply): Promise<WebSocket> {
+  const gaps = reply.getHeader(gapsHeader);
+  if (typeof gaps === 'string') handshakeGaps.set(reply.request.raw, gaps);
   const { socket, head } = hijackConnection(reply);
   return new Promise((resolve) =>
     upgrader.handleUpgrade(reply.request.raw, socket, head, (webSocket) => {

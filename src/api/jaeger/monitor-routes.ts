@@ -9,7 +9,7 @@ import { mergeGaps } from '../../common/gaps.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import { getMaxDuplicates } from '../../query/aggregate/count-bounds.ts';
-import { type CallRatesResult, type CallSeries, type Grouping, mergeRates } from '../../query/aggregate/call-rates.ts';
+import { type CallRatesResult, type CallSeries, type Grouping, mergeRates } from '../../query/statistics/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { getStepsEndMs, createStepsBetween } from '../../query/scan/time-steps.ts';
 import type { AggregationResult } from '../../service/consistency.ts';

@@ -7,51 +7,70 @@ import {
   formatAggregateRows,
   listAggregateNotes,
 } from '../../common/aggregate-table.ts';
+import { rangeNames } from '../../common/calendar.ts';
 import { badRequest } from '../../common/errors.ts';
 import { pluralize } from '../../common/format.ts';
 import { measureSyntax } from '../../common/measures.ts';
+import { formatZonedIsoTime } from '../../common/time-zone.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { measureSpans } from '../../service/measure-spans.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
+import { noPrices } from '../prices/prices.ts';
 import { resolveMeasureRequest } from '../query/aggregate-routes.ts';
 import { bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { parseLast } from './lookback.ts';
 import { formatIsoTime, toSingleLine } from './outline.ts';
 import type { AddTool, McpOptions } from './tool-types.ts';
 
 const maxGroups = 100;
 const maxResultLength = 40_000;
 
-export function addAggregateTool(addTool: AddTool, reads: TraceReadApi, clock: McpOptions['clock']): void {
+export function addAggregateTool(
+  addTool: AddTool,
+  reads: TraceReadApi,
+  { clock, prices = noPrices }: Pick<McpOptions, 'clock' | 'prices'>,
+): void {
   addTool(
     'aggregate_spans',
     'Computes counts, sums and percentiles of matching spans, by group and over time. Groups are ranked by the first measure.',
     {
       query: z.string().describe('Search query, in the syntax of find_traces'),
       measures: z.array(z.string()).default(['count']).describe(measureSyntax),
-      by: z.array(z.string()).default([]).describe('Up to three keys, as in group_spans'),
-      step: z.string().optional().describe('Return a row for each step, such as 10m'),
+      by: z.array(z.string()).default([]).describe('Up to three keys, as in group_spans. root.KEY reads the root span'),
+      step: z.string().optional().describe('Return a row for each step, such as 10m, 1d or 1mo'),
+      last: z.string().optional().describe('Time range ending now, such as 7d. Defaults to 1h'),
+      range: z.enum(rangeNames).optional().describe('Calendar range, instead of last'),
+      timeZone: z.string().optional().describe('For range and step, such as Europe/Berlin. Defaults to UTC'),
       from: z.string().optional().describe('Start of the time range (RFC 3339)'),
-      to: z.string().optional().describe('End of the time range (RFC 3339)'),
+      to: z.string().optional().describe('Exclusive end of the time range (RFC 3339)'),
       order: z.enum(['desc', 'asc']).optional().describe('Sort order of the groups'),
       limit: z.number().int().min(1).max(maxGroups).optional().describe('Maximum number of groups'),
       format: z.enum(aggregateFormats).default('table').describe('csv and json give durations in nanoseconds'),
     },
-    async ({ query, measures, limit, format, ...rest }) => {
+    async ({ query, measures, limit, format, last, ...rest }) => {
       const nowMs = clock.nowMs();
       const rawParameters = { ...rest, q: query, measure: measures, limit: limit?.toString() };
-      const request = resolveMeasureRequest(bindParameters(routes.aggregateSpans.query, rawParameters, nowMs), nowMs);
-      const { result } = await measureSpans(reads, null, request);
-      const text = format === 'json' ? JSON.stringify(result) : formatText(result, format);
+      const parameters = bindParameters(routes.aggregateSpans.query, rawParameters, nowMs);
+      const { q } = parameters;
+      if ([last, q.lastMs, rest.range, rest.from].filter((start) => (start ?? '') !== '').length > 1)
+        throw badRequest('Specify only one of last, range, from, and last: in the query.');
+      const lastMs = last === undefined ? q.lastMs : parseLast(last);
+      const request = resolveMeasureRequest({ ...parameters, q: { ...q, lastMs } }, nowMs);
+      const { result } = await measureSpans(reads, null, { ...request, estimateCost: prices.computeCost.bind(prices) });
+      const text =
+        format === 'json' ? JSON.stringify(result) : formatText(result, format, Number(request.time.fromNs / nsPerMs));
       if (text.length <= maxResultLength) return text;
       throw badRequest('The result is too large: use a longer step, a lower limit or fewer measures.');
     },
   );
 }
 
-const formatTime = (ms: number): string => formatIsoTime(BigInt(Math.floor(ms)) * nsPerMs);
-
-function formatText(result: AggregateResponse, format: 'table' | 'csv'): string {
+/** The first step can start before `fromMs`. */
+function formatText(result: AggregateResponse, format: 'table' | 'csv', fromMs: number): string {
+  const { timeZone } = result;
+  const formatTime = (ms: number): string =>
+    timeZone === undefined ? formatIsoTime(BigInt(Math.floor(ms)) * nsPerMs) : formatZonedIsoTime(timeZone, ms);
   // A value with a line break could pass for the tool's own output.
   const groups = result.groups.map((group) => ({
     ...group,
@@ -63,7 +82,7 @@ function formatText(result: AggregateResponse, format: 'table' | 'csv'): string 
           .split('\r\n')
           .slice(0, -1)
       : formatAggregateRows({ ...result, groups }, formatTime).map((row) => row.map(escapeCell).join(' | '));
-  const summary = `Measured ${pluralize(result.total.spans, 'span')}.`;
+  const summary = `Measured ${pluralize(result.total.spans, 'span')} from ${formatTime(fromMs)} to ${formatTime(result.toMs)}.`;
   return [...lines, '', summary, ...listAggregateNotes(result, formatTime)].join('\n');
 }
 

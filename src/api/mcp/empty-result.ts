@@ -4,24 +4,20 @@
  */
 import { isPermanentGap } from '../../common/gaps.ts';
 import { findNearestName } from '../../common/nearest-name.ts';
-import { hourMs, nsPerMs } from '../../common/units.ts';
+import { hourMs } from '../../common/units.ts';
 import { allCalls } from '../../query/analysis/agent-usage.ts';
 import { type AgentKeyword, findAgentKeyword } from '../../query/language/agent-keywords.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import { formatQueryDuration } from '../../query/language/format-value.ts';
 import type { Query, SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import { serviceGrouping } from '../../query/aggregate/call-rates.ts';
+import { serviceGrouping } from '../../query/statistics/call-rates.ts';
 import { createSingleStep } from '../../query/scan/time-steps.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
+import { describeLookback } from './lookback.ts';
 import { quoteName } from './outline.ts';
 
 /** Maximum number of a query's names to look up, and of alternatives to list for an unknown name. */
 const maxLookups = 3;
 const maxAlternatives = 8;
-
-/** For example, `the last 1h`. */
-export const describeLookback = ({ lastMs }: Pick<Query, 'lastMs'>): string =>
-  `the last ${formatQueryDuration(BigInt(lastMs ?? hourMs) * nsPerMs)}`;
 
 /** Returns the sentences that follow the "no match" message. */
 export async function explainEmptyResult(reads: TraceReadApi, query: Query, nowMs: number): Promise<string[]> {

@@ -11,14 +11,14 @@ import { describeGaps, type Gap } from '../../common/gaps.ts';
 import { sumCalls, sumErrors, groupOrderNames, groupOrders } from '../../common/group-orders.ts';
 import type { GroupsResponse, GroupStatistics, TurnOverview, MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import { nsPerMs } from '../../common/units.ts';
+import { hourMs, nsPerMs } from '../../common/units.ts';
 import { ConversationReader } from '../../otlp/agents/conversation.ts';
 import { type TurnStep, toTurnSteps } from '../../otlp/agents/turn.ts';
 import { isPlaceholder } from '../../otlp/logs/placeholder.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import { isTraceIdLookup } from '../../query/language/trace-id-conditions.ts';
-import { createOperationGrouping, serviceGrouping, type CallSeries } from '../../query/aggregate/call-rates.ts';
+import { createOperationGrouping, serviceGrouping, type CallSeries } from '../../query/statistics/call-rates.ts';
 import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import { TurnCollector } from '../../query/analysis/trace-turns.ts';
@@ -38,7 +38,8 @@ import { addAgentTools } from './agent-tools.ts';
 import { addAggregateTool } from './aggregate-tool.ts';
 import { formatTraceDiff } from './compare-traces.ts';
 import { formatStepDiff } from './step-diff.ts';
-import { describeLookback, explainUnknownName, explainEmptyResult } from './empty-result.ts';
+import { describeLookback, parseLast } from './lookback.ts';
+import { explainUnknownName, explainEmptyResult } from './empty-result.ts';
 import {
   formatIsoTime,
   formatList,
@@ -89,7 +90,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
   const addTool: AddTool = (name, description, shape, handler) => {
     const config = {
       description,
-      inputSchema: z.object(shape),
+      inputSchema: z.strictObject(shape),
       annotations: { readOnlyHint: true, openWorldHint: false },
     };
     server.registerTool(name, config, async (args) => {
@@ -114,9 +115,8 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
 
   const lookbackSchema = z.string().default('1h').describe('Time range ending now, such as 15m, 1h or 7d');
   const parseLookback = (lookback: string): TimeRangeMs => {
-    const { lastMs } = parseQueryParameter(`last:${lookback}`);
     const toMs = clock.nowMs();
-    return { fromMs: toMs - (lastMs ?? 0), toMs };
+    return { fromMs: toMs - parseLast(lookback), toMs };
   };
   const search = async (queryString: string, limit: number, cursor: string | null = null) => {
     const query = parseQueryParameter(queryString);
@@ -184,7 +184,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
           await reads.statistics.listAttributeNames(null, time, service),
         ).result;
         return formatList(
-          findCoverageGaps(coverage).length > 0 ? 'Attributes (the list is incomplete):' : 'Attributes:',
+          `Attributes in the last ${lookback}${findCoverageGaps(coverage).length > 0 ? ' (the list is incomplete)' : ''}:`,
           attributes.map(({ name }) => `- ${toSingleLine(name)}`),
           maxAttributes,
         );
@@ -195,7 +195,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       if (values.length === 0)
         return `No span in the last ${lookback} has ${toSingleLine(key)}${sample.blocks < sample.of ? ' (based on a sample)' : ''}. Omit "key" to list attribute names.`;
       return [
-        `Values of ${toSingleLine(key)}, with the number of sampled spans:`,
+        `Values of ${toSingleLine(key)} in the last ${lookback}, with the number of sampled spans:`,
         ...values.map(({ value, count }) => `- ${toSingleLine(value)}: ${count}`),
         ...(hasMore === true ? ['… and less frequent values'] : []),
       ].join('\n');
@@ -222,11 +222,13 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       if (traces.length > 0)
         return [
           ...traces.map((trace) => formatTraceSummary(trace, turnCollector.get(trace.traceId))),
+          ...(isTraceIdLookup(query.traces) ? [] : [`Time range: ${describeLookback(query)}.`]),
           ...nextPageHint,
           ...gapNotes,
         ].join('\n');
-      if (end.next !== null) return ['No traces found so far.', ...nextPageHint, ...gapNotes].join('\n');
-      if (cursor !== null) return ['There are no more traces.', ...gapNotes].join('\n');
+      if (end.next !== null)
+        return [`No traces found so far in ${describeLookback(query)}.`, ...nextPageHint, ...gapNotes].join('\n');
+      if (cursor !== null) return [`There are no more traces in ${describeLookback(query)}.`, ...gapNotes].join('\n');
       if (isTraceIdLookup(query.traces)) return ['No matching traces.', ...gapNotes].join('\n');
       const explanation = await explainEmptyResult(reads, query, clock.nowMs());
       return [`No matching traces in ${describeLookback(query)}.`, ...gapNotes, ...explanation].join('\n');
@@ -251,8 +253,14 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       const rawParameters = { q: queryString, against: baselineQuery, ...(isSlowOnly ? { slow: 'true' } : {}) };
       const nowMs = clock.nowMs();
       const parameters = bindParameters(routes.compareTraces.query, rawParameters, nowMs);
+      if (
+        typeof parameters.against?.lastMs === 'number' &&
+        parameters.against.lastMs !== (parameters.q.lastMs ?? hourMs)
+      )
+        throw badRequest('Both sets of traces have the same time range: put last: in query, and not in against.');
       const comparison = await findDifferences(reads, parameters, nowMs, null);
       noteGaps(comparison.freshness);
+      const range = describeLookback(parameters.q);
       const exampleQuery = isSlowOnly ? comparison.query : queryString;
       // Each `inside` counts selected traces, and each `outside` counts baseline traces.
       const { inside: selectedCount, outside: baselineCount } = comparison;
@@ -260,17 +268,17 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         return comparison.sampled
           ? 'The search timed out before finding a matching trace. Narrow the time range, for example with last:5m, or try again.'
           : [
-              'No traces match the query.',
+              `No traces match the query in ${range}.`,
               ...(await explainEmptyResult(reads, parseQueryParameter(queryString), clock.nowMs())),
             ].join('\n');
       if (baselineCount === 0)
         return comparison.sampled
           ? 'The search timed out before finding other traces to compare with. Narrow the time range, for example with last:5m, or try again.'
-          : `All traces match (${selectedCount}), so there are no others to compare with.`;
+          : `All traces in ${range} match (${selectedCount}), so there are no others to compare with.`;
       const { traces } = await search(exampleQuery, exampleCount);
       const examplesLine = `Examples: ${traces.map(({ traceId: id }) => id).join(', ')}`;
       if (comparison.differences.length === 0)
-        return `No attribute distinguishes the ${pluralize(selectedCount, 'matching trace')} from the ${pluralize(baselineCount, 'other')}.\n${examplesLine}`;
+        return `No attribute distinguishes the ${pluralize(selectedCount, 'matching trace')} from the ${pluralize(baselineCount, 'other')} in ${range}.\n${examplesLine}`;
       const lines = comparison.differences.map(({ condition, inside, outside, also: coOccurring, calls }) => {
         const shares = `${formatPercent(inside, selectedCount)} of them, ${formatPercent(outside, baselineCount)} of the others`;
         const alsoNote = coOccurring.length === 0 ? '' : `; the same traces have ${coOccurring.slice(0, 5).join(', ')}`;
@@ -279,7 +287,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
           : '';
         return `- ${condition ?? 'repeated calls'}: ${shares}${alsoNote}${callsNote}`;
       });
-      const title = `Compared ${pluralize(selectedCount, 'matching trace')} with ${pluralize(baselineCount, 'other')}:`;
+      const title = `Compared ${pluralize(selectedCount, 'matching trace')} with ${pluralize(baselineCount, 'other')} in ${range}:`;
       return `${formatList(title, lines, maxDifferences)}\n${examplesLine}`;
     },
   );
@@ -325,12 +333,12 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         return [`${noMatchMessage} in ${describeLookback(query)}${accuracyNote}.`, ...lines, ...explanation].join('\n');
       }
       const lines = groups.toSorted(groupOrders[sortKey]).map((group) => formatGroup(quoteName(group.value), group));
-      const title = `Spans by ${toSingleLine(groupKey)}${accuracyNote}:`;
+      const title = `Spans by ${toSingleLine(groupKey)} in ${describeLookback(parameters.q)}${accuracyNote}:`;
       return [formatList(title, lines, maxSeries), ...ungroupedLines].join('\n');
     },
   );
 
-  addAggregateTool(addTool, reads, clock);
+  addAggregateTool(addTool, reads, options);
 
   const loadTrace = async (id: string, reader: TraceSpanReader): Promise<LoadedTrace> => {
     const traceId = parseTraceId(id);
@@ -367,6 +375,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     async ({ traceId: id, spanId, attribute, from }, reader) => {
       if (attribute !== undefined && spanId === undefined)
         throw badRequest('spanId is required when attribute is set.');
+      if (from > 1 && attribute === undefined) throw badRequest('attribute is required when from is set.');
       const { spans, notes } = await loadTrace(id, reader);
       if (spanId === undefined) {
         const spanCount = spans.filter((span) => !isPlaceholder(span)).length;

@@ -6,7 +6,7 @@
 import { spaceLevels } from '../../platform/disk-space.ts';
 import { transferReasons } from '../../replication/transport/transport.ts';
 import type { StatusOptions } from '../api-options.ts';
-import { conflictSettings } from '../../common/safety-policy.ts';
+import { conflictSettings, leaderSettings, retentionSettings } from '../../common/safety-policy.ts';
 
 export const policyConflictMetric = 'quorate_policy_conflict';
 
@@ -37,6 +37,16 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
     () => {
       const weakened = new Set(cluster.policy?.listConflicts().map(({ setting }) => setting));
       return Object.fromEntries(conflictSettings.map((setting) => [setting, Number(weakened.has(setting))]));
+    },
+  );
+  metrics.registerLabeledGauge(
+    'setting',
+    'quorate_policy_disagreement',
+    '1 while the voters differ in this flag, which affects the whole cluster. Run `quorate cluster status` for details.',
+    () => {
+      const disputed = new Set(cluster.settings?.disagreements.map(({ setting }) => setting));
+      const settings = [...retentionSettings, ...leaderSettings];
+      return Object.fromEntries(settings.map((setting) => [setting, Number(disputed.has(setting))]));
     },
   );
   metrics.registerHistogram(
@@ -112,6 +122,11 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
       'Number of packs on this node that have no scan index yet. Queries on them are slower.',
       () => cluster.scanIndexTotals.unindexedPackCount,
     ],
+    quorate_run_index_pending_packs: [
+      'Number of packs that are waiting for the index of their run. Queries are slower while it is high.',
+      () => cluster.runIndexTotals.pendingPackCount,
+    ],
+    quorate_run_index_bytes: ['Size of the run indexes in bytes.', () => cluster.runIndexTotals.bytes],
     quorate_scan_index_bytes: ['Size of the scan indexes of the packs in bytes.', () => cluster.scanIndexTotals.bytes],
     quorate_packed_entry_bytes: [
       'Size that the packed log entries had before they were packed, in bytes.',
@@ -186,7 +201,25 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
       );
     },
   );
+  // Prometheus reserves the label `job` for the scrape target.
+  metrics.registerLabeledCounter(
+    'background_job',
+    'quorate_background_job_failures_total',
+    "Total number of failures of each background job. The node's log has the errors.",
+    () => Object.fromEntries(cluster.jobStatuses.map(({ name, failureCount }) => [name, failureCount])),
+  );
+  metrics.registerLabeledGauge(
+    'background_job',
+    'quorate_background_job_last_success_timestamp_seconds',
+    'Unix time at which each background job last ran without failing. 0 if it has not since startup. Most jobs run only when they have work.',
+    () =>
+      Object.fromEntries(cluster.jobStatuses.map(({ name, lastSuccessMs }) => [name, (lastSuccessMs ?? 0) / 1_000])),
+  );
   metrics.registerAll({
+    quorate_purge_stalled_seconds: [
+      "Time since the purge of deleted traces from this node's disk last made progress, in seconds. 0 if there is nothing to purge.",
+      () => cluster.purgeStalledMs / 1_000,
+    ],
     quorate_event_loop_delay_p99_seconds: [
       'p99 event loop delay since the last scrape, in seconds.',
       () => loopDelay.takeP99Ms() / 1_000,

@@ -369,7 +369,8 @@ class GrpcCall {
     const statusName = grpcStatusNames[status] ?? '';
     metrics.countExport('grpc', 'protobuf', code);
     metrics.recordGrpcCall(durationMs, name, statusName);
-    const attributes = { 'rpc.response.status_code': statusName };
+    // The second name is deprecated, but saved queries may use it.
+    const attributes = { 'rpc.status_code': statusName, 'rpc.response.status_code': statusName };
     selfTraces?.traceExport(this.#headers, { name, durationMs, attributes, failed: status !== 0 });
   }
 

@@ -255,14 +255,15 @@ async function finalizeResponse(
 
 /**
  * Reads and discards the rest of a rejected body, because many clients read the response only after sending the whole
- * request. Closes the connection if the body exceeds `maxBytes`.
+ * request. A body that is rejected for its declared size is entirely unread, so the connection is closed only above
+ * twice the size limit. Such a client may see a reset instead of the error.
  */
-export function discardBody(request: IncomingMessage, maxBytes: number): void {
+export function discardBody(request: IncomingMessage, requestBytesMax: number): void {
   let discardedBytes = 0;
   request.on('error', () => undefined);
   request.on('data', (chunk: Uint8Array) => {
     discardedBytes += chunk.length;
-    if (discardedBytes > maxBytes) request.destroy();
+    if (discardedBytes > 2 * requestBytesMax) request.destroy();
     recordDiscardedBytes(chunk.length);
   });
 }

@@ -2,59 +2,83 @@
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { formatMeasure, parseMeasure, type SpanMeasure } from '../../common/measures.ts';
-import { dayMs, hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
+import { nsPerMs } from '../../common/units.ts';
 import { computeMaxSeries } from '../../query/counts.ts';
 import { buildDurationCondition, narrowQuery } from '../../query/language/query-rewrites.ts';
-import type { MeasureRequest } from '../../query/measure/measure-report.ts';
+import type { MeasureRequest } from '../../query/measure/group-ranking.ts';
 import { measureSpans } from '../../service/measure-spans.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
+import { noPrices } from '../prices/prices.ts';
 import { createRouter, type QueryParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { encodeCellTabulation } from './cell-tabulation.ts';
 import { setReadHeaders } from './freshness.ts';
-import { maxSteps, resolveRange } from './time-range.ts';
+import { acceptsLines, serveLongQuery } from './long-query.ts';
+import { resolveMeasureSteps } from './measure-steps.ts';
+import { expandNamedRange, resolveAggregationRange } from './time-range.ts';
 
 export async function aggregateRoutes(
   server: FastifyInstance,
-  { store, clock, executor }: Pick<ApiOptions, 'clock' | 'executor'> & QueryDeps,
+  { store, clock, executor, prices = noPrices }: Pick<ApiOptions, 'clock' | 'executor' | 'prices'> & QueryDeps,
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.aggregateSpans, async ({ query, nowMs, principal }, reply) => {
-    const [reads, request] = [store.getScopedReadApi(principal), resolveMeasureRequest(query, nowMs)];
-    if (!query.mergeable) {
-      const { result, ...freshness } = await measureSpans(reads, query.consistency, request);
-      setReadHeaders(reply, store.id, freshness);
-      return result;
-    }
-    const { consistency, selectedGroups } = query;
-    const { result, ...freshness } = await reads.statistics.tabulateSpans(consistency, { ...request, selectedGroups });
-    const body = encodeCellTabulation({ ...result, table: await executor.run(result.table.encode()) });
-    setReadHeaders(reply, store.id, freshness);
-    return reply.type('application/msgpack').send(body);
+    const request = { ...resolveMeasureRequest(query, nowMs), estimateCost: prices.computeCost.bind(prices) };
+    const timeoutMs = query.timeout ?? (acceptsLines(reply) ? Infinity : null);
+    return serveLongQuery(reply, store.getScopedReadApi(principal), timeoutMs, async (reads, headers) => {
+      if (!query.mergeable) {
+        const { result, ...freshness } = await measureSpans(reads, query.consistency, request);
+        setReadHeaders(headers, store.id, freshness);
+        return result;
+      }
+      const { consistency, selectedGroups, groupPartition, rowPartition, valuePartition, distinctState } = query;
+      const { result, ...freshness } = await reads.statistics.tabulateSpans(consistency, {
+        ...request,
+        selectedGroups,
+        groupPartition,
+        rowPartition,
+        valuePartition,
+        distinctState,
+      });
+      setReadHeaders(headers, store.id, freshness);
+      headers.headers({ 'content-type': 'application/msgpack' });
+      const table = await executor.run(result.table.encode(query.maxStateBytes)).finally(() => result.table.release());
+      return encodeCellTabulation({ ...result, table, stepStartsMs: request.zonedSteps?.startsMs });
+    });
   });
 }
 
 /** Throws `bad-request`. */
 export function resolveMeasureRequest(
-  query: QueryParameters<typeof routes.aggregateSpans>,
+  query: QueryParameters<typeof routes.exportGroups> &
+    Pick<QueryParameters<typeof routes.aggregateSpans>, 'heatmap' | 'limit' | 'toInclusive'>,
   nowMs: number,
 ): MeasureRequest {
-  const { q, from, to, by, measure, order, step } = query;
+  const { q, by, measure, order, step, toInclusive } = query;
+  const { from, to } = expandNamedRange(query, nowMs);
   const durations = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
   // Other routes end a minute from now by default, which would lower the rates.
-  const time = resolveRange({ from, to: to ?? BigInt(Math.floor(nowMs)) * nsPerMs }, nowMs, q.lastMs);
-  const rangeMs = Math.max(1, Number((time.toNs - time.fromNs) / nsPerMs));
+  const time = resolveAggregationRange(
+    { from, to: to ?? BigInt(Math.floor(nowMs)) * nsPerMs, toInclusive },
+    nowMs,
+    q.lastMs,
+  );
+  const rangeMs = Math.max(1, Number((time.toNs + 1n - time.fromNs) / nsPerMs));
   const measures: readonly SpanMeasure[] = measure.length === 0 ? [{ kind: 'count' }] : measure;
-  const stepMs = step === null ? null : chooseStepMs(step, rangeMs);
+  const { stepMs = null, zonedSteps } = step === null ? {} : resolveMeasureSteps(step, time, query.timeZone);
+  const isMonthly = typeof step === 'object' && step?.unit === 'mo';
   return {
     traces: durations === null ? q.traces : narrowQuery(q.traces, durations),
     time,
     measures,
     by,
     stepMs,
+    ...(zonedSteps && { zonedSteps }),
+    timeZone: query.timeZone ?? (isMonthly ? 'UTC' : undefined),
     heatmap: query.heatmap || null,
     sortPosition: query.sort ? findSortPosition(query.sort, measures) : 0,
     order,
+    isEstimate: query.estimate,
     limit: Math.min(query.limit, computeMaxSeries(measures.length * Math.ceil(rangeMs / (stepMs ?? rangeMs)))),
   };
 }
@@ -64,21 +88,4 @@ function findSortPosition(sort: string, measures: readonly SpanMeasure[]): numbe
   const position = names.indexOf(formatMeasure(parseMeasure(sort)));
   if (position >= 0) return position;
   throw badRequest(`sort must be one of the requested measures: ${names.join(', ')}`);
-}
-
-const maxAutoSteps = 100;
-const roundStepsMs = [
-  ...[1_000, minuteMs].flatMap((unitMs) => [1, 2, 5, 10, 15, 30].map((count) => count * unitMs)),
-  ...[1, 2, 3, 6, 12].map((count) => count * hourMs),
-];
-
-const roundStepUp = (ms: number): number =>
-  roundStepsMs.find((stepMs) => stepMs >= ms) ?? dayMs * Math.ceil(ms / dayMs);
-
-/** It is idempotent, so the cells of a gateway use the step that the gateway has chosen. */
-function chooseStepMs(step: number | 'auto', rangeMs: number): number {
-  if (step === 'auto') return roundStepUp(rangeMs / maxAutoSteps);
-  // The upper bound keeps the arithmetic on absurd steps exact.
-  const stepMs = Math.min(1_000 * Math.ceil(step / 1_000), 1e6 * dayMs);
-  return stepMs * maxSteps >= rangeMs ? stepMs : roundStepUp(rangeMs / maxSteps);
 }

@@ -11,6 +11,7 @@ import { type RequestedRange, resolveRange } from './time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
+import { findCoverageGaps, markGaps } from './gap-responses.ts';
 
 export async function baselineRoutes(
   server: FastifyInstance,
@@ -25,6 +26,7 @@ export async function baselineRoutes(
     const { statistics } = store.getScopedReadApi(principal);
     const { result, ...freshness } = await statistics.computeBaselines(query.consistency, time, traces);
     setReadHeaders(reply, store.id, freshness);
+    markGaps(reply, findCoverageGaps(result));
     return { ...result, operations: result.operations.map(withQuantiles) };
   });
 }

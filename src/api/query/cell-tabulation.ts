@@ -4,8 +4,10 @@ import type { EncodedMeasureTable } from '../../query/measure/measure-table.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
 
 /** Its keys are part of the wire format. */
-interface CellTabulation extends Omit<RetainedTabulation, 'table'> {
+export interface CellTabulation extends Omit<RetainedTabulation, 'table'> {
   readonly table: EncodedMeasureTable;
+  /** Present if the steps depend on the time zone, which release 1.0.0 ignores. */
+  readonly stepStartsMs?: readonly number[] | undefined;
 }
 
 const packr = new Packr({ useRecords: false });

@@ -15,14 +15,15 @@ import {
 import { formatQuery, formatSpanQuery } from '../../query/language/format-query.ts';
 import { isErrorIndicator } from '../../query/language/error-indicators.ts';
 import { type SpanCondition, type TraceCondition, listConjuncts, combineOperands } from '../../query/language/query.ts';
-import { buildSlowCallCondition } from '../../query/aggregate/baselines.ts';
+import { buildSlowCallCondition } from '../../query/statistics/baselines.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { setReadHeaders } from './freshness.ts';
-import { resolveRange, toRangeMs } from './time-range.ts';
+import { resolveAggregationRange, toRangeMs } from './time-range.ts';
 import { createRouter, type QueryParameters, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { markNotSearched } from './gap-responses.ts';
 
 const noBaselineMessage =
   'all traces are selected, so there is no baseline to compare with: set one of the parameters q, over, upTo, slow, failed or against';
@@ -39,6 +40,7 @@ export async function differenceRoutes(
     const reads = store.getScopedReadApi(principal);
     const { freshness, ...body } = await findDifferences(reads, query, nowMs, query.consistency);
     setReadHeaders(reply, store.id, freshness);
+    if (body.sampled) markNotSearched(reply, 'sample');
     return body;
   });
 }
@@ -51,10 +53,12 @@ export async function findDifferences(
   consistency: Consistency | null,
 ): Promise<TraceComparison> {
   const { traces, lastMs } = query.q;
-  const time = resolveRange(query, nowMs, lastMs);
+  const time = resolveAggregationRange(query, nowMs, lastMs);
   const { slow: selectsSlow, failed: selectsFailed, alike: shouldMatchOperations, against: baselineQuery } = query;
   const durationCondition = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
-  const latencyBaselines = selectsSlow ? await statistics.computeBaselines(consistency, toRangeMs(time), traces) : null;
+  const latencyBaselines = selectsSlow
+    ? await statistics.computeBaselines(consistency, toRangeMs({ ...time, toNs: time.toNs + 1n }), traces)
+    : null;
   const slowCondition = latencyBaselines && buildSlowCallCondition(latencyBaselines.result.operations);
   const selectors = [durationCondition, slowCondition, selectsFailed ? failedCondition : null].filter(
     (item) => item !== null,

@@ -3,29 +3,65 @@ import type { FastifyReply } from 'fastify';
 import { ArchiveFileError } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { formatGapHeaders, parseGapHeaders } from '../../common/gap-encoding.ts';
-import { type Gap, listFaults, mergeGaps, type NotSearchedReason } from '../../common/gaps.ts';
-import type { SampleCoverage, RollupCoverage } from '../../query/aggregate/merge.ts';
+import { type Gap, isPermanentGap, listFaults, mergeGaps, type NotSearchedReason } from '../../common/gaps.ts';
+import type { CountAccuracy } from '../../common/api-types.ts';
+import { parseLegacyGapHeaders } from '../../common/legacy-gap-headers.ts';
+import type { SearchPageEnd } from '../../service/searches.ts';
 
-export type HeaderSink = Pick<FastifyReply, 'getHeaders' | 'headers'>;
-
-/** Adds gaps to those that the response headers already report. */
-export function markGaps(reply: HeaderSink, gaps: readonly Gap[]): void {
-  if (gaps.length > 0) void reply.headers(formatGapHeaders(mergeGaps(parseGapHeaders(reply.getHeaders()), gaps)));
+export interface HeaderSink extends Pick<FastifyReply, 'getHeaders'> {
+  headers(values: Record<string, string>): unknown;
 }
+
+/** Adds gaps to those that the response headers already report. The headers of 1.0.0 get only `legacyGaps`. */
+export function markGaps(reply: HeaderSink, gaps: readonly Gap[], legacyGaps = gaps): void {
+  if (gaps.length === 0) return;
+  const headers = reply.getHeaders();
+  void reply.headers(
+    formatGapHeaders(mergeGaps(parseGapHeaders(headers), gaps), mergeGaps(parseLegacyGapHeaders(headers), legacyGaps)),
+  );
+}
+
+/** Returns the gaps of a page of a search. A timeout loses nothing if the next page continues the search. */
+export function listPageGaps({
+  next,
+  isTruncated,
+  gaps,
+}: Pick<SearchPageEnd, 'next' | 'isTruncated' | 'gaps'>): readonly Gap[] {
+  if (next !== null) return [{ kind: 'more-pages' }, ...gaps];
+  return isTruncated ? [{ kind: 'not-searched', reason: 'search' }, ...gaps] : gaps;
+}
+
+/**
+ * Reports the gaps of a page of a search. `Quorate-Partial` omits further pages and expiry: they apply to most searches,
+ * and clients of 1.0.0 expect them only in the body.
+ */
+export const markPageGaps = (reply: HeaderSink, end: Parameters<typeof listPageGaps>[0]): void =>
+  markGaps(
+    reply,
+    listPageGaps(end),
+    end.gaps.filter((gap) => !isPermanentGap(gap)),
+  );
 
 export const markNotSearched = (reply: HeaderSink, reason: NotSearchedReason): void =>
   markGaps(reply, [{ kind: 'not-searched', reason }]);
 
-/** Returns the gaps of an aggregation, for APIs whose responses lack its coverage fields. */
-export function findCoverageGaps({
-  more: hasMore,
-  sample,
-  summarisedFrom: coveredFromMs = null,
-}: Partial<SampleCoverage & RollupCoverage>): Gap[] {
+/** The fields in which statistics and listings describe how much of the data they cover. */
+export interface CoverageFields {
+  readonly more?: boolean;
+  readonly counted?: CountAccuracy;
+  readonly sample?: { readonly blocks: number; readonly of: number } | { readonly spans: number; readonly of: number };
+  readonly summarisedFrom?: number | null;
+  readonly searchedTo?: string | null;
+}
+
+export function findCoverageGaps({ more, counted, sample, summarisedFrom, searchedTo }: CoverageFields): Gap[] {
+  const isSample =
+    (typeof counted === 'object' && 'share' in counted) ||
+    (sample !== undefined && ('blocks' in sample ? sample.blocks : sample.spans) < sample.of);
   const reasons = [
-    ...(hasMore === true ? ['limit' as const] : []),
-    ...(sample !== undefined && sample.blocks < sample.of ? ['sample' as const] : []),
-    ...(coveredFromMs === null ? [] : ['time' as const]),
+    ...(more === true ? ['limit' as const] : []),
+    ...(isSample ? ['sample' as const] : []),
+    ...((summarisedFrom ?? searchedTo ?? null) === null ? [] : ['time' as const]),
   ];
   return reasons.map((reason) => ({ kind: 'not-searched', reason }));
 }
@@ -52,6 +88,8 @@ export function toGapError(gaps: readonly Gap[]): QuorateError | null {
       case 'expiry-unknown':
       case 'lost':
       case 'cell-unreachable':
+      case 'cell-gone':
+      case 'unrecognized':
       case 'unreplicated':
       case 'more-pages':
       case 'split-records':

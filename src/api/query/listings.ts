@@ -17,10 +17,10 @@ import {
   serviceGrouping,
   type CallSeries,
   type Grouping,
-} from '../../query/aggregate/call-rates.ts';
+} from '../../query/statistics/call-rates.ts';
 import { createSingleStep } from '../../query/scan/time-steps.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { findCoverageGaps } from './gap-responses.ts';
+import { type CoverageFields, findCoverageGaps } from './gap-responses.ts';
 
 export interface ListedOperation {
   readonly name: string;
@@ -114,8 +114,7 @@ export class ListingService {
     const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
     if (time.fromNs >= time.toNs) return [];
     const { result, gaps } = await this.#statistics.readServiceMap(null, time, { at: null, hops: 1 });
-    const { spans: sampledSpanCount, of } = result.sample;
-    this.#markGaps([...gaps, ...findCoverageGaps({ ...result, sample: { blocks: sampledSpanCount, of } })]);
+    this.#markGaps([...gaps, ...findCoverageGaps(result)]);
     const nodes = new Map(result.nodes.map((node) => [node.name, node]));
     // These APIs show a broker as one service, regardless of its queue names.
     const getDisplayName = (name: string): string => nodes.get(name)?.system ?? name;
@@ -142,7 +141,7 @@ export class ListingService {
   }
 
   /** Reads the statistics for all time. If that times out, falls back to the last day. */
-  async #readAllTime<Result extends Parameters<typeof findCoverageGaps>[0]>(
+  async #readAllTime<Result extends CoverageFields>(
     read: (fromMs: number, toMs: number) => Promise<{ readonly result: Result; readonly gaps: readonly Gap[] }>,
   ): Promise<Result> {
     // Align the range with the hourly rollups.

@@ -1,11 +1,11 @@
 /**
  * `GET /api/v1/traces?q=...`: the traces that match a query, newest first, in pages (docs/http.md). A JSON page is sent
- * once it is complete. With NDJSON, each trace is sent as soon as it is found.
+ * once it is complete. With NDJSON, each trace is sent as soon as it is found, unless the request has a `timeout`.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { formatGapFields } from '../../common/gap-encoding.ts';
-import { isPermanentGap } from '../../common/gaps.ts';
+import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
@@ -16,12 +16,15 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
 import { noPrices } from '../prices/prices.ts';
 import { setReadHeaders } from './freshness.ts';
-import { markGaps } from './gap-responses.ts';
+import { type HeaderSink, listPageGaps, markPageGaps } from './gap-responses.ts';
 import { findOrderedTraces } from './ordered-traces.ts';
 import { createTraceDetails } from './trace-details.ts';
 import { createRouter, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { resolveSearchScope } from './search-scope.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
+import { cellQueryHeader } from './cell-stream.ts';
+import { acceptsLines, serveLongQuery } from './long-query.ts';
 
 export async function searchRoutes(
   server: FastifyInstance,
@@ -30,49 +33,50 @@ export async function searchRoutes(
   const serve = createRouter(server, clock);
   serve(routes.searchTraces, async ({ query, nowMs, request }, reply) => {
     const { consistency, order } = query;
-    const isStreaming = request.headers.accept?.includes(ndjsonContentType) === true;
     if (order !== 'newest' && request.query['after'] !== undefined)
       throw badRequest(`order=${order} returns a single page: raise limit instead of using after`);
     if (request.headers[requireArchiveHeader] !== undefined) await store.requireArchiveAccess?.(consistency);
     const scope = resolveSearchScope(query, nowMs);
     const baseRequest = { ...scope, after: query.after, limit: query.limit, timeBudgetMs: limits.searchWorkMs };
-    const details = createTraceDetails(query, { order, traces: baseRequest.query.traces, prices });
-    const formatTrace: TraceFormatter = (summary) => ({
-      ...toRankedTrace(summary),
-      ...details.takeFields(summary.traceId),
-    });
-    const search = {
-      ...baseRequest,
-      ...details.searchOptions,
-      ...(query.archive && createArchiveSearchOptions(order, reply)),
+    const archiveOptions = query.archive && createArchiveSearchOptions(order, reply);
+    const scopedReads = store.getScopedReadApi(request.principal);
+    // A long query that restarts after a deletion must discard the details that it has collected.
+    const prepareSearch = () => {
+      const details = createTraceDetails(query, { order, traces: baseRequest.query.traces, prices });
+      const formatTrace: TraceFormatter = (summary) => ({
+        ...toRankedTrace(summary),
+        ...details.takeFields(summary.traceId),
+      });
+      return { search: { ...baseRequest, ...details.searchOptions, ...archiveOptions }, formatTrace };
     };
-    const reads = store.getScopedReadApi(request.principal);
-    const { searches } = reads;
+    const readPage = async (
+      reads: TraceReadApi,
+      headers: HeaderSink,
+    ): Promise<ResponseBody<typeof routes.searchTraces>> => {
+      const { search, formatTrace } = prepareSearch();
+      // An archive search needs its own permit, and a pin that lasts for the whole page.
+      const { traces, end, ...freshness } = await (order === 'newest'
+        ? (query.archive ? scopedReads : reads).searches.readPage(search, consistency)
+        : findOrderedTraces(order, search, reads, consistency));
+      setReadHeaders(headers, store.id, freshness);
+      markPageGaps(headers, end);
+      return { traces: traces.map(formatTrace), ...toPageEnd(end, freshness.gaps) };
+    };
+    if (query.timeout !== null || cellQueryHeader in request.headers)
+      return serveLongQuery(reply, scopedReads, query.timeout, readPage);
+    if (!acceptsLines(reply)) return readPage(scopedReads, reply);
     if (order !== 'newest') {
-      const { traces, end, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
-      const pageEnd = toPageEnd(end);
-      setReadHeaders(reply, store.id, freshness);
-      const rankedTraces = traces.map(formatTrace);
-      if (!isStreaming) return { traces: rankedTraces, ...pageEnd };
+      const { traces, ...pageEnd } = await readPage(scopedReads, reply);
       return reply
         .type(ndjsonContentType)
-        .send([...rankedTraces, pageEnd].map((line) => `${JSON.stringify(line)}\n`).join(''));
+        .send([...traces, pageEnd].map((line) => `${JSON.stringify(line)}\n`).join(''));
     }
-    if (isStreaming) {
-      const timeBudgetMs = Math.max(search.timeBudgetMs, limits.searchStreamMs);
-      const page = await searches.streamPage({ ...search, timeBudgetMs }, consistency);
-      setReadHeaders(reply, store.id, page);
-      void reply.type(ndjsonContentType);
-      return sendLines(reply, page.results, search, formatTrace);
-    }
-    const { traces, end: pageEnd, ...freshness } = await searches.readPage(search, consistency);
-    setReadHeaders(reply, store.id, freshness);
-    // Expiry is reported only in the body, because it applies to every search without a start time.
-    markGaps(
-      reply,
-      pageEnd.gaps.filter((gap) => !isPermanentGap(gap)),
-    );
-    return { traces: traces.map(formatTrace), ...toPageEnd(pageEnd) };
+    const { search, formatTrace } = prepareSearch();
+    const timeBudgetMs = Math.max(search.timeBudgetMs, limits.searchStreamMs);
+    const page = await scopedReads.searches.streamPage({ ...search, timeBudgetMs }, consistency);
+    setReadHeaders(reply, store.id, page);
+    void reply.type(ndjsonContentType);
+    return sendLines(reply, page, search, formatTrace);
   });
   serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal, request }) => {
     // An estimate does not need a quorum.
@@ -100,7 +104,7 @@ type TraceFormatter = (summary: RankedSummary) => RankedTrace;
 
 function sendLines(
   reply: FastifyReply,
-  results: TraceStream,
+  { results, gaps }: { readonly results: TraceStream; readonly gaps: readonly Gap[] },
   search: SearchPageRequest,
   formatTrace: TraceFormatter,
 ): FastifyReply {
@@ -108,13 +112,17 @@ function sendLines(
     void results.return({ next: null, searchedToNs: null, isTruncated: true, gaps: [] }).catch(() => undefined);
   if (search.archive === undefined) onDisconnect(reply, cancel);
   else search.archive.addEventListener('abort', cancel);
-  return sendStream(reply, formatLines(results, formatTrace));
+  return sendStream(reply, formatLines(results, gaps, formatTrace));
 }
 
-async function* formatLines(results: TraceStream, formatTrace: TraceFormatter): AsyncGenerator<string, void, void> {
+async function* formatLines(
+  results: TraceStream,
+  readGaps: readonly Gap[],
+  formatTrace: TraceFormatter,
+): AsyncGenerator<string, void, void> {
   for (;;) {
     const step = await results.next();
-    yield `${JSON.stringify(step.done === true ? toPageEnd(step.value) : formatTrace(step.value))}\n`;
+    yield `${JSON.stringify(step.done === true ? toPageEnd(step.value, readGaps) : formatTrace(step.value))}\n`;
     if (step.done === true) return;
   }
 }
@@ -138,18 +146,17 @@ export function toTraceOverview(summary: TraceSummary): TraceOverview {
   };
 }
 
-function toPageEnd({
-  next,
-  searchedToNs,
-  isTruncated,
-  gaps,
-  patternBytes,
-}: SearchPageEnd): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {
+/** `readGaps` are the gaps that were known before the search ran. */
+function toPageEnd(
+  end: SearchPageEnd,
+  readGaps: readonly Gap[],
+): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {
+  const { next, searchedToNs, isTruncated, patternBytes } = end;
   return {
     searchedTo: searchedToNs === null ? null : String(searchedToNs),
     next,
     truncated: isTruncated,
-    ...formatGapFields(gaps),
+    ...formatGapFields(mergeGaps(listPageGaps(end), readGaps)),
     ...(patternBytes === undefined ? {} : { patternBytes }),
   };
 }

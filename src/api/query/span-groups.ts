@@ -4,10 +4,9 @@
  */
 import { summarizeDurations } from '../../common/duration-histogram.ts';
 import type { GroupStatistics, GroupsResponse } from '../../common/api-types.ts';
-import { limits } from '../../common/limits.ts';
-import { toMoreFlag } from '../../query/aggregate/merge.ts';
+import { needsWholeSpans } from '../../query/aggregate/group-values.ts';
 import { computeMaxSeries } from '../../query/counts.ts';
-import { hasOnlySpanConditions, narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
+import { narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
 import { formatGroupQuery } from '../../query/language/group-query.ts';
 import {
   parseGroupKey,
@@ -15,24 +14,13 @@ import {
   buildOtherGroupsCondition,
   buildGroupCondition,
 } from '../../query/language/group-key.ts';
-import {
-  type GroupRequest,
-  groupAggregation,
-  type SpanGroupsResult,
-  type SpanSeries,
-} from '../../query/aggregate/grouped-spans.ts';
-import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import { AggregatorSink } from '../../query/aggregate/aggregator-sink.ts';
-import { TraceSpanFeeder } from '../../query/aggregate/trace-span-feeder.ts';
-import { toStepGrid } from '../../query/scan/step-grid.ts';
-import { sampleTraces } from '../../query/search/trace-sample.ts';
+import type { SpanSeries } from '../../query/statistics/grouped-spans.ts';
+import type { SpanCondition } from '../../query/language/query.ts';
 import type { Consistency, AggregationResult } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { computeSampleAccuracy } from './sample-accuracy.ts';
-import { resolveRange, resolveSteps } from './time-range.ts';
+import { resolveAggregationRange, resolveSteps } from './time-range.ts';
 import type { QueryParameters } from '../v1/route.ts';
 import type { routes } from '../v1/routes.ts';
-import { withRangeGaps } from '../../service/range-gaps.ts';
 
 /** Throws `bad-request`. */
 export async function findGroups(
@@ -41,15 +29,15 @@ export async function findGroups(
   nowMs: number,
   consistency: Consistency | null,
 ): Promise<AggregationResult<GroupsResponse>> {
-  const key = parseGroupKey(query.by);
+  const parsedKey = parseGroupKey(query.by);
+  // This route reads only columns, so `trace` and `root.KEY` are the names of attributes.
+  const key = needsWholeSpans(parsedKey) ? { attribute: query.by } : parsedKey;
   const parsedQuery = query.q;
   const durationCondition = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
   const traces = durationCondition === null ? parsedQuery.traces : narrowQuery(parsedQuery.traces, durationCondition);
-  const steps = resolveSteps(query, resolveRange(query, nowMs, parsedQuery.lastMs));
+  const steps = resolveSteps(query, resolveAggregationRange(query, nowMs, parsedQuery.lastMs));
   const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxSeries(steps.count)) };
-  const { result, ...freshness } = hasOnlySpanConditions(traces)
-    ? await reads.statistics.groupSpans(consistency, groupRequest, traces)
-    : await groupSampledTraces(reads, groupRequest, traces, consistency);
+  const { result, ...freshness } = await reads.statistics.groupSpans(consistency, groupRequest, traces);
   const { groups, others: otherGroups, without: missingKeyGroup, ...rest } = result;
   const toGroup = ({ fineDurations, ...counts }: SpanSeries, condition: SpanCondition | null): GroupStatistics => ({
     query: condition === null ? null : formatGroupQuery(traces, condition),
@@ -69,34 +57,4 @@ export async function findGroups(
     },
     ...freshness,
   };
-}
-
-/**
- * Groups the spans that match the query's first span condition, in traces that match the whole query. Samples the
- * traces if there are many.
- */
-async function groupSampledTraces(
-  { searches, statistics }: TraceReadApi,
-  groupRequest: GroupRequest,
-  traces: TraceCondition,
-  consistency: Consistency | null,
-): Promise<AggregationResult<SpanGroupsResult>> {
-  const { steps } = groupRequest;
-  const aggregator = groupAggregation.create(groupRequest);
-  const feeder = new TraceSpanFeeder(traces, steps.time, new AggregatorSink(aggregator, toStepGrid(steps)));
-  const { sample, ...freshness } = await searches.withSearchView(
-    limits.sampleMs,
-    consistency,
-    withRangeGaps(steps.time, async (options) => ({
-      sample: await sampleTraces(
-        { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => feeder.add(trace) },
-        options,
-      ),
-    })),
-  );
-  const counted = sample.isComplete
-    ? 'all'
-    : await computeSampleAccuracy(statistics, { traces, steps, spanCount: aggregator.spanCount }, consistency);
-  const { hasMore, ...groups } = aggregator.result(1);
-  return { result: { ...groups, counted, summarisedFrom: null, ...toMoreFlag(hasMore) }, ...freshness };
 }

@@ -1,10 +1,9 @@
 /**
  * The routes for listings and statistics: services, operations, attributes, the service map, and span counts over time.
  */
-import type { FastifyInstance, FastifyReply } from 'fastify';
+import type { FastifyInstance } from 'fastify';
 import { mergeDurations, summarizeDurations } from '../../common/duration-histogram.ts';
-import { isPermanentGap } from '../../common/gaps.ts';
-import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
+import { formatGapFields } from '../../common/gap-encoding.ts';
 import {
   addressGrouping,
   createCallGrouping,
@@ -13,32 +12,32 @@ import {
   createVersionGrouping,
   type CallSeries,
   createSingleServiceGrouping,
-} from '../../query/aggregate/call-rates.ts';
-import { sumCounts } from '../../query/counts.ts';
+} from '../../query/statistics/call-rates.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { AggregationResult } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { ndjsonContentType, sendPartialResults } from '../http/streaming.ts';
+import { sendPartialResults } from '../http/streaming.ts';
 import { setReadHeaders } from './freshness.ts';
-import { computeSampleAccuracy } from './sample-accuracy.ts';
+import { acceptsLines, serveLongQuery } from './long-query.ts';
 import { findGroups } from './span-groups.ts';
-import { resolveRange, resolveSteps, toRangeMs } from './time-range.ts';
+import { resolveAggregationRange, resolveRange, resolveSteps, toRangeMs } from './time-range.ts';
 import { createRouter, type Route, type RouteInput } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { findCoverageGaps, type HeaderSink, markGaps } from './gap-responses.ts';
 
 export async function statisticsRoutes(
   server: FastifyInstance,
   { store, clock, executor }: Pick<ApiOptions, 'clock' | 'executor'> & QueryDeps,
 ): Promise<void> {
   const serve = createRouter(server, clock);
-  const send = async (
-    reply: FastifyReply,
+  const toBody = (
+    headers: HeaderSink,
     { result, ...freshness }: AggregationResult<object>,
     formatElement: ElementFormatter = (element) => element,
-  ): Promise<FastifyReply> => {
-    const json = await executor.run(serializeJson(result, formatElement));
-    setReadHeaders(reply, store.id, freshness);
-    return reply.type('application/json').send(json);
+  ): Promise<string> => {
+    setReadHeaders(headers, store.id, freshness);
+    markGaps(headers, findCoverageGaps(result));
+    return executor.run(serializeJson(result, formatElement));
   };
 
   const serveStatistics = <Declared extends Route>(
@@ -46,9 +45,12 @@ export async function statisticsRoutes(
     read: (statistics: TraceReadApi['statistics'], input: RouteInput<Declared>) => Promise<AggregationResult<object>>,
     formatElement?: ElementFormatter,
   ): void =>
-    serve(route, async (input, reply) =>
-      send(reply, await read(store.getScopedReadApi(input.principal).statistics, input), formatElement),
-    );
+    serve(route, (input, reply) => {
+      const { timeout = null } = input.query as { readonly timeout?: number | null };
+      return serveLongQuery(reply, store.getScopedReadApi(input.principal), timeout, async ({ statistics }, headers) =>
+        toBody(headers, await read(statistics, input), formatElement),
+      );
+    });
 
   serveStatistics(
     routes.listServices,
@@ -56,7 +58,7 @@ export async function statisticsRoutes(
       const grouping = { service: serviceGrouping, address: addressGrouping }[query.by];
       return statistics.computeCallRates(
         query.consistency,
-        resolveChartSteps(query, resolveRange(query, nowMs)),
+        resolveChartSteps(query, resolveAggregationRange(query, nowMs)),
         grouping,
       );
     },
@@ -89,38 +91,33 @@ export async function statisticsRoutes(
     return statistics.suggestConditions(query.consistency, time, query.text ?? '', query.limit);
   });
   serveStatistics(routes.getServiceMap, (statistics, { query, nowMs }) => {
-    if (!query.addresses) return statistics.findUnaddressedCalls(query.consistency, resolveRange(query, nowMs));
+    if (!query.addresses)
+      return statistics.findUnaddressedCalls(query.consistency, resolveAggregationRange(query, nowMs));
     const neighborhood = { at: query.at, hops: query.hops };
-    return statistics.readServiceMap(query.consistency, resolveRange(query, nowMs), neighborhood);
+    return statistics.readServiceMap(query.consistency, resolveAggregationRange(query, nowMs), neighborhood);
   });
 
-  serve(routes.groupSpans, async ({ query, nowMs, principal }, reply) => {
-    const reads = store.getScopedReadApi(principal);
-    return send(reply, await findGroups(reads, query, nowMs, query.consistency));
-  });
+  serve(routes.groupSpans, ({ query, nowMs, principal }, reply) =>
+    serveLongQuery(reply, store.getScopedReadApi(principal), query.timeout, async (reads, headers) =>
+      toBody(headers, await findGroups(reads, query, nowMs, query.consistency)),
+    ),
+  );
 
-  serve(routes.getSpanHistogram, async ({ query, nowMs, principal, request: { headers } }, reply) => {
+  serve(routes.getSpanHistogram, async ({ query, nowMs, principal }, reply) => {
     const { traces, lastMs } = query.q;
-    const steps = resolveChartSteps(query, resolveRange(query, nowMs, lastMs));
+    const steps = resolveChartSteps(query, resolveAggregationRange(query, nowMs, lastMs));
     const consistency = query.consistency;
-    const { searches, statistics } = store.getScopedReadApi(principal);
-    if (hasOnlySpanConditions(traces)) {
-      if (headers.accept?.includes(ndjsonContentType) !== true)
-        return send(reply, await statistics.computeHistogram(consistency, steps, traces));
-      return sendPartialResults(reply, async (onPartial) => {
-        const { result, gaps } = await statistics.computeHistogram(consistency, steps, traces, onPartial);
-        // The headers may have been sent already.
-        return { ...result, ...(gaps.some(isPermanentGap) && { expired: true }) };
+    const scopedReads = store.getScopedReadApi(principal);
+    if (query.timeout !== null || !acceptsLines(reply))
+      return serveLongQuery(reply, scopedReads, query.timeout, async (reads, headers) => {
+        const onPartial = (partial: object): void => reads.progress?.setPartial(async () => partial);
+        return toBody(headers, await reads.statistics.computeHistogram(consistency, steps, traces, onPartial));
       });
-    }
-    const { histogram, sample, ...result } = await searches.computeHistogram(traces, steps, consistency);
-    setReadHeaders(reply, store.id, result);
-    // A sample may use longer steps than requested.
-    const { fromMs, stepMs } = result.steps;
-    if (sample.isComplete) return { fromMs, stepMs, ...histogram, counted: 'all' as const, searchedTo: null };
-    const spanCount = sumCounts(histogram.counts);
-    const counted = await computeSampleAccuracy(statistics, { traces, steps, spanCount }, consistency);
-    return { fromMs, stepMs, ...histogram, counted, searchedTo: null, sample: { traces: sample.traces } };
+    return sendPartialResults(reply, async (onPartial) => {
+      const { result, gaps } = await scopedReads.statistics.computeHistogram(consistency, steps, traces, onPartial);
+      // The headers may have been sent already.
+      return { ...result, ...formatGapFields([...gaps, ...findCoverageGaps(result)]) };
+    });
   });
 }
 
@@ -140,7 +137,11 @@ function readServiceRates(
     service: createSingleServiceGrouping,
     version: createVersionGrouping,
   }[query.by](service);
-  return statistics.computeCallRates(query.consistency, resolveChartSteps(query, resolveRange(query, nowMs)), grouping);
+  return statistics.computeCallRates(
+    query.consistency,
+    resolveChartSteps(query, resolveAggregationRange(query, nowMs)),
+    grouping,
+  );
 }
 
 /** Converts a list element to its form in the response. */

@@ -1,4 +1,5 @@
 /** Parses the time and duration parameters of requests: `from`, `to`, `step`, `over` and `upTo`. */
+import { type RangeName, resolveNamedRange } from '../../common/calendar.ts';
 import { badRequest } from '../../common/errors.ts';
 import { durationUnits } from '../../query/language/keywords.ts';
 import {
@@ -55,6 +56,38 @@ export function resolveRange(
   const fromNs = explicitFromNs > relativeFromNs ? explicitFromNs : relativeFromNs;
   if (fromNs < toNs) return { fromNs, toNs };
   throw badRequest('invalid time range: "from" must be earlier than "to"');
+}
+
+/**
+ * Like `resolveRange`, for aggregations and exports. Their `to` is exclusive, so that adjacent ranges add up, unless
+ * `toInclusive` is set. Returns a closed range. Throws `bad-request`.
+ */
+export function resolveAggregationRange(
+  { from, to, toInclusive = false }: Parameters<typeof resolveRange>[0] & { readonly toInclusive?: boolean },
+  nowMs: number,
+  lastMs: number | null = null,
+): TimeRangeNs {
+  const { fromNs, toNs } = resolveRange({ from, to: to !== null && toInclusive ? to + 1n : to }, nowMs, lastMs);
+  return { fromNs, toNs: toNs - 1n };
+}
+
+interface NamedRangeParameters {
+  readonly range: RangeName | null;
+  readonly timeZone: string | null;
+  readonly from: bigint | null;
+  readonly to: bigint | null;
+}
+
+/** Replaces a named range such as `yesterday` with its bounds. Throws `bad-request`. */
+export function expandNamedRange(
+  { range, timeZone, from, to }: NamedRangeParameters,
+  nowMs: number,
+): Pick<NamedRangeParameters, 'from' | 'to'> {
+  if (range === null) return { from, to };
+  if (from !== null || to !== null)
+    throw badRequest('range cannot be combined with "from" or "to": use one or the other');
+  const { fromMs, toMs } = resolveNamedRange(range, timeZone ?? 'UTC', nowMs);
+  return { from: BigInt(Math.max(0, fromMs)) * nsPerMs, to: BigInt(Math.max(0, toMs)) * nsPerMs };
 }
 
 /** Returns null if the value is absent or empty, as in the unfilled field of a form. */
@@ -179,4 +212,14 @@ export function parseDuration(value: unknown, name: string): bigint | null {
   throw badRequest(
     `${name} must be a duration such as 200ms or 200000000 (nanoseconds), got ${JSON.stringify(value).slice(0, 64)}`,
   );
+}
+
+/** Returns milliseconds, which are infinite for `max`, or null if the parameter is absent. Throws `bad-request`. */
+export function parseQueryTimeout(value: unknown): number | null {
+  if (value === undefined || value === '') return null;
+  if (value === 'max') return Infinity;
+  // A number alone means seconds in some APIs, and milliseconds in others.
+  const timeoutNs = typeof value === 'string' && /\D$/.test(value) ? parseDurationNs(value, nsPerMs) : null;
+  if (timeoutNs !== null && timeoutNs >= nsPerMs) return Number(timeoutNs / nsPerMs);
+  throw badRequest(`timeout must be a duration such as 30s or 4m, or max, got ${JSON.stringify(value).slice(0, 64)}`);
 }

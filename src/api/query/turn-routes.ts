@@ -20,6 +20,8 @@ import { openFoundTraces } from './full-trace-reader.ts';
 import { createRouter, bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { resolveSearchScope } from './search-scope.ts';
+import { type Gap, mergeGaps } from '../../common/gaps.ts';
+import { findCoverageGaps, listPageGaps, markPageGaps } from './gap-responses.ts';
 
 const maxTurnsPerPage = 50;
 
@@ -29,6 +31,7 @@ interface TurnPage {
   /** Number of traces on earlier pages. */
   readonly offset: number;
   readonly end: SearchPageEnd;
+  readonly gaps: readonly Gap[];
 }
 
 interface TurnOptions extends Pick<ApiOptions, 'clock' | 'json'>, QueryDeps {
@@ -53,17 +56,19 @@ export async function turnRoutes(
     // Acquire the permit now: once the response has started, a timeout could only abort the connection.
     await reader.acquirePermit();
     setReadHeaders(reply, store.id, result);
+    markPageGaps(reply, result.end);
     return sendJsonStream(reply, serializePage(reads, { ...result, offset }, { reader, json }), () => reader.release());
   });
 }
 
 async function* serializePage(
   reads: TraceReadApi,
-  { traces, offset, end }: TurnPage,
+  { traces, offset, end, gaps: readGaps }: TurnPage,
   { reader, json }: { readonly reader: TraceSpanReader } & Pick<ApiOptions, 'json'>,
 ): AsyncGenerator<string, void, void> {
   const conversationReader = new ConversationReader();
   const pageTraces = traces.slice(offset, Math.min(offset + maxTurnsPerPage, limits.searchResultsMax));
+  let gaps = mergeGaps(listPageGaps(end), readGaps);
   let traceCount = 0;
   let totalBytes = 0;
   let separator = '';
@@ -75,6 +80,7 @@ async function* serializePage(
     if (trace === null) continue;
     const decoded = await reader.read(trace);
     const isIncomplete = decoded.isTruncated || trace.gaps.length > 0;
+    gaps = mergeGaps(gaps, trace.gaps, findCoverageGaps({ more: decoded.isTruncated }));
     yield separator;
     yield* json.toChunks(serializeTurn(summary, { ...decoded, isTruncated: isIncomplete }, conversationReader));
     separator = ',';
@@ -85,10 +91,13 @@ async function* serializePage(
   const hasMore = nextOffset < traces.length;
   const isAtLimit = nextOffset >= limits.searchResultsMax;
   const nextCursor = hasMore && !isAtLimit ? String(nextOffset) : null;
+  if (hasMore) gaps = [isAtLimit ? { kind: 'not-searched', reason: 'limit' } : { kind: 'more-pages' }, ...gaps];
   const trailer = {
     next: nextCursor,
     truncated: end.isTruncated || (hasMore && isAtLimit),
+    // The other fields describe only the time range, not the traces.
     ...formatGapFields(end.gaps),
+    gaps: formatGapFields(gaps).gaps,
   };
   yield `],${JSON.stringify(trailer).slice(1)}`;
 }

@@ -10,9 +10,11 @@ import { UsageSourceCollector } from '../../query/analysis/usage-sources.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
 import { setReadHeaders } from './freshness.ts';
-import { resolveRange, resolveSteps } from './time-range.ts';
+import { serveLongQuery } from './long-query.ts';
+import { resolveAggregationRange, resolveSteps } from './time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { findCoverageGaps, markGaps } from './gap-responses.ts';
 
 export async function usageRoutes(
   server: FastifyInstance,
@@ -27,33 +29,35 @@ export async function usageRoutes(
       throw badRequest(
         'usage is counted per call: remove braces and trace-level conditions from the query, and do not use `or` between a span condition and `agent:`, `conversation:` or `said:`',
       );
-    const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
-    const { searches } = store.getScopedReadApi(principal);
-    const excludedIds = query.excludeTraces?.split(',') ?? [];
-    const sources = query.sources || excludedIds.length > 0 ? new UsageSourceCollector(excludedIds) : null;
-    const request = {
-      calls,
-      steps,
-      by,
-      estimateCost: prices.computeCost.bind(prices),
-      shouldDeferTotals,
-      ...(sources && { sources }),
-    };
-    const { usage, overTime, searchedToNs, hasMore, deferredTraces, approximate, ...freshness } =
-      await searches.aggregateUsage(request, query.consistency);
-    setReadHeaders(reply, store.id, freshness);
-    const response: UsageResponse = {
-      usage,
-      fromMs: steps.fromMs,
-      stepMs: steps.stepMs,
-      overTime,
-      searchedTo: searchedToNs === null ? null : String(searchedToNs),
-      ...(deferredTraces && { deferredTraces }),
-      ...(query.sources && { sources: sources?.result() ?? null }),
-      ...(approximate && { approximate }),
-      ...(hasMore ? { more: true } : {}),
-    };
-    return response;
+    const steps = resolveSteps(query, resolveAggregationRange(query, nowMs, lastMs));
+    return serveLongQuery(reply, store.getScopedReadApi(principal), query.timeout, async ({ searches }, headers) => {
+      const excludedIds = query.excludeTraces?.split(',') ?? [];
+      const sources = query.sources || excludedIds.length > 0 ? new UsageSourceCollector(excludedIds) : null;
+      const request = {
+        calls,
+        steps,
+        by,
+        estimateCost: prices.computeCost.bind(prices),
+        shouldDeferTotals,
+        ...(sources && { sources }),
+      };
+      const { usage, overTime, searchedToNs, hasMore, deferredTraces, approximate, ...freshness } =
+        await searches.aggregateUsage(request, query.consistency);
+      setReadHeaders(headers, store.id, freshness);
+      const response: UsageResponse = {
+        usage,
+        fromMs: steps.fromMs,
+        stepMs: steps.stepMs,
+        overTime,
+        searchedTo: searchedToNs === null ? null : String(searchedToNs),
+        ...(deferredTraces && { deferredTraces }),
+        ...(query.sources && { sources: sources?.result() ?? null }),
+        ...(approximate && { approximate }),
+        ...(hasMore ? { more: true } : {}),
+      };
+      markGaps(headers, findCoverageGaps(response));
+      return response;
+    });
   });
 
   serve(routes.getPrices, async ({ query, principal }) =>

@@ -3,7 +3,7 @@ import type { ApiOptions } from '../api-options.ts';
 import { createGrpcServer } from '../otlp/grpc-server.ts';
 import { IngestPipeline } from '../otlp/ingest-pipeline.ts';
 import { JsonCodec } from '../json/json-codec.ts';
-import { ChangeAlerts } from '../changes/change-alerts.ts';
+import { ChangeNotifier } from '../changes/change-notifier.ts';
 import { traceLeaderChanges } from '../self-traces/leader-spans.ts';
 import { SelfTracer } from '../self-traces/self-traces.ts';
 import { createServer } from '../node-routes.ts';
@@ -45,7 +45,7 @@ export async function startNodeApi(config: NodeConfig, deps: NodeApiDeps): Promi
   const { alerting, auditFile, webhook } = deps.resources;
   const nats = config.nats === null ? null : await startNats(config.nats, options, store.events);
   const alertOptions = { ...options, changes: store.changes, publisher: store.changePublisher, webhook };
-  const alerts = config.watchChanges || webhook !== null ? new ChangeAlerts(alertOptions) : null;
+  const alerts = config.watchChanges || webhook !== null ? new ChangeNotifier(alertOptions) : null;
   const servers = { http: await createServer(options), grpc: createGrpcServer(options) };
   alerting?.start(store, options.prices);
   const closeServers = (): Promise<unknown> => {

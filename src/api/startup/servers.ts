@@ -13,7 +13,10 @@ import { addJitter, type Random } from '../../platform/random.ts';
 import { getOpenFileLimit } from '../../platform/real/open-files.ts';
 import type { HttpServer } from '../server.ts';
 
-type ServerConfig = Pick<NodeConfig, 'http' | 'grpc' | 'tls' | 'limits' | 'corsOrigins' | 'maxConnectionAgeMs'> &
+type ServerConfig = Pick<
+  NodeConfig,
+  'http' | 'grpc' | 'tls' | 'limits' | 'corsOrigins' | 'maxConnectionAgeMs' | 'maxQueryMs'
+> &
   Partial<Pick<NodeConfig, 'trustsTenantHeader'>>;
 
 export interface ServerDeps extends Pick<
@@ -38,6 +41,7 @@ export function createServerOptions(config: ServerConfig, { auth, random, ...dep
     corsOrigins: config.corsOrigins,
     maxConnections: Math.floor((getOpenFileLimit() * fixedLimits.connectionsPercentMax) / 100),
     getMaxConnectionAgeMs: () => addJitter(config.maxConnectionAgeMs, random),
+    maxQueryMs: config.maxQueryMs,
     ports: { http: config.http.port, grpc: config.grpc.port },
   };
 }

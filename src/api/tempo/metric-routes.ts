@@ -8,27 +8,31 @@ import { calculateSeries } from '../../query/traceql/calculate-series.ts';
 import { compareSpans } from '../../query/traceql/compare.ts';
 import type { SearchProgress } from '../../query/traceql/find-traces.ts';
 import { collectSeries, type SeriesJob, type SeriesTable, type TimeSeries } from '../../query/traceql/series-table.ts';
-import { isSameGrid, type SampleGrid, type SeriesWarning } from '../../query/traceql/series.ts';
+import { getLastSampleNs, isSameGrid, type SampleGrid, type SeriesWarning } from '../../query/traceql/series.ts';
 import type { MetricOperand } from '../../query/traceql/ast.ts';
 import type { Freshness } from '../../service/consistency.ts';
+import type { LongQueryRunner, TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { readRoute } from '../auth/authorizer.ts';
+import { type Principal, readRoute } from '../auth/authorizer.ts';
 import { buildResentSpansHeader, setReadHeaders } from '../query/freshness.ts';
-import { markNotSearched } from '../query/gap-responses.ts';
+import { type HeaderSink, markNotSearched } from '../query/gap-responses.ts';
+import { acceptsLines, serveLongQuery } from '../query/long-query.ts';
+import { parseQueryTimeout } from '../query/time-range.ts';
 import { type CompatibilityRequest, type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { toAnyValue, toJsonDouble } from './any-value.ts';
 import { computeCellCounts, parseCellCountsRequest, cellCountsContentType, encodeCellCounts } from './cell-counts.ts';
 import { formatExemplar, readExemplars } from './exemplars.ts';
+import { createMetricTimeoutError, createWarningSeries, isFromGrafana } from './grafana-warnings.ts';
 import {
   type TempoTimeRange,
   parseTempoDurationNs,
   parseMetricTimeRange,
   parseTraceqlParameter,
 } from './parameters.ts';
-import { createSearchTimeoutError, reportSearchProgress } from './progress.ts';
+import { createSearchTimeoutError } from './progress.ts';
 import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
-import { describeGaps, mergeGaps, selectGaps } from '../../common/gaps.ts';
+import { describeGaps, mergeGaps } from '../../common/gaps.ts';
 import { getGridTimeRange } from '../../query/traceql/metrics.ts';
 
 /** Maximum number of samples per series, and the target number if the request has no step. */
@@ -39,16 +43,21 @@ const stepUnitsNs = [3_600_000n, 300_000n, 60_000n, 15_000n, 5_000n, 1_000n].map
 /** The rounding unit for ranges shorter than a minute. */
 const shortRangeStepUnitNs = 50n * nsPerMs;
 
-export interface MetricRouteOptions extends Pick<ApiOptions, 'clock' | 'executor'>, QueryDeps {
+export interface MetricRouteOptions<Reads> extends Pick<ApiOptions, 'clock' | 'executor'>, QueryDeps {
+  readonly getReads: (principal: Principal) => Reads;
   /** Creates the function that counts spans for a request. */
-  readonly createCounter: (request: FastifyRequest<CompatibilityRequest>, metricRequest: MetricRequest) => CountSpans;
+  readonly createCounter: (
+    reads: Reads,
+    request: FastifyRequest<CompatibilityRequest>,
+    metricRequest: MetricRequest,
+  ) => CountSpans;
   /** True on a gateway, which must choose the step before it knows whether its cells will use per-minute rollups. */
   readonly isGateway: boolean;
 }
 
-export async function tempoMetricRoutes(
+export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'searches'> & LongQueryRunner<Reads>>(
   server: FastifyInstance,
-  { clock, executor, store, createCounter, isGateway }: MetricRouteOptions,
+  { clock, executor, store, getReads, createCounter, isGateway }: MetricRouteOptions<Reads>,
 ): Promise<void> {
   const parseMetricRequest = (
     query: RawParameters,
@@ -92,9 +101,8 @@ export async function tempoMetricRoutes(
     }
     const { table, ...result } = await evaluateMetric({ countSpans, runJob }, { spans, metric }, getGrid);
     const { series, isTruncated } = await runJob(collectSeries(table));
-    // Grafana would show an empty result as the absence of matching spans.
-    if (result.searchedToNs === null ? result.isSample === true && table.rows.length === 0 : series.length === 0)
-      throw createSearchTimeoutError();
+    if (result.searchedToNs !== null || (result.isSample === true && table.rows.length === 0))
+      throw createMetricTimeoutError();
     return { ...result, series, warnings: isTruncated ? [...result.warnings, 'dropped-series'] : result.warnings };
   };
   const respond = async (
@@ -103,28 +111,41 @@ export async function tempoMetricRoutes(
     metricRequest: MetricRequest,
     formatSeries: (series: TimeSeries) => object,
   ): Promise<unknown> => {
-    const countSpans = createCounter(request, metricRequest);
     const countsRequest = parseCellCountsRequest(request.query);
-    if (countsRequest !== null) {
-      const counts = await computeCellCounts(countsRequest, metricRequest, countSpans);
-      setReadHeaders(reply, store.id, counts);
-      void reply.type(cellCountsContentType);
-      return encodeCellCounts(counts, executor);
-    }
-    const result = await computeResult(request, metricRequest, countSpans);
-    const { searches } = store.getScopedReadApi(request.principal);
-    const chart = { query: metricRequest, series: result.series, grid: metricRequest.getGrid(result.isByMinute) };
-    const exemplars = Map.groupBy(
-      await readExemplars(searches, chart, metricRequest.exemplarCount),
-      ({ series }) => series,
-    );
-    return {
-      series: result.series.map((series) => ({
-        ...formatSeries(series),
-        exemplars: exemplars.get(series)?.map(formatExemplar),
-      })),
-      ...reportCompleteness(reply, store.id, result, metricRequest.time),
-    };
+    const shortReads = getReads(request.principal);
+    // A comparison reads a sample of limited size.
+    const timeoutMs =
+      metricRequest.metric.kind === 'compare'
+        ? null
+        : (parseQueryTimeout(request.query['timeout']) ?? limits.traceqlQueryMs);
+    return serveLongQuery(reply, shortReads, timeoutMs, async (reads, headers) => {
+      const countSpans = createCounter(reads, request, metricRequest);
+      if (countsRequest !== null) {
+        const counts = await computeCellCounts(countsRequest, metricRequest, countSpans);
+        setReadHeaders(headers, store.id, counts);
+        headers.headers({ 'content-type': cellCountsContentType });
+        return encodeCellCounts(counts, executor);
+      }
+      const result = await computeResult(request, metricRequest, countSpans);
+      const chart = { query: metricRequest, series: result.series, grid: metricRequest.getGrid(result.isByMinute) };
+      const exemplars = Map.groupBy(
+        await readExemplars(shortReads.searches, chart, metricRequest.exemplarCount),
+        ({ series }) => series,
+      );
+      const message = reportCompleteness(headers, store.id, result);
+      // Traces Drilldown would present a further label of a comparison as an attribute.
+      const needsWarning = message !== '' && isFromGrafana(request) && metricRequest.metric.kind !== 'compare';
+      const warnings = needsWarning ? [createWarningSeries(message, getLastSampleNs(chart.grid))] : [];
+      return {
+        series: [...warnings, ...result.series].map((series) => ({
+          ...formatSeries(series),
+          exemplars: exemplars.get(series)?.map(formatExemplar),
+        })),
+        metrics: {},
+        ...(message !== '' && { status: 'PARTIAL', message }),
+        ...(acceptsLines(reply) && 'quorate-more' in headers.getHeaders() && { more: true }),
+      };
+    });
   };
 
   server.get<CompatibilityRequest>('/api/metrics/query_range', readRoute, async (request, reply) => {
@@ -255,27 +276,25 @@ const warningMessages: Readonly<Record<MetricWarning, string>> = {
   'missing-cell': 'A cell is unavailable, so its spans were not counted.',
 };
 
-/**
- * Sets the freshness and partial-result headers, and returns the same information as fields of the response. Grafana
- * ignores the headers, and shows `message` if `status` is `PARTIAL`.
- */
-function reportCompleteness(
-  reply: FastifyReply,
-  nodeId: ApiOptions['store']['id'],
-  result: Completeness,
-  time: TempoTimeRange,
-): object {
-  const { searchedToNs, warnings, isSample = false, repeated: resentSpanCount = 0 } = result;
+/** Sets the freshness and partial-result headers. Returns the same information as text, which is empty if complete. */
+function reportCompleteness(reply: HeaderSink, nodeId: ApiOptions['store']['id'], result: Completeness): string {
+  const { warnings, isSample = false, repeated: resentSpanCount = 0 } = result;
   setReadHeaders(reply, nodeId, result);
   void reply.headers(buildResentSpansHeader(resentSpanCount));
-  if (warnings.some((warning) => warning.startsWith('dropped-'))) void reply.header('quorate-more', 'series');
+  if (warnings.some((warning) => warning.startsWith('dropped-'))) {
+    void reply.headers({ 'quorate-more': 'series' });
+    markNotSearched(reply, 'limit');
+  }
   if (isSample) markNotSearched(reply, 'sample');
-  const metrics = reportSearchProgress(reply, result, { fromNs: time.startNs, toNs: time.endNs });
   const messages = warnings.map((warning) => warningMessages[warning]);
-  messages.push(...describeGaps(selectGaps(result.gaps, 'expired', 'lost', 'split-records'), 'time range'));
-  if (searchedToNs !== null)
-    messages.push('The query timed out, so the earliest spans were not counted: narrow the time range.');
+  // `missing-cell` already covers an unreachable cell.
+  messages.push(
+    ...describeGaps(
+      result.gaps.filter(({ kind }) => kind !== 'cell-unreachable'),
+      'time range',
+    ),
+  );
   if (isSample) messages.push('The values are estimated from a sample of the spans.');
   if (resentSpanCount > 0) messages.push(`Resent spans may have been counted twice (up to ${resentSpanCount}).`);
-  return { metrics, ...(messages.length > 0 && { status: 'PARTIAL', message: messages.join(' ') }) };
+  return messages.join(' ');
 }

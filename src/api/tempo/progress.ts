@@ -1,9 +1,8 @@
 /** Reports that a search timed out before it covered the whole time range. */
-import type { FastifyReply } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { SearchProgress } from '../../query/traceql/find-traces.ts';
-import { markNotSearched } from '../query/gap-responses.ts';
+import { type HeaderSink, markNotSearched } from '../query/gap-responses.ts';
 
 export const createSearchTimeoutError = (): QuorateError =>
   new QuorateError(
@@ -13,18 +12,15 @@ export const createSearchTimeoutError = (): QuorateError =>
 
 const totalJobs = 100;
 
-/**
- * Reports partial progress in the response headers, and returns it as job counts, the only progress fields that Grafana
- * reads.
- */
+/** Reports partial progress in the response headers, and returns it as Tempo's job counts. */
 export function reportSearchProgress(
-  reply: FastifyReply,
+  reply: HeaderSink,
   { searchedToNs }: SearchProgress,
   { fromNs, toNs }: TimeRangeNs,
 ): object {
   if (searchedToNs === null) return {};
   markNotSearched(reply, 'time');
-  void reply.header('quorate-searched-to', String(searchedToNs));
+  void reply.headers({ 'quorate-searched-to': String(searchedToNs) });
   const fraction = Number(toNs - searchedToNs) / Number(toNs - fromNs);
   return { completedJobs: Math.max(0, Math.min(totalJobs - 1, Math.floor(totalJobs * fraction))), totalJobs };
 }

@@ -1,5 +1,4 @@
 /** Counts the spans selected by a TraceQL metric on one node. */
-import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMinute } from '../../common/units.ts';
 import type { ReadView } from '../../query/read-view.ts';
@@ -42,7 +41,7 @@ export type CountSpans = (metric: BaseMetric, getGrid: (isByMinute: boolean) => 
 
 /**
  * Returns a function that counts spans by a scan, unless the time range holds much data and the per-minute rollups can
- * answer. A scan also replaces rollups that include resent spans, if it is expected to finish.
+ * answer.
  */
 export const createSpanCounter =
   ({ searches, statistics }: Pick<NodeReadApi, 'searches' | 'statistics'>): CountSpans =>
@@ -58,25 +57,14 @@ export const createSpanCounter =
       return { ...result, isByMinute: false, wholeFromNs: result.searchedToNs };
     };
     if (spanMetric === null) return scan((view) => measureTraces(base, grid, view));
-    if (!canUseRollups(base.metric)) return scan((view) => spanMetric.scan(view, grid));
-    // With a longer step the query would use rollups and cover the whole range, which a sample does too.
-    if (grid.stepNs < nsPerMinute) return scan((view) => spanMetric.scan(view, grid, { allowsSample: true }));
-    const { rollups, isScanPreferred, ...freshness } = await statistics.withRollupView(
+    if (!canUseRollups(base.metric) || grid.stepNs < nsPerMinute) return scan((view) => spanMetric.scan(view, grid));
+    const { rollups, ...freshness } = await statistics.withRollupView(
       null,
       withRangeGaps(getGridTimeRange(getGrid(true)), async (view) => {
         const isSmall = estimateScanBytes(getGridTimeRange(grid), view) <= limits.countedBytesMax;
-        const result = isSmall ? null : await spanMetric.readRollups(view, getGrid(true));
-        const hasDuplicates = result !== null && result.repeated !== 0;
-        return { rollups: result, isScanPreferred: hasDuplicates && (await spanMetric.canScanAll(view, grid)) };
+        return { rollups: isSmall ? null : await spanMetric.readRollups(view, getGrid(true)) };
       }),
     );
     if (rollups === null) return scan((view) => spanMetric.scan(view, grid));
-    const scanned = isScanPreferred ? await scan((view) => spanMetric.scan(view, grid)).catch(ignoreOverload) : null;
-    return scanned?.searchedToNs === null ? scanned : { ...rollups, ...freshness, isByMinute: true, wholeFromNs: null };
+    return { ...rollups, ...freshness, isByMinute: true, wholeFromNs: null };
   };
-
-/** For an optional scan, which can fail to get a permit or to finish. */
-function ignoreOverload(error: unknown): null {
-  if (error instanceof QuorateError && error.code === 'unavailable') return null;
-  throw error;
-}

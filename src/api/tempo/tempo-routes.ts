@@ -13,9 +13,12 @@ import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { findTraces } from '../../query/traceql/find-traces.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
+import type { NodeReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { publicRoute, readRoute } from '../auth/authorizer.ts';
 import { type CompatibilityRequest, getStringParameter } from '../query/parameters.ts';
+import { serveLongQuery } from '../query/long-query.ts';
+import { createUnfinishedSearchError, createWarningRows, isFromGrafana } from './grafana-warnings.ts';
 import { tempoMetricRoutes } from './metric-routes.ts';
 import {
   translateLegacySearch,
@@ -37,10 +40,11 @@ export async function tempoRoutes(server: FastifyInstance, options: ApiOptions):
   const nestedOptions = { ...options, prefix: '' };
   await tempoTraceRoutes(server, nestedOptions);
   await server.register(tagListingRoutes, nestedOptions);
-  await server.register(tempoMetricRoutes, {
+  await server.register(tempoMetricRoutes<NodeReadApi>, {
     ...nestedOptions,
     isGateway: false,
-    createCounter: ({ principal }) => createSpanCounter(options.store.getScopedReadApi(principal)),
+    getReads: (principal) => options.store.getScopedReadApi(principal),
+    createCounter: createSpanCounter,
   });
 }
 
@@ -71,17 +75,28 @@ export async function tempoTraceRoutes(
       limit: parseTraceLimit(query),
       maxSpansPerSet: parseSpansPerSet(query),
     };
-    const { searches } = store.getScopedReadApi(principal);
-    const result = await searches.withSearchView(limits.searchStreamMs, null, async (view) => ({
-      ...(await findTraces(search, view)),
-      gaps: view.findRangeGaps?.(search.time) ?? [],
-    }));
-    if (result.searchedToNs !== null && result.traces.length === 0) throw createSearchTimeoutError();
-    setReadHeaders(reply, store.id, result);
-    return {
-      traces: result.traces.map((trace) => formatTrace(trace, text !== null)),
-      metrics: reportSearchProgress(reply, result, search.time),
-    };
+    return serveLongQuery(
+      reply,
+      store.getScopedReadApi(principal),
+      limits.traceqlQueryMs,
+      async ({ searches }, headers) => {
+        const result = await searches.withSearchView(limits.searchStreamMs, null, async (view) => ({
+          ...(await findTraces(search, view)),
+          gaps: view.findRangeGaps?.(search.time) ?? [],
+        }));
+        if (result.searchedToNs !== null && result.traces.length === 0) throw createSearchTimeoutError();
+        if (result.searchedToNs !== null && isFromGrafana(reply.request))
+          throw createUnfinishedSearchError(result.traces.length);
+        setReadHeaders(headers, store.id, result);
+        return {
+          traces: [
+            ...(isFromGrafana(reply.request) ? createWarningRows(result.gaps, search.time.toNs) : []),
+            ...result.traces.map((trace) => formatTrace(trace, text !== null)),
+          ],
+          metrics: reportSearchProgress(headers, result, search.time),
+        };
+      },
+    );
   });
 }
 

@@ -3,7 +3,7 @@
  * tenant's section only if the request selects that tenant.
  */
 import type { FastifyInstance } from 'fastify';
-import type { TeamSettings } from '../../common/api-types.ts';
+import type { TeamChart, TeamSettings } from '../../common/api-types.ts';
 import { isLogUrlTemplate, logPlaceholders } from '../../common/log-link.ts';
 import { findNearestName } from '../../common/nearest-name.ts';
 import { defaultTenants, invalidTenantNameMessage, isTenantName } from '../../common/tenants.ts';
@@ -19,7 +19,7 @@ import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 export type TeamSettingsLookup = (tenants: ReadonlySet<string>) => TeamSettings;
 
 const getEmptySettings: TeamSettingsLookup = () => ({ logUrlTemplate: null, searches: [] });
-const sectionKeys = ['logUrlTemplate', 'searches'];
+const sectionKeys = ['logUrlTemplate', 'searches', 'charts'];
 
 export async function teamSettingsRoutes(
   server: FastifyInstance,
@@ -62,16 +62,18 @@ function decodeFile(value: unknown, warn: WarnAtPath): TeamSettingsLookup {
   }
   return (tenants) => {
     const sections = [...tenants].flatMap((tenant) => sectionsByTenant.get(tenant) ?? []);
+    const charts = [common, ...sections].flatMap((section) => section.charts ?? []);
     return {
       // With several tenants, one tenant's log server would receive the trace IDs of the others.
       logUrlTemplate: (tenants.size === 1 ? sections[0]?.logUrlTemplate : null) ?? common.logUrlTemplate,
       searches: [common, ...sections].flatMap(({ searches }) => searches),
+      ...(charts.length > 0 && { charts }),
     };
   };
 }
 
 function decodeSection(
-  { logUrlTemplate, searches }: Record<string, unknown>,
+  { logUrlTemplate, searches, charts }: Record<string, unknown>,
   prefix: string,
   warn: WarnAtPath,
 ): TeamSettings {
@@ -80,6 +82,9 @@ function decodeSection(
       (logUrlTemplate ?? '') === '' ? null : decodeTemplate(logUrlTemplate, `${prefix}logUrlTemplate`, warn),
     searches: expectList(searches ?? [], `${prefix}searches`).map((item, index) =>
       decodeSearch(item, `${prefix}searches[${index}]`),
+    ),
+    charts: expectList(charts ?? [], `${prefix}charts`).map((item, index) =>
+      decodeChart(item, `${prefix}charts[${index}]`),
     ),
   };
 }
@@ -103,12 +108,28 @@ function decodeSearch(value: unknown, path: string): TeamSettings['searches'][nu
   const search = expectObject(value, path, ['name', 'query']);
   const name = expectText(search['name'], `${path}.name`);
   const query = expectText(search['query'], `${path}.query`);
+  checkQuery(query, `${path}.query`);
+  return { name, query };
+}
+
+/** Keeps only the parameters of the link, so that a chart can lead neither to another site nor to another tenant. */
+function decodeChart(value: unknown, path: string): TeamChart {
+  const chart = expectObject(value, path, ['name', 'url']);
+  const name = expectText(chart['name'], `${path}.name`);
+  const url = URL.parse(expectText(chart['url'], `${path}.url`), 'http://node');
+  if (url?.pathname.endsWith('/ui/explore') !== true)
+    throw new ConfigError(`${path}.url must be a link to the Explore page, such as /ui/explore?measure=p99`);
+  checkQuery(url.searchParams.get('q') ?? '', `${path}.url`);
+  for (const parameter of ['tenant', 'consistency']) url.searchParams.delete(parameter);
+  return { name, parameters: url.searchParams.toString() };
+}
+
+function checkQuery(query: string, path: string): void {
   try {
     parseQuery(query);
   } catch (error) {
-    throw error instanceof QueryError ? new ConfigError(`${path}.query is invalid: ${error.message}`) : error;
+    throw error instanceof QueryError ? new ConfigError(`${path} is invalid: ${error.message}`) : error;
   }
-  return { name, query };
 }
 
 function expectText(value: unknown, path: string): string {

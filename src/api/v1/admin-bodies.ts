@@ -214,3 +214,24 @@ export const deletionRequest = {
   ),
   binary: 'The IDs of the traces to delete, 16 bytes each.',
 };
+
+const count = z.int().min(0);
+export const backupReport = declareBody(
+  z.object({
+    id: z
+      .string()
+      .regex(/^[\da-f]{16}$/)
+      .describe('The random ID in the manifest of the backup.'),
+    destination: z.string().min(1).max(limits.backupDestinationCharactersMax).describe('The directory or bucket.'),
+    host: z.string().max(255).describe('The machine that has the directory. Empty for a bucket.'),
+    first: count.describe('The first log entry in the backup.'),
+    last: count.describe('The last log entry in the backup.'),
+    startMs: count.describe('No entry was written before this time, in milliseconds since the Unix epoch.'),
+    endMs: count.describe('When the last entry was written, in milliseconds since the Unix epoch.'),
+    purgedDeletion: count.describe('The traces of all deletions up to this number are gone from the backup.'),
+    gaps: count.describe('The number of ranges that cannot be restored.'),
+    isDiscontinued: z.boolean().describe('Whether the log of this cluster does not continue the backup.'),
+    hasNewData: z.boolean().describe('Whether the run copied any entry other than reports.'),
+  }),
+  (body, schema) => validate(schema, body, 'the body must be a report of `quorate backup`'),
+);

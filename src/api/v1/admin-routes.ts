@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
+import { copyCompatibleLevels } from '../../raft/format-level.ts';
 import { parseTicket } from '../admin/ticket.ts';
 import { parseOptionalTicket } from '../deletion/deletion-request.ts';
 import { getRawParameter, getIntegerParameter, parseLogIndex, getStringParameter } from '../query/parameters.ts';
@@ -329,6 +330,14 @@ export const adminRoutes = {
         () => '`after` must be a log index (a non-negative integer)',
       ),
       consistency: downloadConsistency,
+      formatLevel: {
+        schema: z
+          .int()
+          .min(1)
+          .default(copyCompatibleLevels.announced)
+          .describe('The highest format level that the client can read.'),
+        parse: (source, name) => getIntegerParameter(source, name) ?? copyCompatibleLevels.announced,
+      },
       cell,
     },
     response: {
@@ -340,6 +349,39 @@ export const adminRoutes = {
         'Quorate-Mode': 'The mode of the node: `cp` or `ap`.',
       },
     },
+  },
+  downloadExpiryMarkers: {
+    ...backupDefaults,
+    path: '/api/v1/log/markers',
+    summary: 'Download the list of partly expired traces for a backup',
+    response: {
+      description: 'The fingerprints of the traces, in the format of `quorate backup`.',
+      binary: octetStream,
+      headers: skippedCellsHeader,
+    },
+  },
+  listBackups: {
+    ...backupDefaults,
+    path: '/api/v1/backups',
+    summary: 'List the backups that the cluster knows',
+    response: { description: 'The backups.', json: 'backupList', headers: skippedCellsHeader },
+  },
+  reportBackup: {
+    ...backupDefaults,
+    ...adminWriteDefaults,
+    path: '/api/v1/backups',
+    summary: 'Record the state of a backup',
+    body: bodies.backupReport,
+    response: { description: 'The backups after the report.', json: 'backupList' },
+  },
+  forgetBackup: {
+    ...backupDefaults,
+    method: 'DELETE',
+    path: '/api/v1/backups/:id',
+    summary: 'Forget a backup that no longer exists',
+    params: { id: pathSegmentField('The ID of the backup.') },
+    query: { destination: stringField('Selects one of several copies that have this ID.'), cell },
+    response: { description: 'The remaining backups.', json: 'backupList' },
   },
   downloadTombstones: {
     ...backupDefaults,

@@ -3,25 +3,34 @@ import { z } from 'zod';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { measureSyntax, parseMeasure } from '../../common/measures.ts';
-import { defaultGroupLimit } from '../../query/measure/measure-report.ts';
+import { MiB } from '../../common/units.ts';
+import type { KeyPartition } from '../../query/keys/key-partition.ts';
+import { defaultGroupLimit } from '../../query/measure/group-ranking.ts';
+import { distinctStates } from '../../query/measure/measure-plan.ts';
+import { parseMeasureStep } from '../query/measure-steps.ts';
 import { getRepeatedParameter } from '../query/parameters.ts';
-import { parseStepLength } from '../query/time-range.ts';
 import {
+  aggregationRange,
   booleanField,
+  calendarFields,
   durationRange,
   enumField,
   field,
   optionalString,
   positiveIntegerField,
   q,
+  queryTimeout,
   readHeaders,
   stringField,
-  timeRange,
 } from './fields.ts';
 import type { Route, RouteField } from './route.ts';
 
 /** Ignores empty values, as in the unfilled field of a form. */
-const repeatedField = <Item>(max: number, description: string, parse: (text: string) => Item): RouteField<Item[]> => ({
+export const repeatedField = <Item>(
+  max: number,
+  description: string,
+  parse: (text: string) => Item,
+): RouteField<Item[]> => ({
   schema: z.array(z.string()).max(max).optional().describe(`${description} Repeat the parameter for up to ${max}.`),
   parse: (source, name) => {
     const texts = getRepeatedParameter(source, name).filter((text) => text !== '');
@@ -30,9 +39,11 @@ const repeatedField = <Item>(max: number, description: string, parse: (text: str
   },
 });
 
-function checkGroupKey(text: string): string {
+export function checkSingleKey(name: string, text: string): string {
   if (!text.includes(',') || text.startsWith('"')) return text;
-  throw badRequest('by takes one key: repeat the parameter for several, or quote an attribute whose name has a comma');
+  throw badRequest(
+    `${name} takes one key: repeat the parameter for several, or quote an attribute whose name has a comma`,
+  );
 }
 
 function parseGroupHashes(value: unknown): number[] | null {
@@ -40,6 +51,16 @@ function parseGroupHashes(value: unknown): number[] | null {
   if (typeof value === 'string' && /^[\d,]*$/.test(value)) return value.match(/\d+/g)?.map(Number) ?? [];
   throw badRequest('selectedGroups must be a comma-separated list of numbers');
 }
+
+function parsePartition(value: unknown, name: string): KeyPartition | null {
+  if (value === undefined) return null;
+  const match = typeof value === 'string' ? /^(\d{1,6})\/(\d{1,6})$/.exec(value) : null;
+  const [index, count] = [Number(match?.[1]), Number(match?.[2])];
+  if (index < count) return { index, count };
+  throw badRequest(`${name} must be an index and a larger count, such as 0/4`);
+}
+
+const maxStateBytes = 512 * MiB;
 
 export const aggregateRoute = {
   method: 'GET',
@@ -52,8 +73,8 @@ export const aggregateRoute = {
     measure: repeatedField(limits.aggregateMeasuresMax, `One of ${measureSyntax}. Defaults to count.`, parseMeasure),
     by: repeatedField(
       limits.aggregateKeysMax,
-      'A grouping key: an attribute, or one of `service`, `version`, `operation`, `to`, `kind` and `status`.',
-      checkGroupKey,
+      'A grouping key: an attribute, or a field such as `service`, `operation`, `status` or `model`. `root.KEY` reads a key from the root span.',
+      (text) => checkSingleKey('by', text),
     ),
     sort: stringField('The measure that ranks the groups. Defaults to the first one.'),
     order: enumField(['desc', 'asc'], 'Whether the groups with the highest or the lowest values are listed.'),
@@ -62,16 +83,34 @@ export const aggregateRoute = {
       limits.statisticsSeriesMax,
       'The maximum number of groups. It is lowered if their series would have more than 100,000 values.',
     ),
-    ...timeRange,
+    ...aggregationRange,
+    ...calendarFields,
     step: field(
       optionalString,
-      'Also return series with steps of this length: `auto`, milliseconds, or a duration such as `5m`. It is rounded up to whole seconds, and raised if the range is longer than 1,440 steps.',
-      (value) => (value === undefined || value === '' ? null : value === 'auto' ? value : parseStepLength(value)),
+      'Also return series with steps of this length: `auto`, milliseconds, or a duration such as `5m`. It is rounded up to whole seconds, and raised if the range is longer than 1,440 steps. With `timeZone`, steps such as `1d`, `1w` and `1mo` follow the calendar.',
+      parseMeasureStep,
     ),
     heatmap: stringField('Also return the distribution of `duration` or of a numeric attribute in each step.'),
     ...durationRange,
+    timeout: queryTimeout,
+    estimate: booleanField(
+      'Estimate distinct counts above 10,000, with a standard error of 1%. This works for any number of values. An error has `canEstimate: true` if this would avoid it.',
+    ),
     mergeable: booleanField('Return intermediate state in an internal format. Gateways use it to merge their cells.'),
     selectedGroups: field(optionalString, 'The hashes of the groups that `mergeable` keeps apart.', parseGroupHashes),
+    groupPartition: field(optionalString, 'The hash partition of the groups that `mergeable` ranks.', parsePartition),
+    rowPartition: field(
+      optionalString,
+      'The hash partition of the groups that `mergeable` keeps apart.',
+      parsePartition,
+    ),
+    valuePartition: field(optionalString, 'The hash partition of the values that `mergeable` returns.', parsePartition),
+    distinctState: enumField(distinctStates, 'What `mergeable` returns for distinct counts.'),
+    maxStateBytes: positiveIntegerField(
+      maxStateBytes,
+      maxStateBytes,
+      'The size of a partition beyond which `mergeable` reports an overflow.',
+    ),
   },
   response: {
     description: 'The top groups, the remainder and the total.',

@@ -1,7 +1,7 @@
 /** The routes for alert rules. Each cell evaluates its own rules. */
 import { z } from 'zod';
 import { KiB } from '../../common/units.ts';
-import { consistency, nodeHeader, timeRange, validate } from './fields.ts';
+import { consistency, nodeHeader, queryTimeout, readHeaders, timeRange, validate } from './fields.ts';
 import type { Route } from './route.ts';
 
 const alertDefaults = {
@@ -30,7 +30,7 @@ export const alertRuleRoutes = {
     method: 'POST',
     path: '/api/v1/alerts/test',
     summary: 'Show what alert rules would have done in a past time range',
-    query: { from: timeRange.from, to: timeRange.to, consistency },
+    query: { from: timeRange.from, to: timeRange.to, consistency, timeout: queryTimeout },
     body: {
       schema: testBody,
       parse: (body: unknown) =>
@@ -41,7 +41,12 @@ export const alertRuleRoutes = {
     response: {
       description: 'The result of each rule. Nothing is stored or delivered.',
       json: 'alertTestResult',
-      headers,
+      headers: {
+        ...headers,
+        'Quorate-Gaps': readHeaders['Quorate-Gaps'],
+        'Quorate-Partial': readHeaders['Quorate-Partial'],
+        'Quorate-Unsettled': readHeaders['Quorate-Unsettled'],
+      },
     },
   },
 } as const satisfies Record<string, Route>;

@@ -1,10 +1,18 @@
 /** Constructors for parameters, and the parameters and response headers that several routes share. */
 import { z } from 'zod';
+import { rangeNames } from '../../common/calendar.ts';
 import { badRequest } from '../../common/errors.ts';
+import { isTimeZone } from '../../common/time-zone.ts';
 import { parseConsistency } from '../query/freshness.ts';
 import { getBooleanParameter, getRawParameter, parseLogIndex, parseTraceId } from '../query/parameters.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
-import { parseDuration, parseOptionalTime, parseStepLength, parseRequestTime } from '../query/time-range.ts';
+import {
+  parseDuration,
+  parseOptionalTime,
+  parseQueryTimeout,
+  parseStepLength,
+  parseRequestTime,
+} from '../query/time-range.ts';
 import type { RouteField } from './route.ts';
 
 /**
@@ -114,15 +122,46 @@ export const timeFormats =
   'Accepts RFC 3339, a relative time such as `now-1h`, or Unix time in seconds, milliseconds, microseconds or nanoseconds.';
 
 /** Nanoseconds since the Unix epoch. Null if absent or empty. */
-const timeField = (description: string): RouteField<bigint | null> =>
+export const timeField = (description: string): RouteField<bigint | null> =>
   field(optionalString, `${description} ${timeFormats}`, (value, name, nowMs) => parseOptionalTime(name, value, nowMs));
 
 /** The parameters of routes that cover a time range. */
 export const timeRange = {
   consistency,
   from: timeField('The start of the time range. Defaults to one hour before its end.'),
-  to: timeField('The end of the time range. Defaults to now.'),
+  to: timeField('The exclusive end of the time range. Defaults to now.'),
   step: ignoredField,
+};
+
+/** The parameters of routes that count the spans of a time range to the nanosecond. */
+export const aggregationRange = {
+  ...timeRange,
+  toInclusive: booleanField(
+    'Also count the spans that start exactly at `to`. Gateways use it, because cells of version 1.0.0 always do.',
+  ),
+};
+
+/** The parameters of routes that follow the calendar. */
+export const calendarFields = {
+  range: field(
+    z.enum(rangeNames).optional(),
+    'A calendar range in `timeZone`, instead of `from` and `to`. Weeks start on Monday.',
+    (value) =>
+      value === undefined || value === ''
+        ? null
+        : validate(z.enum(rangeNames), value, `range must be one of ${rangeNames.join(', ')}`),
+  ),
+  timeZone: field(
+    optionalString,
+    'An IANA time zone such as `Europe/Berlin`, for `range`, for steps, and for the times in CSV. It does not apply to `from` and `to`. Defaults to UTC.',
+    (value) => {
+      if (value === undefined || value === '') return null;
+      if (typeof value === 'string' && isTimeZone(value)) return value;
+      throw badRequest(
+        `timeZone must be an IANA name such as Europe/Berlin, got ${JSON.stringify(value).slice(0, 64)}`,
+      );
+    },
+  ),
 };
 
 /** The parameters of routes that search for traces. */
@@ -134,7 +173,7 @@ export const searchRange = {
 
 /** The parameters of routes that return time series. */
 export const timeSeries = {
-  ...timeRange,
+  ...aggregationRange,
   step: field(
     optionalString,
     'The length of a step, in milliseconds or with a unit, such as `5m`. It is rounded up to whole minutes, and raised if the range would have more than 1,440 steps.',
@@ -147,6 +186,12 @@ export const timeSeries = {
   ),
 };
 
+export const queryTimeout = field(
+  optionalString,
+  'Run the query until it is done, for at most this long, such as `4m`. `max` is the longest time that `--max-query-time` allows. With `Accept: application/x-ndjson`, lines of progress precede the result. By default, a query stops after about four seconds.',
+  parseQueryTimeout,
+);
+
 const durationFormats = 'Accepts nanoseconds, or a duration with a unit, such as `200ms`.';
 export const durationRange = {
   over: field(optionalString, `Only spans that took longer than this match. ${durationFormats}`, parseDuration),
@@ -155,6 +200,12 @@ export const durationRange = {
 
 export const nodeHeader = { 'Quorate-Node': 'The node that served the request.' };
 
+export const gapHeaders = {
+  'Quorate-Gaps':
+    'Every reason why the response may lack data, such as `expired, cell-gone; cell=eu`. Absent if there is none.',
+  'Quorate-Partial': 'Some of the gaps as keywords, such as `page, expired, archive`. Prefer `Quorate-Gaps`.',
+};
+
 export const readHeaders = {
   ...nodeHeader,
   'Quorate-Mode': 'The mode of the node: `cp` or `ap`.',
@@ -162,7 +213,7 @@ export const readHeaders = {
   'Quorate-Applied-Index': 'The last log entry that the node had applied. Absent if several logs were read.',
   'Quorate-Unsettled':
     'Nodes whose unreplicated spans may be missing, after a switch to `cp` mode or because a gateway could not query them in `ap` mode.',
-  'Quorate-Partial': 'Why the response is incomplete, as a comma-separated list such as `page, expired, archive`.',
+  ...gapHeaders,
   'Quorate-Lost': 'Present with `Quorate-Partial: expired` if spans may have been in an archive file that was lost.',
   'Quorate-Skipped-Files': 'Up to five faulty archive files that the read needed.',
 };

@@ -11,6 +11,7 @@ import {
   type RouteResponse,
   type SchemaName,
 } from './route.ts';
+import { queryTimeout } from './fields.ts';
 import { routes } from './routes.ts';
 import * as schemas from './schemas/index.ts';
 
@@ -128,7 +129,10 @@ function buildOperation(operationId: string, route: Route): object {
       ...buildTenantParameters(route),
     ],
     ...(body !== undefined && { requestBody: buildRequestBody(body) }),
-    responses: { 200: buildResponse(response), ...errorReferences },
+    responses: {
+      200: buildResponse(query['timeout'] === queryTimeout ? { lines: 'queryLine', ...response } : response),
+      ...errorReferences,
+    },
   };
 }
 
@@ -178,7 +182,7 @@ function buildResponse({ description, json, eventBatch, lines, events, binary, h
       ...(eventBatch !== undefined && { 'application/cloudevents-batch+json': { schema: toSchemaRef(eventBatch) } }),
       ...(lines !== undefined && { 'application/x-ndjson': buildStreamContent(lines) }),
       ...(events !== undefined && { 'text/event-stream': buildStreamContent(events) }),
-      ...(binary !== undefined && { [binary]: { schema: binarySchema } }),
+      ...Object.fromEntries([binary ?? []].flat().map((type) => [type, { schema: binarySchema }])),
     },
   };
 }

@@ -21,17 +21,20 @@ import {
   durationRange,
   field,
   booleanField,
+  gapHeaders,
   nodeHeader,
   optionalLogIndexField,
   optionalString,
   pathSegmentField,
   positiveIntegerField,
   q,
+  queryTimeout,
   readHeaders,
   searchRange,
   strictBooleanField,
   stringField,
   timeFormats,
+  aggregationRange,
   timeRange,
   timeSeries,
   traceId,
@@ -41,6 +44,7 @@ import {
 } from './fields.ts';
 import type { Route } from './route.ts';
 import { aggregateRoute } from './aggregate-route.ts';
+import { joinRoute } from './join-route.ts';
 
 const defaultSearchLimit = 20;
 const maxColumns = 8;
@@ -71,6 +75,7 @@ const serviceRatesQuery = {
     'Return a series for each operation, for each operation and called address (`call`), for the whole service, or for each version.',
   ),
   ...timeSeries,
+  timeout: queryTimeout,
 };
 
 const traceLookupQuery = {
@@ -149,10 +154,11 @@ export const readRoutes = {
       turns: booleanField('Add a summary of what an AI agent did to each trace.'),
       archive: strictBooleanField(false, 'Also search the archive, which takes longer.'),
       ...searchRange,
+      timeout: queryTimeout,
     },
     response: {
       description:
-        'A page of matching traces. As NDJSON, each trace is sent as soon as it is found, and the last line has the remaining fields.',
+        'A page of matching traces. As NDJSON, each trace is sent as soon as it is found, and the last line has the remaining fields. With `timeout`, the lines report progress instead, and the last one has the whole page.',
       json: 'searchPage',
       lines: 'searchLine',
       headers: readHeaders,
@@ -163,7 +169,11 @@ export const readRoutes = {
     path: '/api/v1/traces/archived',
     summary: 'Estimate how much of the archive a search would read',
     query: { q, ...searchRange, consistency: ignoredField },
-    response: { description: 'The archive files in the time range of the search.', json: 'archiveEstimate' },
+    response: {
+      description: 'The archive files in the time range of the search.',
+      json: 'archiveEstimate',
+      headers: gapHeaders,
+    },
   },
   compareTraces: {
     ...readDefaults,
@@ -188,7 +198,7 @@ export const readRoutes = {
     ...readDefaults,
     path: '/api/v1/traces/histogram',
     summary: 'Count matching spans by time and duration',
-    query: { q, ...timeSeries },
+    query: { q, ...timeSeries, timeout: queryTimeout },
     response: {
       description: 'The histogram. As NDJSON, intermediate results may precede the final one.',
       json: 'spanHistogram',
@@ -213,10 +223,12 @@ export const readRoutes = {
       limit: positiveIntegerField(100, limits.statisticsSeriesMax, 'The maximum number of groups.'),
       ...durationRange,
       ...timeSeries,
+      timeout: queryTimeout,
     },
     response: { description: 'A time series for each group.', json: 'spanGroups', headers: readHeaders },
   },
   aggregateSpans: aggregateRoute,
+  joinTraces: joinRoute,
   listTurns: {
     ...readDefaults,
     path: '/api/v1/turns',
@@ -247,6 +259,7 @@ export const readRoutes = {
       excludeTraces: stringField('Comma-separated IDs of traces to leave out. Gateways count these themselves.'),
       q,
       ...timeSeries,
+      timeout: queryTimeout,
     },
     response: { description: 'The usage of each group and model.', json: 'usageReport', headers: readHeaders },
   },
@@ -270,7 +283,7 @@ export const readRoutes = {
       ),
       consistency: ignoredField,
     },
-    response: { description: 'The prices from the `--prices` file.', json: 'priceList' },
+    response: { description: 'The prices from the `--prices` file.', json: 'priceList', headers: gapHeaders },
   },
   getLatencyBaseline: {
     ...readDefaults,
@@ -296,6 +309,7 @@ export const readRoutes = {
     query: {
       by: enumField(['service', 'address'], '`address` returns a series for each service and address that it calls.'),
       ...timeSeries,
+      timeout: queryTimeout,
     },
     response: {
       description: 'A time series for each service. Calls are server spans, consumer spans and root spans.',
@@ -387,7 +401,8 @@ export const readRoutes = {
         true,
         'If false, return only the calls whose callers record no address, and ignore `at` and `hops`. Gateways use this.',
       ),
-      ...timeRange,
+      ...aggregationRange,
+      timeout: queryTimeout,
     },
     response: { description: 'The nodes and edges of the map.', json: 'serviceMap', headers: readHeaders },
   },
@@ -396,7 +411,7 @@ export const readRoutes = {
     path: '/api/v1/changes',
     summary: 'List changes in error rate, latency and call count during the last three hours',
     query: { consistency },
-    response: { description: 'The detected changes.', json: 'changeList', headers: nodeHeader },
+    response: { description: 'The detected changes.', json: 'changeList', headers: { ...nodeHeader, ...gapHeaders } },
   },
   followEvents: {
     ...streamDefaults,
@@ -425,7 +440,7 @@ export const readRoutes = {
         'A batch of events. With `Accept: text/event-stream` or a WebSocket upgrade, an endless stream of events.',
       eventBatch: 'blockEventBatch',
       events: 'streamEvent',
-      headers: { ...nodeHeader, Link: 'The URL of the next batch, with `rel="next"`.' },
+      headers: { ...nodeHeader, ...gapHeaders, Link: 'The URL of the next batch, with `rel="next"`.' },
     },
   },
   tailTraces: {
@@ -436,7 +451,7 @@ export const readRoutes = {
     response: {
       description: 'An endless stream, as server-sent events or over a WebSocket.',
       events: 'tailMessage',
-      headers: nodeHeader,
+      headers: { ...nodeHeader, ...gapHeaders },
     },
   },
 } as const satisfies Record<string, Route>;

@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { z } from 'zod';
 import { QuorateError } from '../../common/errors.ts';
 import type { ApiOptions } from '../api-options.ts';
-import type { Principal } from '../auth/authorizer.ts';
+import type { Authorizer, Principal } from '../auth/authorizer.ts';
 import type { RawParameters } from '../query/parameters.ts';
 import type * as schemas from './schemas/index.ts';
 import type { Json } from './schemas/object.ts';
@@ -49,8 +49,8 @@ export interface RouteResponse {
   readonly lines?: SchemaName;
   /** The schema of each message of `text/event-stream`. */
   readonly events?: SchemaName;
-  /** The media type of a binary response. */
-  readonly binary?: string;
+  /** The media types of a response that has no schema. */
+  readonly binary?: string | readonly string[];
   /** Descriptions by header name. */
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -81,6 +81,8 @@ export interface Route {
   readonly gateway: 'merge' | 'forward' | 'fan-out' | 'local';
   /** Overrides of how the audit log and `--self-traces` treat the route. See `FastifyContextConfig`. */
   readonly audit?: { readonly isAudited?: false; readonly isTraced?: false; readonly readsSpans?: true };
+  /** Marks a download that can take long: its start is audited, and a gateway supervises it as a long query. */
+  readonly isExport?: true;
   readonly params?: RouteFields;
   /** Error messages list the parameters in this order, so the most useful ones come first. */
   readonly query?: RouteFields;
@@ -128,8 +130,8 @@ export function createRouter(server: FastifyInstance, clock: ApiOptions['clock']
       url: route.path,
       config: { role: route.role, ...route.audit, declaration: route },
       ...(route.maxBodyBytes !== undefined && { bodyLimit: route.maxBodyBytes }),
-      // A HEAD request for an endless stream would never complete.
-      ...(route.response.events !== undefined && { exposeHeadRoute: false }),
+      // A HEAD request for an endless stream would never complete, and one for an export would waste its work.
+      ...((route.response.events !== undefined || route.isExport === true) && { exposeHeadRoute: false }),
       handler: async (request, reply) => handler(bindRequest(route, request, clock.nowMs()), reply),
     });
   };
@@ -153,6 +155,21 @@ export function checkRouteAccess(principal: Principal, route: Route): void {
       'forbidden',
       `${name} is restricted to specific services, but ${reason}: use a token with access to all services`,
     );
+}
+
+/** Whether the client of another request would be allowed to call `route`. */
+export async function canAccessRoute(
+  authorizer: Authorizer,
+  { raw }: Pick<FastifyRequest, 'raw'>,
+  route: Route,
+): Promise<boolean> {
+  try {
+    checkRouteAccess(await authorizer.authorize(raw, route.role), route);
+    return true;
+  } catch (error) {
+    if (error instanceof QuorateError) return false;
+    throw error;
+  }
 }
 
 export function bindRequest<Declared extends Route>(

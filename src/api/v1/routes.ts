@@ -1,11 +1,13 @@
 /** Every route of /api/v1, by operation ID. */
 import { adminRoutes } from './admin-routes.ts';
 import { alertRuleRoutes } from './alert-routes.ts';
+import { exportRouteDeclarations } from './export-routes.ts';
 import { readRoutes } from './read-routes.ts';
 import type { Route } from './route.ts';
 
 export const routes = {
   ...readRoutes,
+  ...exportRouteDeclarations,
   ...alertRuleRoutes,
   ...adminRoutes,
   getOpenApiDocument: {

@@ -25,6 +25,8 @@ const aliases: Readonly<Record<string, readonly string[]>> = {
   measure: ['metric', 'metrics', 'agg', 'aggregate'],
   sort: ['sortby', 'orderby'],
   timeout: ['wait'],
+  column: ['columns', 'fields', 'select'],
+  timeZone: ['tz', 'zone'],
 };
 /** Parameters of other tools that correspond to a condition in `q`. */
 const queryEquivalents: Readonly<Record<string, string>> = {

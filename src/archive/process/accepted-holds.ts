@@ -11,7 +11,7 @@ import { findLeafIndex } from '../proofs/merkle-tree.ts';
 import { computeTraceLeaf, hashScopeSpans } from '../proofs/trace-leaves.ts';
 import { selectTenantSpans } from '../tenant-spans.ts';
 import { ignoreLostFilter, readMerkleLeaves } from './merkle-leaves.ts';
-import { toFilterObject, type VerifyingReader } from './object-store/verifying-reader.ts';
+import { toFilterObject, type VerifyingReader } from './verifying-reader.ts';
 import { readTraceFromFile } from './parquet/read-trace.ts';
 
 /** The local file that is about to replace the accepted one. */

@@ -8,7 +8,7 @@ import { toFilterKey, toParquetKey } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import type { FileContents } from '../location-control.ts';
 import { merkleHashSizeBytes, buildMerkleTree } from '../proofs/merkle-tree.ts';
-import { type ObjectStore, ObjectStoreError } from './object-store/object-store.ts';
+import { type ObjectStore, ObjectStoreError } from '../../object-store/object-store.ts';
 import { compressors, type FileBytes, listRowRanges, openUnverified } from './parquet/file-bytes.ts';
 
 const chunkBytes = 4 * MiB;
@@ -83,7 +83,7 @@ async function copyObject(store: ObjectStore, sourceKey: string, targetKey: stri
   const [sha256, md5] = [createHash('sha256'), createHash('md5')];
   let sizeBytes = 0;
   try {
-    const tempFile = await open(path, 'wx');
+    const tempFile = await open(path, 'wx', store.tempFileMode);
     try {
       for await (const chunk of readChunks(store, sourceKey)) {
         await tempFile.writeFile(chunk);

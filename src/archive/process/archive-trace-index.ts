@@ -12,7 +12,7 @@
  * A file whose traces cannot be listed stays out of the index, and every lookup reports it as unindexed. It is retried
  * in the background.
  */
-import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { toError, QuorateError } from '../../common/errors.ts';
@@ -25,6 +25,7 @@ import { decodeJsonRecord, encodeJsonRecord } from '../../store/record.ts';
 import { type TraceLocation, UnindexedFilesError } from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
+import { createDataSubdirectory } from '../../platform/real/private-files.ts';
 import { buildEntries, findRowGroups, countEntries, openRun, type IndexRun, writeRun } from './index-run.ts';
 
 /** Limits on the files that become one new run. Their traces are held in memory while it is built. */
@@ -272,7 +273,7 @@ export class ArchiveTraceIndex {
   ): Promise<IndexRun> {
     const name = `${1 + Math.max(0, ...this.#state.runs.map((run) => Number.parseInt(run.name, 10)))}.run`;
     const path = join(this.#directory, name);
-    await mkdir(this.#directory, { recursive: true });
+    await createDataSubdirectory(this.#directory);
     try {
       await writeRun(path, sources, { renumbering, signal: this.#shutdownController.signal });
       return await openRun(this.#directory, name);

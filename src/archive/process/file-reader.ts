@@ -2,7 +2,7 @@
  * Implements the operations of the reading process: reading filters, looking up traces by ID, and searching with
  * DuckDB. Spans are read only from verified bytes. `ArchiveReader` documents the operations.
  */
-import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parquetMetadataAsync } from 'hyparquet';
 import { KiB, MiB, nsPerUs } from '../../common/units.ts';
@@ -16,18 +16,14 @@ import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common
 import { getContentKind, parquetPrefixes } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { parseObjectKey } from '../sweep.ts';
+import { createDataSubdirectory } from '../../platform/real/private-files.ts';
 import { readMerkleLeaves } from './merkle-leaves.ts';
 import { runDuckDbQuery, findDuckDb } from './duckdb.ts';
 import { defaultProvenanceSql, findProvenanceMismatch, hasProvenanceColumns } from './parquet/provenance-columns.ts';
 import { type FileBytes, openUnverified } from './parquet/file-bytes.ts';
 import { buildTraceFilter, readTraceIdentities, readTraceFromFile } from './parquet/read-trace.ts';
 import { copySparsely } from './parquet/sparse-copy.ts';
-import {
-  toFilterObject,
-  type RecordedObject,
-  toParquetObject,
-  type VerifyingReader,
-} from './object-store/verifying-reader.ts';
+import { toFilterObject, type RecordedObject, toParquetObject, type VerifyingReader } from './verifying-reader.ts';
 
 /** Size of the cache of recently read row groups. Many traces of one search are in the same row group. */
 const maxCacheBytes = 48 * MiB;
@@ -145,7 +141,7 @@ export class FileReader {
   async findCandidates({ files, where, limit, signal }: CandidateQuery): Promise<CandidateResult> {
     const executablePath = await findDuckDb(this.#options.duckdb);
     const { scratchDirectory } = this.#options;
-    await mkdir(scratchDirectory, { recursive: true });
+    await createDataSubdirectory(scratchDirectory);
     const directory = await mkdtemp(join(scratchDirectory, 'search-'));
     try {
       const copies: LocalCopy[] = [];

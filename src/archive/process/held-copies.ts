@@ -19,7 +19,7 @@ import { ignoreLostFilter, readMerkleLeaves } from './merkle-leaves.ts';
 import { writeParquetFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readSpanBatches } from './parquet/row-groups.ts';
-import type { VerifyingReader } from './object-store/verifying-reader.ts';
+import type { VerifyingReader } from './verifying-reader.ts';
 
 /** Returns the metadata of the copies, and skips traces that the file does not contain. The output is deterministic. */
 export async function copyHeldTraces(
@@ -45,7 +45,11 @@ export async function copyHeldTraces(
     const path = await store.createTempPath();
     const blocks = readTraceBlocks(reader, codec, { file, id, tenant, groups: traceGroups });
     const spanBatches = readSpanBatches(blocks, { codec, includesTrace: null, kind });
-    const written = await writeParquetFile(path, spanBatches, { kind, proofs: file.tree !== undefined });
+    const written = await writeParquetFile(path, spanBatches, {
+      kind,
+      proofs: file.tree !== undefined,
+      mode: store.tempFileMode,
+    });
     const name = toHeldCopyName(file.name, traceId, tenant);
     if (written === null) continue;
     const leaves = written.leaves && originalLeaves ? appendLeafOrigin(written.leaves, originalLeaves) : written.leaves;

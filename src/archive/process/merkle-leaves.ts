@@ -2,7 +2,7 @@
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { ArchiveFileError, listSkippedFiles } from '../../common/archive-faults.ts';
 import { merkleHashSizeBytes, buildMerkleTree } from '../proofs/merkle-tree.ts';
-import { toFilterObject, type VerifyingReader } from './object-store/verifying-reader.ts';
+import { toFilterObject, type VerifyingReader } from './verifying-reader.ts';
 
 /**
  * Returns the leaves, including those of deleted traces, or null if the file has no tree. They are verified against the

@@ -18,7 +18,7 @@ import { toTraceSet } from '../../store/tombstone-set.ts';
 import { parquetPrefixes, parseFileRange } from '../file-name.ts';
 import type { LocationOperations, LocationSurvey, OwnState, PublishedState } from '../location-control.ts';
 import { parseObjectKey } from '../sweep.ts';
-import type { ObjectStore } from './object-store/object-store.ts';
+import type { ObjectStore } from '../../object-store/object-store.ts';
 
 export type StateStore = Pick<ObjectStore, 'list' | 'read' | 'putBytes' | 'remove'>;
 

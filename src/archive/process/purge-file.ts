@@ -25,7 +25,7 @@ import { ignoreLostFilter, readMerkleLeaves } from './merkle-leaves.ts';
 import { writeParquetFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readStoredSpans } from './parquet/stored-spans.ts';
-import { toParquetObject, type VerifyingReader } from './object-store/verifying-reader.ts';
+import { toParquetObject, type VerifyingReader } from './verifying-reader.ts';
 
 /** Implements `ArchiveWorker.purge`. The same file and trace IDs produce the same bytes. */
 export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTask): Promise<readonly ArchivedFile[]> {
@@ -40,7 +40,7 @@ export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTas
       : null;
     const writtenFile =
       spanBatches &&
-      (await writeParquetFile(path, spanBatches, { kind }).catch((error: unknown) => {
+      (await writeParquetFile(path, spanBatches, { kind, mode: store.tempFileMode }).catch((error: unknown) => {
         throw new Error(`failed to rewrite archive file ${toParquetKey(file.name)}: ${toError(error).message}`);
       }));
     if (accepted !== undefined)
@@ -65,7 +65,7 @@ async function downloadSource(
   path: string,
 ): Promise<boolean> {
   const object = toParquetObject(file);
-  const localFile = await open(path, 'wx');
+  const localFile = await open(path, 'wx', verifyingReader.store.tempFileMode);
   const append = (chunk: Uint8Array): Promise<void> => localFile.writeFile(chunk);
   try {
     if (accepted === undefined) {

@@ -10,7 +10,7 @@ import { type FileContentKind, toFilterKey, formatFileName, toParquetKey } from 
 import { buildMerkleTree } from '../proofs/merkle-tree.ts';
 import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
 import { formatRetention, TraceRetention } from './trace-retention.ts';
-import type { ObjectStore } from './object-store/object-store.ts';
+import type { ObjectStore } from '../../object-store/object-store.ts';
 import { type BlockSpanOptions, readSpanBatches } from './parquet/row-groups.ts';
 
 /** The fields of a log entry that the writer needs. */
@@ -83,7 +83,11 @@ async function writePeriodFiles(
   const write = async (kind: FileContentKind, blocks: AsyncIterable<Uint8Array>): Promise<NamedFile | null> => {
     const path = await store.createTempPath();
     const spanBatches = readSpanBatches(blocks, { ...options, kind });
-    const written = await writeParquetFile(path, spanBatches, { kind, proofs: range.proofs ?? false });
+    const written = await writeParquetFile(path, spanBatches, {
+      kind,
+      proofs: range.proofs ?? false,
+      mode: store.tempFileMode,
+    });
     const [firstMs, lastMs] = blockTimeRangeMs;
     if (written === null || first === null || last === null || firstMs === undefined || lastMs === undefined)
       return null;

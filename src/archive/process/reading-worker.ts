@@ -5,8 +5,8 @@
 import { rmSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { FileReader } from './file-reader.ts';
-import { openObjectStore } from './object-store/store-ownership.ts';
-import { VerifyingReader } from './object-store/verifying-reader.ts';
+import { openObjectStore } from './store-ownership.ts';
+import { VerifyingReader } from './verifying-reader.ts';
 import type { ReaderRequest } from './reading-process.ts';
 import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
 

@@ -3,8 +3,8 @@ import { toError } from '../../common/errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { toFilterKey, toParquetKey, parseHeldTraceId } from '../file-name.ts';
 import { removeOrphanedCopies } from './held-copies.ts';
-import { ObjectStoreError, StoreUnreachableError } from './object-store/object-store.ts';
-import type { VerifyingReader } from './object-store/verifying-reader.ts';
+import { ObjectStoreError, StoreUnreachableError } from '../../object-store/object-store.ts';
+import type { VerifyingReader } from './verifying-reader.ts';
 
 /**
  * Returns a warning if old versions could not be deleted, or null. If one file cannot be deleted, the call deletes the

@@ -3,7 +3,7 @@ import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerpri
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { formatHeldTraceKey, type HeldTrace } from '../../store/log/hold-list.ts';
 import { createLookupReader } from './file-reader.ts';
-import type { VerifyingReader } from './object-store/verifying-reader.ts';
+import type { VerifyingReader } from './verifying-reader.ts';
 
 /**
  * Implements `ArchiveWorker.findSharedTraces`. The filters have neither full IDs nor tenants, so their matches are

@@ -11,6 +11,7 @@ import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerpri
 import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import type { KeepRule } from '../../store/log/archive-record.ts';
+import { findKeepDays } from '../../store/log/keep-rules.ts';
 
 /** A trace that matches no rule is kept forever. */
 const unlimitedDays = Infinity;
@@ -23,12 +24,10 @@ interface TenantTraces {
 
 export class TraceRetention {
   readonly #tracesByTenant = new Map<string, TenantTraces>();
-  /** Retention in days, by tenant and then by service. Rules for all tenants have the key `undefined`. */
-  readonly #rules = new Map<string | undefined, Map<string, number>>();
+  readonly #rules: readonly KeepRule[];
 
   constructor(rules: readonly KeepRule[]) {
-    for (const { tenant, service, days } of rules)
-      this.#rules.set(tenant, (this.#rules.get(tenant) ?? new Map<string, number>()).set(service, days));
+    this.#rules = rules;
   }
 
   /** The distinct retention periods, shortest first. */
@@ -76,13 +75,7 @@ export class TraceRetention {
     const tenantTraces = this.#tracesByTenant.get(tenant) ?? { traces: new FingerprintTable(), daysByTrace: [] };
     this.#tracesByTenant.set(tenant, tenantTraces);
     const service = Buffer.from(readServiceName(scope.resourceBytes)).toString();
-    const days = this.#findDays(tenant, service) ?? this.#findDays(undefined, service) ?? unlimitedDays;
-    return { ...tenantTraces, days };
-  }
-
-  #findDays(tenant: string | undefined, service: string): number | undefined {
-    const daysByService = this.#rules.get(tenant);
-    return daysByService?.get(service) ?? daysByService?.get('*');
+    return { ...tenantTraces, days: findKeepDays(this.#rules, tenant, service) };
   }
 }
 

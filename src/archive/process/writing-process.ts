@@ -2,7 +2,6 @@
  * The node's client for the process that writes archive files. A separate process isolates the node from heap
  * exhaustion, library crashes and slow buckets. Its heap and the Parquet writer's own memory take about 250 MB at most.
  */
-import { mkdir } from 'node:fs/promises';
 import type { ArchiveListener } from '../../common/archive-faults.ts';
 import { archiveWriterUrl } from '../../common/program-files.ts';
 import type { Entry } from '../../raft/types.ts';
@@ -14,6 +13,7 @@ import type { SweepResult, SweepTask } from '../sweep.ts';
 import type { BlockEntry } from './range-writer.ts';
 import { WorkerClient, type WorkerClientOptions } from './worker-rpc.ts';
 import type { HeldTrace } from '../../store/log/hold-list.ts';
+import { createDataSubdirectory } from '../../platform/real/private-files.ts';
 
 type WriterCall =
   | { readonly kind: 'write'; readonly task: Omit<WriteTask, 'readBlocks' | 'readAdjacentBlocks'> }
@@ -141,7 +141,7 @@ class WritingProcess implements ArchiveWorker {
   }
 
   async #request<Result>(call: WriterCall, readInput?: BlockBatchReader): Promise<Result> {
-    await mkdir(this.#directory, { recursive: true });
+    await createDataSubdirectory(this.#directory);
     return this.#worker.request({ ...call, claim: this.#getClaim() }, { readInput });
   }
 }

@@ -19,13 +19,13 @@ import {
   readMarker,
   readUnfencedMarker,
   openObjectStore,
-} from './object-store/store-ownership.ts';
-import type { ObjectStore } from './object-store/object-store.ts';
+} from './store-ownership.ts';
+import type { ObjectStore } from '../../object-store/object-store.ts';
 import { publishState, readOwnState, readPublishedState } from './published-state.ts';
 import { type BlockEntry, writeRangeFiles } from './range-writer.ts';
 import { findSharedTraces } from './shared-traces.ts';
 import { removeFiles } from './remove-files.ts';
-import { VerifyingReader } from './object-store/verifying-reader.ts';
+import { VerifyingReader } from './verifying-reader.ts';
 import { emitEvent, reportFatalError, type RequestContext, serveRequests } from './worker-rpc.ts';
 import type { BlockStreamSelector, WriterRequest } from './writing-process.ts';
 

@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import { Counter, Gauge, Registry } from 'prom-client';
 import { toError } from '../../common/errors.ts';
 import type { Address } from '../../platform/pipe.ts';
+import { toListenOptions } from '../../platform/real/listen-options.ts';
 import { CommandError } from '../command.ts';
 
 export function createBackupMetrics() {
@@ -25,17 +26,20 @@ export function createBackupMetrics() {
       'quorate_backup_pending_deletions',
       'Deletions whose traces may remain in the backup.',
     ),
-    gap: createGauge('quorate_backup_gap', '1 if the log does not continue the backup, or a file is missing from it.'),
+    gap: createGauge(
+      'quorate_backup_gap',
+      '1 if the log does not continue the backup, a file is damaged, or a gap was found in the last 24 hours.',
+    ),
     failures: new Counter({ name: 'quorate_backup_failures_total', help: 'Runs that failed.', registers }),
   };
 }
 
-export async function serveBackupMetrics(registry: Registry, { host, port }: Address): Promise<void> {
+export async function serveBackupMetrics(registry: Registry, address: Address): Promise<void> {
   const server = createServer((request, response) => {
     if (request.url?.split('?')[0] !== '/metrics') response.writeHead(404).end();
     else void registry.metrics().then((text) => response.setHeader('content-type', registry.contentType).end(text));
   });
-  await once(server.listen(port, host), 'listening').catch((error: unknown) => {
+  await once(server.listen(toListenOptions(address)), 'listening').catch((error: unknown) => {
     throw new CommandError(`failed to serve metrics (${toError(error).message}): choose another --metrics address`);
   });
 }

@@ -1,30 +1,36 @@
 /**
- * One run of `quorate backup`: copies the new log entries and the lists, prunes old files, and purges deleted traces.
- * The lists are fetched after each log file, so that every commit is restorable by itself.
+ * One run of `quorate backup`: checks the stored files, copies the new log entries and the lists, prunes old files,
+ * purges deleted traces, and reports to the cluster. The lists are fetched after each log file, so that every commit is
+ * restorable by itself.
  */
 import { toError } from '../../common/errors.ts';
-import { formatBytes } from '../../common/format.ts';
+import { pluralize } from '../../common/format.ts';
 import { isSameLineage } from '../../raft/cluster-id.ts';
-import { asIndex } from '../../raft/types.ts';
 import { toArchiveState } from '../../store/log/archive-record.ts';
 import { type DeletionList, mergeDeletionLists } from '../../store/log/deletion-list.ts';
-import { getPosition } from '../../store/log/entry.ts';
 import { decodeJournal, mergeJournals } from '../../store/log/journal-chain.ts';
-import { readSegment } from '../../store/log/log-segment.ts';
 import { groupCompleteDeletions } from '../../store/log/tombstone-record.ts';
-import { CorruptionError } from '../../store/storage-errors.ts';
 import { fetchClusterStatus } from '../client/cluster-api.ts';
-import { hasErrorCode } from '../client/fetch-json.ts';
-import { LogDownload } from '../client/log-download.ts';
 import { CommandError, printWarning } from '../command.ts';
-import { type BackupFile, type BackupFileRange, openBackupFile } from '../offline/backup-file.ts';
-import { BackupGapError, type BackupStore, type CheckedRange, formatNewBackupHint } from './backup-store.ts';
-import { DeletionFetcher, fetchArchiveJournal } from './cluster-state.ts';
-import { pruneBackup, purgeBackup } from './maintenance.ts';
+import { formatGapError, listLossyGaps, recordUnknownGaps } from './backup-gaps.ts';
+import { pruneBackup } from './backup-prune.ts';
+import { purgeBackup } from './backup-purge.ts';
+import { type DamagedFile, dropFile, findDamagedFiles, repairFile, repairGap } from './backup-repair.ts';
+import { describeBackup } from './backup-report.ts';
+import { BackupGapError } from './backup-store.ts';
+import { findAllObsoleteObjects, removeObsoleteObjects } from './backup-sweeper.ts';
+import type { BackupWriter } from './backup-writer.ts';
+import { DeletionFetcher, fetchArchiveJournal, fetchLogBase, reportBackup } from './cluster-state.ts';
+import { copyExpiryMarkers, DivergedLogError, LogCopier, readClusterId } from './log-copier.ts';
+import { listUnpurgedRanges } from './purge-progress.ts';
 
 export interface BackupRunOptions {
   readonly url: string;
   readonly keepMs: number | null;
+  /** Applies `keepMs` even to entries that the cluster still has. */
+  readonly prunesUnexpired?: boolean;
+  /** Checks all files, drops the damaged ones that cannot be copied again, and acknowledges all gaps. */
+  readonly acceptLoss?: boolean;
   readonly onProgress: (text: string) => void;
   /** Limits the time spent on purging, so that a large deletion does not delay the next copy. */
   readonly purgeBudgetMs?: number;
@@ -36,128 +42,90 @@ export interface BackupRunOptions {
 
 /** The public fields describe what the run has achieved, even if it failed later. */
 export class BackupRun {
-  addedBytes = 0;
-  /** When the last added entry was written, or null if there was none. */
-  endTimeMs: number | null = null;
+  readonly copier: LogCopier;
   rewrittenFileCount = 0;
+  repairedFileCount = 0;
   prunedFileCount = 0;
-  mode = '';
+  /** Whether files older than `keepMs` remain, because the cluster still has their entries. */
+  isKeepOverridden = false;
   /** False if the node could not confirm that it is up to date, or a gateway skipped cells. */
   isCurrent = true;
   /** Whether the backup has all entries that the node had committed. */
   isCopied = false;
+  /** Whether a manifest with log files is known to exist. */
+  hasFiles = false;
   /** Whether the cluster has an archive, but the node is too old to provide its journal. */
   isJournalMissing = false;
-  readonly #backup: BackupStore;
+  readonly #backup: BackupWriter;
   readonly #options: BackupRunOptions;
   readonly #deletionFetcher: DeletionFetcher;
+  readonly #startMs = Date.now();
+  /** The cluster's list, and its union with the backup's. */
+  #clusterDeletions: DeletionList | null = null;
   #deletions: DeletionList | null = null;
   #archivedThrough = 0;
+  /** The damaged files that remain, by name. */
+  readonly #damagedFiles = new Map<string, DamagedFile>();
 
-  constructor(backup: BackupStore, options: BackupRunOptions) {
+  constructor(backup: BackupWriter, options: BackupRunOptions) {
     this.#backup = backup;
     this.#options = options;
     this.#deletionFetcher = options.deletionFetcher ?? new DeletionFetcher();
+    this.copier = new LogCopier(backup, {
+      ...options,
+      getNode: () => ({ isCurrent: this.isCurrent, clusterId: this.#clusterDeletions?.clusterId ?? null }),
+      copyLists: () => this.#copyLists(),
+    });
   }
 
   /** The number of deletions whose traces may remain in the backup, or null if the node provided no list. */
   get pendingDeletions(): number | null {
-    return this.#deletions && groupCompleteDeletions(this.#deletions.parts.slice(this.#backup.completedParts)).length;
+    const { completedParts } = this.#backup.state;
+    return this.#deletions && groupCompleteDeletions(this.#deletions.parts.slice(completedParts)).length;
   }
 
   async run(): Promise<void> {
-    const [backup, { url, mustExist = false }] = [this.#backup, this.#options];
+    const [backup, { url, mustExist = false, acceptLoss = false }] = [this.#backup, this.#options];
     // On earlier releases, `GET /api/v1/log` has no read barrier, so this linearizable read serves as one.
     const { list, isCurrent } = await this.#deletionFetcher.fetch(url, 'the backup may lack recent spans');
-    [this.#deletions, this.isCurrent] = [list, isCurrent];
+    [this.#clusterDeletions, this.#deletions, this.isCurrent] = [list, list, isCurrent];
     await backup.update(async () => {
-      if (mustExist && backup.listFiles().length === 0)
+      this.hasFiles = backup.state.end !== null;
+      if (mustExist && !this.hasFiles)
         throw new BackupGapError(
           `the backup in ${backup.location} has disappeared: recover it, or restart this command to start a new backup`,
         );
+      const missingManifest = backup.revision === null ? await backup.store.describeMissingManifest() : null;
+      if (missingManifest !== null)
+        printWarning(`${missingManifest}; creating it from the files in ${backup.location}`);
+      const knownGaps = new Set(backup.state.gaps);
+      const damagedFiles = await findDamagedFiles(backup, acceptLoss);
+      recordUnknownGaps(backup);
       try {
-        await this.#copyLog();
+        await this.copier.copy();
       } catch (error) {
-        if (error instanceof BackupGapError) await this.#purgeDiscontinued(error);
+        if (error instanceof DivergedLogError) await this.#purgeDiscontinued(error);
         throw error;
       }
-      await this.#finish(true);
-    });
-  }
-
-  async #copyLog(): Promise<void> {
-    for (let targetIndex = Number.POSITIVE_INFINITY; ;) {
-      const previousFile = this.#backup.listFiles().at(-1) ?? null;
-      // Behind a load balancer, each request can reach another node, and so needs its own read barrier.
-      const download = new LogDownload(this.#options.url, previousFile?.last ?? null, {
-        isLinearizable: this.isCurrent,
-      });
-      const range = await this.#addFile(download, previousFile);
-      // Entries that are committed during this run are left for the next one.
-      targetIndex = Math.min(targetIndex, download.commitIndex);
-      this.mode = download.mode;
-      this.endTimeMs = range?.endTimeMs ?? this.endTimeMs;
-      await this.#copyDeletions();
-      await this.#copyJournal();
-      if (range === null || range.last >= targetIndex) return;
-      await this.#backup.commit();
-    }
-  }
-
-  /** Returns null if the node has no new entries. */
-  #addFile(download: LogDownload, previousFile: BackupFileRange | null): Promise<CheckedRange | null> {
-    const [{ location }, { url }, previousBytes] = [this.#backup, this.#options, this.addedBytes];
-    return this.#backup.addFile({
-      chunks: this.#receive(download, previousFile?.last ?? 0),
-      check: async (read, visit) => {
-        const { base, entries } = await readSegment(read());
-        let [end, endTimeMs] = [base.position, 0];
-        for await (const entry of entries) {
-          visit(entry);
-          [end, endTimeMs] = [getPosition(entry), entry.timeMs];
-        }
-        if (previousFile !== null && base.position.hash !== previousFile.hash)
-          throw new BackupGapError(
-            `entry ${previousFile.last} on ${url} differs from the backup in ${location}: the node belongs to another cluster or was restored to an earlier point; ${formatNewBackupHint(location)}`,
+      if (this.isCurrent) backup.change({ copiedAtMs: this.#startMs });
+      for (const gap of backup.state.gaps)
+        if (gap.cause === 'missing' && !knownGaps.has(gap) && (await repairGap(backup, gap, url)))
+          printWarning(
+            `entries ${gap.first} to ${gap.last} were missing from ${backup.location}, and have been copied again`,
           );
-        if (end.index > base.position.index)
-          return { first: asIndex(base.position.index + 1), last: end.index, hash: end.hash, endTimeMs };
-        this.addedBytes = previousBytes;
-        if (end.index >= download.commitIndex) return null;
-        throw new CommandError(
-          `the log entries after ${end.index} expired on ${url} while they were being copied: run the command again`,
-        );
-      },
+      // Only this run reports them, even if it prunes them or fails for another reason too.
+      const newGaps = acceptLoss ? [] : listLossyGaps(backup.state).filter((gap) => !knownGaps.has(gap));
+      const gapError = newGaps.length === 0 ? null : new BackupGapError(formatGapError(newGaps, backup.location));
+      const error = await this.#extend(damagedFiles).then(() => null, toError);
+      throwAll([this.isCopied ? gapError : null, error]);
     });
   }
 
-  async *#receive(download: LogDownload, afterIndex: number): AsyncGenerator<Uint8Array, void, undefined> {
-    const { location } = this.#backup;
-    try {
-      for await (const chunk of download.chunks) {
-        this.addedBytes += chunk.length;
-        this.#options.onProgress(
-          `copying entries ${afterIndex + 1} to ${download.commitIndex}: ${formatBytes(this.addedBytes)} written`,
-        );
-        yield chunk;
-      }
-    } catch (error) {
-      if (hasErrorCode(error, 'not-ready') && (await this.#isAnotherCluster()))
-        throw new BackupGapError(
-          `${this.#options.url} has not committed entry ${afterIndex} yet, where the backup in ${location} ends: the node belongs to another cluster or was restored to an earlier point; ${formatNewBackupHint(location)}`,
-        );
-      if (!hasErrorCode(error, 'expired')) throw error;
-      throw new BackupGapError(
-        `the backup in ${location} ends at entry ${afterIndex}, and the entries that follow have expired: keep this backup, and ${formatNewBackupHint(location)}`,
-      );
-    }
-  }
-
-  /** Distinguishes a log that will never continue the backup from that of a lagging node. */
-  async #isAnotherCluster(): Promise<boolean> {
-    const [list, lastFile] = [this.#deletions, this.#backup.listFiles().at(-1)];
-    if (!this.isCurrent || list === null || lastFile === undefined) return false;
-    return list.clusterId !== (await readClusterId(lastFile));
+  async #copyLists(): Promise<void> {
+    await this.#copyDeletions();
+    await this.#copyJournal();
+    const { end } = this.#backup.state;
+    if (this.isCurrent && !this.isJournalMissing) this.#backup.change({ listsThrough: end?.index ?? 0 });
   }
 
   async #copyDeletions(): Promise<void> {
@@ -166,8 +134,11 @@ export class BackupRun {
     this.isCurrent &&= isCurrent;
     // The node may lack a deletion that the backup has, for example after a restore.
     const lists = [await this.#backup.readDeletions(true), list];
-    this.#deletions = mergeDeletionLists(lists.filter((candidate) => candidate !== null));
-    if (this.#deletions !== null && this.#deletions.parts.length > 0)
+    [this.#clusterDeletions, this.#deletions] = [
+      list,
+      mergeDeletionLists(lists.filter((candidate) => candidate !== null)),
+    ];
+    if (this.#deletions !== null && (this.#deletions.parts.length > 0 || this.#backup.state.deletions !== null))
       await this.#backup.writeDeletions(this.#deletions);
   }
 
@@ -180,87 +151,156 @@ export class BackupRun {
     const archive = newestEntry && toArchiveState(newestEntry);
     this.#archivedThrough = archive?.holdsBack === true ? archive.to : Number.POSITIVE_INFINITY;
     if (entries.length === 0) return;
-    const storedEntries = await this.#backup.readJournal().catch((error: unknown) => {
-      if (!(error instanceof CommandError && error.cause instanceof CorruptionError)) throw error;
-      printWarning(`${error.cause.message}; replacing it with the cluster's archive journal`);
-      return [];
-    });
-    const baseIndex = (this.#backup.listFiles()[0]?.first ?? 1) - 1;
-    await this.#backup.writeJournal(mergeJournals(storedEntries, entries, baseIndex));
+    const baseIndex = (this.#backup.catalog.range?.first ?? 1) - 1;
+    await this.#backup.writeJournal(mergeJournals(await this.#backup.readJournal(true), entries, baseIndex));
   }
 
   /**
    * Operators keep a backup that cannot be extended, so deleted traces must leave it too. The hash chain cannot tie it
-   * to this cluster, so the cluster ID in its last file must match.
+   * to this cluster, so its cluster ID must match.
    */
-  async #purgeDiscontinued(gap: BackupGapError): Promise<void> {
-    const [list, lastFile] = [this.#deletions, this.#backup.listFiles().at(-1)];
-    if (list === null || list.parts.length === 0 || lastFile === undefined) return;
+  async #purgeDiscontinued(divergence: DivergedLogError): Promise<void> {
     try {
+      const [list, clusterId] = [this.#clusterDeletions, await readClusterId(this.#backup)];
       // A recovered or restored cluster has a new ID, but its deletions still apply to the backups of its predecessors.
-      if (!isSameLineage(await readClusterId(lastFile), list.clusterId)) return;
+      if (list === null || clusterId === null || !isSameLineage(clusterId, list.clusterId)) return;
       await this.#copyDeletions();
-      await this.#finish(false);
+      await this.#finish(true);
     } catch (error) {
-      throw new BackupGapError(`${gap.message}. In addition, ${toError(error).message}`, { cause: error });
+      throw new BackupGapError(`${divergence.message}. In addition, ${toError(error).message}`, { cause: error });
     }
   }
 
-  async #finish(isExtended: boolean): Promise<void> {
-    const [backup, list, { onProgress, purgeBudgetMs: budgetMs = Infinity }] = [
+  async #extend(damagedFiles: readonly DamagedFile[]): Promise<void> {
+    const backup = this.#backup;
+    // Repairs, pruning and purges can take long or fail, and must not hold back the new entries and deletions.
+    await backup.commit();
+    [this.isCopied, this.hasFiles] = [true, backup.state.end !== null];
+    const committedState = backup.state;
+    // If the cluster lacks the entries of one file, it lacks those of the older ones too.
+    let canRepair = true;
+    for (const damaged of damagedFiles.toReversed()) canRepair = await this.#heal(damaged, canRepair);
+    await this.#prune();
+    await this.#finish(false, committedState);
+  }
+
+  /** Returns whether the file was copied again. */
+  async #heal(damaged: DamagedFile, canRepair: boolean): Promise<boolean> {
+    const { name } = damaged.file;
+    if (canRepair && (await repairFile(this.#backup, damaged, this.#options.url))) {
+      printWarning(`${name} in ${this.#backup.location} was damaged (${damaged.problem}), and has been copied again`);
+      this.repairedFileCount += 1;
+      return true;
+    }
+    if (this.#options.acceptLoss === true) await dropFile(this.#backup, damaged);
+    else if (!this.#damagedFiles.has(name)) this.#damagedFiles.set(name, damaged);
+    return false;
+  }
+
+  async #prune(): Promise<void> {
+    const [backup, { url, keepMs, prunesUnexpired = false }] = [this.#backup, this.#options];
+    if (keepMs === null || !this.isCurrent || this.isJournalMissing) return;
+    const result = await pruneBackup(backup, {
+      // One wrong clock, here or on the node, must not empty the backup.
+      nowMs: Math.min(Date.now(), this.#deletions?.atMs ?? Infinity),
+      keepMs,
+      archivedThrough: this.#archivedThrough,
+      fetchBase: prunesUnexpired ? null : () => fetchLogBase(url),
+      onPrune: async (base) => {
+        // The pruned files would otherwise be the only record of some partly expired traces.
+        const { markersBase } = backup.state;
+        const isCovered = markersBase !== null && markersBase.timeMs > Date.now() - keepMs;
+        if (!isCovered && markersBase?.index !== base.position.index) await copyExpiryMarkers(backup, url, base);
+      },
+    });
+    [this.prunedFileCount, this.isKeepOverridden] = [result.fileCount, result.isKeepOverridden];
+    const first = backup.catalog.range?.first ?? 0;
+    for (const [name, { page, file }] of this.#damagedFiles)
+      if (file.last < first && this.#damagedFiles.delete(name)) page.damagedCount -= 1;
+  }
+
+  /** `committedState` spares a run without further changes a second commit. */
+  async #finish(isDiscontinued: boolean, committedState?: BackupWriter['state']): Promise<void> {
+    const [backup, list, { onProgress, acceptLoss, purgeBudgetMs: budgetMs = Infinity }] = [
       this.#backup,
       this.#deletions,
       this.#options,
     ];
-    const commit = async (): Promise<void> => {
-      await backup.commit();
-      this.isCopied = isExtended;
-    };
-    const pruneError = isExtended ? await this.#prune() : null;
-    // A purge can take long or fail, and must not hold back the new entries and deletions.
-    if ((this.pendingDeletions ?? 0) > 0) await commit();
-    const purge = list && (await purgeBackup(backup, list, { budgetMs, onProgress }));
-    await commit();
-    const purgedParts = backup
-      .listFiles()
-      .reduce((min, file) => Math.min(min, backup.getPurgedParts(file)), list?.parts.length ?? 0);
+    if (isDiscontinued) await backup.commit();
+    if (list !== null)
+      await purgeBackup(backup, list, {
+        budgetMs,
+        onProgress,
+        onRewrite: () => void (this.rewrittenFileCount += 1),
+        onCorruption: async (damaged) => (await this.#heal(damaged, true)) || acceptLoss === true,
+      });
+    if (acceptLoss === true) backup.change({ gaps: backup.state.gaps.map((gap) => ({ ...gap, isAccepted: true })) });
+    if (backup.state !== committedState) await backup.commit();
     onProgress('removing obsolete files');
-    await backup.cleanUp(purgedParts).catch((error: unknown) => {
-      if ((this.pendingDeletions ?? 0) === 0 || error instanceof BackupGapError) throw error;
+    const cleanUpError = await this.#cleanUp().then(() => null, toError);
+    const reportError = await this.#report(isDiscontinued).then(() => null, toError);
+    throwAll([this.#describeDamage(), cleanUpError, reportError]);
+  }
+
+  /** Removes obsolete objects after a commit, and then records the deletions that are complete. */
+  async #cleanUp(): Promise<void> {
+    const [backup, partCount] = [this.#backup, this.#deletions?.parts.length ?? this.#backup.state.completedParts];
+    const { obsolete, locked, purged, completedParts } = backup.state;
+    const { range } = backup.catalog;
+    const purgedParts = (range && listUnpurgedRanges(purged, range, partCount)[0]?.parts) ?? partCount;
+    try {
+      let failure = await removeObsoleteObjects(backup);
+      // Format 1 relied on later runs to find the objects that an interrupted one had left.
+      if (failure === null && (purgedParts > completedParts || backup.isLegacy)) {
+        await findAllObsoleteObjects(backup);
+        failure = await removeObsoleteObjects(backup);
+      }
+      if (failure === null || purgedParts < completedParts) backup.change({ completedParts: purgedParts });
+      const { state } = backup;
+      if (obsolete.length > 0 || state.locked.length !== locked.length || state.completedParts !== completedParts)
+        await backup.commit().catch((error: unknown) => {
+          backup.change({ completedParts });
+          throw error;
+        });
+      if (failure !== null) throw failure;
+    } catch (error) {
+      if ((this.pendingDeletions ?? 0) === 0) throw error;
       throw new CommandError(
         `the deletion is incomplete, and deleted traces may remain in the backup: ${toError(error).message}`,
       );
-    });
-    this.rewrittenFileCount = purge?.rewrittenFileCount ?? 0;
-    if (purge?.corruption != null)
-      throw new CommandError(
-        `${purge.corruption.message}; deleted traces were purged from the intact files, but corrupt files may still contain them: ${formatNewBackupHint(backup.location)}, then delete ${backup.location}`,
-      );
-    if (pruneError !== null) throw pruneError;
+    }
   }
 
-  /** Returns an error about a corrupt file instead of throwing it, so that the purge still runs. */
-  async #prune(): Promise<CommandError | null> {
-    const { keepMs } = this.#options;
-    if (keepMs === null || !this.isCurrent || this.isJournalMissing) return null;
-    // One wrong clock, here or on the node, must not empty the backup.
-    const nowMs = Math.min(Date.now(), this.#deletions?.atMs ?? Infinity);
-    try {
-      this.prunedFileCount = await pruneBackup(this.#backup, { nowMs, keepMs, archivedThrough: this.#archivedThrough });
-      return null;
-    } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error;
-      return new CommandError(`failed to prune the backup (${error.message}): run \`quorate backup verify\``);
-    }
+  #describeDamage(): BackupGapError | null {
+    const { location, catalog } = this.#backup;
+    const damaged = [...this.#damagedFiles.values()].toSorted((a, b) => a.file.first - b.file.first);
+    const count = Math.max(
+      damaged.length,
+      catalog.pages.reduce((sum, page) => sum + page.damagedCount, 0),
+    );
+    if (damaged[0] === undefined) return null;
+    const others = count > 1 ? `, and so ${count === 2 ? 'is' : 'are'} ${pluralize(count - 1, 'other file')}` : '';
+    const purgeNote = (this.pendingDeletions ?? 0) > 0 ? ' Damaged files may still contain deleted traces.' : '';
+    return new BackupGapError(
+      `${damaged[0].file.key} in ${location} is damaged (${damaged[0].problem})${others}, and the cluster no longer has its entries.${purgeNote} Check for lifecycle rules and cleanup jobs, and recover the file, or run \`quorate backup --accept-loss\` once to continue without it`,
+    );
+  }
+
+  async #report(isDiscontinued: boolean): Promise<void> {
+    if (this.#backup.catalog.range === null || !this.isCurrent) return;
+    await reportBackup(this.#options.url, {
+      ...(await describeBackup(this.#backup, this.#deletions, this.#clusterDeletions)),
+      isDiscontinued,
+      hasNewData: this.copier.hasNewData && !isDiscontinued,
+    });
   }
 }
 
-async function readClusterId(file: BackupFile): Promise<string> {
-  const chunks = file.read()[Symbol.asyncIterator]();
-  try {
-    const { base } = await openBackupFile({ ...file, read: () => ({ [Symbol.asyncIterator]: () => chunks }) }, null);
-    return base.clusterId;
-  } finally {
-    await chunks.return?.();
-  }
+/** Throws the first error, with the messages of the others added. */
+function throwAll(candidates: readonly (Error | null)[]): void {
+  const errors = candidates.filter((error) => error !== null);
+  const [firstError] = errors;
+  if (firstError === undefined) return;
+  if (errors.length > 1) firstError.message = errors.map(({ message }) => message).join('. In addition, ');
+  throw firstError;
 }

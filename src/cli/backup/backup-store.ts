@@ -1,65 +1,54 @@
 /**
- * The interface to a backup in a directory or a bucket. A backup consists of log files, the list of deletions, and the
- * archive journal, which lists the archived files and the legal holds.
- *
- * The list of deletions only grows, so the progress of a purge is a number of its parts, counted from the start.
+ * The interface to the place that holds a backup: a directory or a bucket. A backup consists of log files, the list of
+ * deletions, the archive journal, which lists the archived files and the legal holds, and a manifest of all these.
  */
-import type { Entry } from '../../raft/types.ts';
-import type { TraceSet } from '../../store/blocks/trace-removal.ts';
-import type { DeletionList } from '../../store/log/deletion-list.ts';
+import type { BackupFile } from '../../recovery/backup-file.ts';
 import { CommandError } from '../command.ts';
-import type { BackupFile, BackupFileRange } from '../offline/backup-file.ts';
+import type { BackupLayout, ListedObject } from './manifest.ts';
 
-export interface CheckedRange extends BackupFileRange {
-  /** When the last entry was written. */
-  readonly endTimeMs: number;
+export interface StoredManifest {
+  readonly bytes: Uint8Array;
+  /** The argument for the next `replaceManifest`. Only the store interprets it. */
+  readonly revision: unknown;
 }
 
-export interface NewBackupFile {
-  readonly chunks: AsyncIterable<Uint8Array>;
-  /** Reads the written file back, and passes each entry to `visit`. Returns null to discard an empty file. */
-  readonly check: (read: BackupFile['read'], visit: (entry: Entry) => void) => Promise<CheckedRange | null>;
-}
-
-export interface BackupReader {
+export interface BackupStore {
   readonly location: string;
-  /** Reads the current state of the backup. */
-  load(): Promise<void>;
-  /** Returns the log files in log order. */
-  listFiles(): readonly BackupFile[];
-  /**
-   * Returns null if nothing was deleted. Throws CommandError if the list is damaged. With `isOptional`, a bucket
-   * returns null instead, because operators cannot remove a damaged list from its manifest.
-   */
-  readDeletions(isOptional?: boolean): Promise<DeletionList | null>;
-  /** Like `readDeletions`. Returns no entries if the cluster has no archive. */
-  readJournal(isOptional?: boolean): Promise<readonly Entry[]>;
-  /** Returns false if the file's filter rules out all of these traces. Throws `CorruptionError`. */
-  mayContain(file: BackupFile, traces: TraceSet): Promise<boolean>;
+  /** The layout that this store writes. It can read a copy of a backup with the other one. */
+  readonly layout: BackupLayout;
+  readManifest(): Promise<StoredManifest | null>;
+  /** Streams an object. `sizeHint` is its expected size. Throws `MissingObjectError`. */
+  read(key: string, sizeHint?: number): AsyncIterable<Uint8Array>;
+  /** Returns the sizes of those of the objects that exist. A bucket adds all other objects below `prefix`. */
+  readSizes(keys: readonly string[], prefix: string): Promise<ReadonlyMap<string, number>>;
+  /** `prefix` is empty or ends with a slash. With `isRecursive` unset, only the objects directly below it matter. */
+  listKeys(prefix: string, isRecursive?: boolean): AsyncIterable<string>;
+  /** Explains why there is no manifest, if the store has traces of one. */
+  describeMissingManifest(): Promise<string | null>;
+
+  /** Excludes other writers as far as the store can, and runs `body`, which may call the methods below. */
+  withWriteAccess<Result>(body: () => Promise<Result>): Promise<Result>;
+  /** Rejects a place that is unfit for a backup. */
+  checkWritable(hasManifest: boolean): Promise<void>;
+  /** Writes a temporary file, and stores it under the key that `inspect` returns. Null discards it. */
+  writeFile(
+    chunks: AsyncIterable<Uint8Array>,
+    inspect: (read: BackupFile['read']) => Promise<string | null>,
+  ): Promise<ListedObject | null>;
+  writeBytes(key: string, bytes: Uint8Array): Promise<void>;
+  /** Returns the new revision. Rejects if another writer has replaced `revision`, which is null for a new backup. */
+  replaceManifest(bytes: Uint8Array, revision: unknown): Promise<unknown>;
+  /** Succeeds even if the object does not exist. A versioned bucket keeps its content until `removeVersions`. */
+  remove(key: string): Promise<void>;
+  /** Removes the old versions of an object and of its filter. Rejects with `ObjectStoreError` if some remain. */
+  removeVersions(key: string): Promise<void>;
+  /** Returns the keys below `files/` that have versions, and that `isSelected` accepts. */
+  findVersionedKeys(isSelected: (key: string) => boolean): Promise<ReadonlySet<string>>;
 }
 
-export interface BackupStore extends BackupReader {
-  /** Loads or creates the backup, and runs `body`, which may call the methods below. */
-  update<Result>(body: () => Promise<Result>): Promise<Result>;
-  /** Appends a log file, or replaces the one with the same range. Returns the result of `check`. */
-  addFile(file: NewBackupFile): Promise<CheckedRange | null>;
-  writeDeletions(list: DeletionList): Promise<void>;
-  writeJournal(bytes: Uint8Array): Promise<void>;
-  getPurgedParts(file: BackupFile): number;
-  setPurgedParts(file: BackupFile, partCount: number): void;
-  /** The number of parts whose traces are gone from all files, and from their old versions. */
-  readonly completedParts: number;
-  /** Returns when the last entry of `file` was written. */
-  readEndTimeMs(file: BackupFile, nextFile: BackupFile): Promise<number>;
-  /** `files` must be the oldest ones, in log order. */
-  removeFiles(files: readonly BackupFile[]): Promise<void>;
-  /** Makes the changes durable. */
-  commit(): Promise<void>;
-  /** Removes obsolete data after a commit, and then sets `completedParts`. */
-  cleanUp(purgedParts: number): Promise<void>;
-}
+export class MissingObjectError extends Error {}
 
-/** The backup lacks entries that no later run can add. */
+/** The backup lacks entries, or the cluster's log does not continue it. */
 export class BackupGapError extends CommandError {}
 
 /** A file was pruned or rewritten while it was being read. */
@@ -82,7 +71,7 @@ export async function forEachConcurrently<Item>(
   const queue = (function* () {
     yield* items;
   })();
-  const workers = Array.from({ length: 16 }, async () => {
+  const workers = Array.from({ length: 32 }, async () => {
     for (const item of queue) await visit(item);
   });
   await Promise.allSettled(workers);

@@ -1,6 +1,6 @@
 /** Checks that a bucket prefix can hold a backup. */
-import type { BucketStore } from '../../archive/process/object-store/bucket-store.ts';
-import { backupMarkerKey, markerKey } from '../../archive/process/object-store/object-store.ts';
+import type { BucketStore } from '../../object-store/bucket-store.ts';
+import { backupMarkerKey, markerKey } from '../../object-store/object-store.ts';
 import { CommandError } from '../command.ts';
 import { BackupGapError } from './backup-store.ts';
 import { manifestKey, parseBackupKey } from './manifest.ts';
@@ -20,14 +20,16 @@ export async function assertUnusedPrefix(bucket: BucketStore): Promise<void> {
   }
 }
 
-/** Rejects a store that ignores conditional writes. The probe is the marker, whose content never changes. */
+/** Rejects a store whose conditional writes do not work. The probe is the marker, whose content never changes. */
 export async function assertConditionalWrites(bucket: BucketStore): Promise<void> {
   const marker = Buffer.from(`${JSON.stringify({ manifest: manifestKey })}\n`);
-  const canReplace = async (etag: string | null): Promise<boolean> =>
-    (await bucket.putIf(backupMarkerKey, marker, etag)) !== null;
-  // The first write may succeed, because it creates the marker.
-  if (((await canReplace(null)) && (await canReplace(null))) || (await canReplace(`"${'0'.repeat(32)}"`)))
-    throw new CommandError(
-      `${bucket.name} ignores conditional writes (If-Match and If-None-Match), so two writers could corrupt the backup: upgrade the object store, or back up to a directory`,
-    );
+  const fault = await bucket.probeConditionalWrites(backupMarkerKey, marker);
+  if (fault === null) return;
+  const problem = {
+    ignored: 'ignores conditional writes (If-Match and If-None-Match), so two writers could corrupt the backup',
+    rejected: 'rejects valid conditional writes (If-Match with the current ETag), so no run could be committed',
+  }[fault];
+  throw new CommandError(
+    `${bucket.name} ${problem}: upgrade the object store, or back up to a directory. With Ceph, use a bucket without versioning.`,
+  );
 }

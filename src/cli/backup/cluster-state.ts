@@ -1,20 +1,29 @@
 /**
- * Downloads a cluster's list of deletions and its archive journal. Trimming drops their entries from the Raft log, so
- * the log files of a backup may lack them.
+ * The requests of a backup other than for log entries. Trimming drops the deletions and the archive journal from the Raft
+ * log, so the log files of a backup may lack them.
  */
+import type { ApiResponse } from '../../api/v1/client-types.ts';
+import type { BackupStatus } from '../../common/api-types.ts';
 import { toError } from '../../common/errors.ts';
 import { pluralize } from '../../common/format.ts';
+import { minuteMs } from '../../common/units.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import { decodeMarkerSnapshot } from '../../store/index/marker-snapshot.ts';
+import type { BackupReport } from '../../store/log/backup-record.ts';
+import type { BaseRecord } from '../../store/log/base-record.ts';
 import {
   decodeDeletionUpdate,
   type DeletionList,
   encodeDeletions,
   formatDeletionCursor,
 } from '../../store/log/deletion-list.ts';
-import { fetchResponse, hasErrorCode, reportSkippedCells } from '../client/fetch-json.ts';
+import { readLogStream } from '../../store/log/log-stream.ts';
+import { fetchJson, fetchResponse, hasErrorCode, reportSkippedCells } from '../client/fetch-json.ts';
 import { fetchLinearizableOrStale } from '../client/linearizable-read.ts';
+import { LogDownload } from '../client/log-download.ts';
 import { downloadDeletionsAfter } from '../client/read-barrier.ts';
-import { CommandError } from '../command.ts';
+import { CommandError, printWarning } from '../command.ts';
 import { writeFileAtomically } from '../files.ts';
 
 const download = (url: string, path: string) => fetchResponse(url, path, { accept: 'application/octet-stream' });
@@ -58,6 +67,55 @@ export const fetchArchiveJournal = (url: string, isLinearizable: boolean): Promi
     ({ body }) => body,
     ignoreUnknownRoute,
   );
+
+/** Returns null if the node is too old to provide them. A large index takes a while to compute them. */
+export async function fetchExpiryMarkers(
+  url: string,
+): Promise<{ readonly through: LogIndex; readonly bytes: Uint8Array } | null> {
+  const options = { accept: 'application/octet-stream', idleTimeoutMs: 2 * minuteMs };
+  const response = await fetchResponse(url, '/api/v1/log/markers', options).catch(ignoreUnknownRoute);
+  return (
+    response && {
+      through: decodeMarkerSnapshot(response.body, `the markers from ${url}`).through,
+      bytes: response.body,
+    }
+  );
+}
+
+/** Returns the base of the node's log. Every release starts a download with it, and a token needs no further role. */
+export async function fetchLogBase(url: string): Promise<BaseRecord> {
+  const { chunks } = new LogDownload(url, null);
+  try {
+    return (await readLogStream(chunks)).base;
+  } finally {
+    await chunks.return();
+  }
+}
+
+const backupsPath = '/api/v1/backups';
+
+/** Does nothing if the node is too old to keep track of backups. */
+export async function reportBackup(
+  url: string,
+  report: BackupReport & { readonly hasNewData: boolean },
+): Promise<void> {
+  await fetchJson(url, backupsPath, { body: report }).catch((error: unknown) => {
+    if (hasErrorCode(error, 'no-such-path')) return;
+    const message = `failed to report this backup to the cluster, so deletions may not account for it: ${toError(error).message}`;
+    // A job that backs up to a new directory every night must keep working.
+    if (hasErrorCode(error, 'too-large')) printWarning(message);
+    else throw new CommandError(message, { cause: error });
+  });
+}
+
+export const fetchBackups = async (url: string): Promise<ApiResponse<'listBackups'>['backups']> =>
+  ((await fetchJson(url, backupsPath)) as ApiResponse<'listBackups'>).backups;
+
+export const forgetBackup = (
+  url: string,
+  { id, destination = '' }: Pick<BackupStatus, 'id' | 'destination'>,
+): Promise<unknown> =>
+  fetchJson(url, `${backupsPath}/${id}?destination=${encodeURIComponent(destination)}`, { method: 'DELETE' });
 
 /** Implements `quorate deletions --export`. */
 export async function exportDeletions(url: string, path: string): Promise<void> {

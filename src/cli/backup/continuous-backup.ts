@@ -9,22 +9,27 @@ import { controlHeapHeadroom } from '../../platform/real/heap-headroom.ts';
 import { reloadCredentials } from '../client/credentials.ts';
 import { CommandError } from '../command.ts';
 import { createLogger } from '../log.ts';
+import { listLossyGaps } from './backup-gaps.ts';
 import { createBackupMetrics, serveBackupMetrics } from './backup-metrics.ts';
+import { keepOverriddenMessage } from './backup-prune.ts';
 import { BackupRun, type BackupRunOptions } from './backup-run.ts';
-import { BackupGapError, type BackupStore } from './backup-store.ts';
+import { BackupGapError } from './backup-store.ts';
+import type { BackupWriter } from './backup-writer.ts';
 import { DeletionFetcher } from './cluster-state.ts';
 import { BackupProgress } from './progress.ts';
 
 const retryDelayMs = { min: 1_000, max: 60_000 };
 const purgeBudgetMsMin = 10_000;
+/** Only one run fails because of a gap, but an alert must have time to fire. */
+const gapAlarmMs = dayMs;
 
-interface ContinuousBackupOptions extends Pick<BackupRunOptions, 'url' | 'keepMs'> {
+interface ContinuousBackupOptions extends Pick<BackupRunOptions, 'url' | 'keepMs' | 'prunesUnexpired'> {
   readonly intervalMs: number;
   readonly metricsAddress: Address | null;
 }
 
 export async function backUpContinuously(
-  backup: BackupStore,
+  backup: BackupWriter,
   { intervalMs, metricsAddress, ...options }: ContinuousBackupOptions,
 ): Promise<never> {
   // With V8's default headroom, the garbage of more than a hundred runs would double the memory of the process.
@@ -37,7 +42,8 @@ export async function backUpContinuously(
   const backoff = new Backoff(retryDelayMs.min, Math.min(intervalMs, retryDelayMs.max));
   const purgeBudgetMs = Math.max(intervalMs, purgeBudgetMsMin);
   const deletionFetcher = new DeletionFetcher();
-  for (let mustExist = false; ; mustExist ||= backup.listFiles().length > 0) {
+  let [mustExist, warnedAtMs] = [false, -Infinity];
+  for (;;) {
     const startMs = Date.now();
     let nextRunMs = performance.now() + intervalMs;
     const progress = new BackupProgress((step) => log.info({ step }, 'backup in progress'));
@@ -51,12 +57,19 @@ export async function backUpContinuously(
     try {
       reloadCredentials();
       await run.run().finally(() => progress.stop());
-      metrics.gap.set(0);
+      const hasRecentGap = listLossyGaps(backup.state).some(
+        (gap) => !gap.isAccepted && startMs - gap.foundAtMs < gapAlarmMs,
+      );
+      metrics.gap.set(Number(hasRecentGap));
+      if (run.isKeepOverridden && performance.now() - warnedAtMs > dayMs) {
+        warnedAtMs = performance.now();
+        log.warn({ keepMs: options.keepMs }, keepOverriddenMessage);
+      }
       if (!run.isCurrent || run.isJournalMissing)
         throw new CommandError(
           'the backup may lack spans, deletions or holds: set --url to an up-to-date node that can reach a majority',
         );
-      const { addedBytes, rewrittenFileCount, prunedFileCount, pendingDeletions } = run;
+      const [{ rewrittenFileCount, prunedFileCount, pendingDeletions }, { addedBytes }] = [run, run.copier];
       const isComplete = (pendingDeletions ?? 0) === 0;
       if (isComplete) metrics.lastSuccess.set(startMs / 1000);
       log.info(
@@ -70,6 +83,7 @@ export async function backUpContinuously(
       if (error instanceof BackupGapError) metrics.gap.set(1);
       else if (!(run.isCopied && run.isCurrent)) nextRunMs = performance.now() + backoff.nextDelayMs();
     }
+    mustExist ||= run.hasFiles;
     if (run.isCopied && run.isCurrent) metrics.lastCopy.set(startMs / 1000);
     if (run.pendingDeletions !== null) metrics.pendingDeletions.set(run.pendingDeletions);
     // A single timer cannot exceed 24 days.

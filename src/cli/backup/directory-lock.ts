@@ -8,6 +8,7 @@ import { closeSync, fstatSync, futimes, openSync, readdirSync, rmSync, statSync 
 import { open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MiB } from '../../common/units.ts';
+import { chooseFileMode } from '../../platform/real/private-files.ts';
 import { syncDirectory } from '../../platform/real/slot-file.ts';
 import { clientTimeoutMs } from '../client/fetch-json.ts';
 import { CommandError } from '../command.ts';
@@ -30,7 +31,7 @@ export class DirectoryLock {
     if (existingStats !== undefined && Date.now() - existingStats.mtimeMs > abandonedAfterMs)
       rmSync(this.#path, { force: true });
     try {
-      this.#fd = openSync(this.#path, 'wx');
+      this.#fd = openSync(this.#path, 'wx', chooseFileMode(directory));
     } catch (error) {
       throw (error as NodeJS.ErrnoException).code === 'EEXIST' ? this.#createConflictError() : error;
     }
@@ -57,7 +58,7 @@ export class DirectoryLock {
   ): Promise<void> {
     const path = `${this.#path}.${randomUUID()}`;
     try {
-      const file = await open(path, 'wx');
+      const file = await open(path, 'wx', chooseFileMode(this.#directory));
       try {
         this.assertHeld();
         let unsyncedBytes = 0;

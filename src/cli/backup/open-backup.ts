@@ -1,18 +1,31 @@
 /** Opens a backup by its location, for every command that accepts one. */
+import { setMaxListeners } from 'node:events';
 import { tmpdir } from 'node:os';
+import { minuteMs } from '../../common/units.ts';
+import type { RetryOptions } from '../../object-store/bucket-retries.ts';
 import { CommandError, printWarning } from '../command.ts';
-import { BackupChangedError, type BackupReader, type BackupStore, isBucket } from './backup-store.ts';
-import { DirectoryBackup } from './directory-backup.ts';
+import { BackupReader } from './backup-reader.ts';
+import { BackupChangedError, type BackupStore, isBucket } from './backup-store.ts';
+import { DirectoryBackupStore } from './directory-backup-store.ts';
 import { BackupProgress } from './progress.ts';
 
 const maxReadAttempts = 3;
+/** A restore can take hours, and cannot resume. */
+const readRetryMs = 10 * minuteMs;
 
-export async function openBackup(location: string): Promise<BackupStore> {
-  if (!isBucket(location)) return new DirectoryBackup(location);
+export async function openBackupStore(
+  location: string,
+  retryOptions: RetryOptions = {},
+  signal?: AbortSignal,
+): Promise<BackupStore> {
+  if (!isBucket(location)) return new DirectoryBackupStore(location);
   // Loaded on demand, because the AWS libraries would slow the start of every command.
-  const { BucketStore } = await import('../../archive/process/object-store/bucket-store.ts');
-  const { BucketBackup } = await import('./bucket-backup.ts');
-  return new BucketBackup(new BucketStore(location, tmpdir(), process.env, { isIsolated: true }));
+  const { BucketStore } = await import('../../object-store/bucket-store.ts');
+  const { BucketBackupStore } = await import('./bucket-backup-store.ts');
+  return new BucketBackupStore(
+    new BucketStore(location, tmpdir(), process.env, { isIsolated: true, ...retryOptions }),
+    signal,
+  );
 }
 
 /** Runs `read`, and starts it again if a running backup removes a file that it needs. Rejects if there is no backup. */
@@ -20,19 +33,39 @@ export async function readBackup<Result>(
   location: string,
   read: (backup: BackupReader, progress: BackupProgress) => Promise<Result>,
 ): Promise<Result> {
-  const backup = await openBackup(location);
+  let warnedAtMs = -Infinity;
+  const onRetry = ({ message }: Error): void => {
+    // Dozens of requests fail at once.
+    if (performance.now() - warnedAtMs < minuteMs) return;
+    warnedAtMs = performance.now();
+    printWarning(`${message}; retrying for up to ${readRetryMs / minuteMs} minutes`);
+  };
   for (let attempt = 1; ; attempt += 1) {
-    await backup.load();
-    if (backup.listFiles().length === 0)
-      throw new CommandError(
-        `no backup found in ${location}: specify the location that was passed to \`quorate backup --to\``,
-      );
+    // The retries of an unused download would keep the process alive.
+    const controller = new AbortController();
+    setMaxListeners(0, controller.signal);
+    const backup = new BackupReader(
+      await openBackupStore(location, { retryForMs: readRetryMs, onRetry }, controller.signal),
+    );
     const progress = new BackupProgress();
     try {
-      return await read(backup, progress).finally(() => progress.stop());
+      await backup.load();
+      const reason = backup.revision === null ? await backup.store.describeMissingManifest() : null;
+      if (backup.catalog.range === null)
+        throw new CommandError(
+          `no backup found in ${location}: ${reason ?? 'specify the location that was passed to `quorate backup --to`'}`,
+        );
+      if (reason !== null) {
+        printWarning(reason);
+        backup.problems.add(reason);
+      }
+      return await read(backup, progress);
     } catch (error) {
       if (!(error instanceof BackupChangedError) || attempt === maxReadAttempts) throw error;
       printWarning('the backup was pruned or rewritten while it was being read: starting again');
+    } finally {
+      progress.stop();
+      controller.abort();
     }
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The filter of a log file in a bucket: the distinct fingerprints of the file's traces. A Bloom filter would be smaller,
+ * The filter of a log file: the distinct fingerprints of the file's traces. A Bloom filter would be smaller,
  * but a deletion of thousands of traces would match every file. The checksum covers the key of the log file, so another
  * file's filter is rejected.
  *
@@ -10,6 +10,7 @@ import { realCodec } from '../../platform/real/codec.ts';
 import type { Entry } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import {
+  type Fingerprint,
   fingerprintBytes,
   FingerprintTable,
   readFingerprint,
@@ -40,9 +41,19 @@ export class TraceFilterBuilder {
 }
 
 /** Throws `CorruptionError`. */
-export function hasAnyFingerprint(filter: Uint8Array, logKey: string, traces: TraceSet): boolean {
+export function readFilter(filter: Uint8Array, logKey: string): Iterable<Fingerprint> {
   const view = toDataView(verifyChecksum(filter, `the filter of ${logKey}`, crc32(logKey)));
-  for (let i = 0; i < view.getUint32(0); i += 1)
-    if (traces.hasFingerprint(readFingerprint(view, countBytes + fingerprintBytes * i))) return true;
+  return {
+    *[Symbol.iterator]() {
+      for (let i = 0; i < view.getUint32(0); i += 1) yield readFingerprint(view, countBytes + fingerprintBytes * i);
+    },
+  };
+}
+
+export function mayContainTraces(
+  fingerprints: Iterable<Fingerprint>,
+  traces: Pick<TraceSet, 'hasFingerprint'>,
+): boolean {
+  for (const fingerprint of fingerprints) if (traces.hasFingerprint(fingerprint)) return true;
   return false;
 }

@@ -1,7 +1,9 @@
 /** The HTTP client of the CLI. It converts every failure into a CommandError with a one-line message. */
 import { limits } from '../../common/limits.ts';
 import { toError } from '../../common/errors.ts';
-import { listMissingCells } from '../../common/gap-encoding.ts';
+import { parseGapHeaders } from '../../common/gap-encoding.ts';
+import { type Gap, selectGaps } from '../../common/gaps.ts';
+import { ndjsonContentType, readJsonLines } from '../../common/query-stream.ts';
 import { describeCertificateError } from '../../platform/certificates.ts';
 import { getAuthHeaders } from './credentials.ts';
 import { fetchPreservingMethod } from './redirects.ts';
@@ -25,6 +27,16 @@ export class ApiRequestError extends CommandError {
   }
 }
 
+/** A node could not be reached, or its response ended prematurely. */
+export class ConnectionError extends CommandError {
+  /** Whether the node had accepted the connection. */
+  readonly wasConnected: boolean;
+  constructor(message: string, wasConnected: boolean) {
+    super(message);
+    this.wasConnected = wasConnected;
+  }
+}
+
 /** Whether a node rejected the request with one of these API error codes. */
 export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boolean =>
   error instanceof ApiRequestError && codes.some((code) => code === error.details.code);
@@ -36,6 +48,8 @@ interface ErrorBody {
   readonly position?: unknown;
   readonly length?: unknown;
   readonly suggestion?: unknown;
+  /** True if a query that needs too much memory would succeed as an estimate. */
+  readonly canEstimate?: unknown;
   /** The archive files that could not be read, if they caused the error. */
   readonly skippedFiles?: unknown;
   /** True if the node is still computing the requested digest. */
@@ -88,12 +102,9 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   const response = await fetchPreservingMethod(url + path, request).catch((error: unknown) => {
     throw error instanceof CommandError ? error : createConnectionError(url, error, idleTimeoutMs);
   });
-  // For a stale read, a gateway leaves out the cells that are unavailable.
-  if (path.includes('consistency=stale'))
-    reportOmittedCells(
-      listMissingCells(response.headers),
-      (cell) => `Cell ${cell} is unavailable, so the result may be incomplete.`,
-    );
+  // A gateway leaves out unavailable cells only for a stale read.
+  const gaps = parseGapHeaders(response.headers);
+  reportCellGaps(path.includes('consistency=stale') ? gaps : selectGaps(gaps, 'cell-gone'));
   if (options.shouldReportSkippedCells === true) reportSkippedCells(response.headers);
   if (response.status === 200) return response;
   const notFoundText = typeof notFoundMessage === 'function' ? notFoundMessage(response.headers) : notFoundMessage;
@@ -108,6 +119,13 @@ function reportOmittedCells(cells: readonly string[], formatWarning: (cell: stri
     reportedCells.add(cell);
     process.stderr.write(`${formatWarning(sanitizeForTerminal(cell))}\n`);
     process.exitCode = 1;
+  }
+}
+
+export function reportCellGaps(gaps: readonly Gap[]): void {
+  for (const { kind, cell } of selectGaps(gaps, 'cell-unreachable', 'cell-gone')) {
+    const reason = kind === 'cell-gone' ? 'was skipped, because its state is "gone"' : 'is unavailable';
+    reportOmittedCells([cell], (name) => `Cell ${name} ${reason}, so the result may be incomplete.`);
   }
 }
 
@@ -172,7 +190,13 @@ export async function* fetchChunks(
 
 /** Creates the error for a response that ended prematurely. */
 export const createTruncatedResponseError = (url: string): CommandError =>
-  new CommandError(`incomplete response from ${url}: retry, or use --url to select another node`);
+  new ConnectionError(`incomplete response from ${url}: retry, or use --url to select another node`, true);
+
+/** Converts the error that ends a stream whose status was 200. */
+export function createStreamError(url: string, error: { readonly message: string }): ApiRequestError {
+  const message = normalizeMessage(error.message);
+  return new ApiRequestError(`request to ${url} failed: ${message}`, { ...error, message });
+}
 
 /** Converts an error thrown by `fetch` into a message that suggests a fix. */
 export function createConnectionError(url: string, error: unknown, idleTimeoutMs = clientTimeoutMs): CommandError {
@@ -189,10 +213,11 @@ export function createConnectionError(url: string, error: unknown, idleTimeoutMs
     );
   if (/^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(code))
     return new CommandError(`the node at ${url} does not use TLS: use http:// in --url`);
-  return new CommandError(
+  return new ConnectionError(
     error instanceof DOMException && error.name === 'TimeoutError'
       ? `request to ${url} timed out after ${idleTimeoutMs / 1000}s: use --url to select another node`
       : `failed to connect to ${url} (${describeFetchError(error)}): start the node, or use --url to select another`,
+    /^(ECONNRESET|UND_ERR_SOCKET)$/.test(code),
   );
 }
 
@@ -238,33 +263,28 @@ export async function fetchJson(url: string, path: string, options: FetchOptions
   return parseJsonBody(url, decodeUtf8(body));
 }
 
-export function parseJsonBody(url: string, text: string, expectedContent = 'JSON'): unknown {
+export function parseJsonBody(url: string, text: string): unknown {
   try {
     return JSON.parse(text) as unknown;
   } catch {
-    throw createNotANodeError(url, expectedContent);
+    throw createNotANodeError(url, 'JSON');
   }
 }
 
-const ndjsonContentType = 'application/x-ndjson';
-
-/** Streams an NDJSON response, and yields each value as its line arrives. Throws CommandError. */
+/** Streams an NDJSON response, and yields each object as its line arrives. Throws CommandError. */
 export async function* fetchLines(
   url: string,
   path: string,
   options: Pick<FetchOptions, 'body' | 'idleTimeoutMs'> = {},
-): AsyncGenerator<unknown, void, undefined> {
-  const decoder = new TextDecoder();
-  let partialLine = '';
-  const checkContentType = (headers: Headers): void => {
+  onHeaders = (headers: Headers): void => {
     if (headers.get('content-type')?.startsWith(ndjsonContentType) !== true)
       throw createNotANodeError(url, 'JSON lines');
-  };
-  const chunks = fetchChunks(url, path, ndjsonContentType, checkContentType, options);
-  for await (const chunk of chunks) {
-    const lines = (partialLine + decoder.decode(chunk, { stream: true })).split('\n');
-    partialLine = lines.pop() ?? '';
-    for (const line of lines) yield parseJsonBody(url, line, 'JSON lines');
+  },
+): AsyncGenerator<object, void, undefined> {
+  try {
+    yield* readJsonLines(fetchChunks(url, path, ndjsonContentType, onHeaders, options));
+  } catch (error) {
+    throw error instanceof SyntaxError ? createNotANodeError(url, 'JSON') : error;
   }
 }
 

@@ -1,16 +1,23 @@
 /** Fetches counts over a time range. */
-import { hasSplitRecordsHeader, parseGapHeaders } from '../../common/gap-encoding.ts';
-import { describeGaps, isPermanentGap, splitRecordsMessage } from '../../common/gaps.ts';
-import { fetchResponse, parseJsonBody } from './fetch-json.ts';
+import { gapsHeader } from '../../common/gap-encoding.ts';
+import type { Gap } from '../../common/gaps.ts';
+import { isFailureGap, reportRangeGaps } from '../output/gap-report.ts';
+import { fetchLongQuery } from './long-query.ts';
 
-/** Like `fetchJson`, but warns on stderr if part of the time range has expired, or log records may be missing. */
-export async function fetchStatistics(url: string, path: string): Promise<unknown> {
-  const { headers, body } = await fetchResponse(url, path);
-  const gaps = parseGapHeaders(headers);
-  for (const warning of describeGaps(gaps.filter(isPermanentGap), 'time range')) process.stderr.write(`${warning}\n`);
-  if (hasSplitRecordsHeader(headers)) {
-    process.stderr.write(`${splitRecordsMessage}\n`);
-    process.exitCode = 1;
-  }
-  return parseJsonBody(url, Buffer.from(body).toString());
+interface Statistics<Body> {
+  readonly body: Body;
+  /** Whether data exists that the query did not read. An empty result then implies nothing about the time range. */
+  readonly isPartial: boolean;
 }
+
+/** Runs a long query, and reports its gaps in warnings and the exit code. */
+export async function fetchStatistics<Body>(url: string, path: string): Promise<Statistics<Body>> {
+  const { headers, body, gaps } = await fetchLongQuery<Body>(url, path);
+  const isLegacy = headers.has('quorate-partial') && !headers.has(gapsHeader);
+  reportRangeGaps(isLegacy ? gaps.map(restoreSplitRecords) : gaps);
+  return { body, isPartial: gaps.some(isFailureGap) };
+}
+
+/** In the response to a count, a gateway of 1.0.0 reports `split-records` as a search timeout. */
+const restoreSplitRecords = (gap: Gap): Gap =>
+  gap.kind === 'not-searched' && gap.reason === 'search' ? { kind: 'split-records' } : gap;

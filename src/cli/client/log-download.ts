@@ -1,4 +1,5 @@
-/** Streams a node's committed log entries as a log segment (src/store/log/log-segment.ts). */
+/** Streams a node's committed log entries as a log segment (src/store/log/log-stream.ts). */
+import { supportedFormatLevels } from '../../raft/format-level.ts';
 import { fetchChunks } from './fetch-json.ts';
 
 export class LogDownload {
@@ -12,8 +13,9 @@ export class LogDownload {
     const query = new URLSearchParams({
       ...(afterIndex !== null && { after: String(afterIndex) }),
       ...(isLinearizable && { consistency: 'linearizable' }),
+      formatLevel: String(supportedFormatLevels.newest),
     });
-    const path = `/api/v1/log${query.size === 0 ? '' : `?${query.toString()}`}`;
+    const path = `/api/v1/log?${query.toString()}`;
     this.chunks = fetchChunks(url, path, 'application/octet-stream', (headers) => {
       this.commitIndex = Number(headers.get('quorate-commit-index'));
       this.mode = headers.get('quorate-mode') ?? '';

@@ -1,22 +1,31 @@
 /**
  * Pages through the traces that match a query, newest first. A node ends each response at its time limit, and returns a
- * cursor for the next request.
+ * cursor for the next request. A page that is a long query arrives only when it is finished, so it is used only if all
+ * traces are wanted, or after a page has timed out.
  */
-import { type GapFields, parseGapFields } from '../../common/gap-encoding.ts';
+import { parseGapFields } from '../../common/gap-encoding.ts';
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import type { ArchiveScanEstimate, TraceOverview } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } from './fetch-json.ts';
+import type { ApiResponse } from '../../api/v1/client-types.ts';
+import {
+  createNotANodeError,
+  createTruncatedResponseError,
+  fetchJson,
+  fetchLines,
+  clientTimeoutMs,
+} from './fetch-json.ts';
+import { fetchLongQuery } from './long-query.ts';
 
 /** The last line of a search response. */
-interface PageTrailer extends GapFields {
-  /** How far back the search has reached, in Unix nanoseconds. Null once it has covered the whole time range. */
-  readonly searchedTo: string | null;
-  /** The cursor of the next page. */
-  readonly next: string | null;
-  readonly patternBytes?: number;
+type PageTrailer = Omit<ApiResponse<'searchTraces'>, 'traces'>;
+
+interface PageSummary {
+  readonly trailer: PageTrailer;
+  readonly gaps: readonly Gap[];
+  readonly traceCount: number;
 }
 
 /** The query parameters that are the same for all pages. */
@@ -31,6 +40,7 @@ export class TracePager {
   /** The cursor of the next page. Null before the first page and after the last. */
   #cursor: string | null = null;
   #searchedBackToNs: string | null = null;
+  #usesLongQueries = false;
   /** If set, a pattern was matched against only this many leading bytes of each value. */
   patternBytes: number | null = null;
   /** The gaps of all pages so far. */
@@ -60,30 +70,51 @@ export class TracePager {
   /** Yields up to `maxTraces` more traces. Calls `onContinue` before each follow-up request. */
   async *fetchNext(maxTraces: number, onContinue: () => void): AsyncGenerator<TraceOverview, void, undefined> {
     let remainingCount = maxTraces;
+    this.#usesLongQueries ||= maxTraces === Infinity;
     for (;;) {
-      const limit = String(Math.min(remainingCount, maxTracesPerPage));
+      const pageSize = this.#usesLongQueries ? limits.searchResultsMax : maxTracesPerPage;
+      const limit = String(Math.min(remainingCount, pageSize));
       const path = `/api/v1/traces${formatQueryString({ ...this.#parameters, limit, after: this.#cursor })}`;
-      let trailer: PageTrailer | undefined;
-      for await (const line of fetchLines(this.#url, path, { idleTimeoutMs: this.#idleTimeoutMs })) {
-        if (isTrailer(line)) {
-          trailer = line;
-        } else {
-          remainingCount -= 1;
-          yield line as TraceOverview;
-        }
-      }
-      if (trailer === undefined) throw createTruncatedResponseError(this.#url);
-      if (trailer.next !== null && trailer.next === this.#cursor) {
+      const { trailer, gaps, traceCount } = yield* this.#usesLongQueries
+        ? this.#fetchLongPage(path)
+        : this.#streamPage(path);
+      remainingCount -= traceCount;
+      this.#usesLongQueries ||= trailer.truncated;
+      if (trailer.next !== null && trailer.next === this.#cursor)
         throw new CommandError(`the search is making no progress on ${this.#url}: use --url to select another node`);
-      }
       this.#cursor = trailer.next;
       this.#searchedBackToNs = trailer.searchedTo;
       this.patternBytes = trailer.patternBytes ?? null;
-      this.gaps = mergeGaps(this.gaps, parseGapFields(trailer));
+      this.gaps = mergeGaps(this.gaps, gaps);
       if (trailer.expired === true) this.hasSkippedArchive = await this.#hasArchivedTraces();
       if (remainingCount <= 0 || trailer.next === null) return;
       onContinue();
     }
+  }
+
+  async *#streamPage(path: string): AsyncGenerator<TraceOverview, PageSummary, undefined> {
+    let trailer: PageTrailer | undefined;
+    let traceCount = 0;
+    for await (const line of fetchLines(this.#url, path, { idleTimeoutMs: this.#idleTimeoutMs })) {
+      if (isTrailer(line)) {
+        trailer = line;
+      } else {
+        traceCount += 1;
+        yield line as TraceOverview;
+      }
+    }
+    if (trailer === undefined) throw createTruncatedResponseError(this.#url);
+    return { trailer, gaps: parseGapFields(trailer), traceCount };
+  }
+
+  /** Yields nothing until the page is complete, so repeating it after a lost connection yields no trace twice. */
+  async *#fetchLongPage(path: string): AsyncGenerator<TraceOverview, PageSummary, undefined> {
+    type Page = PageTrailer & { readonly traces?: readonly TraceOverview[] };
+    const { body, gaps } = await fetchLongQuery<Page>(this.#url, path, { idleTimeoutMs: this.#idleTimeoutMs });
+    if (!isTrailer(body)) throw createNotANodeError(this.#url, 'a page of traces');
+    const { traces = [] } = body;
+    yield* traces;
+    return { trailer: body, gaps: gaps.filter(({ kind }) => kind !== 'more-pages'), traceCount: traces.length };
   }
 
   /** Whether a search with `--archive` would cover traces that this search does not. */

@@ -11,6 +11,7 @@ import type { InputRecord } from './read-records.ts';
 import { JsonSplitter } from './split-json.ts';
 import { RequestRejectedError, tryParseJson, type SourceClient } from './source-client.ts';
 import { tryWalkExport } from './to-otlp.ts';
+import { selectGaps } from '../../common/gaps.ts';
 
 /** A time range in Unix milliseconds. */
 export interface SearchPeriod {
@@ -90,6 +91,10 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
   for (const cell of headers.get('quorate-skipped-cells')?.split(', ') ?? [])
     hasArchive ||=
       countArchivedFiles((await client.request(`/api/v1/cluster?cell=${encodeURIComponent(cell)}`)).body) !== 0;
+  const reportGoneCells = (responseHeaders: Headers): void => {
+    for (const { cell } of selectGaps(parseGapHeaders(responseHeaders), 'cell-gone'))
+      onGap(`skipped cell ${cell}, whose state is "gone"`);
+  };
   /** A large trace has several pages. Concatenated protobuf messages form a single message. */
   const readTrace = async (id: string): Promise<InputRecord | null> => {
     const pages: Buffer[] = [];
@@ -97,7 +102,10 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
       const response = await client.getOrNull(path, 'application/x-protobuf', { [storedRecordsHeader]: '1' });
       if (response === null) return null;
       pages.push(response.body);
-      const gaps = parseGapHeaders(response.headers).filter(({ kind }) => kind !== 'more-pages');
+      reportGoneCells(response.headers);
+      const gaps = parseGapHeaders(response.headers).filter(
+        ({ kind }) => kind !== 'more-pages' && kind !== 'cell-gone',
+      );
       if (gaps.length > 0) onGap(`returned only part of trace ${id} (${gaps.map(({ kind }) => kind).join(', ')})`);
       path = /<([^>]*)>\s*;\s*rel="?next"?/.exec(response.headers.get('link') ?? '')?.[1];
     }
@@ -112,7 +120,8 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
     };
     for (let cursor: string | null = ''; cursor !== null;) {
       const query = new URLSearchParams({ ...range, ...filter, ...(cursor === '' ? {} : { after: cursor }) });
-      const { value: page } = await client.fetchList(`/api/v1/traces?${String(query)}`, quoratePageSchema);
+      const { value: page, ...response } = await client.fetchList(`/api/v1/traces?${String(query)}`, quoratePageSchema);
+      reportGoneCells(response.headers);
       if (page.expired === true && hasArchive) onGap('has older traces in its archive, which cannot be imported');
       ids.push(...page.traces.map(({ traceId }) => traceId));
       cursor = page.next;

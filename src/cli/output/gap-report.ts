@@ -1,6 +1,7 @@
 /** Maps the gaps of a result to the warnings and the exit code of a command. */
 import { describeGaps, type Gap } from '../../common/gaps.ts';
 import { archiveRepairHint } from '../client/fetch-json.ts';
+import { sanitizeForTerminal } from './terminal-text.ts';
 
 /** A command fails if data exists that a retry or a repair would return. */
 const outcomes: Readonly<Record<Gap['kind'], { readonly isFailure: boolean; readonly hint?: string }>> = {
@@ -11,11 +12,13 @@ const outcomes: Readonly<Record<Gap['kind'], { readonly isFailure: boolean; read
   'archive-unreachable': { isFailure: true, hint: 'Retry later.' },
   'faulty-file': { isFailure: true, hint: archiveRepairHint },
   'cell-unreachable': { isFailure: true },
+  'cell-gone': { isFailure: true },
   // Mode ap does not promise these spans to a read on another node.
   unreplicated: { isFailure: false },
   'records-omitted': { isFailure: true },
   'split-records': { isFailure: true },
   'not-searched': { isFailure: true },
+  unrecognized: { isFailure: true },
 };
 
 export const isFailureGap = ({ kind }: Gap): boolean => outcomes[kind].isFailure;
@@ -23,5 +26,16 @@ export const isFailureGap = ({ kind }: Gap): boolean => outcomes[kind].isFailure
 /** Returns null if there are no gaps. */
 export function formatGapWarning(gaps: readonly Gap[], subject: 'trace' | 'time range'): string | null {
   const hints = new Set(gaps.flatMap(({ kind }) => outcomes[kind].hint ?? []));
-  return gaps.length === 0 ? null : [...describeGaps(gaps, subject), ...hints].join(' ');
+  return gaps.length === 0 ? null : sanitizeForTerminal([...describeGaps(gaps, subject), ...hints].join(' '));
+}
+
+/** Removes the gaps that the HTTP client reports for every command. */
+export const omitCellGaps = (gaps: readonly Gap[]): Gap[] =>
+  gaps.filter(({ kind }) => kind !== 'cell-unreachable' && kind !== 'cell-gone');
+
+/** Warns on stderr about the gaps of a time range, and sets the exit code to 1 if one of them is a failure. */
+export function reportRangeGaps(gaps: readonly Gap[]): void {
+  const warning = formatGapWarning(omitCellGaps(gaps), 'time range');
+  if (warning !== null) process.stderr.write(`${warning}\n`);
+  if (gaps.some(isFailureGap)) process.exitCode = 1;
 }

@@ -26,6 +26,16 @@ export class ProgressBar {
     if (this.#stream.isTTY) this.#stream.write(`\r\u001B[K${text}`);
   }
 
+  /** Makes Ctrl-C erase the bar before it ends the process. Returns a function that removes the handler. */
+  clearOnInterrupt(): () => void {
+    const onInterrupt = (): void => {
+      this.clear();
+      process.kill(process.pid, 'SIGINT');
+    };
+    process.once('SIGINT', onInterrupt);
+    return () => process.off('SIGINT', onInterrupt);
+  }
+
   /** Erases the bar or status line. */
   clear(): void {
     if (this.#stream.isTTY) this.#stream.write('\r\u001B[K');

@@ -1,7 +1,8 @@
 /**
  * Fans out one client request to all cells (scatter-gather). Every cell must respond, or the client gets an error,
  * because a response that omits a cell would hide spans. Only a client that specifies `consistency=stale` gets partial
- * results, together with the names of the missing cells.
+ * results, together with the names of the missing cells. A cell in the state `gone` is never contacted, and is a gap
+ * of every read.
  */
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -18,9 +19,12 @@ import type { PermitOwner, Semaphore } from '../../platform/semaphore.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import { asIndex, type Mode } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
+import { isStaleSnapshotError } from '../../service/long-query.ts';
 import type { UpstreamHeaders } from '../credentials.ts';
 import { isPermanent } from '../upstream-errors.ts';
 import { CellClient, type CellTarget } from './cell-client.ts';
+import type { CellQueries } from './cell-queries.ts';
+import { routes } from '../../api/v1/routes.ts';
 
 /** The client on whose behalf requests are sent. */
 export interface ClientContext {
@@ -72,6 +76,8 @@ export type CellParameters = Readonly<Record<string, string | number | bigint | 
 
 interface OpenOptions {
   readonly accept?: string;
+  /** Makes the request a POST, which must change nothing. */
+  readonly body?: object;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
 }
@@ -79,11 +85,17 @@ interface OpenOptions {
 export interface FanOutOptions {
   /** Returns the cells that are not in the state `gone`. */
   readonly cells: () => readonly CellTarget[];
+  readonly getGoneCellNames?: () => readonly string[];
   readonly clock: Clock;
   /** Limits concurrent reads of large traces, which bounds the gateway's memory. */
   readonly largeLookupSemaphore: Semaphore;
   readonly client: ClientContext;
+  /** Present in a long query. */
+  readonly cellQueries?: CellQueries;
 }
+
+export const listGoneCellGaps = ({ getGoneCellNames }: Pick<FanOutOptions, 'getGoneCellNames'>): Gap[] =>
+  getGoneCellNames?.().map((cell) => ({ kind: 'cell-gone', cell })) ?? [];
 
 export class CellFanOut {
   readonly #options: FanOutOptions;
@@ -92,8 +104,8 @@ export class CellFanOut {
   readonly #client: ClientContext;
   readonly #modes = new Set<Mode>();
   readonly #consistencies = new Set<Consistency>();
-  /** The members that may hold acknowledged spans that are not yet in the Raft log (AP mode). */
-  #gaps: readonly Gap[] = [];
+  /** The gaps that apply to any result, whichever part of the cells' responses it uses. */
+  #gaps: readonly Gap[];
   #permanentGaps: readonly Gap[] = [];
   /** The permit of `largeLookupSemaphore`, or null if there has been no large response yet. */
   #permit: Promise<() => void> | null = null;
@@ -105,6 +117,7 @@ export class CellFanOut {
   constructor(options: FanOutOptions, consistency: Consistency | null) {
     this.#options = options;
     this.#cells = options.cells();
+    this.#gaps = listGoneCellGaps(options);
     this.#client = options.client;
     // Some routes use `stale` internally, to fetch a trace from the node whose search has just found it. Through a
     // gateway, that read could reach a different, lagging node, so it uses the default consistency instead. `stale` is
@@ -189,10 +202,13 @@ export class CellFanOut {
     if (cell === undefined) throw new QuorateError('unavailable', `cell ${cellName} is no longer configured`);
     const cellClient = new CellClient(cell, this.#client.headers);
     const query = toSearchParams({ ...parameters, consistency: this.#consistency }).toString();
-    const response = await cellClient.send({ ...options, path: `${path}?${query}`, signal });
+    const request = { ...options, ...(options.body && { method: 'POST' as const, isReadOnly: true }), signal };
+    const send = (queryHeaders = {}) =>
+      cellClient.send({ ...request, path: `${path}?${query}`, headers: { ...options.headers, ...queryHeaders } });
+    const response = await (this.#options.cellQueries?.request(cellName, path, send) ?? send());
     const { status, headers, body } = response;
     // "Not found" is a result too, and is only as fresh as the read that produced it.
-    if (status === 200 || status === 404) this.#recordFreshness(headers);
+    if (status === 200 || status === 404) this.#recordFreshness(path, headers);
     if (status !== 200) throw await cellClient.readError(response);
     return { headers, body };
   }
@@ -219,7 +235,10 @@ export class CellFanOut {
       client.signal.throwIfAborted();
       const error = toError(thrown);
       if (error instanceof QuorateError && error.code === 'not-found') return null;
-      if (isPermanent(error)) throw error;
+      if (isPermanent(error) || isStaleSnapshotError(error)) throw error;
+      // The query has run out of time, which implies nothing about the cell.
+      const deadlineMs = this.#options.cellQueries?.query.deadlineMs ?? Infinity;
+      if (error instanceof QuorateError && this.clock.monotonicMs() >= deadlineMs) throw error;
       // The cell is up, and its error names the faulty files.
       if (listSkippedFiles(error).length > 0) throw error;
       // A concurrent request to the same cell may have failed first.
@@ -272,13 +291,15 @@ export class CellFanOut {
     this.#permit = null;
   }
 
-  #recordFreshness(headers: IncomingHttpHeaders): void {
+  #recordFreshness(path: string, headers: IncomingHttpHeaders): void {
     const mode = headers['quorate-mode'];
     const consistency = headers['quorate-consistency'];
     if (mode === 'ap' || mode === 'cp') this.#modes.add(mode);
     if (consistency === 'stale' || consistency === 'linearizable') this.#consistencies.add(consistency);
     const gaps = parseGapHeaders(headers);
-    this.#gaps = mergeGaps(this.#gaps, selectGaps(gaps, 'unreplicated'));
+    this.#gaps = mergeGaps(this.#gaps, selectGaps(gaps, 'unreplicated', 'unrecognized'));
+    // The time range of a search can differ from the client's, so the caller decides whether its expiry is a gap.
+    if (path === routes.searchTraces.path) return;
     this.#permanentGaps = mergeGaps(this.#permanentGaps, gaps.filter(isPermanentGap));
   }
 }
@@ -307,3 +328,9 @@ export const formatRangeParameters = ({ fromNs, toNs }: TimeRangeNs): { from: st
   from: formatNsParameter(fromNs),
   to: formatNsParameter(toNs),
 });
+
+/**
+ * Accompanies `formatRangeParameters` in requests for aggregations, whose `to` is otherwise exclusive. Cells of release
+ * 1.0.0 ignore it, and always include the end.
+ */
+export const closedRangeParameter = { toInclusive: 'true' } as const;

@@ -270,6 +270,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         ...firstResult,
         nodes: results.flatMap(({ nodes }) => nodes),
         archive: mergePurgeProgress(results),
+        backups: results.flatMap(({ backups = [] }) => backups),
         gaps: [...listSkippedCellGaps(admin), ...holdGaps, ...results.flatMap(getReportedGaps)],
       };
     },

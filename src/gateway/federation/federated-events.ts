@@ -41,6 +41,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import type { ApiResponse } from '../../api/v1/client-types.ts';
 
 interface CellEvent {
   readonly cell: string;
@@ -275,12 +276,7 @@ async function* throttleHeartbeats(
   }
 }
 
-interface TailMessage {
-  readonly traces: readonly { readonly traceId: string }[];
-  /** The estimated number of matching traces that the cell omitted. */
-  readonly skipped: number;
-  readonly truncated?: true;
-}
+type TailMessage = ApiResponse<'tailTraces', 'events'>;
 
 /** Checks each trace that a cell reports against its spans from all cells. The cells apply the client's permissions. */
 function createTailTransform(

@@ -1,28 +1,49 @@
 /**
  * Aggregations across cells. Each cell sends the state of all its groups, so the gateway's ranking is exact. If the
- * query has conditions on several spans, no cell can evaluate it alone, and the gateway reads complete traces.
+ * query has conditions on several spans, a key of the root span or a cost, no cell can evaluate it alone, and the
+ * gateway runs a join.
  */
-import { decodeCellTabulation } from '../../api/query/cell-tabulation.ts';
+import { type CellTabulation, decodeCellTabulation } from '../../api/query/cell-tabulation.ts';
 import { routes } from '../../api/v1/routes.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { formatMeasure } from '../../common/measures.ts';
 import type { Executor } from '../../platform/executor.ts';
+import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
 import { sumCounts } from '../../query/counts.ts';
+import { formatPartition } from '../../query/keys/key-partition.ts';
+import type { MemoryBudget, QueryMemory } from '../../query/keys/memory-budget.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { everySpan } from '../../query/language/query.ts';
-import { type MeasureQuery, planMeasures } from '../../query/measure/measure-plan.ts';
+import {
+  createMeasureGrid,
+  type MeasureQuery,
+  measuresCost,
+  needsWholeTraces,
+  planMeasures,
+} from '../../query/measure/measure-plan.ts';
 import { MeasureTable } from '../../query/measure/measure-table.ts';
 import { selectMeasuredRecords, tabulateSpans } from '../../query/measure/tabulate-spans.ts';
+import { getStepRange } from '../../query/scan/step-grid.ts';
 import { type AggregationResult, type Consistency, withFreshness } from '../../service/consistency.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
-import { CellFanOut, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
+import {
+  CellFanOut,
+  type CellParameters,
+  closedRangeParameter,
+  type FanOutOptions,
+  formatRangeParameters,
+  isBadRequest,
+} from './fan-out.ts';
 import type { FederatedSearchService } from './federated-searches.ts';
+import { countAtCellPrices } from './federated-usage.ts';
 import { withSplitRecordGaps } from './unjoined-traces.ts';
+import { mergeGaps } from '../../common/gaps.ts';
 
 export interface MeasureOptions extends FanOutOptions {
   readonly executor: Pick<Executor, 'run'>;
+  readonly memoryBudget: MemoryBudget;
 }
 
 export async function tabulateCells(
@@ -31,49 +52,73 @@ export async function tabulateCells(
   consistency: Consistency | null,
   query: MeasureQuery,
 ): Promise<AggregationResult<RetainedTabulation>> {
-  if (hasOnlySpanConditions(query.traces)) {
-    const visitedRecords = selectMeasuredRecords(planMeasures(query));
+  const memory = options.memoryBudget.open();
+  const plan = planMeasures(query);
+  if (hasOnlySpanConditions(query.traces) && !needsWholeTraces(plan)) {
+    const visitedRecords = selectMeasuredRecords(plan);
     const spans = { condition: getPrimarySpanCondition(query.traces), time: query.time, visitedRecords };
-    return withSplitRecordGaps(options, consistency, spans, mergeCellTables(options, consistency, query));
+    return withSplitRecordGaps(options, consistency, spans, mergeCellTables(options, consistency, memory, query)).catch(
+      (error: unknown) => {
+        memory.release();
+        throw error;
+      },
+    );
   }
-  const { tabulation, ...freshness } = await searches.withSearchView(
-    limits.searchStreamMs,
-    consistency,
-    async (view) => ({
-      tabulation: await tabulateSpans(view, query),
-    }),
-  );
+  const join = (estimateCost: CallCostEstimator) =>
+    searches.withSearchView(limits.searchStreamMs, consistency, async (view) => ({
+      tabulation: await tabulateSpans(view, { ...query, estimateCost }),
+    }));
+  const { tabulation, ...freshness } = await (measuresCost(plan)
+    ? CellFanOut.run(options, consistency, (fanOut) =>
+        countAtCellPrices(fanOut, join, (unpriced) => unpriced.tabulation.table.release()),
+      )
+    : join(() => null));
   // Searches do not report up to which time spans have expired. An aggregation of the range's first instant does.
   const { fromNs } = query.time;
-  const { result, gaps } = await mergeCellTables(options, consistency, {
+  const { result, gaps } = await mergeCellTables(options, consistency, memory, {
     traces: { kind: 'some', spans: everySpan },
     time: { fromNs, toNs: fromNs + 1n },
     measures: [],
-  });
-  return withFreshness({ result: { ...tabulation, retainedFromMs: result.retainedFromMs }, gaps }, freshness);
+  }).finally(memory.release);
+  return withFreshness(
+    { result: { ...tabulation, retainedFromMs: result.retainedFromMs }, gaps: mergeGaps(gaps, tabulation.gaps ?? []) },
+    freshness,
+  );
 }
 
 function mergeCellTables(
   options: MeasureOptions,
   consistency: Consistency | null,
+  memory: QueryMemory,
   query: MeasureQuery,
 ): Promise<AggregationResult<RetainedTabulation>> {
   const { traces, time, measures, by = [], stepMs = null, heatmap = null, selectedGroups } = query;
-  const table = new MeasureTable(planMeasures(query));
+  const table = new MeasureTable(planMeasures(query), memory);
+  const { distinctState, groupPartition, rowPartition, valuePartition } = table.plan;
   const parameters = {
     q: formatQuery({ traces, lastMs: null }),
     ...formatRangeParameters(time),
+    ...closedRangeParameter,
     measure: measures.map(formatMeasure),
     by,
     step: stepMs,
     heatmap,
     mergeable: 'true',
     selectedGroups: selectedGroups?.join(',') ?? null,
+    // Release 1.0.0 ignores the remaining parameters, and sends all its groups with sketches.
+    distinctState,
+    groupPartition: groupPartition && formatPartition(groupPartition),
+    rowPartition: rowPartition && formatPartition(rowPartition),
+    valuePartition: formatPartition(valuePartition),
+    // The responses of all cells are in memory at once.
+    maxStateBytes: Math.ceil(memory.tableBytesMax / Math.max(1, options.cells().length)),
   };
   return CellFanOut.run(options, consistency, async (fanOut) => {
-    const responses = await fanOut.fetchAll(routes.aggregateSpans.path, parameters).catch(explainOldCell);
-    const cells = responses.map(({ body }) => decodeCellTabulation(body));
-    for (const cell of cells) await options.executor.run(table.merge(cell.table));
+    const cells: Omit<CellTabulation, 'table'>[] = [];
+    for await (const [{ table: part, ...cell }, firstStep] of fetchTabulations(fanOut, parameters, query)) {
+      await options.executor.run(table.merge(part, firstStep));
+      cells.push(cell);
+    }
     const result = {
       table,
       maxDuplicates: sumCounts(cells.map(({ maxDuplicates }) => maxDuplicates)),
@@ -82,6 +127,41 @@ function mergeCellTables(
     };
     return { result, ...fanOut.rangeFreshness };
   });
+}
+
+/** Yields tables of the cells, each with the step of the query that is its first. */
+async function* fetchTabulations(
+  fanOut: CellFanOut,
+  parameters: CellParameters,
+  query: MeasureQuery,
+): AsyncGenerator<readonly [CellTabulation, number]> {
+  const fetchAll = async (overrides: CellParameters): Promise<CellTabulation[]> => {
+    const responses = await fanOut
+      .fetchAll(routes.aggregateSpans.path, { ...parameters, ...overrides })
+      .catch(explainOldCell);
+    return responses.map(({ body }) => decodeCellTabulation(body));
+  };
+  if (query.zonedSteps === undefined || query.stepMs === null) {
+    for (const cell of await fetchAll({})) yield [cell, 0];
+    return;
+  }
+  const { timeZone, step, startsMs } = query.zonedSteps;
+  const cells = await fetchAll({ timeZone, step }).catch((error: unknown) => {
+    if (!isBadRequest(error)) throw error;
+    return null;
+  });
+  if (cells?.every(({ stepStartsMs }) => stepStartsMs?.join() === startsMs.join()) === true) {
+    for (const cell of cells) yield [cell, 0];
+    return;
+  }
+  // A cell runs release 1.0.0, or has another version of the time zone database. Each step then needs its own request.
+  const grid = createMeasureGrid(query);
+  for (let position = grid.count - 1; position >= 0; position -= 1) {
+    const range = formatRangeParameters(getStepRange(grid, position));
+    for (const cell of await fetchAll({ ...range, step: null })) yield [cell, position];
+    // A long query must not keep the permit for large responses between its requests.
+    fanOut.release();
+  }
 }
 
 function explainOldCell(error: unknown): never {

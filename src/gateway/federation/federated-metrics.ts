@@ -18,24 +18,24 @@ import {
 } from '../../query/traceql/metrics.ts';
 import { isSameGrid, MetricSeries } from '../../query/traceql/series.ts';
 import { CellFanOut, type CellResponse, type CellParameters } from './fan-out.ts';
-import type { ClientOptionsProvider } from './federated-reads.ts';
+import { type ClientOptionsProvider, FederatedReads } from './federated-reads.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
 import { withSplitRecordGaps } from './unjoined-traces.ts';
 import { buildLogRecordCondition } from '../../query/traceql/field-projection.ts';
 
 export async function federatedMetricRoutes(
   server: FastifyInstance,
-  options: ClientOptionsProvider & Omit<MetricRouteOptions, 'createCounter' | 'isGateway'>,
+  options: ClientOptionsProvider & Omit<MetricRouteOptions<FederatedReads>, 'getReads' | 'createCounter' | 'isGateway'>,
 ): Promise<void> {
-  const createCounter: MetricRouteOptions['createCounter'] = (
-    { query, principal, routeOptions },
+  const createCounter: MetricRouteOptions<FederatedReads>['createCounter'] = (
+    { searches, options: clientOptions },
+    { query, routeOptions },
     metricRequest,
   ): CountSpans => {
     const metrics = listBaseMetrics(metricRequest);
     return async ({ spans, metric }, getGrid) => {
       const condition = getMetricSpanCondition(spans, metric);
       if (condition === null) {
-        const { searches } = options.store.getScopedReadApi(principal);
         const result = await searches.withSearchView(
           limits.searchStreamMs,
           null,
@@ -51,7 +51,6 @@ export async function federatedMetricRoutes(
         // Makes each cell return the raw counts of the metric with this index.
         counts: metrics.findIndex((candidate) => candidate.metric === metric),
       };
-      const clientOptions = options.getClientOptions(principal);
       const visitedRecords = buildLogRecordCondition([metric.measuredField ?? [], metric.groupByFields].flat());
       const time = getGridTimeRange(getGrid(false));
       const aggregation = CellFanOut.run(clientOptions, null, async (fanOut) => {
@@ -84,7 +83,13 @@ export async function federatedMetricRoutes(
       return withSplitRecordGaps(clientOptions, null, { condition, time, visitedRecords }, aggregation);
     };
   };
-  await server.register(tempoMetricRoutes, { ...options, prefix: '', createCounter, isGateway: true });
+  await server.register(tempoMetricRoutes<FederatedReads>, {
+    ...options,
+    prefix: '',
+    getReads: (principal) => new FederatedReads(options.getClientOptions(principal), principal.services),
+    createCounter,
+    isGateway: true,
+  });
 }
 
 /** Pins the range and step, so that all cells use the same grid regardless of their clocks and default steps. */

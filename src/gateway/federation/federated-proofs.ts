@@ -2,29 +2,17 @@
  * Checkpoints and proofs across cells. Each cell has its own hash chain, so a checkpoint has one line per cell, and a
  * proof is the concatenation of the proofs of all cells that store the trace.
  */
-import type { FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { type CellAdmin, type CellFailure, createCellsError } from './cell-admin.ts';
 import { addCellToFaults } from './trace-pages.ts';
+import type { ApiResponse, WithOptional } from '../../api/v1/client-types.ts';
 
-interface FederatedCheckpoint {
-  /** One line per cell, without a final newline. */
-  readonly checkpoint: string;
-  /** Cells that have no archive file with proofs, and therefore no line. */
-  readonly cellsWithoutProofs: readonly string[];
-}
+type FederatedCheckpoint = Required<Pick<ApiResponse<'getCheckpoint'>, 'checkpoint' | 'cellsWithoutProofs'>>;
 
-interface Proof {
-  readonly proof: string | null;
-  /** Number of stored spans of the trace that the proof does not include. */
-  readonly unproven: number;
-  /** The same for log records. Absent if there are none. */
-  readonly unprovenRecords?: number;
-  /** When the unproven spans become provable, or null if they never will. */
-  readonly provableFromMs: number | null;
-  /** Archive files that could not be read, and may have more spans. */
-  readonly skippedFiles?: readonly FileFault[];
-}
+type Proof = WithOptional<
+  Pick<ApiResponse<'proveTrace'>, 'proof' | 'unproven' | 'unprovenRecords' | 'provableFromMs' | 'skippedFiles'>,
+  'unprovenRecords' | 'skippedFiles'
+>;
 
 interface FederatedProof extends Proof {
   /** The cells that store the trace. */

@@ -15,7 +15,7 @@ import { asNodeId } from '../../raft/types.ts';
 import type { QueryService } from '../../service/trace-store.ts';
 import { createCancelSignal, createDisconnectSignal } from '../client-signal.ts';
 import type { UpstreamHeaders } from '../credentials.ts';
-import { CellFanOut, type ClientContext, createStrictClient } from './fan-out.ts';
+import { CellFanOut, type ClientContext, createStrictClient, listGoneCellGaps } from './fan-out.ts';
 import { createFederatedChanges } from './federated-changes.ts';
 import { federatedEventRoutes } from './federated-events.ts';
 import { federatedMetricRoutes } from './federated-metrics.ts';
@@ -46,6 +46,8 @@ export async function federatedRoutes(server: FastifyInstance, options: Federate
     // The principal identifies the request, so it must not be an object that the authorizer reuses.
     request.principal = { ...request.principal };
     clients.set(request.principal, createClientContext(request, reply, options.getCredentials(request)));
+    // This also covers the routes that report no freshness, such as event streams, and "not found".
+    markGaps(reply, listGoneCellGaps(options));
   });
   server.addHook('onSend', async (request, reply) => {
     // Log indexes are not comparable across cells, so the response has no applied index.

@@ -8,14 +8,13 @@
  * log.
  */
 import type { ArchiveScanEstimate } from '../../common/api-types.ts';
-import { type GapFields, parseGapFields } from '../../common/gap-encoding.ts';
+import { parseGapFields } from '../../common/gap-encoding.ts';
 import { type Gap, hasGap, isPermanentGap, mergeGaps, selectGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
-import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { Semaphore } from '../../platform/semaphore.ts';
-import { Sleeper } from '../../platform/timers.ts';
+import type { MemoryBudget } from '../../query/keys/memory-budget.ts';
 import type { AgentUsage, UsageRequest } from '../../query/analysis/agent-usage.ts';
 import {
   type TraceComparison,
@@ -23,10 +22,9 @@ import {
   compareTraces,
 } from '../../query/analysis/compare-traces.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
+import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 import { createReadView, type TraceIdPage } from '../../query/read-view.ts';
-import type { TimeSteps } from '../../query/scan/time-steps.ts';
 import type { SpanSlice } from '../../query/scan/span-slice.ts';
 import { type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
 import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.ts';
@@ -42,15 +40,7 @@ import {
   type SearchContinuation,
 } from '../../service/page-token.ts';
 import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
-import { createNodeBehindError } from '../../service/read-views.ts';
-import {
-  sampleHistogram,
-  type TraceStream,
-  markArchived,
-  prependResult,
-  type SampledHistogram,
-  type SearchPageRequest,
-} from '../../service/searches.ts';
+import { type TraceStream, markArchived, prependResult, type SearchPageRequest } from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { MemberStatus } from '../member.ts';
 import {
@@ -68,11 +58,12 @@ import { selectPlaceholderSpans } from './split-records.ts';
 import { readAllPages, addCellToGaps } from './trace-pages.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
 import { toQueryLanguageCondition } from './cell-conditions.ts';
+import type { ApiResponse } from '../../api/v1/client-types.ts';
+import { getAppliedIndex, retryWhileBehind } from './cell-lag.ts';
+import { FederatedJoinSource } from './federated-join.ts';
 
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
 const firstPageSize = 20;
-const maxLagAttempts = 10;
-const lagRetryMs = 100;
 const requireArchiveOptions = { headers: { [requireArchiveHeader]: '1' } };
 
 type NodeSearches = TraceReadApi['searches'];
@@ -80,14 +71,7 @@ type NodeSearches = TraceReadApi['searches'];
 /** The last visible log index, keyed by cell. */
 type Snapshot = Map<string, LogIndex>;
 
-/** The fields of a `GET /api/v1/traces` page that the gateway uses. */
-interface CellPage extends GapFields {
-  readonly traces: readonly { readonly traceId: string; readonly rankNs: string; readonly archived?: boolean }[];
-  /** The time, in nanoseconds, down to which the cell has searched. */
-  readonly searchedTo: string | null;
-  readonly next: string | null;
-  readonly patternBytes?: number;
-}
+type CellPage = ApiResponse<'searchTraces'>;
 
 /** What a search collects from the cells besides traces. */
 interface SearchState {
@@ -104,9 +88,10 @@ interface SearchState {
 
 export interface FederatedSearchOptions extends FanOutOptions {
   readonly codec: Codec;
-  readonly executor: Executor;
+  readonly executor: Pick<Executor, 'run'>;
   /** Limits the number of concurrent searches. */
   readonly searchSemaphore: Semaphore;
+  readonly memoryBudget: MemoryBudget;
 }
 
 export class FederatedSearchService implements NodeSearches {
@@ -173,18 +158,6 @@ export class FederatedSearchService implements NodeSearches {
     );
   }
 
-  computeHistogram(
-    query: TraceCondition,
-    steps: TimeSteps,
-    consistency: Consistency | null,
-  ): Promise<SampledHistogram & Freshness> {
-    return this.withSearchView(
-      limits.sampleMs,
-      consistency,
-      withRangeGaps(steps.time, (options) => sampleHistogram(query, steps, options)),
-    );
-  }
-
   aggregateUsage(request: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
     return computeFederatedUsage(request, consistency, this.#options, this);
   }
@@ -206,24 +179,31 @@ export class FederatedSearchService implements NodeSearches {
     consistency: Consistency | null,
     run: (options: SearchOptions) => Promise<Result>,
   ): Promise<Result & Freshness> {
-    const { clock, searchSemaphore } = this.#options;
     const fanOut = new CellFanOut(this.#options, consistency);
-    const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs, fanOut.permitOwner);
+    const release = await this.#acquirePermit(fanOut);
     // Raise the time budget. Each trace costs a request to every cell, so the budget that suffices on a node would
     // often yield an empty sample.
     const budgetMs = Math.max(workMs, limits.searchStreamMs);
     const state = { snapshot: new Map(), gaps: [], archivedTraceIds: null };
+    const memory = this.#options.memoryBudget.open();
     try {
-      const result = await run(this.#createSearchOptions(fanOut, budgetMs, state));
+      const result = await run({ ...this.#createSearchOptions(fanOut, budgetMs, state), memory });
       return withFreshness<Result>(result, fanOut.freshness);
     } finally {
+      memory.release();
       fanOut.release();
       release();
     }
   }
 
+  /** A long query has the permits of its scheduler instead. */
+  async #acquirePermit({ permitOwner }: CellFanOut): Promise<() => void> {
+    const { clock, searchSemaphore, cellQueries } = this.#options;
+    if (cellQueries !== undefined) return () => undefined;
+    return searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs, permitOwner);
+  }
+
   async *#search(request: SearchPageRequest, fanOut: CellFanOut): TraceStream {
-    const { clock, searchSemaphore } = this.#options;
     const continuation = decodeFederatedToken(request);
     const state: SearchState = {
       snapshot: new Map(continuation?.snapshot),
@@ -232,7 +212,8 @@ export class FederatedSearchService implements NodeSearches {
       archivedTraceIds: request.archive === undefined ? null : new Set(),
     };
     const time = continuation?.time ?? request.time;
-    const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs, fanOut.permitOwner);
+    const release = await this.#acquirePermit(fanOut);
+    const memory = this.#options.memoryBudget.open();
     try {
       const { traces } = request.query;
       const options = this.#createSearchOptions(
@@ -243,14 +224,15 @@ export class FederatedSearchService implements NodeSearches {
       );
       const results = search(
         { traces, time, limit: request.limit, after: continuation?.position ?? null },
-        { ...options, ...(request.visit && { visit: request.visit }) },
+        { ...options, memory, ...(request.visit && { visit: request.visit }) },
       );
       const { next, ...progress } = yield* markArchived(results, state.archivedTraceIds ?? new Set());
       const end = { ...progress, patternBytes: state.patternBytes };
-      if (next === null) return { ...end, next, gaps: state.gaps };
+      if (next === null) return { ...end, next, gaps: options.findRangeGaps?.(time) ?? [] };
       const token = encodePageToken(request.query, { snapshot: emptyReadSnapshot, time, position: next });
       return { ...end, next: encodeFederatedToken(token, state.snapshot), gaps: selectGaps(state.gaps, 'faulty-file') };
     } finally {
+      memory.release();
       fanOut.release();
       release();
     }
@@ -264,15 +246,20 @@ export class FederatedSearchService implements NodeSearches {
     isPartialTraceAllowed = false,
   ): SearchOptions {
     const { clock, codec, executor } = this.#options;
-    const toDeadlineMs = (ms: number): number => clock.monotonicMs() + Math.min(ms, limits.readDeadlineMs);
+    const query = this.#options.cellQueries?.query;
+    const toDeadlineMs = (ms: number): number =>
+      query?.deadlineMs ?? clock.monotonicMs() + Math.min(ms, limits.readDeadlineMs);
+    const join = new FederatedJoinSource(fanOut, state.snapshot, { executor, visibility: this.#visibility });
     const view = createReadView({
       clock,
       codec,
       executor,
       visibility: this.#visibility,
       logs: [],
+      progress: query?.progress,
       deadlineMs: toDeadlineMs(workMs),
       remote: {
+        join: state.archivedTraceIds === null ? join : undefined,
         finders: fanOut.cellNames.map(
           (cell) => (spans, time) => findCandidatesInCell(cell, { spans, time }, fanOut, state),
         ),
@@ -295,7 +282,7 @@ export class FederatedSearchService implements NodeSearches {
     return {
       ...view,
       emptyPageDeadlineMs: toDeadlineMs(limits.searchStreamMs),
-      findRangeGaps: () => state.gaps,
+      findRangeGaps: (time) => mergeGaps(state.gaps, join.findRangeGaps(time)),
     };
   }
 }
@@ -359,22 +346,6 @@ async function* findCandidatesInCell(
     };
     if (next === null) return;
     after = next;
-  }
-}
-
-const getAppliedIndex = ({ headers }: CellResponse): LogIndex => asIndex(Number(headers['quorate-applied-index']));
-
-/** A stale read can reach a lagging node, which would omit candidates. Rejects with `not-ready` if the lag persists. */
-async function retryWhileBehind(
-  fetchResponse: () => Promise<CellResponse | null>,
-  minIndex: number,
-  clock: Clock,
-): Promise<CellResponse | null> {
-  for (let attempt = 1; ; attempt += 1) {
-    const response = await fetchResponse();
-    if (response === null || minIndex === 0 || getAppliedIndex(response) >= minIndex) return response;
-    if (attempt === maxLagAttempts) throw createNodeBehindError();
-    await new Sleeper(clock).sleep(lagRetryMs);
   }
 }
 

@@ -3,18 +3,18 @@ import { createBugError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { canBePathParameter } from '../../common/path-parameters.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
-import { type AttributeNameList, mergeAttributeNames } from '../../query/aggregate/attribute-names.ts';
-import { attributeValueAggregation, type AttributeValueList } from '../../query/aggregate/attribute-values.ts';
+import { type AttributeNameList, mergeAttributeNames } from '../../query/statistics/attribute-names.ts';
+import { attributeValueAggregation, type AttributeValueList } from '../../query/statistics/attribute-values.ts';
 import {
   createOperationGrouping,
   type CallRatesResult,
   type Grouping,
   callRateAggregation,
-} from '../../query/aggregate/call-rates.ts';
-import { groupAggregation, type SpanGroupsResult } from '../../query/aggregate/grouped-spans.ts';
-import { type ConditionList, mergeConditions } from '../../query/aggregate/suggestions.ts';
-import { histogramAggregation, type HistogramResult } from '../../query/aggregate/span-histogram.ts';
-import { baselineAggregation, type BaselinesResult } from '../../query/aggregate/baselines.ts';
+} from '../../query/statistics/call-rates.ts';
+import { groupAggregation, type SpanGroupsResult } from '../../query/statistics/grouped-spans.ts';
+import { type ConditionList, mergeConditions } from '../../query/statistics/suggestions.ts';
+import { histogramAggregation, type HistogramResult } from '../../query/statistics/span-histogram.ts';
+import { baselineAggregation, type BaselinesResult } from '../../query/statistics/baselines.ts';
 import type { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
 import {
   type SampledCallGraph,
@@ -24,7 +24,7 @@ import {
 import { CallGraphBuilder } from '../../query/analysis/call-graph.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import { formatGroupKey } from '../../query/language/group-key.ts';
+import { formatGroupKey, selectKeyRecords } from '../../query/language/group-key.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import {
   createSingleStep,
@@ -39,6 +39,7 @@ import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import {
   CellFanOut,
+  closedRangeParameter,
   formatNsParameter,
   formatRangeParameters,
   getClientCacheKey,
@@ -47,11 +48,12 @@ import {
 import type { FederatedSearchService } from './federated-searches.ts';
 import { type MeasureOptions, tabulateCells } from './federated-measures.ts';
 import { hasGap } from '../../common/gaps.ts';
-import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
-import { hasAttribute, toRecordCondition } from '../../query/language/record-condition.ts';
+import { toRecordCondition } from '../../query/language/record-condition.ts';
 import { relaxRecordTests } from './duplicate-spans.ts';
 import { withSplitRecordGaps } from './unjoined-traces.ts';
+import { computeTraceHistogram, groupTraceSpans } from '../../service/trace-statistics.ts';
 
 /** Up to these sizes, the service map is built from complete traces, so it includes the calls that cross cells. */
 const maxExactMapSpans = 5_000;
@@ -125,8 +127,9 @@ export function createFederatedStatistics(
         ),
       ),
     groupSpans: (consistency, request, query) => {
+      if (!hasOnlySpanConditions(query)) return groupTraceSpans(searches, consistency, request, query);
       const { key, steps } = request;
-      const visitedRecords = 'attribute' in key ? hasAttribute(key.attribute) : undefined;
+      const visitedRecords = selectKeyRecords([key]);
       return runCount(consistency, { query, steps, visitedRecords }, async (fanOut) => {
         const q = formatQuery({ traces: query, lastMs: null });
         const parameters = { q, by: formatGroupKey(key), limit: limits.statisticsSeriesMax };
@@ -152,7 +155,9 @@ export function createFederatedStatistics(
       );
     },
     computeHistogram: (consistency, steps, query) =>
-      runCount(consistency, { query, steps }, (fanOut) => fetchHistogram(fanOut, steps, query)),
+      hasOnlySpanConditions(query)
+        ? runCount(consistency, { query, steps }, (fanOut) => fetchHistogram(fanOut, steps, query))
+        : computeTraceHistogram(searches, consistency, steps, query),
   };
 
   return statistics;
@@ -185,7 +190,10 @@ export function createFederatedStatistics(
     time: TimeRangeNs,
   ): Promise<SampledCallGraph> {
     const range = formatRangeParameters(time);
-    const responses = await fanOut.fetchJson<SampledCallGraph>('/api/v1/map', range, { addresses: 'false' });
+    const responses = await fanOut.fetchJson<SampledCallGraph>('/api/v1/map', range, {
+      addresses: 'false',
+      ...closedRangeParameter,
+    });
     const { firstMs } = mergeCallGraphs(responses, 1);
     if (responses.length > 1 && countSpans(responses) <= maxExactMapSpans) {
       const callGraph = new CallGraphBuilder(options.visibility, time);
@@ -264,15 +272,16 @@ const toRangeParameters = ({ fromMs, toMs }: TimeRangeMs): CellParameters => ({
 
 /**
  * Like `CellFanOut.fetchJson`, but gives all cells identical steps and an identical time range, to the nanosecond.
- * `newParameters` are those that older nodes may reject.
+ * `recentParameters` are those that older nodes may reject.
  */
 function fetchForSteps<Body>(
   fanOut: CellFanOut,
   path: string,
   { time, fromMs, stepMs }: TimeSteps,
   parameters: CellParameters = {},
-  newParameters: CellParameters = {},
+  recentParameters: CellParameters = {},
 ): Promise<Body[]> {
+  const newParameters = { ...recentParameters, ...closedRangeParameter };
   const { from, to } = formatRangeParameters(time);
   const stepParameters = { ...parameters, from, to, step: stepMs };
   if (createStepsWithin(time, stepMs).fromMs === fromMs) return fanOut.fetchJson(path, stepParameters, newParameters);

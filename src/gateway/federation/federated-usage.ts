@@ -30,13 +30,14 @@ import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import {
   CellFanOut,
+  closedRangeParameter,
   type CellParameters,
   type FanOutOptions,
   formatNsParameter,
   formatRangeParameters,
   parseJsonBody,
 } from './fan-out.ts';
-import { findUnjoinedTraces, idsPerSearch, type SearchPage } from './unjoined-traces.ts';
+import { computeSplitSearchDeadlineMs, findUnjoinedTraces, idsPerSearch, type SearchPage } from './unjoined-traces.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 
 const traceConcurrency = 16;
@@ -64,7 +65,7 @@ export async function computeFederatedUsage(
   return CellFanOut.run(options, consistency, async (fanOut) => {
     // Releases before 0.7.0 reject unknown parameters.
     const fetchUsage = (newParameters: CellParameters): Promise<UsageResponse[]> =>
-      fanOut.fetchJson('/api/v1/usage', parameters, newParameters);
+      fanOut.fetchJson('/api/v1/usage', parameters, { ...newParameters, ...closedRangeParameter });
     const hasSeveralCells = fanOut.cellNames.length > 1;
     const visitedRecords = (calls.traces && toRecordCondition(calls.traces, { includesNegated: true })) ?? undefined;
     const [firstResponses, unjoinedIds] = await Promise.all([
@@ -77,7 +78,7 @@ export async function computeFederatedUsage(
       ),
     ]);
     let responses = firstResponses;
-    const splitIds = hasSeveralCells ? await findSplitTraces(responses, unjoinedIds, fanOut) : [];
+    const splitIds = hasSeveralCells ? await findSplitTraces(responses, unjoinedIds, fanOut, options) : [];
     const accumulator = new UsageAccumulator(steps.count);
     let isApproximate = splitIds === null;
     if (splitIds === null) {
@@ -117,6 +118,7 @@ async function findSplitTraces(
   responses: readonly UsageResponse[],
   unjoinedIds: readonly string[] | null,
   fanOut: CellFanOut,
+  options: FanOutOptions,
 ): Promise<string[] | null> {
   const lists = responses.flatMap(({ sources }) => sources ?? []);
   const { cellNames } = fanOut;
@@ -133,7 +135,7 @@ async function findSplitTraces(
     )
       for (const { traceId } of group) splitIds.add(traceId);
 
-  const deadlineMs = fanOut.clock.monotonicMs() + limits.searchStreamMs;
+  const deadlineMs = computeSplitSearchDeadlineMs(options);
   const searchCell = async (cell: string, index: number): Promise<boolean> => {
     const ids = [...seenIds.difference(new Set(lists[index]?.traceIds))];
     for (let offset = 0; offset < ids.length; offset += idsPerSearch) {
@@ -177,11 +179,12 @@ function countTraces(traceIds: readonly string[], request: UsageRequest, view: S
   );
 }
 
-/** Counts once to find the models, and again if the cells have prices for them. */
-async function countAtCellPrices(
+/** Counts once to find the models, and again if the cells have prices for them. `discard` frees the first result. */
+export async function countAtCellPrices<Result>(
   fanOut: CellFanOut,
-  count: (estimateCost: CallCostEstimator) => Promise<AgentUsage>,
-): Promise<AgentUsage> {
+  count: (estimateCost: CallCostEstimator) => Promise<Result>,
+  discard?: (result: Result) => void,
+): Promise<Result> {
   const toKey = ({ provider, model }: BilledCall): string => JSON.stringify([provider, model]);
   const models = new Map<string, CellParameters>();
   const unpricedUsage = await count((call) => {
@@ -196,6 +199,7 @@ async function countAtCellPrices(
     if (rates !== null) ratesByModel.set(key, rates);
   }
   if (ratesByModel.size === 0) return unpricedUsage;
+  discard?.(unpricedUsage);
   return count((call) => {
     const rates = ratesByModel.get(toKey(call));
     return rates === undefined ? null : computeCost(rates, call);

@@ -4,7 +4,7 @@
  */
 import type { Gap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
-import type { HistogramResult } from '../../query/aggregate/span-histogram.ts';
+import type { HistogramResult } from '../../query/statistics/span-histogram.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { hasAttribute, toRecordCondition } from '../../query/language/record-condition.ts';
 import { type TimeRangeNs, toRecordTimeRange } from '../../query/time-range.ts';
@@ -13,6 +13,7 @@ import { formatCondition, isExpressible, toQueryLanguageCondition } from './cell
 import { canDuplicatesChangeMatches } from './duplicate-spans.ts';
 import { CellFanOut, type FanOutOptions, formatRangeParameters, isBadRequest, parseJsonBody } from './fan-out.ts';
 import { selectPlaceholderSpans } from './split-records.ts';
+import type { ApiResponse } from '../../api/v1/client-types.ts';
 
 export interface CountedSpans {
   readonly condition: SpanCondition;
@@ -21,15 +22,18 @@ export interface CountedSpans {
   readonly visitedRecords?: SpanCondition | undefined;
 }
 
-export interface SearchPage {
-  readonly traces: readonly { readonly traceId: string; readonly startNs: string; readonly durationNs: string }[];
-  readonly next: string | null;
-}
+export type SearchPage = Pick<ApiResponse<'searchTraces'>, 'traces' | 'next'>;
 
 /** The IDs must fit in a query. */
 export const idsPerSearch = 150;
 
 const allOf = (...operands: SpanCondition[]): SpanCondition => ({ kind: 'and', operands });
+
+/** Returns when a search for split traces gives up. A long query searches until only the time for one more page is left. */
+export function computeSplitSearchDeadlineMs({ clock, cellQueries }: FanOutOptions): number {
+  const longDeadlineMs = (cellQueries?.query.deadlineMs ?? -Infinity) - limits.searchStreamMs;
+  return Math.max(clock.monotonicMs() + limits.searchStreamMs, longDeadlineMs);
+}
 
 /** Adds the gap `split-records` to the result of an aggregation, unless the cells can join all relevant records. */
 export async function withSplitRecordGaps<Result extends Freshness>(
@@ -58,7 +62,7 @@ export async function findUnjoinedTraces(
   const records = toQueryLanguageCondition(recordCondition);
   // A fan-out of its own, because expiry in the wider range of the records is not a gap of the aggregation.
   const fanOut = new CellFanOut(options, consistency);
-  const deadlineMs = options.clock.monotonicMs() + limits.searchStreamMs;
+  const deadlineMs = computeSplitSearchDeadlineMs(options);
   const traceIds = new Set<string>();
   let isComplete = true;
 
@@ -92,7 +96,7 @@ export async function findUnjoinedTraces(
   }
 
   async function mayHaveCopies(cell: string, spans: SpanCondition): Promise<boolean> {
-    const parameters = { q: formatCondition(spans), ...formatRangeParameters(time) };
+    const parameters = { q: formatCondition(spans), ...formatRangeParameters({ ...time, toNs: time.toNs + 1n }) };
     const response = await fanOut.fetchFromCell(cell, '/api/v1/traces/histogram', parameters);
     if (response === null) return false;
     const { counted, searchedTo } = parseJsonBody(response) as HistogramResult;

@@ -21,6 +21,7 @@ export interface Turn extends Omit<TraceSteps, 'steps'> {
 
 /** The response of `GET /api/v1/turns`, oldest turn first. */
 export interface TurnsResponse {
+  readonly gaps?: readonly string[];
   readonly turns: readonly (TraceOverview & Turn)[];
   /** The `after` parameter for the next page. Null on the last page. */
   readonly next: string | null;

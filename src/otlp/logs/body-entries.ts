@@ -3,12 +3,11 @@
  * (`user.id`), and its path from the body (`log.body.user.id`). Arrays add nothing to a path.
  */
 import { decodeLatin1, readFields, readFieldValues } from '../encoded-fields.ts';
+import { mapTag } from '../map-entries.ts';
 import { arrayTag, elementTag, keyTag, valueTag } from '../span-tags.ts';
 import type { AttributeValue } from '../read-trace.ts';
 import { bodyKey } from './stored-record.ts';
 
-/** `kvlist_value` of AnyValue. */
-const mapTag = 0x32;
 const bodyPrefix = `${bodyKey}.`;
 
 /** `listChildren` returns the entries of the maps in a value. A null name selects all entries. */

@@ -153,6 +153,12 @@ export class RecordJoiner {
     return joined;
   }
 
+  /** Prepares for another pass over the same spans, which would otherwise appear to share their IDs. */
+  rewind(): void {
+    this.#repeatedBytes = 0;
+    for (const entry of this.#recordsBySpan.values()) entry.hasSpan = false;
+  }
+
   #append(scope: Scope, storedSpan: Uint8Array, records: readonly StoredRecord[]): JoinedSpan {
     const writer = readWriter(scope);
     const events = records.map((record) => this.#encodeEvent(record, writer));

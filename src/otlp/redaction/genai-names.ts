@@ -111,7 +111,8 @@ export const identifierNames: readonly string[] = [
   // General conventions, for errors and the service map.
   ...addressKeys,
   ...['error.type', 'exception.type'],
-  ...['http.request.method', 'http.method', 'http.route', 'rpc.system', 'rpc.method'],
+  ...['http.request.method', 'http.method', 'http.route'],
+  ...['rpc.system', 'rpc.system.name', 'rpc.method', 'rpc.status_code', 'rpc.response.status_code'],
   ...['db.system', 'db.system.name', 'messaging.system'],
   // Zipkin has no fields for the scope and status, so it sends them as tags.
   ...['otel.scope.name', 'otel.scope.version', 'otel.library.name', 'otel.library.version', 'otel.status_code'],

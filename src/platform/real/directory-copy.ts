@@ -8,6 +8,7 @@ import { basename, dirname, join } from 'node:path';
 import { DiskError } from '../disk-error.ts';
 import { trashSuffix } from './trash.ts';
 import { openLevel } from './key-value.ts';
+import { privateDirectoryMode } from './private-files.ts';
 import { toDiskError, ignoreNotFound } from './system-error.ts';
 
 export interface DirectoryCopy {
@@ -77,7 +78,7 @@ async function createCopyDirectory(dataDir: string): Promise<string> {
     if (path !== null) return path;
   }
   const path = join(dataDir, `verify-${process.pid}${trashSuffix}`);
-  await mkdir(path);
+  await mkdir(path, { mode: privateDirectoryMode });
   return path;
 }
 

@@ -38,7 +38,11 @@ export class RealDisk implements Disk {
 
   openKeyValue(name: string): Promise<KeyValueStore> {
     const options = name === 'log' || name.startsWith('log-') ? chooseLogOptions() : defaultOptions;
-    return openLevel(join(this.#dataDir, name), { ...options, dataDir: this.#dataDir });
+    return openLevel(join(this.#dataDir, name), {
+      ...options,
+      growsTables: name === 'log-packs',
+      dataDir: this.#dataDir,
+    });
   }
 
   destroyKeyValue(name: string): Promise<void> {

@@ -13,6 +13,7 @@ import { recordDiskRead, recordDiskWrite } from './heap-growth.ts';
 import { truncateInfoLog } from './leveldb-info-log.ts';
 import { type LockHolder, replaceLock } from './leveldb-lock.ts';
 import { LevelScheduler } from './leveldb-scheduler.ts';
+import { createDataSubdirectory } from './private-files.ts';
 import { toDiskError, withDiskErrors } from './system-error.ts';
 
 export interface LevelOptions {
@@ -20,6 +21,8 @@ export interface LevelOptions {
   readonly compression: boolean;
   /** The memtable size. A store uses about 2 to 5 times this much memory, and has one file per memtable of data. */
   readonly writeBufferBytes: number;
+  /** Whether tables become larger as the store grows (see `chooseTableBytes`). */
+  readonly growsTables?: boolean;
   /** The data directory, for error messages. */
   readonly dataDir: string;
   /** The MANIFEST is rewritten once it has doubled and exceeds this size. Defaults to 1 MiB. */
@@ -39,11 +42,15 @@ type CompactableLevel = Level<Uint8Array, Uint8Array> & {
 export async function openLevel(path: string, options: LevelOptions): Promise<KeyValueStore> {
   // Check before constructing `Level`, which opens the store automatically in the next turn.
   await assertValidCurrentFile(path, options.dataDir);
+  const maxFileSize = await readTableBytes(path, options);
+  // LevelDB would make the directory readable for everyone.
+  await withDiskErrors(options.dataDir, () => createDataSubdirectory(path));
   const store = new Level<Uint8Array, Uint8Array>(path, {
     keyEncoding: 'view',
     valueEncoding: 'view',
     compression: options.compression,
     writeBufferSize: options.writeBufferBytes,
+    maxFileSize,
   }) as CompactableLevel;
   try {
     await store.open();
@@ -51,6 +58,20 @@ export async function openLevel(path: string, options: LevelOptions): Promise<Ke
     throw toDiskError(error, options.dataDir);
   }
   return new LevelKeyValueStore(store, options, await readManifestBytes(path));
+}
+
+/**
+ * Returns the size of new tables in a store that has `tableCount` of them. Every compaction goes through the list of all
+ * tables, but erasing a value rewrites its whole table at several levels. Tables therefore grow from LevelDB's default
+ * to 16 MiB only once their number matters.
+ */
+export const chooseTableBytes = (tableCount: number): number =>
+  MiB * 2 ** Math.min(4, Math.max(1, Math.floor(tableCount / 4_096)));
+
+/** A store chooses this whenever it is opened, which includes each rewrite of its MANIFEST. */
+async function readTableBytes(path: string, { growsTables = false }: LevelOptions): Promise<number> {
+  const files = growsTables ? await readdir(path).catch((): string[] => []) : [];
+  return chooseTableBytes(files.filter((file) => file.endsWith('.ldb')).length);
 }
 
 /** Resolves with 0 if the size cannot be read. */
@@ -83,6 +104,7 @@ interface Compaction extends Pick<KeyValueRange, 'gte' | 'lt'> {
 
 class LevelKeyValueStore implements KeyValueStore {
   readonly #store: CompactableLevel;
+  readonly #options: LevelOptions;
   readonly #dataDir: string;
   readonly #scheduler = new LevelScheduler();
   /** LevelDB reports a failed compaction only to later writes, so these may have failed. */
@@ -96,7 +118,9 @@ class LevelKeyValueStore implements KeyValueStore {
   #manifestBytesAtOpen: number;
   #isManifestTooLarge = false;
 
-  constructor(store: CompactableLevel, { dataDir, manifestBytesMin = MiB }: LevelOptions, manifestBytes: number) {
+  constructor(store: CompactableLevel, options: LevelOptions, manifestBytes: number) {
+    const { dataDir, manifestBytesMin = MiB } = options;
+    this.#options = options;
     this.#manifestBytesMin = manifestBytesMin;
     this.#manifestBytesAtOpen = manifestBytes;
     this.#store = store;
@@ -168,9 +192,10 @@ class LevelKeyValueStore implements KeyValueStore {
   async #reopen(lockHolder: LockHolder): Promise<void> {
     const previousHolder = this.#lockHolder;
     this.#lockHolder = lockHolder;
+    const maxFileSize = await readTableBytes(this.#store.location, this.#options);
     await this.#store.close();
     await previousHolder?.close();
-    await this.#store.open({ createIfMissing: false });
+    await this.#store.open({ createIfMissing: false, maxFileSize });
     this.#manifestBytesAtOpen = await readManifestBytes(this.#store.location);
   }
 

@@ -2,9 +2,10 @@
  * Populates a new data directory by building its contents in a subdirectory and then moving them up. If that is
  * interrupted, the next call or node start deletes the subdirectory.
  */
-import { mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DiskError } from '../disk-error.ts';
+import { createDataSubdirectory, createPrivateDirectory } from './private-files.ts';
 import { trashSuffix } from './trash.ts';
 import { syncDirectory } from './slot-file.ts';
 import { withDiskErrors } from './system-error.ts';
@@ -19,12 +20,12 @@ export async function withNewDirectory<Result>(
 ): Promise<Result> {
   const stagingPath = join(dataDir, `new${trashSuffix}`);
   await withDiskErrors(dataDir, async () => {
-    await mkdir(dataDir, { recursive: true });
+    await createPrivateDirectory(dataDir);
     const existing = (await readdir(dataDir)).find((name) => name !== lostAndFound && !name.endsWith(trashSuffix));
     if (existing !== undefined)
       throw new DiskError('io', `${dataDir} is not empty (it contains ${existing}): set --data to an empty directory`);
     await rm(stagingPath, { recursive: true, force: true });
-    await mkdir(stagingPath);
+    await createDataSubdirectory(stagingPath);
   });
   try {
     const result = await work(stagingPath);

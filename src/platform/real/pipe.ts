@@ -9,6 +9,7 @@ import { KiB } from '../../common/units.ts';
 import { unresolvedNameMessage, allInterfaces, isIpLiteral } from '../hosts.ts';
 import type { Address, Pipe, PipeListener, PipeNetwork, TlsIdentity } from '../pipe.ts';
 import { DnsCache } from './dns-cache.ts';
+import { toListenOptions } from './listen-options.ts';
 import type { PeerTls } from './peer-tls.ts';
 
 /** Chunks up to this total size are concatenated, which is cheaper than writing them individually. */
@@ -94,8 +95,7 @@ function listenOn(address: Address, onSocket: (socket: Socket) => void): Promise
   return new Promise((resolve, reject) => {
     const server = createServer({ noDelay: true }, (socket) => onSocket(socket));
     server.once('error', reject);
-    // Without a host, Node.js binds `::`, or 0.0.0.0 on a machine without IPv6.
-    server.listen({ port: address.port, ...(address.host === allInterfaces ? {} : { host: address.host }) }, () => {
+    server.listen(toListenOptions(address), () => {
       server.removeListener('error', reject);
       // A failed accept, such as EMFILE, must not stop the node. The peer will retry.
       server.on('error', () => {});

@@ -10,6 +10,7 @@ import { createContentionDetector } from './cpu-contention.ts';
 import { RealDisk } from './disk.ts';
 import { realEventLoopMeter } from './event-loop-meter.ts';
 import { openRealExecutor } from './executor.ts';
+import { privateDirectoryMode } from './private-files.ts';
 import { realRandom } from './random.ts';
 import { toDiskError } from './system-error.ts';
 
@@ -40,11 +41,11 @@ export async function openRealPlatform(options: { readonly dataDir: string }): P
  * Creates one level at a time, because a recursive `mkdir` hangs below a directory that cannot have entries, such as
  * /proc. Tolerates another process creating the same levels concurrently.
  */
-async function makeDirectory(path: string): Promise<void> {
+async function makeDirectory(path: string, mode = 0o777): Promise<void> {
   const parent = dirname(path);
   for (let isRetry = false; ; isRetry = true) {
     try {
-      await mkdir(path);
+      await mkdir(path, { mode });
       return;
     } catch (error) {
       const code = error instanceof Error && 'code' in error ? error.code : undefined;
@@ -59,7 +60,7 @@ async function ensureWritable(dataDir: string): Promise<void> {
   const probePath = join(dataDir, `probe-${process.pid}`);
   let isCreated = false;
   try {
-    await makeDirectory(dataDir);
+    await makeDirectory(dataDir, privateDirectoryMode);
     isCreated = true;
     const handle = await open(probePath, 'w');
     try {

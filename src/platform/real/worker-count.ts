@@ -1,8 +1,7 @@
 /** Chooses the default number of worker threads. */
-import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { join } from 'node:path';
 import { MiB } from '../../common/units.ts';
+import { listCgroupDirectories, readCgroupFile, systemCgroupPaths } from './cgroups.ts';
 
 /** One main thread cannot keep more workers busy. */
 const maxDefaultWorkers = 16;
@@ -14,16 +13,12 @@ export const computeWorkerCount = (cores: number, memoryBytes: number): number =
   Math.max(1, Math.min(maxDefaultWorkers, Math.ceil(cores) - 1, Math.floor(memoryBytes / memoryBytesPerWorker)));
 
 /** Returns the cores that this process may use, which is a fraction under some cgroup quotas. */
-export function readAvailableCores(cgroupRoot = '/sys/fs/cgroup', machineCores = availableParallelism()): number {
-  const read = (file: string): string[] | null => {
-    try {
-      return readFileSync(join(cgroupRoot, file), 'latin1').split(' ');
-    } catch {
-      return null;
-    }
-  };
+export function readAvailableCores(paths = systemCgroupPaths, machineCores = availableParallelism()): number {
+  const quotas = listCgroupDirectories('cpu', paths).map((directory) => {
+    const read = (file: string): string => readCgroupFile(directory, file);
+    const [quota, period] = (read('cpu.max') || `${read('cpu.cfs_quota_us')} ${read('cpu.cfs_period_us')}`).split(' ');
+    return Number(quota) / Number(period);
+  });
   // An unlimited quota is `max` in cgroup v2, and -1 in v1.
-  const [quota, period] = read('cpu.max') ?? [read('cpu/cpu.cfs_quota_us'), read('cpu/cpu.cfs_period_us')].flat();
-  const cores = Number(quota) / Number(period);
-  return cores > 0 ? Math.min(cores, machineCores) : machineCores;
+  return Math.min(machineCores, ...quotas.filter((cores) => cores > 0));
 }

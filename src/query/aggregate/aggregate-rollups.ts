@@ -2,9 +2,10 @@
  * Aggregates spans from the rollups of the index, and scans only what they cannot provide: minutes that lie partly in
  * the time range, services whose names are too long for labels, and windows that still have deleted traces.
  *
- * Rollups include resent spans twice, so the result has bounds if it contains any (rule S7 in docs/protocol.md).
+ * Rollups include resent spans twice, so their marked copies are subtracted (see rollup-copies.ts).
  */
-import { nsPerMinute, nsPerUsNumber } from '../../common/units.ts';
+import { nsPerMinute, nsPerMs, nsPerUsNumber } from '../../common/units.ts';
+import type { SpanTimes } from '../../store/blocks/block-summary.ts';
 import type { Rollup, Rollups } from '../../store/blocks/rollups.ts';
 import { sumCounts } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
@@ -12,30 +13,28 @@ import { RollupFilter } from '../filter/rollup-filter.ts';
 import { longServiceCondition } from '../language/long-service.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
-import type { CandidateBlock } from '../scan/candidate-blocks.ts';
 import { getRollupSource, visitRollups } from '../scan/rollups.ts';
 import { findGridStep } from '../scan/step-grid.ts';
-import { MinuteCoverage, type TimeSteps } from '../scan/time-steps.ts';
-import { WholeHours } from '../scan/whole-hours.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import { MinuteCoverage } from '../scan/time-steps.ts';
+import { type RollupSteps, WholeHours } from '../scan/whole-hours.ts';
+import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import { AggregateScan, type Coverage, type ScanRequest } from './aggregate-scan.ts';
 import { reserveGroups } from './aggregator-sink.ts';
 import { type Aggregator, type Group, needsSpans } from './aggregator.ts';
-import { createSummary } from './cell-summarizer.ts';
+import { RollupCopies } from './rollup-copies.ts';
+import { createSummary } from './tally-summarizer.ts';
 import { roundLongestNs } from './span-labels.ts';
 
 export interface RollupRequest extends ScanRequest {
   /** The steps of the result. Hours that lie within one step are read from the hourly rollups. */
-  readonly steps?: TimeSteps | undefined;
+  readonly steps?: RollupSteps | undefined;
   /** Whether the oldest windows are left uncounted if their per-minute rollups cannot be read by the deadline. */
   readonly allowsPartialRollups?: boolean;
 }
 
 export interface RollupOutcome extends Pick<Coverage, 'uncountedWindows'> {
-  /** An upper bound on the copies among the spans that were scanned. `countRollupDuplicates` covers the others. */
-  readonly maxScannedDuplicates: number;
-  /** The windows whose rollups are in the result. */
-  readonly readWindows: readonly RollupWindow[];
+  /** An upper bound on the added spans that are copies of others. */
+  readonly maxDuplicates: number;
 }
 
 const rowsPerYield = 128;
@@ -49,6 +48,8 @@ class RollupReader {
   stoppedAfter: RollupWindow | null = null;
   #stopAtMs = Infinity;
   readonly coverage: MinuteCoverage;
+  /** Null if copies stay in the result. */
+  readonly copies: RollupCopies | null = null;
   readonly windowsAtEdges = new Set<RollupWindow>();
   readonly sourcesWithUnlabeled = new Set<object>();
   readonly #view: ReadView;
@@ -58,12 +59,15 @@ class RollupReader {
   readonly #summary = createSummary();
   readonly #stepsByMinute = new Map<number, number>();
 
-  constructor(view: ReadView, request: RollupRequest, aggregator: Aggregator<unknown>) {
+  constructor(view: ReadView, request: RollupRequest, aggregator: Aggregator<unknown>, { isDistinct = false } = {}) {
     this.coverage = new MinuteCoverage(request.grid.time);
     this.#view = view;
     this.#request = request;
     this.#aggregator = aggregator;
     this.#pruner = compilePruner(request.condition);
+    const time = this.coverage.fullyCoveredRange;
+    if (isDistinct && time.fromNs <= time.toNs)
+      this.copies = new RollupCopies(view, restrictRequest(request, time), (labels) => this.#classify(labels));
   }
 
   /** Resolves with the windows that have no rollups yet. */
@@ -71,7 +75,13 @@ class RollupReader {
     const { steps, allowsPartialRollups = false, deadlineMs } = this.#request;
     const wholeHours = steps === undefined ? null : WholeHours.fromSteps(steps);
     if (allowsPartialRollups && steps !== undefined && wholeHours === null) this.#stopAtMs = deadlineMs;
-    return visitRollups(this.#view, windows, wholeHours, (rollups, window) => this.#addBatch(rollups, window));
+    return visitRollups(
+      this.#view,
+      windows,
+      wholeHours,
+      (rollups, window) => this.#addBatch(rollups, window),
+      async (window) => this.copies?.load(window),
+    );
   }
 
   *#addBatch(rollups: Rollups, window: RollupWindow): Generator<void, boolean, void> {
@@ -133,7 +143,8 @@ class RollupReader {
     summary.longestNs = roundLongestNs(longestUs * nsPerUsNumber, buckets);
     summary.buckets = buckets;
     summary.counts = counts;
-    this.#aggregator.add(group, step, summary);
+    const distinct = this.copies?.subtractFrom(group, step, summary) ?? summary;
+    if (distinct.count > 0) this.#aggregator.add(group, step, distinct);
   }
 }
 
@@ -143,28 +154,36 @@ const restrictRequest = (request: ScanRequest, time: TimeRangeNs, condition = re
   grid: { ...request.grid, time },
 });
 
-/** Resolves with null if the rollups cannot produce the result, in which case the aggregator must be discarded. */
+/**
+ * Resolves with null if the rollups cannot produce the result, in which case the aggregator must be discarded. In a long
+ * query, that includes a result whose bounds a scan could resolve. Without `createAggregator`, the copies in the rollups
+ * are neither subtracted nor reported.
+ */
 export async function addRollups(
   view: ReadView,
   windows: readonly RollupWindow[],
   request: RollupRequest,
   aggregator: Aggregator<unknown>,
+  createAggregator?: () => Aggregator<unknown>,
 ): Promise<RollupOutcome | null> {
-  const reader = new RollupReader(view, request, aggregator);
+  if (request.traces !== undefined) return null;
+  const reader = new RollupReader(view, request, aggregator, { isDistinct: createAggregator !== undefined });
   const purgedWindows = windows.filter(({ unpurged }) => unpurged === undefined);
   const uncountedWindows: ViewWindow[] = await reader.read(purgedWindows);
   if (!reader.isSufficient) return null;
-  const { coverage, windowsAtEdges, sourcesWithUnlabeled, stoppedAfter } = reader;
+  const { coverage, copies, windowsAtEdges, sourcesWithUnlabeled, stoppedAfter } = reader;
+  const hasTimeToScan = view.progress !== undefined && view.clock.monotonicMs() < request.deadlineMs;
+  if (hasTimeToScan && copies !== null && copies.remainingCount + copies.unmarkedWindows.length > 0) return null;
   if (stoppedAfter !== null)
     for (const window of purgedWindows.splice(purgedWindows.indexOf(stoppedAfter) + 1)) uncountedWindows.push(window);
   const extraMs = stoppedAfter === null ? 0 : Math.min(edgeScanMs, (view.deadlineMs - request.deadlineMs) / 2);
   const scanRequest = { ...request, deadlineMs: request.deadlineMs + extraMs };
-  let maxScannedDuplicates = 0;
+  let maxDuplicates = 0;
   const scan = async (scanned: readonly ViewWindow[], time: TimeRangeNs, condition?: SpanCondition): Promise<void> => {
     if (scanned.length === 0) return;
     const pass = new AggregateScan(view, restrictRequest(scanRequest, time, condition), aggregator);
     for (const window of await pass.scanWindows(scanned)) uncountedWindows.push(window);
-    maxScannedDuplicates += pass.maxDuplicates;
+    maxDuplicates += pass.maxDuplicates;
   };
   for (const edge of coverage.edges) await scan([...windowsAtEdges], edge);
   await scan(
@@ -177,53 +196,49 @@ export async function addRollups(
       coverage.fullyCoveredRange,
       { kind: 'and', operands: [request.condition, longServiceCondition] },
     );
-  return { uncountedWindows, maxScannedDuplicates, readWindows: purgedWindows };
+  if (copies !== null && createAggregator !== undefined && aggregator.spanCount > 0) {
+    const wholeMinutes = restrictRequest(request, coverage.fullyCoveredRange);
+    maxDuplicates += copies.remainingCount + (await countUnmarkedCopies(view, copies, wholeMinutes, createAggregator));
+  }
+  return {
+    uncountedWindows: uncountedWindows.map(({ times }) => ({ times: clipFarRange(times, request.grid.time) })),
+    maxDuplicates,
+  };
 }
 
-/** In older blocks, and after the deadline, all possible duplicates are assumed to be in the result. */
+/** Keeps a wrong clock outside the time range from determining where the result is complete. */
+function clipFarRange(times: SpanTimes, time: TimeRangeNs): SpanTimes {
+  const boundMs = Number((getStartUpperBound(times, time) ?? time.toNs) / nsPerMs);
+  return { near: times.near, far: { min: times.far.min, max: Math.min(times.far.max, boundMs) } };
+}
+
+/** In further blocks, and after the deadline, a short query assumes that all uncertain spans are in its result. */
 const maxInspectedBlocks = 500;
 /** With more unmarked windows, any span of the result is assumed to be a possible duplicate. */
 const maxInspectedUnmarkedWindows = 32;
 
-/** Returns an upper bound on the number of resent spans among those that `addRollups` took from rollups. */
-export async function countRollupDuplicates(
+/** Returns an upper bound on the copies without marks among the spans that were taken from rollups. */
+async function countUnmarkedCopies(
   view: ReadView,
-  windows: readonly RollupWindow[],
-  request: RollupRequest,
+  { unmarkedWindows, uncertainBlocks }: RollupCopies,
+  request: ScanRequest,
   createAggregator: () => Aggregator<unknown>,
 ): Promise<number> {
-  const time = new MinuteCoverage(request.grid.time).fullyCoveredRange;
-  if (time.fromNs > time.toNs) return 0;
-  const copies = createAggregator();
-  const copyScan = new AggregateScan(view, restrictRequest(request, time), copies);
-  const uncertainScan = new AggregateScan(view, restrictRequest(request, time), createAggregator());
-  const { duplicates } = copyScan;
-  const unmarkedWindows: RollupWindow[] = [];
-  let [inspectedCount, assumedCount] = [0, 0];
-  for (const window of windows) {
-    if (window.unpurged !== undefined) continue;
-    await duplicates.load(window);
-    if (!duplicates.isMarked(window)) {
-      if (unmarkedWindows.push(window) > maxInspectedUnmarkedWindows) return Infinity;
-      continue;
+  if (unmarkedWindows.length + uncertainBlocks.size === 0) return 0;
+  if (unmarkedWindows.length > maxInspectedUnmarkedWindows) return Infinity;
+  const scan = new AggregateScan(view, request, createAggregator());
+  const maxBlocks = view.progress === undefined ? maxInspectedBlocks : Infinity;
+  let [blockCount, assumedCount] = [0, 0];
+  for (const [block, uncertainCount] of uncertainBlocks) {
+    blockCount += 1;
+    if (blockCount > maxBlocks || view.clock.monotonicMs() >= request.deadlineMs) assumedCount += uncertainCount;
+    else {
+      await scan.duplicates.load(block.window);
+      await scan.scanGroups([[block]]);
     }
-    const affected = new Set(duplicates.listAffectedBlocks(window));
-    if (affected.size === 0) continue;
-    if (inspectedCount >= maxInspectedBlocks || view.clock.monotonicMs() >= request.deadlineMs) {
-      for (const index of affected)
-        assumedCount += duplicates.countMarks({ window, index }) + duplicates.countUncertain({ window, index });
-      continue;
-    }
-    const blocks = (await copyScan.spanScan.findCandidates(window)).filter(({ index }) => affected.has(index));
-    inspectedCount += blocks.length;
-    await copyScan.scanCopies(blocks.filter((block) => duplicates.countMarks(block) > 0));
-    const isUncertain = (block: CandidateBlock): boolean => duplicates.countUncertain(block) > 0;
-    await uncertainScan.duplicates.load(window);
-    for (const block of blocks.filter(isUncertain)) await uncertainScan.scanGroups([[block]]);
   }
-  // Any span of an unmarked window can be a duplicate. Hourly rollups would include other windows too.
+  // Hourly rollups would include other windows too.
   const unmarked = createAggregator();
-  const reader = new RollupReader(view, { ...request, steps: undefined }, unmarked);
-  await reader.read(unmarkedWindows);
-  return copies.spanCount + uncertainScan.maxDuplicates + assumedCount + unmarked.spanCount;
+  await new RollupReader(view, { ...request, steps: undefined }, unmarked).read(unmarkedWindows);
+  return scan.maxDuplicates + assumedCount + unmarked.spanCount;
 }

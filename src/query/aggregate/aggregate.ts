@@ -1,13 +1,13 @@
 /**
  * Runs an aggregation in the cheapest way that gives an exact result: from rollups if they decide the condition and the
- * groups, and otherwise by a scan, which becomes a sample only if it cannot finish in time.
+ * groups, and otherwise by a scan, which omits the oldest spans if it cannot finish in time.
  *
  * A span counts in the minute of its start (rule S5 in docs/protocol.md), so a chart and a search of the same range
  * cover the same spans.
  */
 import { limits } from '../../common/limits.ts';
 import type { ReadView, RollupWindow } from '../read-view.ts';
-import { addRollups, countRollupDuplicates, type RollupRequest } from './aggregate-rollups.ts';
+import { addRollups, type RollupRequest } from './aggregate-rollups.ts';
 import { type Aggregated, AggregateScan } from './aggregate-scan.ts';
 import type { Aggregator } from './aggregator.ts';
 import { toCountBounds } from './count-bounds.ts';
@@ -17,20 +17,21 @@ export type { Aggregated };
 export interface AggregateRequest extends Omit<RollupRequest, 'deadlineMs'> {
   /** Restricts the result to one source. By default, a scan follows if the rollups cannot produce it. */
   readonly source?: 'spans';
-  /** Whether the aggregator can scale its result. If not, a scan that times out omits the oldest spans. */
-  readonly allowsSample?: boolean;
 }
 
-/** Leaves a fifth of the view's time for the partial result, because the read fails at the view's deadline. */
+/** Leaves some of the view's time for the partial result, because the read fails at the view's deadline. */
 function withDeadline(view: ReadView, request: AggregateRequest): AggregateRequest & RollupRequest {
   const nowMs = view.clock.monotonicMs();
-  const deadlineMs = nowMs + Math.min(0.8 * (view.deadlineMs - nowMs), limits.searchStreamMs);
+  const remainingMs = view.deadlineMs - nowMs;
+  const deadlineMs =
+    view.progress === undefined
+      ? nowMs + Math.min(0.8 * remainingMs, limits.searchStreamMs)
+      : view.deadlineMs - Math.min(0.2 * remainingMs, limits.querySliceMs);
   return { ...request, deadlineMs, allowsPartialRollups: true };
 }
 
 /** Whether a result covers all spans, apart from possible duplicates. */
-const isComplete = ({ sample, uncountedWindows }: Aggregated<unknown>): boolean =>
-  sample === null && uncountedWindows.length === 0;
+const isComplete = ({ uncountedWindows }: Aggregated<unknown>): boolean => uncountedWindows.length === 0;
 
 /**
  * During a long scan, `onProgress` periodically receives the partial result. Throws a PatternError if the condition has
@@ -50,19 +51,13 @@ export async function aggregate<Result extends object>(
   const indexWindows = windows.map((window) => window.unpurged ?? window);
   if (result === null) {
     aggregator = createAggregator();
-    const scan = new AggregateScan(view, request, aggregator);
-    const groups = await scan.plan(indexWindows);
-    if (groups !== null) result = await scan.scanNewestFirst(groups, onProgress);
-    else if (request.allowsSample === true) result = await scan.scanSpread(indexWindows, onProgress);
-    else result = scan.finish(await scan.scanWindows(indexWindows));
+    result = await new AggregateScan(view, request, aggregator).scanAll(indexWindows, onProgress);
     if (!isComplete(result)) return result;
   }
-  // A result that lacks some names is still more accurate than a sample, so a refinement counts only if it finishes.
+  // A result that lacks some names is more useful than one that lacks spans, so a refinement counts only if it finishes.
   for (let next = aggregator.refine?.() ?? null; next !== null; next = next.refine?.() ?? null) {
-    const scan = new AggregateScan(view, request, next);
-    const groups = await scan.plan(indexWindows);
-    const refined = groups && (await scan.scanNewestFirst(groups));
-    if (refined === null || !isComplete(refined)) break;
+    const refined = await new AggregateScan(view, request, next).scanAll(indexWindows);
+    if (!isComplete(refined)) break;
     result = refined;
   }
   return result;
@@ -78,16 +73,6 @@ export async function aggregateRollups<Result extends object>(
   return readRollups(view, windows, withDeadline(view, request), createAggregator(), createAggregator);
 }
 
-/** Whether a scan of the request is expected to finish. It reads only the index. */
-export async function canScanAll(
-  view: ReadView,
-  request: AggregateRequest,
-  aggregator: Aggregator<unknown>,
-): Promise<boolean> {
-  const scan = new AggregateScan(view, withDeadline(view, request), aggregator);
-  return (await scan.plan(view.windows(request.grid.time).toReversed())) !== null;
-}
-
 async function readRollups<Result extends object>(
   view: ReadView,
   windows: readonly RollupWindow[],
@@ -95,12 +80,9 @@ async function readRollups<Result extends object>(
   aggregator: Aggregator<Result>,
   createAggregator: () => Aggregator<Result>,
 ): Promise<Aggregated<Result> | null> {
-  const outcome = await addRollups(view, windows, request, aggregator);
+  const outcome = await addRollups(view, windows, request, aggregator, createAggregator);
   if (outcome === null) return null;
-  const { uncountedWindows, maxScannedDuplicates } = outcome;
-  const { spanCount } = aggregator;
-  const maxRollupDuplicates =
-    spanCount === 0 ? 0 : await countRollupDuplicates(view, outcome.readWindows, request, createAggregator);
-  const counted = toCountBounds(spanCount, maxScannedDuplicates + maxRollupDuplicates);
-  return { ...aggregator.result(1), counted, sample: null, uncountedWindows };
+  const { uncountedWindows, maxDuplicates } = outcome;
+  const counted = toCountBounds(aggregator.spanCount, maxDuplicates);
+  return { ...aggregator.result(), counted, uncountedWindows };
 }

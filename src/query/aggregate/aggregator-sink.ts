@@ -4,12 +4,13 @@ import type { SpanFields } from '../../otlp/span-fields.ts';
 import { invariant } from '../../raft/invariant.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { addToCount } from '../counts.ts';
-import type { ColumnSink, SpanSink } from '../scan/span-scan.ts';
+import type { ColumnSink, ShiftedOutput } from '../scan/run-scan.ts';
+import type { SpanSink } from '../scan/span-scan.ts';
 import type { SpanVisitor } from '../scan/span-slice.ts';
 import { findGridStep, type StepGrid } from '../scan/step-grid.ts';
 import { visitSpanBatch } from '../tasks/span-batch.ts';
 import { type Aggregator, type Group, needsSpans } from './aggregator.ts';
-import { createSummary } from './cell-summarizer.ts';
+import { createSummary } from './tally-summarizer.ts';
 import { type ClassSummaries, summarizeTask, type SummaryParams, visitSummaries } from './summary-task.ts';
 
 /** Passes the groups of a batch to `Aggregator.reserve`. Equal groups can occur more than once. */
@@ -39,7 +40,7 @@ export class AggregatorSink implements SpanSink {
     this.#grid = grid;
     if (projection === null) return;
     const params = { projection, scopeKeys, measure, grid };
-    this.columns = { task: summarizeTask, params, merge: (outputs) => this.#merge(outputs) };
+    this.columns = { task: summarizeTask, params, merge: (output) => this.#merge(output) };
   }
 
   #classify(scope: BlockScope, bytes: Buffer, fields: SpanFields): Group | null {
@@ -64,25 +65,21 @@ export class AggregatorSink implements SpanSink {
     this.#aggregator.add(group, findGridStep(this.#grid, startNs), summary);
   };
 
-  *#merge(outputs: readonly ClassSummaries[]): Generator<void, void, void> {
+  *#merge({ output, firstStep = 0 }: ShiftedOutput<ClassSummaries>): Generator<void, void, void> {
     const aggregator = this.#aggregator;
-    for (const output of outputs) {
-      const groups: (Group | null)[] = [];
-      yield* visitSpanBatch(output.classes, (scope, bytes, fields) =>
-        groups.push(this.#classify(scope, bytes, fields)),
+    const groups: (Group | null)[] = [];
+    yield* visitSpanBatch(output.classes, (scope, bytes, fields) => groups.push(this.#classify(scope, bytes, fields)));
+    if (aggregator.reserve !== undefined)
+      reserveGroups(
+        aggregator,
+        groups.flatMap((group, spanClass) =>
+          group === null ? [] : [[group, output.sizes[spanClass] as number] as const],
+        ),
       );
-      if (aggregator.reserve !== undefined)
-        reserveGroups(
-          aggregator,
-          groups.flatMap((group, spanClass) =>
-            group === null ? [] : [[group, output.sizes[spanClass] as number] as const],
-          ),
-        );
-      yield* visitSummaries(output, (spanClass, step, summary) => {
-        const group = groups[spanClass] ?? null;
-        if (group !== null) aggregator.add(group, step, summary);
-      });
-      yield;
-    }
+    yield* visitSummaries(output, (spanClass, step, summary) => {
+      const group = groups[spanClass] ?? null;
+      if (group !== null) aggregator.add(group, firstStep + step, summary);
+    });
+    yield;
   }
 }

@@ -56,8 +56,7 @@ export interface Aggregator<Result, SpanGroup extends Group = Group> {
   add(group: SpanGroup, step: number, spans: SpanSummary): void;
   /** Returns an empty aggregator if a scan with it would complete the result, and otherwise null. */
   refine?(): Aggregator<Result, SpanGroup> | null;
-  /** Returns the result as if each span had been added `scale` times. */
-  result(scale: number): Result;
+  result(): Result;
 }
 
 /** One kind of statistic: how a node computes it, and how a gateway merges the responses of its cells. */

@@ -1,26 +1,36 @@
 /** Reads the values of a group-by key from spans and from rollup labels. */
 import { addressKeys } from '../../otlp/address-keys.ts';
+import { statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
+import { recordWriterKey } from '../../otlp/logs/record-event.ts';
 import { toRecordSpelling } from '../../otlp/logs/repeated-exceptions.ts';
+import { listMapNames } from '../../otlp/map-entries.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
+import { readTenant, readWriter } from '../../otlp/provenance.ts';
 import {
   getResourceAttributes,
-  getScopeAttributes,
   kindTag,
   nameTag,
   readServiceVersion,
   SpanFields,
   statusTag,
 } from '../../otlp/span-fields.ts';
-import type { SpanProjection } from '../../store/segments/class-column.ts';
+import { mergeProjections, type SpanProjection } from '../../store/segments/class-column.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
-import { AttributeMatcher } from '../filter/attribute-matcher.ts';
-import { type GroupField, type GroupKey, maxGroupValueCharacters } from '../language/group-key.ts';
+import type { AgentKeyword } from '../language/agent-keywords.ts';
+import {
+  getLastFallback,
+  type GroupField,
+  type GroupKey,
+  type KeyFallback,
+  listKeyAttributes,
+  maxGroupValueCharacters,
+} from '../language/group-key.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { replacementCharacter } from '../filter/summary-predicates.ts';
-import { decodeServiceName, decodeSpanName, decodeUtf8, decodeUtf8Range } from '../filter/string-predicates.ts';
-import { joinInt64 } from '../filter/value-predicates.ts';
+import { decodeServiceName, decodeSpanName, decodeUtf8 } from '../filter/string-predicates.ts';
 import { getJoinedRecords } from '../joined-records.ts';
+import { AttributeReader, type OwnerValues } from './attribute-reader.ts';
 import { labelScopeKeys } from './span-labels.ts';
 
 /**
@@ -36,23 +46,30 @@ export interface GroupValueReader {
   read(scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanGroupValues;
 }
 
+/** Returns the values that a key has on the root of a span's trace. */
+export type RootValueReader = (key: GroupKey, ...span: Parameters<GroupValueReader['read']>) => SpanGroupValues;
+
 const noValues: readonly string[] = [];
 /** A block with too many series puts the excess into an overflow series, which does not record these fields. */
 const fieldsLostInOverflow: ReadonlySet<GroupField> = new Set(['operation', 'version', 'to']);
 
-export const createGroupValueReader = (key: GroupKey): GroupValueReader =>
-  'field' in key ? createFieldReader(key.field) : new AttributeValueReader(key.attribute);
+/** Without `readRoot`, a key of the root span is only the name of an attribute. */
+export function createGroupValueReader(key: GroupKey, readRoot?: RootValueReader): KeyReader {
+  return new KeyReader(listKeyAttributes(key), createFallbackReader(getLastFallback(key), readRoot));
+}
 
-/** Serializes what a scope contributes to the values of its spans, which are the values of an empty span. */
-export function formatScopeValues(readers: readonly GroupValueReader[], scope: BlockScope): string {
-  const [bytes, fields] = [Buffer.alloc(0), new SpanFields()];
-  fields.read(bytes, 0, 0);
-  return JSON.stringify(readers.map((reader) => reader.read(scope, bytes, fields)));
+/** Whether a partial span lacks what the key reads. */
+export function needsWholeSpans(key: GroupKey): boolean {
+  const last = getLastFallback(key);
+  return 'root' in last || ('property' in last && last.property === 'trace');
 }
 
 /** Returns the attributes of a resource or scope on which the key's values can depend. */
-export const listGroupScopeKeys = (key: GroupKey): readonly string[] =>
-  'field' in key ? labelScopeKeys : [key.attribute];
+export const listGroupScopeKeys = (key: GroupKey): readonly string[] => [
+  ...('field' in getLastFallback(key) ? labelScopeKeys : []),
+  ...('provenance' in key ? [recordWriterKey] : []),
+  ...listKeyAttributes(key).flatMap((name) => [name, ...listMapNames(name)]),
+];
 
 /** Whether the labels lack the field, or hold only the start of it. */
 export const isLabelIncomplete = (field: GroupField, { isOverflow, isTruncated }: RollupLabels): boolean =>
@@ -103,8 +120,7 @@ const fieldReaders: Readonly<Record<GroupField, readonly [SpanProjection, FieldR
   status: [{ fieldTags: [statusTag] }, (_, __, { statusCode }) => statuses[statusCode]],
 };
 
-function createFieldReader(field: GroupField): GroupValueReader {
-  const [projection, readField] = fieldReaders[field];
+function createFieldReader([projection, readField]: readonly [SpanProjection, FieldReader]): GroupValueReader {
   return {
     projection,
     read(scope, bytes, fields) {
@@ -114,59 +130,111 @@ function createFieldReader(field: GroupField): GroupValueReader {
   };
 }
 
-class AttributeValueReader implements GroupValueReader {
+const otherReaders = {
+  tenant: [{}, (scope) => readTenant(scope)],
+  writer: [{}, (scope) => readWriter(scope) ?? ''],
+  error: [{ fieldTags: [statusTag] }, (_, __, { statusCode }) => String(statusCode === statusCodes.error)],
+  root: [{ readsRoot: true }, (_, bytes, fields) => String(fields.isRoot(bytes))],
+  trace: [{}, (_, bytes, { traceIdOffset }) => bytes.toString('hex', traceIdOffset, traceIdOffset + traceIdBytes)],
+} as const satisfies Readonly<Record<string, readonly [SpanProjection, FieldReader]>>;
+
+function createFallbackReader(key: KeyFallback, readRoot: RootValueReader | undefined): GroupValueReader | null {
+  if ('field' in key) return createFieldReader(fieldReaders[key.field]);
+  if ('provenance' in key) return createFieldReader(otherReaders[key.provenance]);
+  if ('property' in key) return createFieldReader(otherReaders[key.property]);
+  if ('keyword' in key) return createEntityReader(key.keyword);
+  if ('attribute' in key || readRoot === undefined) return null;
+  return { projection: {}, read: (...span) => readRoot(key.root, ...span) };
+}
+
+/** Reads the names that some SDKs record without a dedicated attribute (see agent-keywords.ts). */
+function createEntityReader(keyword: AgentKeyword): GroupValueReader | null {
+  if (keyword !== 'tool' && keyword !== 'agent') return null;
+  const names = ['traceloop.span.kind', 'traceloop.entity.name', 'langsmith.span.kind'];
+  const [traceloopKind, entity, langsmithKind] = names.map((name) => new KeyReader([name], null));
+  const operation = createFieldReader(fieldReaders.operation);
+  return {
+    projection: { attributeKeys: names, fieldTags: keyword === 'tool' ? [nameTag] : [] },
+    read(...span) {
+      if (traceloopKind?.read(...span)?.includes(keyword) === true) return entity?.read(...span) ?? null;
+      const isNamedBySpan = keyword === 'tool' && langsmithKind?.read(...span)?.includes(keyword) === true;
+      return isNamedBySpan ? operation.read(...span) : null;
+    },
+  };
+}
+
+/** Returns the distinct values that can name a group. */
+function toGroupValues(values: OwnerValues): string[] {
+  const texts: string[] = [];
+  for (const value of values) {
+    // No query can match NaN or an infinity.
+    if (typeof value === 'number' && !Number.isFinite(value)) continue;
+    const text = String(value);
+    if (text.length <= maxGroupValueCharacters && !text.includes(replacementCharacter)) texts.push(text);
+  }
+  return texts.length > 1 ? [...new Set(texts)] : texts;
+}
+
+export class KeyReader implements GroupValueReader {
   readonly projection: SpanProjection;
-  readonly #key: string;
-  readonly #collectedValues = new Set<string>();
-  readonly #collectingMatcher: AttributeMatcher;
-  readonly #existenceMatcher: AttributeMatcher;
-  readonly #valuesByScope = new WeakMap<BlockScope, SpanGroupValues>();
+  readonly #attributes: readonly AttributeReader[];
+  readonly #fallback: GroupValueReader | null;
+  #scopeReaders: readonly AttributeReader[] | undefined;
 
-  constructor(key: string) {
-    this.#key = key;
-    this.projection = { attributeKeys: [key] };
-    const collect = (text: string): boolean => {
-      if (text.length <= maxGroupValueCharacters && !text.includes(replacementCharacter))
-        this.#collectedValues.add(text);
-      // Report a mismatch, so that the matcher continues with the next value.
-      return false;
-    };
-    this.#collectingMatcher = new AttributeMatcher(key, {
-      string: (bytes, start, end) => collect(decodeUtf8Range(bytes, start, end)),
-      bool: (value) => collect(String(value)),
-      integer: (high, low) => collect(String(joinInt64(high, low))),
-      // Adding zero turns negative zero into zero. No query can match NaN or an infinity.
-      double: (value) => Number.isFinite(value) && collect(String(value + 0)),
-    });
-    this.#existenceMatcher = new AttributeMatcher(key, null);
+  /** The first of the attributes that a span has gives it its values. */
+  constructor(names: readonly string[], fallback: GroupValueReader | null) {
+    this.projection = mergeProjections([{ attributeKeys: names }, fallback?.projection ?? {}]);
+    this.#attributes = names.map((name) => new AttributeReader(name));
+    this.#fallback = fallback;
   }
 
+  /** Serializes everything that a scope contributes to the values of its spans. */
+  formatScope(scope: BlockScope): string {
+    const [bytes, fields] = [Buffer.alloc(0), new SpanFields()];
+    fields.read(bytes, 0, 0);
+    this.#scopeReaders ??= this.projection.attributeKeys?.map((name) => new AttributeReader(name)) ?? [];
+    const inherited = this.#scopeReaders.map((reader) => reader.readInherited(scope)?.map(String));
+    return JSON.stringify([this.read(scope, bytes, fields), inherited]);
+  }
+
+  /** A span has its own or inherited value, and also those of its events, links and log records. */
   read(scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanGroupValues {
-    let scopeValues = this.#valuesByScope.get(scope);
-    if (scopeValues === undefined) this.#valuesByScope.set(scope, (scopeValues = this.#readScope(scope)));
-    this.#collectedValues.clear();
-    this.#collectingMatcher.matchesSpan(bytes, fields);
-    if (this.#collectedValues.size > 1 && getJoinedRecords(bytes) !== undefined) this.#removeRecordSpellings();
-    const spanValues = [...this.#collectedValues];
-    if (spanValues.length > 0) return scopeValues === null ? spanValues : [...new Set([...spanValues, ...scopeValues])];
-    return scopeValues ?? (this.#existenceMatcher.matchesSpan(bytes, fields) ? noValues : null);
-  }
-
-  /** Keeps an exception that a log record repeats in other words from forming a second group. */
-  #removeRecordSpellings(): void {
-    for (const value of this.#collectedValues) {
-      const spelling = toRecordSpelling(this.#key, value);
-      if (spelling !== value) this.#collectedValues.delete(spelling);
+    for (const attribute of this.#attributes) {
+      const own = attribute.readOwn(bytes, fields) ?? attribute.readInherited(scope);
+      const nested = attribute.readNested(bytes, fields);
+      if (nested.length === 0) {
+        if (own === null) continue;
+        return toGroupValues(own);
+      }
+      const texts = toGroupValues([...(own ?? []), ...nested.flatMap(({ values }) => values)]);
+      if (texts.length < 2 || getJoinedRecords(bytes) === undefined) return texts;
+      // An exception that a log record repeats in other words must not form a second group.
+      const spellings = new Set(
+        texts.flatMap((text) => [toRecordSpelling(attribute.name, text)].filter((other) => other !== text)),
+      );
+      return texts.filter((text) => !spellings.has(text));
     }
+    return this.#fallback === null ? null : this.#fallback.read(scope, bytes, fields);
   }
 
-  #readScope({ resourceBytes, scopeBytes }: BlockScope): SpanGroupValues {
-    const [resource, scope] = [getResourceAttributes(resourceBytes), getScopeAttributes(scopeBytes)];
-    this.#collectedValues.clear();
-    this.#collectingMatcher.matches(resourceBytes, resource);
-    this.#collectingMatcher.matches(scopeBytes, scope);
-    const exists =
-      this.#existenceMatcher.matches(resourceBytes, resource) || this.#existenceMatcher.matches(scopeBytes, scope);
-    return exists ? [...this.#collectedValues] : null;
+  /**
+   * Returns a function that gives the values for the amounts of one event, link or log record, identified by its offset.
+   * It inherits a key that it lacks from the span, but not from other events. Null stands for the span's own amounts,
+   * which take the values of the events only if the span has none.
+   */
+  readByOwner(scope: BlockScope, bytes: Buffer, fields: SpanFields): (ownerStart: number | null) => SpanGroupValues {
+    const attributes = this.#attributes.map((attribute) => ({
+      inherited: attribute.readOwn(bytes, fields) ?? attribute.readInherited(scope),
+      nested: new Map(attribute.readNested(bytes, fields).map(({ start, values }) => [start, values])),
+    }));
+    return (ownerStart) => {
+      for (const { inherited, nested } of attributes) {
+        const values = nested.get(ownerStart ?? -1) ?? inherited;
+        if (values !== null) return toGroupValues(values);
+      }
+      return ownerStart === null
+        ? this.read(scope, bytes, fields)
+        : (this.#fallback?.read(scope, bytes, fields) ?? null);
+    };
   }
 }

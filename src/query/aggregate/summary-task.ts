@@ -5,7 +5,8 @@
  */
 import { HistogramAccumulator } from '../../common/duration-histogram.ts';
 import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
-import { readTenant } from '../../otlp/provenance.ts';
+import { recordWriterKey } from '../../otlp/logs/record-event.ts';
+import { readTenant, readWriter } from '../../otlp/provenance.ts';
 import {
   type AttributeRanges,
   getResourceAttributes,
@@ -15,15 +16,16 @@ import {
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { type ClassColumn, defineClassColumn, type SpanProjection } from '../../store/segments/class-column.ts';
-import { durationColumn, entryColumn, scopeColumn } from '../../store/segments/columns.ts';
+import { durationColumn, entryColumn, readScopes } from '../../store/segments/columns.ts';
 import type { ColumnSpec } from '../../store/segments/segment.ts';
 import { decodeUtf8 } from '../filter/string-predicates.ts';
-import { readSegmentSteps, type StepGrid } from '../scan/step-grid.ts';
-import { type ColumnCollector, defineColumnTask } from '../tasks/scan-tasks.ts';
-import { restrictToBlocks, type Selection } from '../tasks/selection.ts';
+import { readSegmentSteps } from '../scan/segment-steps.ts';
+import type { StepGrid } from '../scan/step-grid.ts';
+import { type ColumnCollector, defineColumnTask } from '../tasks/column-task.ts';
+import type { ColumnSelection } from '../tasks/selection.ts';
 import { type SpanBatch, SpanBatchWriter } from '../tasks/span-batch.ts';
 import type { Aggregator, SpanSummary } from './aggregator.ts';
-import { CellSummarizer, createSummary } from './cell-summarizer.ts';
+import { TallySummarizer, createSummary } from './tally-summarizer.ts';
 
 export interface SummaryParams extends Pick<Aggregator<unknown>, 'measure' | 'scopeKeys'> {
   readonly projection: SpanProjection;
@@ -34,19 +36,19 @@ export interface ClassSummaries {
   readonly classes: SpanBatch;
   /** Per class: its number of spans. */
   readonly sizes: Float64Array;
-  /** `numbersPerCell` numbers for each class and step that has spans. */
-  readonly cells: Float64Array;
-  /** The histograms of all cells. */
+  /** `numbersPerTally` numbers for each class and step that has spans. */
+  readonly tallies: Float64Array;
+  /** The histograms of all tallies. */
   readonly buckets: Uint16Array;
   readonly counts: Uint32Array;
 }
 
-const numbersPerCell = 9;
+const numbersPerTally = 9;
 const workPerYield = 128;
-/** The approximate heap size of a cell or a class. */
+/** The approximate heap size of a tally or a class. */
 const objectBytes = 250;
 
-class Cell extends HistogramAccumulator {
+class Tally extends HistogramAccumulator {
   count = 0;
   sumNs = 0;
   shortestNs = Infinity;
@@ -75,6 +77,7 @@ function computeScopeSignature(scope: BlockScope, keys: readonly string[]): stri
   const { resourceBytes, scopeBytes } = scope;
   return JSON.stringify([
     readTenant(scope),
+    keys.includes(recordWriterKey) && readWriter(scope),
     select(resourceBytes, getResourceAttributes(resourceBytes)),
     select(scopeBytes, getScopeAttributes(scopeBytes)),
   ]);
@@ -84,13 +87,13 @@ class SummaryCollector implements ColumnCollector<ClassSummaries> {
   readonly #params: SummaryParams;
   readonly #keysId: string;
   readonly #classColumn: ColumnSpec<ClassColumn>;
-  readonly #summarizer = new CellSummarizer();
+  readonly #summarizer = new TallySummarizer();
   readonly #summary = createSummary();
   readonly #classes = new SpanBatchWriter();
   /** By the signature of the scope, and then by partial span. */
   readonly #classNumbers = new Map<string, Map<string, number>>();
   /** Keyed by class number × number of steps + step. */
-  readonly #cells = new Map<number, Cell>();
+  readonly #tallies = new Map<number, Tally>();
   #classCount = 0;
 
   constructor(params: SummaryParams) {
@@ -100,46 +103,45 @@ class SummaryCollector implements ColumnCollector<ClassSummaries> {
   }
 
   get memoryBytes(): number {
-    return this.#classes.byteLength + objectBytes * this.#cells.size;
+    return this.#classes.byteLength + objectBytes * this.#tallies.size;
   }
 
-  *add(selection: Selection): WaitingJob<void> {
-    const [{ reader }, { grid, measure }] = [selection, this.#params];
+  *add({ reader, verdicts }: ColumnSelection): WaitingJob<void> {
+    const { grid, measure } = this.#params;
     const steps = yield* readSegmentSteps(grid, reader);
     if (steps === null) return;
-    const { scopes } = yield* reader.read(scopeColumn);
+    const scopes = yield* readScopes(reader);
     const classes = yield* reader.read(this.#classColumn);
-    const verdicts = yield* restrictToBlocks(selection);
     const durations = measure === 'durations' ? yield* reader.read(durationColumn) : null;
     const entries = measure === 'entry-times' ? yield* reader.read(entryColumn) : null;
-    const [cells, summary] = [this.#summarizer, this.#summary];
+    const [tallies, summary] = [this.#summarizer, this.#summary];
     const isWhole = typeof verdicts === 'number' && steps.write === null;
-    const needsCells = steps.count > 1 || measure !== 'count';
-    if (!isWhole || needsCells) {
-      cells.begin(classes.codes.length);
-      if (steps.write === null) cells.slotCells.fill(0, 0, classes.codes.length);
-      else steps.write(cells.slotCells);
-      if (typeof verdicts !== 'number') cells.applyVerdicts(verdicts);
+    const needsTallies = steps.count > 1 || measure !== 'count';
+    if (!isWhole || needsTallies) {
+      tallies.begin(classes.slotCount);
+      if (steps.write === null) tallies.slotTallies.fill(0, 0, classes.slotCount);
+      else steps.write(tallies.slotTallies);
+      if (typeof verdicts !== 'number') tallies.applyVerdicts(verdicts);
     }
-    const classSizes = isWhole ? classes.sizes : cells.countClasses(classes.codes, classes.classCount);
+    const classSizes = isWhole ? classes.sizes : tallies.countClasses(classes.codes, classes.classCount);
     const { groups, sizes, classGroups } = yield* this.#mergeClasses(scopes, classes, classSizes);
-    if (!needsCells) {
+    if (!needsTallies) {
       for (const [position, group] of groups.entries()) {
         summary.count = sizes[position] as number;
         this.#addSummary(group, steps.first);
       }
       return;
     }
-    cells.assignCells(classes.codes, classGroups, groups.length, steps.count);
-    if (measure !== 'count') cells.sortSlots();
-    for (let cell = 0, cellCount = 0; cell < cells.sizes.length; cell += 1) {
-      if (cells.sizes[cell] === 0) continue;
-      summary.count = cells.sizes[cell] as number;
-      if (durations !== null) cells.summarizeDurations(cell, durations, summary);
-      if (entries !== null) cells.summarizeEntryTimes(cell, entries, summary);
-      this.#addSummary(groups[cells.getGroup(cell)] as number, steps.first + cells.getStep(cell));
-      cellCount += 1;
-      if (cellCount % workPerYield === 0) yield;
+    tallies.assignTallies(classes.codes, classGroups, groups.length, steps.count);
+    if (measure !== 'count') tallies.sortSlots();
+    for (let tally = 0, tallyCount = 0; tally < tallies.sizes.length; tally += 1) {
+      if (tallies.sizes[tally] === 0) continue;
+      summary.count = tallies.sizes[tally] as number;
+      if (durations !== null) tallies.summarizeDurations(tally, durations, summary);
+      if (entries !== null) tallies.summarizeEntryTimes(tally, entries, summary);
+      this.#addSummary(groups[tallies.getGroup(tally)] as number, steps.first + tallies.getStep(tally));
+      tallyCount += 1;
+      if (tallyCount % workPerYield === 0) yield;
     }
   }
 
@@ -190,55 +192,60 @@ class SummaryCollector implements ColumnCollector<ClassSummaries> {
 
   #addSummary(spanClass: number, step: number): void {
     const key = spanClass * this.#params.grid.count + step;
-    let cell = this.#cells.get(key);
-    if (cell === undefined) this.#cells.set(key, (cell = new Cell()));
-    cell.addSummary(this.#summary);
+    let tally = this.#tallies.get(key);
+    if (tally === undefined) this.#tallies.set(key, (tally = new Tally()));
+    tally.addSummary(this.#summary);
   }
 
   *finish(): WaitingJob<ClassSummaries> {
     const stepCount = this.#params.grid.count;
-    const bucketCount = this.#cells.values().reduce((sum, cell) => sum + cell.buckets.length, 0);
-    const [sizes, cells] = [new Float64Array(this.#classCount), new Float64Array(numbersPerCell * this.#cells.size)];
+    const bucketCount = this.#tallies.values().reduce((sum, tally) => sum + tally.buckets.length, 0);
+    const [sizes, tallies] = [
+      new Float64Array(this.#classCount),
+      new Float64Array(numbersPerTally * this.#tallies.size),
+    ];
     const [buckets, counts] = [new Uint16Array(bucketCount), new Uint32Array(bucketCount)];
-    let [cellCount, bucketEnd] = [0, 0];
-    for (const [key, cell] of this.#cells) {
+    let [tallyCount, bucketEnd] = [0, 0];
+    for (const [key, tally] of this.#tallies) {
       const spanClass = Math.floor(key / stepCount);
-      const { count, sumNs, shortestNs, longestNs, firstMs, lastMs } = cell;
+      const { count, sumNs, shortestNs, longestNs, firstMs, lastMs } = tally;
       sizes[spanClass] = (sizes[spanClass] as number) + count;
-      buckets.set(cell.buckets, bucketEnd);
-      counts.set(cell.counts, bucketEnd);
-      bucketEnd += cell.buckets.length;
+      buckets.set(tally.buckets, bucketEnd);
+      counts.set(tally.counts, bucketEnd);
+      bucketEnd += tally.buckets.length;
       const numbers = [spanClass, key % stepCount, count, sumNs, shortestNs, longestNs, firstMs, lastMs, bucketEnd];
-      cells.set(numbers, numbersPerCell * cellCount);
-      cellCount += 1;
-      if (cellCount % workPerYield === 0) yield;
+      tallies.set(numbers, numbersPerTally * tallyCount);
+      tallyCount += 1;
+      if (tallyCount % workPerYield === 0) yield;
     }
-    return { classes: this.#classes.finish(), sizes, cells, buckets, counts };
+    return { classes: this.#classes.finish(), sizes, tallies, buckets, counts };
   }
 }
 
-export const summarizeTask = defineColumnTask('summarize', (params: SummaryParams) => new SummaryCollector(params));
+export const summarizeTask = defineColumnTask('summarize', (params: SummaryParams) => new SummaryCollector(params), {
+  isCached: true,
+});
 
 /** The summary is valid only during the call. */
 export function* visitSummaries(
-  { cells, buckets, counts }: ClassSummaries,
+  { tallies, buckets, counts }: ClassSummaries,
   visit: (spanClass: number, step: number, summary: SpanSummary) => void,
 ): Generator<void, void, void> {
   const summary = createSummary();
-  for (let offset = 0, bucketStart = 0; offset < cells.length; offset += numbersPerCell) {
-    summary.count = cells[offset + 2] as number;
-    summary.sumNs = cells[offset + 3] as number;
-    summary.shortestNs = cells[offset + 4] as number;
-    summary.longestNs = cells[offset + 5] as number;
-    summary.firstMs = cells[offset + 6] as number;
-    summary.lastMs = cells[offset + 7] as number;
-    const bucketEnd = cells[offset + 8] as number;
+  for (let offset = 0, bucketStart = 0; offset < tallies.length; offset += numbersPerTally) {
+    summary.count = tallies[offset + 2] as number;
+    summary.sumNs = tallies[offset + 3] as number;
+    summary.shortestNs = tallies[offset + 4] as number;
+    summary.longestNs = tallies[offset + 5] as number;
+    summary.firstMs = tallies[offset + 6] as number;
+    summary.lastMs = tallies[offset + 7] as number;
+    const bucketEnd = tallies[offset + 8] as number;
     if (buckets.length > 0) {
       summary.buckets = buckets.subarray(bucketStart, bucketEnd);
       summary.counts = counts.subarray(bucketStart, bucketEnd);
     }
     bucketStart = bucketEnd;
-    visit(cells[offset] as number, cells[offset + 1] as number, summary);
-    if ((offset / numbersPerCell) % workPerYield === workPerYield - 1) yield;
+    visit(tallies[offset] as number, tallies[offset + 1] as number, summary);
+    if ((offset / numbersPerTally) % workPerYield === workPerYield - 1) yield;
   }
 }

@@ -3,6 +3,7 @@
  * Model calls are counted trace by trace, newest first, because only a whole trace shows which spans report the same
  * tokens.
  */
+import type { ModelUsage } from '../../common/api-types.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { overlapsInTime, type ReportingSpan } from '../../otlp/agents/model-calls.ts';
 import { isRecordScope, withoutRecordMarker } from '../../otlp/logs/stored-record.ts';
@@ -119,10 +120,14 @@ export async function computeAgentUsage(request: UsageRequest, options: SearchOp
   return { ...accumulator.result(), searchedToNs, ...(shouldDeferTotals && { deferredTraces: [...deferredTraceIds] }) };
 }
 
+interface CallSink {
+  addCall(usage: ModelUsage, step: number, call: TraceCall<SpanSlice>): void;
+}
+
 /** Adds each model call to the accumulator, if one of its spans meets the condition and `shouldCount` accepts it. */
 export class ModelCallCounter {
   readonly #request: UsageRequest;
-  readonly #accumulator: UsageAccumulator;
+  readonly #accumulator: CallSink;
   readonly #shouldCount: (call: TraceCall<SpanSlice>, traceId: string) => boolean;
   readonly #matcher: SpanMatcher;
   /** Keyed by span and model, because one span can have the records of thousands of calls. */
@@ -136,7 +141,7 @@ export class ModelCallCounter {
 
   constructor(
     request: UsageRequest,
-    accumulator: UsageAccumulator,
+    accumulator: CallSink,
     shouldCount: (call: TraceCall<SpanSlice>, traceId: string) => boolean,
   ) {
     this.#request = request;
@@ -166,6 +171,7 @@ export class ModelCallCounter {
       this.#accumulator.addCall(
         toUsage(call, groupValue, estimateCost),
         findStepIndex(steps, Number(startNs / nsPerMs)),
+        call,
       );
       yield;
     }

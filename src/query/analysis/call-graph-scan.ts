@@ -8,7 +8,7 @@ import { type CandidateBlock, estimateBlockBytes, findSegment, groupBlocks } fro
 import type { ScanUnit } from '../scan/scan-dispatcher.ts';
 import { SpanScan } from '../scan/span-scan.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import type { SampledCallGraph } from './call-graph-sampler.ts';
+import { mergeCallGraphs, type SampledCallGraph } from './call-graph-sampler.ts';
 import { callGraphTask } from './call-graph-task.ts';
 
 type BlockGroup = readonly CandidateBlock[];
@@ -29,18 +29,56 @@ export class CallGraphScanner {
     if (this.#runningCount >= limits.searchesAtOnce) return null;
     this.#runningCount += 1;
     try {
-      const range = { fromNs: time.fromNs - marginNs, toNs: time.toNs + marginNs };
-      const scan = new SpanScan(view, everySpan, range, { contents: 'spans' });
-      const groups = await planScan(view, scan, range);
-      return groups && (await joinSegments(view, time, scan, groups));
+      return await (view.progress === undefined
+        ? scanRange(view, time, limits.exactMapSpansMax)
+        : scanInParts(view, time));
     } finally {
       this.#runningCount -= 1;
     }
   }
 }
 
+/**
+ * Halves the time range until each part fits in memory. A call is missed if its two spans are in different parts and
+ * start more than `marginNs` apart, so the calls between services are then marked as approximate.
+ */
+async function scanInParts(view: ReadView, time: TimeRangeNs): Promise<SampledCallGraph | null> {
+  const [pending, graphs] = [[time], [] as SampledCallGraph[]];
+  const report = view.progress?.beginScan();
+  for (let part = pending.pop(); part !== undefined; part = pending.pop()) {
+    const { fromNs, toNs } = part;
+    // A task cannot be interrupted, so parts are small unless their margins would dominate.
+    const isLargeAllowed = part === time || toNs - fromNs < 8n * marginNs;
+    const graph = await scanRange(view, part, limits.exactMapSpansMax / (isLargeAllowed ? 1 : 4));
+    if (graph !== null) {
+      graphs.push(graph);
+      report?.(Number(time.toNs - fromNs + 1n) / Number(time.toNs - time.fromNs + 1n));
+    } else if (toNs - fromNs < marginNs || view.clock.monotonicMs() >= view.deadlineMs) return null;
+    else pending.push({ fromNs, toNs: (fromNs + toNs) / 2n }, { fromNs: (fromNs + toNs) / 2n + 1n, toNs });
+  }
+  if (graphs.length === 1) return graphs[0] as SampledCallGraph;
+  const merged = mergeCallGraphs(graphs, 1);
+  const services = new Set(merged.nodes.filter(({ kind }) => kind === 'service').map(({ name }) => name));
+  const edges = merged.edges.map((edge) =>
+    services.has(edge.from) && services.has(edge.to) ? { ...edge, about: true as const } : edge,
+  );
+  return { ...merged, edges };
+}
+
+async function scanRange(view: ReadView, time: TimeRangeNs, maxSpans: number): Promise<SampledCallGraph | null> {
+  const range = { fromNs: time.fromNs - marginNs, toNs: time.toNs + marginNs };
+  const scan = new SpanScan(view, everySpan, range, { contents: 'spans' });
+  const groups = await planScan(view, scan, range, maxSpans);
+  return groups && joinSegments(view, time, scan, groups);
+}
+
 /** Resolves with the groups in log order, or with null if the client can see too many spans in the range. */
-async function planScan(view: ReadView, scan: SpanScan, range: TimeRangeNs): Promise<BlockGroup[] | null> {
+async function planScan(
+  view: ReadView,
+  scan: SpanScan,
+  range: TimeRangeNs,
+  maxSpans: number,
+): Promise<BlockGroup[] | null> {
   const blocks: CandidateBlock[] = [];
   const windows = view.windows(range);
   const isBehind = createScheduleCheck(view);
@@ -48,7 +86,7 @@ async function planScan(view: ReadView, scan: SpanScan, range: TimeRangeNs): Pro
   for (const [position, window] of windows.entries()) {
     const candidates = await scan.findCandidates(window);
     if (candidates.length > 0) spanCount += await countVisibleSpans(view, window, range);
-    if (spanCount > limits.exactMapSpansMax || isBehind((position + 1) / windows.length)) return null;
+    if (spanCount > maxSpans || isBehind((position + 1) / windows.length)) return null;
     for (const block of candidates) blocks.push(block);
   }
   return groupBlocks(blocks, 'convert');

@@ -26,7 +26,7 @@ import type { Pack } from '../../store/packs/pack.ts';
 import { PackedBlock, type RowRange } from '../../store/packs/packed-block.ts';
 import { toDataView } from '../../store/record.ts';
 import { type ClassColumn, defineClassColumn } from '../../store/segments/class-column.ts';
-import { scopeColumn } from '../../store/segments/columns.ts';
+import { readScopes } from '../../store/segments/columns.ts';
 import { addCounts } from '../aggregate/merge.ts';
 import { addToBucket } from '../counts.ts';
 import { ClassEvaluator } from '../filter/class-evaluator.ts';
@@ -206,7 +206,7 @@ export class CallGraphBuilder {
   /** Adds the selected spans of a segment, without assembling them. `selection` must hide the invisible ones. */
   *addSelection({ reader, blocks, verdicts }: Selection): WaitingJob<void> {
     const pack = yield* reader.openPack();
-    const [{ scopes }, classes] = [yield* reader.read(scopeColumn), yield* reader.read(roleColumn)];
+    const [scopes, classes] = [yield* readScopes(reader), yield* reader.read(roleColumn)];
     const addRows = this.#createRowAdder(pack, { scopes, classes, verdicts });
     let rowCount = 0;
     for (const index of blocks) {

@@ -6,7 +6,7 @@
 import { mergeDurations } from '../../common/duration-histogram.ts';
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import type { CallSeries } from '../aggregate/call-rates.ts';
+import type { CallSeries } from '../statistics/call-rates.ts';
 import { type RollupCoverage, mergeByKey } from '../aggregate/merge.ts';
 import { addToBucket, sumCounts } from '../counts.ts';
 import { formatSpanQuery } from '../language/format-query.ts';

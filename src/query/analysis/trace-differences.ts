@@ -15,8 +15,8 @@ import {
 } from '../../otlp/span-fields.ts';
 import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { formatCanonicalValue } from '../aggregate/attribute-names.ts';
-import { maxListedValueBytes } from '../aggregate/attribute-values.ts';
+import { formatCanonicalValue } from '../statistics/attribute-names.ts';
+import { maxListedValueBytes } from '../statistics/attribute-values.ts';
 import { addToCount } from '../counts.ts';
 import { decodeUtf8 } from '../filter/string-predicates.ts';
 import { isErrorIndicator } from '../language/error-indicators.ts';

@@ -6,11 +6,18 @@ import { eventNameKey } from '../../otlp/constants.ts';
 import { readFieldValues } from '../../otlp/encoded-fields.ts';
 import { findEncodedBodyEntries } from '../../otlp/logs/body-entries.ts';
 import { bodyKey } from '../../otlp/logs/stored-record.ts';
-import { type AttributeRanges, eventNameTag, eventsTag, type SpanFields } from '../../otlp/span-fields.ts';
+import {
+  type AttributeRanges,
+  eventNameTag,
+  eventsTag,
+  getSpanAttributes,
+  type SpanFields,
+} from '../../otlp/span-fields.ts';
 import { iterateNestedMessages } from '../../otlp/read-object.ts';
 import { makeTag, WireReader, wireTypes } from '../../otlp/wire.ts';
 import { getJoinedRecords } from '../joined-records.ts';
 import type { ValueTest } from '../language/query.ts';
+import { type AttributeList, findEntries, relateKey } from './attribute-name.ts';
 import { hasBytesAt } from './string-predicates.ts';
 import { compileValueTest, type ValuePredicate } from './value-predicates.ts';
 
@@ -24,6 +31,7 @@ const arrayValueTag = makeTag(5, wireTypes.bytes);
 const kvlistValueTag = makeTag(6, wireTypes.bytes);
 const bytesValueTag = makeTag(7, wireTypes.bytes);
 const elementTag = makeTag(1, wireTypes.bytes);
+const dot = 0x2e;
 const bodyKeyBytes = Buffer.from(bodyKey);
 
 export class AttributeMatcher {
@@ -32,6 +40,10 @@ export class AttributeMatcher {
   /** Null tests only that the attribute exists. */
   readonly #predicate: ValuePredicate | null;
   readonly #readsEventNames: boolean;
+  /** The key, if it has a dot and so can name the entry of a map. */
+  readonly #dottedKey: Uint8Array | null;
+  /** Whether the last call of `#matchesKey` passed an attribute that may be such a map. */
+  #mayHaveMap = false;
   /** The offset of the first joined record in `#spanBytes`, or -1. Cached, because most buffers hold many spans. */
   #recordsOffset = -1;
   #spanBytes: Uint8Array | null = null;
@@ -41,6 +53,7 @@ export class AttributeMatcher {
     this.#key = key === null ? null : Buffer.from(key);
     this.#predicate = predicate;
     this.#readsEventNames = key === eventNameKey;
+    this.#dottedKey = key?.includes('.') === true ? this.#key : null;
   }
 
   /** Throws a PatternError if the test has an invalid or oversized pattern. */
@@ -50,13 +63,35 @@ export class AttributeMatcher {
 
   /** Like `matches`, but also tests the names of events, and the entries in the bodies of joined log records. */
   matchesSpan(bytes: Uint8Array, fields: SpanFields): boolean {
-    if (this.matches(bytes, fields.attributes)) return true;
+    if (this.#matchesKey(bytes, fields.attributes)) return true;
+    if (this.#mayHaveMap && this.#matchesSpanMaps(bytes, fields)) return true;
     if (this.#readsEventNames && this.#matchesEventName(bytes.subarray(fields.start, fields.end))) return true;
     if (bytes !== this.#spanBytes) {
       this.#spanBytes = bytes;
       this.#recordsOffset = this.#key === null ? -1 : (getJoinedRecords(bytes)?.[0]?.start ?? -1);
     }
     return this.#recordsOffset >= 0 && this.matchesBodyEntry(bytes, fields.attributes, this.#recordsOffset);
+  }
+
+  /** An exact name hides only the maps of the span itself, so that joining a log record never undoes a match. */
+  #matchesSpanMaps(bytes: Uint8Array, fields: SpanFields): boolean {
+    const own = getSpanAttributes(bytes, fields);
+    if (this.#matchesEntries(bytes, own)) return true;
+    const ownStarts = new Set(own.start.slice(0, own.length));
+    const { length, start, end } = fields.attributes;
+    for (let index = 0; index < length; index += 1) {
+      const nested = { length: 1, start: [start[index] as number], end: [end[index] as number] };
+      if (!ownStarts.has(start[index] as number) && this.#matchesEntries(bytes, nested)) return true;
+    }
+    return false;
+  }
+
+  /** Skips the attributes with the exact name, which `#matchesKey` has already tested. */
+  #matchesEntries(bytes: Uint8Array, attributes: AttributeList): boolean {
+    const key = this.#dottedKey as Uint8Array;
+    return findEntries(key, bytes, attributes, 'all')
+      .filter((entry) => !hasKey(new WireReader(entry), key))
+      .some((entry) => this.#predicate === null || matchesEntry(new WireReader(entry), this.#predicate));
   }
 
   #matchesEventName(span: Uint8Array): boolean {
@@ -78,9 +113,15 @@ export class AttributeMatcher {
     return false;
   }
 
-  /** Whether any of the attributes matches. */
-  matches(bytes: Uint8Array, { length, start, end }: AttributeRanges): boolean {
+  /** Whether any attribute of a resource or scope matches or, if none has the exact name, the entry of a map does. */
+  matches(bytes: Uint8Array, attributes: AttributeRanges): boolean {
+    return this.#matchesKey(bytes, attributes) || (this.#mayHaveMap && this.#matchesEntries(bytes, attributes));
+  }
+
+  #matchesKey(bytes: Uint8Array, { length, start, end }: AttributeRanges): boolean {
     const key = this.#key;
+    const dottedKey = this.#dottedKey;
+    this.#mayHaveMap = false;
     for (let index = 0; index < length; index += 1) {
       const offset = start[index] as number;
       const attributeEnd = end[index] as number;
@@ -93,6 +134,8 @@ export class AttributeMatcher {
         bytes[valueOffset] === valueTag &&
         valueOffset + 2 + (bytes[valueOffset + 1] as number) === attributeEnd &&
         attributeEnd - valueOffset - 2 < 0x80;
+      if (dottedKey !== null && (!isShortEncoding || (keyLength < dottedKey.length && dottedKey[keyLength] === dot)))
+        this.#mayHaveMap ||= relateKey(dottedKey, bytes, offset, attributeEnd) === 'indirect';
       if (isShortEncoding) {
         if (key !== null && (keyLength !== key.length || !hasBytesAt(key, bytes, offset + 2))) continue;
         if (
@@ -214,7 +257,7 @@ function matchesAnyElement(reader: WireReader, predicate: ValuePredicate, matche
 const scratch = new DataView(new ArrayBuffer(8));
 
 /** Reinterprets the result of the reader's last `readFixed64` as a double. */
-function toDouble({ high, low }: WireReader): number {
+export function toDouble({ high, low }: WireReader): number {
   scratch.setUint32(0, high);
   scratch.setUint32(4, low);
   return scratch.getFloat64(0);

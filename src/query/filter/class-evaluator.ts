@@ -9,6 +9,8 @@ export type ClassFunction<Result> = (scope: BlockScope, bytes: Buffer, fields: S
 
 /** Longer values rarely repeat. */
 const maxRememberedSpanBytes = 2 * KiB;
+/** Nor do the values of a column with more classes. Remembering them only burdens the garbage collector. */
+const maxRememberedClasses = 1_024;
 const maxMemoryBytes = 8 * MiB;
 const entryOverheadBytes = 96;
 
@@ -38,13 +40,15 @@ export class ClassEvaluator<Result> {
     const scope = scopes[scopeNumbers[spanClass] as number] as BlockScope;
     const start = offsets[spanClass] as number;
     const end = offsets[spanClass + 1] as number;
-    const results = end - start > maxRememberedSpanBytes ? null : this.#getResults(scope);
+    const isRare = end - start > maxRememberedSpanBytes || scopeNumbers.length > maxRememberedClasses;
+    const results = isRare ? null : this.#getResults(scope);
     const key = results === null || start === end ? '' : spans.toString('latin1', start, end);
     let result = results?.get(key);
     if (result !== undefined) return result;
     this.#fields.read(spans, start, end);
     result = this.#evaluate(scope, spans, this.#fields);
-    results?.set(key, result);
+    if (results === null) return result;
+    results.set(key, result);
     this.#memoryBytes += key.length + entryOverheadBytes;
     return result;
   }

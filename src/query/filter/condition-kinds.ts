@@ -28,7 +28,7 @@ import {
   type SeriesPredicate,
   compareCode,
   compileAnyAttributeTest,
-  compileAttributeTest,
+  compileAttributeOrEntryTest,
   compileLabelTest,
   compileMapEntryTest,
   compileNameTest,
@@ -250,7 +250,7 @@ export const conditionKinds: {
       if (key === null) return compileAnyAttributeTest(test, shards);
       // Summaries do not have the names of events.
       if (key === eventNameKey) return toSummaryPredicate(() => maybe);
-      return entry === undefined ? compileAttributeTest(key, test, shards) : compileMapEntryTest(key);
+      return entry === undefined ? compileAttributeOrEntryTest(key, test, shards) : compileMapEntryTest(key);
     },
     compileForSpan: () => {
       const predicate = AttributeMatcher.compile(entry ?? key, test);

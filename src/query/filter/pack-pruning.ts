@@ -3,6 +3,7 @@
  * positives, but never false negatives (rules S1 and P8 in docs/protocol.md).
  */
 import { eventNameKey } from '../../otlp/constants.ts';
+import { listMapNames } from '../../otlp/map-entries.ts';
 import {
   getFilterSection,
   hashNumber,
@@ -47,8 +48,9 @@ function compileValuePruner(key: string | null, test: ValueTest): PackPruner | n
   if (test.kind === 'compare') {
     const bound = Number(test.value);
     const range = test.operator.startsWith('<') ? { min: -Infinity, max: bound } : { min: bound, max: Infinity };
-    const keyHash = key === null ? null : hashString(Buffer.from(key));
-    return testSection(numberRangesSection, (ranges) => mayHaveNumberIn(ranges, keyHash, range));
+    // The numbers in a map are in the range of its attribute.
+    const keyHashes = key === null ? [null] : [key, ...listMapNames(key)].map((name) => hashString(Buffer.from(name)));
+    return testSection(numberRangesSection, (ranges) => keyHashes.some((hash) => mayHaveNumberIn(ranges, hash, range)));
   }
   if (test.kind !== 'equals') return null;
   const { text, isString } = test;

@@ -14,7 +14,7 @@ import { FieldBuffer } from '../../store/packs/field-buffer.ts';
 import { mayContainSubstring, mayHoldAttribute, type PackColumn } from '../../store/packs/pack-column.ts';
 import { scopeLevel, verbatimLevel } from '../../store/packs/pack-constants.ts';
 import { defineClassColumn, mergeProjections, type SpanProjection } from '../../store/segments/class-column.ts';
-import { defineTextColumn, durationColumn, scopeColumn, traceColumn } from '../../store/segments/columns.ts';
+import { defineTextColumn, durationColumn, readScopes, traceColumn } from '../../store/segments/columns.ts';
 import type { SegmentReader } from '../../store/segments/segment.ts';
 import { combineOperands, everySpan, type LeafCondition, type SpanCondition } from '../language/query.ts';
 import { ClassEvaluator } from './class-evaluator.ts';
@@ -54,7 +54,9 @@ export function compileSegmentSelector(condition: SpanCondition): SegmentSelecto
       const operands = Array.from(groups, ([key, group]) =>
         typeof key === 'string' ? combineOperands(condition.kind, group) : key,
       );
-      return combineSelectors(operands.map(compileSegmentSelector), condition.kind);
+      // Scopes come first, because they can decide a whole segment without reading a column.
+      const sorted = operands.toSorted((a, b) => Number(readsOnlyScopes(b)) - Number(readsOnlyScopes(a)));
+      return combineSelectors(sorted.map(compileSegmentSelector), condition.kind);
     }
     case 'not': {
       const select = compileSegmentSelector(condition.operands);
@@ -77,7 +79,7 @@ export function compileScopeSelector(allowsScope: (scope: BlockScope) => boolean
   const isAllowed = memoizeByScope(allowsScope);
   const classColumn = defineClassColumn({});
   return function* (reader) {
-    const { scopes } = yield* reader.read(scopeColumn);
+    const scopes = yield* readScopes(reader);
     const scopeVerdicts = scopes.map((scope) => (isAllowed(scope) ? yes : no));
     if (!scopeVerdicts.includes(yes)) return no;
     if (!scopeVerdicts.includes(no)) return yes;
@@ -168,6 +170,11 @@ function computeProjection(condition: SpanCondition): Required<SpanProjection> |
     : null;
 }
 
+function readsOnlyScopes(condition: SpanCondition): boolean {
+  const projection = findProjection(condition);
+  return projection !== null && isSameProjection(projection, scopeProjection);
+}
+
 const isSameProjection = (a: SpanProjection, b: SpanProjection): boolean => JSON.stringify(a) === JSON.stringify(b);
 
 function memoizeByScope<Result>(compute: (scope: BlockScope) => Result): (scope: BlockScope) => Result {
@@ -204,7 +211,7 @@ function compileClassTest(condition: SpanCondition, projection: Required<SpanPro
   const evaluator = new ClassEvaluator((scope, bytes, fields) => getMatcher(scope).matches(bytes, fields), { isCheap });
   const classesPerYield = isCheap ? 32 * testsPerYield : testsPerYield;
   return function* (reader) {
-    const { scopes } = yield* reader.read(scopeColumn);
+    const scopes = yield* readScopes(reader);
     const matchers = yield* listScopeMatchers(scopes, getMatcher);
     if (matchers.every(({ verdict }) => verdict === 'none')) return no;
     if (matchers.every(({ verdict }) => verdict === 'all')) return yes;
@@ -299,7 +306,7 @@ function compileValueTest(condition: LeafCondition): SegmentSelector {
       : column.level === verbatimLevel || mayHoldAttribute(column, null)) &&
     (requiredSubstring === null || column.mayContain(requiredSubstring));
   return function* (reader) {
-    const { scopes } = yield* reader.read(scopeColumn);
+    const scopes = yield* readScopes(reader);
     // The remaining test is the same for all scopes that do not decide the condition.
     const residual = (yield* listScopeMatchers(scopes, getMatcher)).find(({ verdict }) => verdict === 'some');
     const scopeVerdicts = yield* selectByScope(reader);

@@ -2,7 +2,7 @@
 import type { PackColumn } from '../../store/packs/pack-column.ts';
 import { firstColumnStep } from '../../store/packs/pack-constants.ts';
 import type { Pack } from '../../store/packs/pack.ts';
-import type { ClassColumn } from '../../store/segments/class-column.ts';
+import { type ClassColumn, expandRepeats } from '../../store/segments/stored-classes.ts';
 
 // In this order, `and` is the minimum and `or` is the maximum.
 export const no = 0;
@@ -66,9 +66,11 @@ export function expandValueVerdicts(pack: Pack, valueVerdicts: readonly (Uint8Ar
 }
 
 /** Gives each span the verdict of its class, which is `yes` or `no`. */
-export function expandClassVerdicts({ codes }: ClassColumn, classVerdicts: Uint8Array): SlotVerdicts {
+export function expandClassVerdicts(classes: ClassColumn, classVerdicts: Uint8Array): SlotVerdicts {
   if (!classVerdicts.includes(yes)) return no;
   if (!classVerdicts.includes(no)) return yes;
+  if (classes.repeats !== null) return expandRepeats(classes.repeats, new Uint8Array(classes.slotCount), classVerdicts);
+  const { codes } = classes;
   const verdicts = new Uint8Array(codes.length);
   for (let slot = 0; slot < verdicts.length; slot += 1) verdicts[slot] = classVerdicts[codes[slot] as number] as number;
   return verdicts;

@@ -22,10 +22,12 @@ function compilePatternTest({ pattern, prefixLimit }: PatternTest): StringPredic
   const maxBytes = prefixLimit === undefined ? Infinity : compiled.maxBytes * prefixLimit.workFactor;
   // These assertions can match at the truncation point although they do not match in the whole string.
   const dependsOnEnd = /\$|\\[zbB]/.test(pattern);
+  const isLiteral = /^[\w /-]+$/.test(pattern) && requiredSubstring?.toString() === pattern;
   return (bytes, start, end) => {
     // Search the whole string for the required substring, ignoring `maxBytes`. A string that lacks it is then a
     // definite mismatch that never reaches `onUndecided`, so scans can skip it without changing the result.
     if (requiredSubstring !== null && !containsBytes(requiredSubstring, bytes, start, end)) return false;
+    if (isLiteral && end - start <= maxBytes) return true;
     const isMatch = compiled.test(decodeUtf8Range(bytes, start, Math.min(end, start + maxBytes)));
     if (prefixLimit === undefined || end - start <= maxBytes || (isMatch && !dependsOnEnd)) return isMatch;
     return prefixLimit.onUndecided();
@@ -47,6 +49,7 @@ function containsBytes(substring: Buffer, bytes: Uint8Array, start: number, end:
 
 /** Decodes bytes[start, end). */
 export function decodeUtf8Range(bytes: Uint8Array, start: number, end: number): string {
+  if (bytes instanceof Buffer) return bytes.toString(undefined, start, end);
   return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString();
 }
 

@@ -4,6 +4,7 @@
  */
 import { type SeriesLabels, highCardinalityFlag } from '../../store/blocks/block-summary.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
+import { listMapNames } from '../../otlp/map-entries.ts';
 import { computeFilterHash } from '../../store/blocks/summarizer.ts';
 import { getFilterShard, filterShardCount, ValueFilter } from '../../store/blocks/value-filter.ts';
 import {
@@ -80,7 +81,22 @@ interface FilterProbe {
   readonly hash: number;
 }
 
-export function compileAttributeTest(key: string, test: ValueTest, shards: Set<number>): SummaryPredicate {
+/** Also passes the blocks in which the name may be the entry of a map. */
+export function compileAttributeOrEntryTest(key: string, test: ValueTest, shards: Set<number>): SummaryPredicate {
+  const [attributeTest, mapNames] = [compileAttributeTest(key, test, shards), listMapNames(key)];
+  if (mapNames.length === 0) return attributeTest;
+  return (names, filters) => {
+    const testAttribute = attributeTest(names, filters);
+    const maps = mapNames.filter((name) => names.includes(name));
+    const testMaps = maps.map((name) => compileMapEntryTest(name)(names, filters));
+    return (stats) =>
+      stats.block.hasMoreNames || (maps.length > 0 && testMaps.some((testMap) => testMap(stats) !== no))
+        ? maybe
+        : testAttribute(stats);
+  };
+}
+
+function compileAttributeTest(key: string, test: ValueTest, shards: Set<number>): SummaryPredicate {
   const probes = test.kind === 'equals' ? buildProbes(key, test) : null;
   for (const { hash } of probes ?? []) shards.add(getFilterShard(hash));
   const typeMask = getMatchableTypes(test);

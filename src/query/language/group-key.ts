@@ -1,10 +1,21 @@
 /**
- * Group-by keys: an indexed field or any attribute. Each group has a condition that matches exactly its spans. A span
- * with several values, such as an array, belongs to the group of each.
+ * Group-by keys and columns, which have the names that conditions have. Each group has a condition that matches its
+ * spans. A span with several values, such as an array, belongs to the group of each.
  */
+import { genAiKeys } from '../../otlp/agents/genai-keys.ts';
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
-import { type SpanCondition, matchName, matchAttribute } from './query.ts';
-import { escapes, quoteQueryString, spanKinds, statuses } from './keywords.ts';
+import { type AgentKeyword, agentKeywords, buildAgentCondition } from './agent-keywords.ts';
+import { combineOperands, type SpanCondition, matchName, matchAttribute, negateIf } from './query.ts';
+import {
+  escapes,
+  fieldKeywords,
+  isForeignToSpan,
+  labelKeywords,
+  quoteQueryString,
+  resolveKeyAlias,
+  spanKinds,
+  statuses,
+} from './keywords.ts';
 import { parseCanonicalInteger, parseDecimal } from '../filter/value-predicates.ts';
 import { hasAttribute } from './record-condition.ts';
 
@@ -21,7 +32,22 @@ const fieldConditions = {
 } as const satisfies Readonly<Record<string, (text: string) => SpanCondition>>;
 
 export type GroupField = keyof typeof fieldConditions;
-export type GroupKey = { readonly field: GroupField } | { readonly attribute: string };
+
+export type GroupKey =
+  | { readonly field: GroupField }
+  | { readonly provenance: 'tenant' | 'writer' }
+  /** `fallback` applies to the spans that lack the attribute, so a name never hides an attribute. */
+  | { readonly attribute: string; readonly fallback?: KeyFallback };
+
+export type KeyFallback =
+  | GroupKey
+  | { readonly keyword: AgentKeyword }
+  | { readonly property: (typeof properties)[number] }
+  /** The value of another key on the trace's root span. */
+  | { readonly root: GroupKey };
+
+const properties = ['error', 'root', 'trace'] as const;
+const rootPrefix = 'root.';
 
 const fieldAliases: ReadonlyMap<string, GroupField> = new Map([
   ['name', 'operation'],
@@ -31,30 +57,104 @@ const fieldAliases: ReadonlyMap<string, GroupField> = new Map([
 
 /** Parses a key like the left side of a condition. An attribute that has the name of a field must be quoted. */
 export function parseGroupKey(text: string): GroupKey {
+  const key = parseSpanKey(text);
+  const isRootKey = text.startsWith(rootPrefix) && text.length > rootPrefix.length;
+  return isRootKey ? { attribute: text, fallback: { root: parseSpanKey(text.slice(rootPrefix.length)) } } : key;
+}
+
+/** Bounds the recursion for a name such as `span.span.span.x`. */
+const maxAliasDepth = 3;
+
+function parseSpanKey(text: string, depth = 0): GroupKey {
   const field = fieldAliases.get(text) ?? text;
   if (Object.hasOwn(fieldConditions, field)) return { field: field as GroupField };
+  const label = labelKeywords.get(text);
+  if (label === 'tenant' || label === 'writer') return { provenance: label };
   const [, quoted] = /^"(.+)"$/s.exec(text) ?? [];
-  const unescaped = quoted?.replaceAll(/\\(.)/gs, (pair, character: string) => escapes.get(character) ?? pair);
-  return { attribute: unescaped ?? text };
+  if (quoted !== undefined)
+    return { attribute: quoted.replaceAll(/\\(.)/gs, (pair, character: string) => escapes.get(character) ?? pair) };
+  const fallback = depth < maxAliasDepth ? parseFallback(text, depth) : null;
+  return fallback === null ? { attribute: text } : { attribute: text, fallback };
+}
+
+function parseFallback(text: string, depth: number): KeyFallback | null {
+  const keyword = agentKeywords.find((candidate) => candidate === text);
+  if (keyword !== undefined) return { keyword };
+  const alias = resolveKeyAlias(text);
+  const isField = fieldKeywords.some((field) => field === alias);
+  if (isField && isForeignToSpan(text)) return null;
+  const property = properties.find((candidate) => candidate === (alias ?? text));
+  if (property !== undefined) return { property };
+  if (alias === null) return null;
+  // With `=`, these names are attributes.
+  return labelKeywords.has(alias) ? { attribute: alias } : parseSpanKey(alias, depth + 1);
 }
 
 /** The inverse of `parseGroupKey`. */
-export const formatGroupKey = (key: GroupKey): string => ('field' in key ? key.field : quoteQueryString(key.attribute));
+export function formatGroupKey(key: GroupKey): string {
+  if ('attribute' in key) return key.fallback === undefined ? quoteQueryString(key.attribute) : key.attribute;
+  return 'field' in key ? key.field : `quorate.${key.provenance}`;
+}
 
-/** Matches the spans in the group with the value `text`. */
-export function buildGroupCondition(key: GroupKey, text: string): SpanCondition {
+/** Returns the attributes that can give a span its value, in order of precedence. */
+export function listKeyAttributes(key: KeyFallback): string[] {
+  if ('keyword' in key) return [...genAiKeys[key.keyword]];
+  return 'attribute' in key ? [key.attribute, ...(key.fallback ? listKeyAttributes(key.fallback) : [])] : [];
+}
+
+/** Returns what gives a span its value if no attribute does. */
+export const getLastFallback = (key: KeyFallback): KeyFallback =>
+  'attribute' in key && key.fallback !== undefined ? getLastFallback(key.fallback) : key;
+
+/** Returns the key that is read from the root span, if any. */
+export function getRootKey(key: GroupKey): GroupKey | null {
+  const last = getLastFallback(key);
+  return 'root' in last ? last.root : null;
+}
+
+/** Selects the log records that can give a span a value. */
+export function selectKeyRecords(keys: readonly GroupKey[]): SpanCondition | undefined {
+  const attributes = keys.flatMap(listKeyAttributes);
+  return attributes.length === 0 ? undefined : combineOperands('or', attributes.map(hasAttribute));
+}
+
+/** Matches the spans in the group with the value `text`. For a key of the root span, it tests only the attribute. */
+export function buildGroupCondition(key: KeyFallback, text: string): SpanCondition {
+  const test = { kind: 'equals', text, isString: !isCanonicalNonString(text) } as const;
   if ('field' in key) return fieldConditions[key.field](text);
-  return matchAttribute(key.attribute, { kind: 'equals', text, isString: !isCanonicalNonString(text) });
+  if ('provenance' in key) return { kind: key.provenance, test: { kind: 'equals', text } };
+  if ('keyword' in key) return buildAgentCondition(key.keyword, test);
+  if ('root' in key) return { kind: 'or', operands: [] };
+  if ('property' in key) {
+    if (key.property === 'trace')
+      return /^[\da-f]{32}$/.test(text) ? { kind: 'trace-id', id: text } : { kind: 'or', operands: [] };
+    return negateIf(text !== 'true', key.property === 'root' ? { kind: 'root' } : fieldConditions.status('error'));
+  }
+  const { attribute, fallback } = key;
+  if (fallback === undefined || 'root' in fallback) return matchAttribute(attribute, test);
+  const operands = [negateIf(true, hasAttribute(attribute)), buildGroupCondition(fallback, text)];
+  return { kind: 'or', operands: [matchAttribute(attribute, test), { kind: 'and', operands }] };
+}
+
+/** Matches spans that have a value. Returns null if every span has one. */
+function buildPresenceCondition(key: KeyFallback): SpanCondition | null {
+  if ('keyword' in key) return buildAgentCondition(key.keyword, { kind: 'exists' });
+  if (!('attribute' in key)) return null;
+  if (key.fallback === undefined || 'root' in key.fallback) return hasAttribute(key.attribute);
+  const fallback = buildPresenceCondition(key.fallback);
+  return fallback && { kind: 'or', operands: [hasAttribute(key.attribute), fallback] };
 }
 
 /** Matches spans that lack the attribute. Returns null for a field, because every span has all fields. */
-export const buildMissingKeyCondition = (key: GroupKey): SpanCondition | null =>
-  'field' in key ? null : { kind: 'not', operands: hasAttribute(key.attribute) };
+export function buildMissingKeyCondition(key: GroupKey): SpanCondition | null {
+  const presence = buildPresenceCondition(key);
+  return presence && negateIf(true, presence);
+}
 
 /** Matches spans that have the key but are in none of the groups in `values`. */
 export function buildOtherGroupsCondition(key: GroupKey, values: readonly string[]): SpanCondition {
-  const exclusions = values.map((text): SpanCondition => ({ kind: 'not', operands: buildGroupCondition(key, text) }));
-  return { kind: 'and', operands: 'field' in key ? exclusions : [hasAttribute(key.attribute), ...exclusions] };
+  const exclusions = values.map((text) => negateIf(true, buildGroupCondition(key, text)));
+  return { kind: 'and', operands: [buildPresenceCondition(key) ?? [], exclusions].flat() };
 }
 
 /**

@@ -45,6 +45,10 @@ export function resolveKeyAlias(key: string): string | null {
   return key === 'service.name' ? null : (field ?? unprefixed ?? null);
 }
 
+/** Whether a key such as `event.name` describes something other than the span, and so is no alias of its fields. */
+export const isForeignToSpan = (key: string): boolean =>
+  /^(?:event|link|instrumentation|resource(?!\.service$))\./.test(key);
+
 /** Indexed by the OTLP enum values. */
 export const spanKinds = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'] as const;
 export const statuses = ['unset', 'ok', 'error'] as const;

@@ -28,6 +28,7 @@ import {
   fieldKeywords,
   foreignOperators,
   foreignKeywords,
+  isForeignToSpan,
   type LabelKind,
   labelKeywords,
   mayBeNonString,
@@ -451,8 +452,7 @@ export class TermParser {
  * Whether the term's key may be treated as an alias of a built-in span field. False for existence tests (`key=*`),
  * which would match every span, and for keys such as `event.name`, which do not describe the span itself.
  */
-const canReferToField = ({ key, value }: RawTerm): boolean =>
-  value.kind !== 'any' && !/^(?:event|link|instrumentation|resource(?!\.service$))\./.test(key.text);
+const canReferToField = ({ key, value }: RawTerm): boolean => value.kind !== 'any' && !isForeignToSpan(key.text);
 
 /** Matches both the current and the deprecated name of the attribute. */
 const formatHttpStatusQuery = (code: string): string =>

@@ -1,88 +1,87 @@
 /**
- * Reads the numeric values of an attribute: integers, finite doubles and, as in searches, decimal strings.
+ * Reads the amounts of an attribute: integers, finite doubles and, as in searches, decimal strings.
  *
- * The values come from the first of these that has any: the span itself; its events, links and log records; its scope;
- * its resource. An amount that an event repeats is therefore summed once.
+ * They come from the first of these that has the attribute: the span itself; its events, links and log records; its
+ * scope; its resource. An amount that an event repeats is therefore summed once.
  */
-import { readFieldValues } from '../../otlp/encoded-fields.ts';
-import {
-  AttributeRanges,
-  attributesTag,
-  getResourceAttributes,
-  getScopeAttributes,
-  type SpanFields,
-} from '../../otlp/span-fields.ts';
+import { parseAmount } from '../../common/decimal.ts';
+import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { ClassColumn } from '../../store/segments/class-column.ts';
-import { AttributeMatcher } from '../filter/attribute-matcher.ts';
+import { AttributeReader, type NestedOwner, type OwnerValues } from '../aggregate/attribute-reader.ts';
 import { ClassEvaluator } from '../filter/class-evaluator.ts';
-import { decodeUtf8Range } from '../filter/string-predicates.ts';
-import { joinInt64, parseExactNumber } from '../filter/value-predicates.ts';
-import type { ExactNumber } from './number-summary.ts';
+import { parseExactNumber } from '../filter/value-predicates.ts';
+import { findScale } from './decimal-sum.ts';
+import type { Amount } from './number-summary.ts';
 
 export interface ClassNumbers {
   /** Per class: its value, or NaN if it has none or is in `irregular`. */
   readonly values: Float64Array;
-  /** The classes with several values, or with an integer that a double would round. */
-  readonly irregular: ReadonlyMap<number, readonly ExactNumber[]>;
+  /** The classes with several values, or with one that a double would round. */
+  readonly irregular: ReadonlyMap<number, readonly Amount[]>;
+}
+
+/** The amounts of one event, link or log record. `owner` is null for those of the span as a whole. */
+export interface OwnedAmounts {
+  readonly owner: NestedOwner | null;
+  readonly amounts: readonly Amount[];
 }
 
 /** Amounts rarely repeat, so parsing them would dominate a cached scan. An entry is evicted with its column. */
 const numbersByColumn = new WeakMap<ClassColumn, ClassNumbers>();
 const classesPerYield = 1_024;
+/** A shorter string has at most 15 digits. */
+const minLongTextLength = 16;
+
+function parseText(text: string): Amount {
+  const number = parseExactNumber(text);
+  if (typeof number === 'bigint' || !Number.isFinite(number)) return number;
+  const isShort = text.length < minLongTextLength && findScale(number) >= 0 && (number !== 0 || !/e/i.test(text));
+  if (isShort || (Number.isSafeInteger(number) && /^[+-]?\d+$/.test(text))) return number;
+  return parseAmount(text) ?? { rounded: number };
+}
+
+function toAmounts(values: OwnerValues | null): Amount[] {
+  const amounts: Amount[] = [];
+  for (const value of values ?? []) {
+    const amount = typeof value === 'string' ? parseText(value) : value;
+    if (typeof amount === 'number' ? Number.isFinite(amount) : typeof amount !== 'boolean')
+      amounts.push(amount as Amount);
+  }
+  return amounts;
+}
 
 export class AttributeNumberReader {
-  readonly #matcher: AttributeMatcher;
-  readonly #collected: ExactNumber[] = [];
-  readonly #valuesByScope = new WeakMap<BlockScope, readonly ExactNumber[]>();
+  readonly #readers: readonly AttributeReader[];
 
-  constructor(key: string) {
-    const collect = (value: ExactNumber): boolean => {
-      if (typeof value === 'bigint' || Number.isFinite(value)) this.#collected.push(value);
-      // Report a mismatch, so that the matcher continues with the next value.
-      return false;
-    };
-    this.#matcher = new AttributeMatcher(key, {
-      string: (bytes, start, end) => collect(parseExactNumber(decodeUtf8Range(bytes, start, end))),
-      bool: () => false,
-      integer: (high, low) => {
-        const value = joinInt64(high, low);
-        return collect(Number.isSafeInteger(value) ? value : BigInt(value));
-      },
-      double: collect,
-    });
+  /** The first of the names that a span has is read. */
+  constructor(names: readonly string[]) {
+    this.#readers = names.map((name) => new AttributeReader(name));
   }
 
-  readonly read = (scope: BlockScope, bytes: Buffer, fields: SpanFields): readonly ExactNumber[] => {
-    this.#matcher.matchesSpan(bytes, fields);
-    if (this.#collected.length === 0) return this.#readScope(scope);
-    const values = this.#collected.splice(0);
-    if (values.length === 1) return values;
-    for (const attribute of readFieldValues(bytes.subarray(fields.start, fields.end), attributesTag)) {
-      const ranges = new AttributeRanges();
-      ranges.add(0, attribute.length);
-      this.#matcher.matches(attribute, ranges);
+  readByOwner(scope: BlockScope, bytes: Buffer, fields: SpanFields): readonly OwnedAmounts[] {
+    for (const reader of this.#readers) {
+      const own = reader.readOwn(bytes, fields);
+      const nested = own === null ? reader.readNested(bytes, fields) : [];
+      if (nested.length > 0) return nested.map((owner) => ({ owner, amounts: toAmounts(owner.values) }));
+      const values = own ?? reader.readInherited(scope);
+      if (values !== null) return [{ owner: null, amounts: toAmounts(values) }];
     }
-    return this.#collected.length > 0 ? this.#collected.splice(0) : values;
+    return [];
+  }
+
+  readonly read = (scope: BlockScope, bytes: Buffer, fields: SpanFields): readonly Amount[] => {
+    const own = (this.#readers[0] as AttributeReader).readOwn(bytes, fields);
+    return own === null ? this.readByOwner(scope, bytes, fields).flatMap(({ amounts }) => amounts) : toAmounts(own);
   };
 
-  #readScope(scope: BlockScope): readonly ExactNumber[] {
-    let values = this.#valuesByScope.get(scope);
-    if (values !== undefined) return values;
-    const { scopeBytes, resourceBytes } = scope;
-    this.#matcher.matches(scopeBytes, getScopeAttributes(scopeBytes));
-    if (this.#collected.length === 0) this.#matcher.matches(resourceBytes, getResourceAttributes(resourceBytes));
-    this.#valuesByScope.set(scope, (values = this.#collected.splice(0)));
-    return values;
-  }
-
-  /** `classes` must be the column of this attribute alone. */
+  /** `classes` must be the column of these attributes alone. */
   *readClasses(scopes: readonly BlockScope[], classes: ClassColumn): Generator<void, ClassNumbers, void> {
     const cached = numbersByColumn.get(classes);
     if (cached !== undefined) return cached;
     const evaluator = new ClassEvaluator(this.read, { isCheap: true });
     const values = new Float64Array(classes.classCount).fill(Number.NaN);
-    const irregular = new Map<number, readonly ExactNumber[]>();
+    const irregular = new Map<number, readonly Amount[]>();
     for (let spanClass = 0; spanClass < values.length; spanClass += 1) {
       const numbers = evaluator.evaluate(scopes, classes, spanClass);
       if (numbers.length === 1 && typeof numbers[0] === 'number') values[spanClass] = numbers[0];

@@ -25,6 +25,8 @@ export type DistinctState = readonly [hashes: readonly number[], spanCount: numb
 export class DistinctSketch {
   /** The number of spans that have a value. */
   spanCount = 0;
+  /** Set by a report that has counted the values themselves. It overrides the sketch. */
+  exactCount: number | null = null;
   /** Includes the k + 1 smallest hashes. It has duplicates between compactions. */
   #hashes: number[] = [];
   #compactedLength = 0;
@@ -62,12 +64,13 @@ export class DistinctSketch {
   }
 
   get isExact(): boolean {
+    if (this.exactCount !== null) return true;
     this.#compact();
     return this.#threshold === hashRange;
   }
 
   get count(): number {
-    if (this.isExact) return this.#hashes.length;
+    if (this.isExact) return this.exactCount ?? this.#hashes.length;
     return Math.max(this.#hashes.length, Math.round((limits.exactDistinctValuesMax * hashRange) / this.#threshold));
   }
 }

@@ -5,17 +5,21 @@ import { type Aggregator, needsSpans, type SpanClass, type SpanSummary } from '.
 import { getLabelValue, isLabelIncomplete, listGroupScopeKeys } from '../aggregate/group-values.ts';
 import type { MeasurePlan, MeasureQuery } from './measure-plan.ts';
 import { MeasureSink, type RowGroup, toRowGroup } from './measure-sink.ts';
-import { MeasureTable } from './measure-table.ts';
+import type { MeasureTable } from './measure-table.ts';
 
 const isInRollups = (measure: SpanMeasure): boolean =>
   'operand' in measure ? measure.kind === 'percentile' : measure.kind !== 'traces';
 
 /** The rollups may still fail to decide the condition. */
-export const canMeasureRollups = ({ measures, stepMs }: MeasureQuery, { keys, numbers }: MeasurePlan): boolean =>
+export const canMeasureRollups = (
+  { measures, stepMs, zonedSteps }: MeasureQuery,
+  { keys, numbers, groupPartition }: MeasurePlan,
+): boolean =>
+  groupPartition === null &&
   measures.every(isInRollups) &&
   numbers.every(({ operand }) => operand === durationOperand) &&
   keys.every((key) => 'field' in key) &&
-  (stepMs ?? 0) % minuteMs === 0;
+  [stepMs ?? 0, ...(zonedSteps?.startsMs ?? [])].every((ms) => ms % minuteMs === 0);
 
 export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTable }, RowGroup> {
   readonly projection;
@@ -24,10 +28,10 @@ export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTa
   readonly #table: MeasureTable;
   readonly #sink: MeasureSink;
 
-  constructor(plan: MeasurePlan) {
-    this.#table = new MeasureTable(plan);
+  constructor(table: MeasureTable) {
+    this.#table = table;
     this.#sink = new MeasureSink(this.#table);
-    this.scopeKeys = plan.keys.flatMap(listGroupScopeKeys);
+    this.scopeKeys = table.plan.keys.flatMap(listGroupScopeKeys);
     this.projection = this.#sink.projection;
   }
 

@@ -1,14 +1,13 @@
 /** Computes the value of a measure from a tally. */
 import type { SpanMeasure } from '../../common/measures.ts';
 import type { DistinctSketch } from './distinct-sketch.ts';
-import type { MeasurePlan } from './measure-plan.ts';
-import type { Tally } from './measure-table.ts';
+import { costOperand, type MeasurePlan } from './measure-plan.ts';
 import type { ExactNumber, NumberSummary } from './number-summary.ts';
+import type { Tally } from './tally.ts';
 
 export interface MeasureReader {
   /** `seconds` is the time that the tally covers. Returns null if there is nothing to measure. */
   readonly read: (tally: Tally, seconds: number) => ExactNumber | null;
-  /** If it holds for a tally, it holds for all of its parts. */
   readonly isExact: (tally: Tally) => boolean;
   readonly countMissing: (tally: Tally) => number;
 }
@@ -20,12 +19,12 @@ export function createMeasureReader(plan: MeasurePlan, measure: SpanMeasure): Me
   const fromNumbers = (
     operand: string,
     read: (summary: NumberSummary) => ExactNumber,
-    isExact: (summary: NumberSummary) => boolean = () => true,
+    isExact: (summary: NumberSummary) => boolean,
   ): MeasureReader => {
     const get = (tally: Tally): NumberSummary => getNumberSummary(plan, tally, operand);
     return {
       read: (tally) => (get(tally).count === 0 ? null : read(get(tally))),
-      isExact: (tally) => isExact(get(tally)),
+      isExact: (tally) => get(tally).count === 0 || isExact(get(tally)),
       countMissing: (tally) => tally.spans - get(tally).spanCount,
     };
   };
@@ -40,16 +39,34 @@ export function createMeasureReader(plan: MeasurePlan, measure: SpanMeasure): Me
       return fromCounts(({ spans, errors }) => (spans === 0 ? null : errors / spans));
     case 'traces':
       return fromDistinct(plan.distincts.indexOf(null));
+    case 'cost':
+      // Most spans are not model calls, so they do not count as missing.
+      return {
+        ...fromNumbers(
+          costOperand,
+          ({ sum }) => sum,
+          ({ hasExactSum }) => hasExactSum,
+        ),
+        countMissing: () => 0,
+      };
     case 'distinct':
       return fromDistinct(plan.distincts.indexOf(measure.operand));
     case 'sum':
-      return fromNumbers(measure.operand, ({ sum }) => sum);
+      return fromNumbers(
+        measure.operand,
+        ({ sum }) => sum,
+        ({ hasExactSum }) => hasExactSum,
+      );
     case 'avg':
-      return fromNumbers(measure.operand, ({ mean }) => mean);
+      return fromNumbers(
+        measure.operand,
+        ({ mean }) => mean,
+        ({ hasExactMean }) => hasExactMean,
+      );
     case 'min':
-      return fromNumbers(measure.operand, ({ min }) => min);
+      return fromNumbers(measure.operand, ({ min }) => min, hasExactExtremes);
     case 'max':
-      return fromNumbers(measure.operand, ({ max }) => max);
+      return fromNumbers(measure.operand, ({ max }) => max, hasExactExtremes);
     case 'percentile':
       return fromNumbers(
         measure.operand,
@@ -60,6 +77,8 @@ export function createMeasureReader(plan: MeasurePlan, measure: SpanMeasure): Me
       return measure satisfies never;
   }
 }
+
+const hasExactExtremes = ({ hasRoundedValues }: NumberSummary): boolean => !hasRoundedValues;
 
 const fromCounts = (read: MeasureReader['read']): MeasureReader => ({
   read,

@@ -6,52 +6,35 @@ import type {
   MeasureValue,
   UnsearchedRange,
 } from '../../common/aggregate-response.ts';
-import { badRequest, type QuorateError } from '../../common/errors.ts';
-import { limits } from '../../common/limits.ts';
 import { formatMeasure, getMeasureUnit } from '../../common/measures.ts';
 import { nsPerMs } from '../../common/units.ts';
 import type { SpanGroupValues } from '../aggregate/group-values.ts';
-import { compareStrings } from '../aggregate/merge.ts';
-import { buildGroupCondition, buildMissingKeyCondition } from '../language/group-key.ts';
-import { formatGroupQuery } from '../language/group-query.ts';
-import { everySpan, type SpanCondition } from '../language/query.ts';
+import { formatKeyQuery, formatOthersQuery } from '../language/group-query.ts';
+import { listStepStartsMs } from '../scan/step-grid.ts';
+import type { GroupKeyValues } from './group-keys.ts';
+import { GroupRanking, type MeasureRequest } from './group-ranking.ts';
 import { buildHeatmap } from './heatmap.ts';
-import type { MeasureQuery } from './measure-plan.ts';
 import { createMeasureReader, getNumberSummary, type MeasureReader } from './measure-reader.ts';
-import { type GroupKeyValues, listGroupKeys, type MeasureTable, Tally, tallyBytesPerYield } from './measure-table.ts';
+import type { MeasureTable } from './measure-table.ts';
 import type { ExactNumber } from './number-summary.ts';
 import type { QuantileSketch } from './quantile-sketch.ts';
+import { Tally, tallyBytesPerYield } from './tally.ts';
 
-export const defaultGroupLimit = 10;
-
-export interface MeasureRequest extends MeasureQuery {
-  /** The position of the measure that ranks the groups. Defaults to the first. */
-  readonly sortPosition?: number;
-  readonly order?: 'desc' | 'asc';
-  readonly limit?: number;
-}
+export type MeasureResult = Omit<AggregateResponse, 'counted' | 'isComplete' | 'notSearched' | 'warnings'>;
 
 type Job<Result> = Generator<void, Result, void>;
 type TableRow = ReadonlyMap<number, Tally>;
 
-interface RankedGroup {
-  readonly id: string;
-  readonly key: GroupKeyValues;
-  readonly rows: TableRow[];
-  value: ExactNumber | null;
+type RowsByGroup = ReadonlyMap<string, readonly TableRow[]>;
+
+/** The sum of some rows. */
+interface Section {
+  readonly total: Tally;
+  readonly steps: readonly Tally[];
 }
 
-interface Ranking {
-  readonly top: readonly RankedGroup[];
-  readonly groupCount: number;
-  /** Per grouping key: the number of spans that lack it. */
-  readonly missing: readonly number[];
-}
-
-const createOverflowError = (): QuorateError =>
-  badRequest(
-    `the aggregation has more than ${limits.aggregateGroupsMax} groups, or too many values: narrow the query or the time range, group by fewer keys, or use a longer step`,
-  );
+/** Sets the exact distinct counts of the sum of one list of tallies, given the position of that list. */
+type CountSetter = (sum: Tally, list: number) => Tally;
 
 const rowsPerYield = 128;
 
@@ -61,89 +44,116 @@ export class MeasureReport {
   readonly #readers: readonly MeasureReader[];
   readonly #fromMs: number;
   readonly #toMs: number;
+  /** The measures for which a reported value is not exact. A part can lose digits although the total does not. */
+  readonly #approximateReaders = new Set<MeasureReader>();
+  readonly #stepStartsMs: readonly number[];
   #bytesSinceYield = 0;
 
   constructor(table: MeasureTable, request: MeasureRequest) {
     this.#table = table;
     this.#request = request;
     this.#readers = request.measures.map((measure) => createMeasureReader(table.plan, measure));
+    this.#stepStartsMs = listStepStartsMs(table.plan.grid);
     this.#fromMs = Number(request.time.fromNs / nsPerMs);
     this.#toMs = Math.max(this.#fromMs + 1, Number((request.time.toNs + nsPerMs - 1n) / nsPerMs));
   }
 
-  /** Groups without a value come last. Throws `bad-request` if there are too many groups. */
-  *rank(): Job<Ranking> {
-    const { sortPosition = 0, order = 'desc', limit = defaultGroupLimit } = this.#request;
-    const { groups, missing } = yield* this.#listGroups();
-    const compare = (a: RankedGroup, b: RankedGroup): number =>
-      compareValues(a.value, b.value, order === 'asc' ? 1 : -1) || compareStrings(a.id, b.id);
-    let top: RankedGroup[] = [];
-    for (const group of groups) {
-      const tallies: Tally[] = [];
-      for (const row of group.rows) for (const tally of row.values()) tallies.push(tally);
-      const total = yield* this.#sum(tallies);
-      group.value = (this.#readers[sortPosition] as MeasureReader).read(total, 1);
-      if (top.push(group) >= 2 * limit) top = top.toSorted(compare).slice(0, limit);
+  /** Adds all groups of the table to a ranking. */
+  *rank(ranking = new GroupRanking(this.#request)): Job<GroupRanking> {
+    const { groups, plan } = this.#table;
+    if (groups === null) return yield* this.#rankRows((yield* this.#listGroups()).rowsByGroup, ranking);
+    for (let group = 0; group < groups.size; group += 1) {
+      const value =
+        plan.distinctState === 'values' ? groups.valueCounts.get(group) : this.#readSortValue(groups.getTally(group));
+      ranking.add({ id: groups.getId(group), value });
+      if (group % rowsPerYield === 0) yield;
     }
-    return { top: top.toSorted(compare).slice(0, limit), groupCount: groups.length, missing };
+    return ranking;
   }
 
-  *#listGroups(): Job<{ readonly groups: readonly RankedGroup[] } & Pick<Ranking, 'missing'>> {
-    const { rows, plan, hasOverflowed, isSelected } = this.#table;
-    if (hasOverflowed) throw createOverflowError();
-    const groups = new Map<string, RankedGroup>();
+  *#rankRows(rowsByGroup: RowsByGroup, ranking = new GroupRanking(this.#request)): Job<GroupRanking> {
+    const lists: Tally[][] = [];
+    for (const rows of rowsByGroup.values())
+      if (lists.push(rows.flatMap((row) => [...row.values()])) % rowsPerYield === 0) yield;
+    const setCounts = yield* this.#countValues(lists);
+    for (const [list, id] of [...rowsByGroup.keys()].entries())
+      ranking.add({ id, value: this.#readSortValue(setCounts(yield* this.#sum(lists[list] as Tally[]), list)) });
+    return ranking;
+  }
+
+  #readSortValue(tally: Tally): ExactNumber | null {
+    return (this.#readers[this.#request.sortPosition ?? 0] as MeasureReader).read(tally, 1);
+  }
+
+  /** `missing` has the number of spans that lack each grouping key. */
+  *#listGroups(): Job<{ readonly rowsByGroup: RowsByGroup; readonly missing: readonly number[] }> {
+    const { rows, plan } = this.#table;
+    const rowsByGroup = new Map<string, TableRow[]>();
     const missing = plan.keys.map(() => 0);
     let membershipCount = 0;
     for (const [rowId, row] of plan.keys.length === 0 ? [] : rows) {
-      const values = JSON.parse(rowId) as SpanGroupValues[];
+      const values = rowId.includes('null') ? (JSON.parse(rowId) as SpanGroupValues[]) : [];
       for (const [position, options] of values.entries())
         if (options === null)
           for (const { spans } of row.values()) missing[position] = (missing[position] ?? 0) + spans;
-      const keys = listGroupKeys(values);
-      if (keys === null) throw createOverflowError();
-      for (const key of keys.filter(isSelected)) {
-        const id = JSON.stringify(key);
-        const group = groups.get(id) ?? { id, key, rows: [], value: null };
-        groups.set(id, group);
-        group.rows.push(row);
+      for (const id of this.#table.listGroupIds(rowId)) {
+        if (rowsByGroup.get(id)?.push(row) === undefined) rowsByGroup.set(id, [row]);
         membershipCount += 1;
         if (membershipCount % rowsPerYield === 0) yield;
       }
-      // Arrays can put each row into many groups.
-      if (membershipCount > 2 * limits.aggregateGroupsMax) throw createOverflowError();
     }
-    return { groups: [...groups.values()], missing };
+    return { rowsByGroup, missing };
   }
 
-  /** The table must have its steps. An empty step in `notSearched` has null values, because zero would be a claim. */
-  *build(
-    notSearched: readonly UnsearchedRange[],
-  ): Job<Omit<AggregateResponse, 'counted' | 'isComplete' | 'notSearched' | 'warnings'>> {
-    const { measures, by = [], stepMs = null } = this.#request;
-    const { top, groupCount, missing } = yield* this.rank();
-    const groups: AggregateGroup[] = [];
-    for (const { key, rows } of top)
-      groups.push({ key, ...(yield* this.#summarize(rows, this.#toCondition(key), notSearched)).row });
+  /**
+   * The table must have its steps. An empty step in `notSearched` has null values, because zero would be a claim. The
+   * groups are those of `earlierRanking`, or else the top ones of the table.
+   */
+  *build(notSearched: readonly UnsearchedRange[], earlierRanking: GroupRanking | null): Job<MeasureResult> {
+    const { traces, measures, by = [], stepMs = null, timeZone } = this.#request;
+    const { rowsByGroup, missing } = yield* this.#listGroups();
+    const ranking = earlierRanking ?? (yield* this.#rankRows(rowsByGroup));
+    const top = ranking.listTopIds().flatMap((id) => {
+      const rows = rowsByGroup.get(id);
+      return rows === undefined ? [] : { key: JSON.parse(id) as GroupKeyValues, rows };
+    });
     const [allRows, listedRows] = [[...this.#table.rows.values()], new Set(top.flatMap(({ rows }) => rows))];
     const otherRows = by.length === 0 ? [] : allRows.filter((row) => !listedRows.has(row));
-    const operands = top.map(({ key }): SpanCondition => ({ kind: 'not', operands: this.#toCondition(key) }));
+    const sumSection = yield* this.#prepareSections([...top.map(({ rows }) => rows), otherRows, allRows]);
+    // An export has no use for the queries of its many groups.
+    const hasQueries = this.#table.plan.rowPartition === null;
+    const groups: AggregateGroup[] = [];
+    for (const [position, { key }] of top.entries())
+      groups.push({
+        key,
+        ...(yield* this.#toRow(yield* sumSection(position), hasQueries ? this.#formatQuery(key) : null, notSearched)),
+      });
+    const othersQuery = hasQueries
+      ? formatOthersQuery(
+          traces,
+          this.#table.plan.keys,
+          top.map(({ key }) => key),
+        )
+      : null;
     const others =
-      otherRows.length === 0 ? null : yield* this.#summarize(otherRows, { kind: 'and', operands }, notSearched);
-    const { row, total, steps } = yield* this.#summarize(allRows, everySpan, notSearched);
+      otherRows.length === 0 ? null : yield* this.#toRow(yield* sumSection(top.length), othersQuery, notSearched);
+    const { total, steps } = yield* sumSection(top.length + 1);
+    const totalRow = yield* this.#toRow({ total, steps }, this.#formatQuery([]), notSearched);
     return {
       fromMs: Number(this.#table.plan.grid.originNs / nsPerMs),
       toMs: this.#toMs,
       stepMs,
+      ...(timeZone !== undefined && { timeZone, ...(stepMs !== null && { stepStartsMs: this.#stepStartsMs }) }),
       by: by.map((name, position) => ({ name, missing: missing[position] as number })),
       measures: measures.map((measure, position) => {
-        const { isExact, countMissing } = this.#readers[position] as MeasureReader;
+        const reader = this.#readers[position] as MeasureReader;
         const [name, unit] = [formatMeasure(measure), getMeasureUnit(measure)];
-        return { name, unit, isApproximate: !isExact(total), missing: countMissing(total) };
+        return { name, unit, isApproximate: this.#approximateReaders.has(reader), missing: reader.countMissing(total) };
       }),
       groups,
-      others: others?.row ?? null,
-      total: row,
-      groupCount,
+      others,
+      total: totalRow,
+      groupCount: ranking.groupCount,
       ...(yield* this.#buildHeatmap(total, steps)),
     };
   }
@@ -157,41 +167,66 @@ export class MeasureReport {
     return { heatmap: { unit: getMeasureUnit({ kind: 'max', operand }), ...buckets, missing } };
   }
 
-  #toCondition(values: GroupKeyValues): SpanCondition {
-    const operands = this.#table.plan.keys.flatMap((key, position) => {
-      const value = values[position] ?? null;
-      return (value === null ? buildMissingKeyCondition(key) : buildGroupCondition(key, value)) ?? [];
-    });
-    return operands.length === 1 ? (operands[0] as SpanCondition) : { kind: 'and', operands };
+  #formatQuery(values: GroupKeyValues): string | null {
+    return formatKeyQuery(this.#request.traces, this.#table.plan.keys, values);
   }
 
-  *#summarize(
-    rows: readonly TableRow[],
-    condition: SpanCondition,
-    notSearched: readonly UnsearchedRange[],
-  ): Job<{ readonly row: AggregateRow; readonly total: Tally; readonly steps: readonly Tally[] }> {
-    const [{ grid }, { traces, stepMs = null }] = [this.#table.plan, this.#request];
-    const talliesByStep = Array.from({ length: grid.count }, (): Tally[] => []);
-    for (const row of rows) for (const [step, tally] of row) talliesByStep[step]?.push(tally);
-    const steps: Tally[] = [];
+  /** Counts the distinct values of all sections at once. Returns a job that sums one section, given its position. */
+  *#prepareSections(sections: readonly (readonly TableRow[])[]): Job<(position: number) => Job<Section>> {
+    const stepCount = this.#table.plan.grid.count;
+    // Each section has a list for every step, followed by one with all its tallies.
+    const lists: Tally[][] = [];
+    for (const rows of sections) {
+      const talliesByStep = Array.from({ length: stepCount }, (): Tally[] => []);
+      for (const row of rows) for (const [step, tally] of row) talliesByStep[step]?.push(tally);
+      lists.push(...talliesByStep, this.#table.values === null ? [] : talliesByStep.flat());
+      yield;
+    }
+    const setCounts = yield* this.#countValues(lists);
+    const sum = this.#sum.bind(this);
+    return function* (position) {
+      const [first, steps] = [position * (stepCount + 1), [] as Tally[]];
+      for (let list = first; list < first + stepCount; list += 1)
+        steps.push(setCounts(yield* sum(lists[list] as Tally[]), list));
+      return { steps, total: setCounts(yield* sum(steps), first + stepCount) };
+    };
+  }
+
+  *#countValues(lists: readonly (readonly Tally[])[]): Job<CountSetter> {
+    const { values } = this.#table;
+    if (values === null || lists.length === 0) return (sum) => sum;
+    const listsBySet = new Map<number, number[]>();
+    let tallyCount = 0;
+    for (const [list, tallies] of lists.entries())
+      for (const { valueSets } of tallies) {
+        for (const set of valueSets) if (listsBySet.get(set)?.push(list) === undefined) listsBySet.set(set, [list]);
+        if ((tallyCount += 1) % rowsPerYield === 0) yield;
+      }
+    const counts: Uint32Array[] = [];
+    for (const sets of values) counts.push(yield* sets.countUnions(listsBySet, lists.length));
+    return (sum, list) => {
+      for (const [position, sketch] of sum.distincts.entries()) sketch.exactCount = counts[position]?.[list] as number;
+      return sum;
+    };
+  }
+
+  *#toRow({ total, steps }: Section, query: string | null, notSearched: readonly UnsearchedRange[]): Job<AggregateRow> {
+    const [startsMs, { stepMs = null }] = [this.#stepStartsMs, this.#request];
     const series = this.#readers.map((): MeasureValue[] => []);
-    for (const [step, tallies] of talliesByStep.entries()) {
-      const tally = yield* this.#sum(tallies);
-      steps.push(tally);
-      if (stepMs === null) continue;
-      const startMs = Number(grid.originNs / nsPerMs) + step * stepMs;
-      const [fromMs, toMs] = [Math.max(this.#fromMs, startMs), Math.min(this.#toMs, startMs + stepMs)];
+    for (const [step, tally] of steps.entries()) {
+      if (stepMs === null) break;
+      if (this.#isYieldDue(tally)) yield;
+      const [fromMs, toMs] = [Math.max(this.#fromMs, startsMs[step] as number), startsMs[step + 1] ?? this.#toMs];
       const isUnknown = tally.spans === 0 && notSearched.some((range) => range.fromMs < toMs && range.toMs > fromMs);
       for (const [position, value] of this.#readValues(tally, toMs - fromMs).entries())
         series[position]?.push(isUnknown ? null : value);
     }
-    const total = yield* this.#sum(steps);
     const values = this.#readValues(total, this.#toMs - this.#fromMs);
-    const query = formatGroupQuery(traces, condition);
-    return { row: { spans: total.spans, values, ...(stepMs !== null && { series }), query }, total, steps };
+    return { spans: total.spans, values, ...(stepMs !== null && { series }), query };
   }
 
   #readValues(tally: Tally, durationMs: number): MeasureValue[] {
+    for (const reader of this.#readers) if (!reader.isExact(tally)) this.#approximateReaders.add(reader);
     return this.#readers.map(({ read }) => toMeasureValue(read(tally, durationMs / 1_000)));
   }
 
@@ -200,18 +235,17 @@ export class MeasureReport {
     const sum = tallies.length === 1 ? (tallies[0] as Tally) : new Tally(this.#table.plan);
     for (const tally of tallies) {
       if (tally !== sum) sum.merge(tally.state);
-      this.#bytesSinceYield += tally.memoryBytes;
-      if (this.#bytesSinceYield < tallyBytesPerYield) continue;
-      this.#bytesSinceYield = 0;
-      yield;
+      if (this.#isYieldDue(tally)) yield;
     }
     return sum;
   }
-}
 
-function compareValues(a: ExactNumber | null, b: ExactNumber | null, direction: number): number {
-  if (a === null || b === null) return Number(a === null) - Number(b === null);
-  return a < b ? -direction : a > b ? direction : 0;
+  #isYieldDue({ memoryBytes }: Tally): boolean {
+    this.#bytesSinceYield += memoryBytes;
+    if (this.#bytesSinceYield < tallyBytesPerYield) return false;
+    this.#bytesSinceYield = 0;
+    return true;
+  }
 }
 
 /** JSON cannot hold a large integer, or a sum of doubles that has overflowed to an infinity. */

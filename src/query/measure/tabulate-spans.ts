@@ -3,48 +3,105 @@
  * amounts, an extreme or a distinct count. It reads the newest spans first, and reports how far it got.
  */
 import { limits } from '../../common/limits.ts';
-import { nsPerMs } from '../../common/units.ts';
+import { MiB, nsPerMs } from '../../common/units.ts';
 import { type Aggregated, aggregateRollups } from '../aggregate/aggregate.ts';
 import { getMaxDuplicates } from '../aggregate/count-bounds.ts';
-import { TraceSpanFeeder } from '../aggregate/trace-span-feeder.ts';
-import { parseGroupKey } from '../language/group-key.ts';
+import { mergeProgress } from '../aggregate/merge.ts';
+import { compileSpanCondition } from '../filter/span-matcher.ts';
+import { RootValues } from '../join/root-values.ts';
+import { getRootKey, selectKeyRecords } from '../language/group-key.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
-import type { SpanCondition } from '../language/query.ts';
-import { hasAttribute } from '../language/record-condition.ts';
+import { combineOperands, type SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
+import { hasDifferingCopies, mayMatchDifferingCopies } from '../scan/differing-copies.ts';
 import { computeCompleteFromMs } from '../scan/rollups.ts';
 import { scanSpans } from '../scan/span-scan.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
+import { listStepStartsMs } from '../scan/step-grid.ts';
 import { computeCoveringStepMs, createStepsWithin } from '../scan/time-steps.ts';
-import { drainSearch, search } from '../search/search.ts';
 import { estimateScanBytes } from '../traceql/metrics.ts';
+import { widenQuery } from './amount-conditions.ts';
+import { caveats, createHashDescriber } from './caveats.ts';
 import { canMeasureRollups, MeasureAggregator } from './measure-aggregator.ts';
-import { type MeasurePlan, type MeasureQuery, planMeasures } from './measure-plan.ts';
+import {
+  listPlanKeys,
+  type MeasurePlan,
+  type MeasureQuery,
+  measuresCost,
+  needsWholeTraces,
+  planMeasures,
+} from './measure-plan.ts';
 import { MeasureSink } from './measure-sink.ts';
 import { MeasureTable } from './measure-table.ts';
+import { tabulateCost } from './tabulate-cost.ts';
+import { type Gap, mergeGaps } from '../../common/gaps.ts';
+import { scanMatchingSpans } from '../join/scan-matching-spans.ts';
+
+export interface TabulationRequest extends MeasureQuery {
+  /** Receives the table before a scan of this process fills it. */
+  readonly onScan?: (table: MeasureTable) => void;
+}
 
 export interface Tabulation {
+  /** The caller must release it, because the view of a long query outlives many tables. */
   readonly table: MeasureTable;
   /** An upper bound on the number of added spans that are copies of others. */
   readonly maxDuplicates: number;
   /** After a timeout, spans that start before this time may be missing. Otherwise 0. */
   readonly completeFromMs: number;
+  /** Reports the partly expired traces that a join had to omit. */
+  readonly gaps?: readonly Gap[];
 }
 
-/** A gateway's view suffices only if the query has conditions on several spans. Throws `bad-request`. */
-export async function tabulateSpans(view: ReadView, query: MeasureQuery): Promise<Tabulation> {
+/** Collecting this many distinct values does not slow a scan noticeably. */
+const maxCheapValueBytes = MiB;
+
+/** A gateway's view suffices only if the query has conditions on several spans, or the plan needs whole traces. Throws `bad-request`. */
+export async function tabulateSpans(view: ReadView, query: TabulationRequest): Promise<Tabulation> {
   const plan = planMeasures(query);
-  if (!hasOnlySpanConditions(query.traces)) return tabulateTraces(view, query, plan);
+  const isSpanQuery = hasOnlySpanConditions(query.traces);
   const prefersRollups =
-    canMeasureRollups(query, plan) && estimateScanBytes(query.time, view) > limits.aggregateScanBytesMax;
-  return (prefersRollups ? await tabulateRollups(view, query, plan) : null) ?? tabulateSegments(view, query, plan);
+    isSpanQuery &&
+    !needsWholeTraces(plan) &&
+    canMeasureRollups(query, plan) &&
+    estimateScanBytes(query.time, view) > limits.aggregateScanBytesMax;
+  let tabulation = prefersRollups ? await tabulateRollups(view, query, plan) : null;
+  if (tabulation === null) {
+    const table = new MeasureTable(plan, view.memory);
+    const halfTimeMs = (view.clock.monotonicMs() + view.deadlineMs) / 2;
+    const isDone = (): boolean => {
+      // Sketches alone are faster, and a complete estimate is more useful than an exact count of some of the spans.
+      const isSlow = table.valueBytes > maxCheapValueBytes && view.clock.monotonicMs() > halfTimeMs;
+      if (isSlow && plan.distinctState === 'both') table.discardValues();
+      return table.hasOverflowed;
+    };
+    query.onScan?.(table);
+    tabulation = await scanIntoTable(view, query, table, isDone);
+  }
+  const { table } = tabulation;
+  table.settle();
+  // A gateway finds such copies in the traces that it reads, and a ranking is followed by another pass.
+  const checksCopies = view.remote === undefined && plan.groupPartition === null && table.spanCount > 0;
+  if (checksCopies && (await mayMatchDifferingCopies(view, getPrimarySpanCondition(query.traces), query.time)))
+    table.caveats.add(caveats.differingCopies);
+  return tabulation;
 }
 
 async function tabulateRollups(view: ReadView, query: MeasureQuery, plan: MeasurePlan): Promise<Tabulation | null> {
   const [{ traces, time }, { grid }] = [query, plan];
   const stepMs = query.stepMs ?? computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs));
-  const steps = createStepsWithin(time, stepMs, Number(grid.originNs / nsPerMs));
+  const steps = {
+    ...createStepsWithin(time, stepMs, Number(grid.originNs / nsPerMs)),
+    ...(grid.startsNs && { count: grid.count, startsMs: listStepStartsMs(grid) }),
+  };
   const request = { condition: getPrimarySpanCondition(traces), grid, steps };
-  const result = await aggregateRollups(view, request, () => new MeasureAggregator(plan));
+  const tables: MeasureTable[] = [];
+  const result = await aggregateRollups(view, request, () => {
+    const table = new MeasureTable(plan, view.memory);
+    tables.push(table);
+    return new MeasureAggregator(table);
+  });
+  for (const table of tables) if (table !== result?.table) table.release();
   return result && toTabulation(result);
 }
 
@@ -54,41 +111,69 @@ const toTabulation = (result: Aggregated<Pick<Tabulation, 'table'>>): Tabulation
   completeFromMs: computeCompleteFromMs(result.uncountedWindows) ?? 0,
 });
 
-async function tabulateSegments(
+async function scanIntoTable(
   view: ReadView,
-  { traces, time }: MeasureQuery,
-  plan: MeasurePlan,
+  query: MeasureQuery,
+  table: MeasureTable,
+  isDone: () => boolean,
 ): Promise<Tabulation> {
-  const table = new MeasureTable(plan);
-  const selection = { condition: getPrimarySpanCondition(traces), time, visitedRecords: selectMeasuredRecords(plan) };
-  const end = await scanSpans(
-    { ...selection, isDistinct: true },
-    view,
-    new MeasureSink(table),
-    () => table.hasOverflowed,
+  const [{ plan }, { time, estimateCost = () => null }] = [table, query];
+  const [condition, roots] = [getPrimarySpanCondition(query.traces), createRootValues(table)];
+  const traces = plan.amountCondition === null ? query.traces : widenQuery(query.traces);
+  const measuredRecords = selectMeasuredRecords(plan);
+  // The sink tests the original condition, and needs its records too.
+  const visitedRecords =
+    traces === query.traces || measuredRecords === undefined
+      ? measuredRecords
+      : combineOperands('or', [measuredRecords, condition]);
+  const sink = new MeasureSink(table, { condition, readRoot: roots?.read });
+  const matcher = view.remote && compileSpanCondition(condition);
+  function* onTrace(spans: readonly SpanSlice[]): Generator<void, void, void> {
+    if (matcher !== undefined && (yield* hasDifferingCopies(spans, matcher, time)))
+      table.caveats.add(caveats.differingCopies);
+  }
+  const end =
+    hasOnlySpanConditions(traces) && roots === undefined && view.remote === undefined
+      ? {
+          ...(await scanSpans(
+            { condition: getPrimarySpanCondition(traces), time, visitedRecords, isDistinct: true },
+            view,
+            sink,
+            isDone,
+          )),
+          gaps: [],
+        }
+      : await scanMatchingSpans({ traces, time, visitedRecords, roots, onTrace }, view, sink, isDone);
+  const cost = measuresCost(plan) ? await tabulateCost(view, query, table, { estimateCost, roots }) : null;
+  return {
+    table,
+    maxDuplicates: Math.min(end.maxCopies, table.spanCount),
+    completeFromMs: toCompleteFromMs(mergeProgress([end.searchedToNs, cost?.searchedToNs ?? null])),
+    gaps: mergeGaps(end.gaps, cost?.gaps ?? []),
+  };
+}
+
+/** Returns undefined if the plan has no key of the root span. */
+function createRootValues(table: MeasureTable): RootValues | undefined {
+  const keys = listPlanKeys(table.plan).flatMap((key) => {
+    const rootKey = getRootKey(key);
+    return rootKey === null ? [] : { rootKey, describeHash: createHashDescriber(key, rootKey) };
+  });
+  if (keys.length === 0) return undefined;
+  return new RootValues(
+    keys.map(({ rootKey }) => rootKey),
+    {
+      onValue: (position, scope) =>
+        void table.caveats.add((keys[position] as (typeof keys)[number]).describeHash(scope)),
+      onForeignRoot: () => void table.caveats.add(caveats.foreignRoots),
+    },
   );
-  const maxDuplicates = Math.min(end.maxCopies, table.spanCount);
-  return { table, maxDuplicates, completeFromMs: toCompleteFromMs(end.searchedToNs) };
 }
 
 /** Selects the log records that have any attribute which the plan reads. */
-export function selectMeasuredRecords({ keys, numbers, distincts }: MeasurePlan): SpanCondition | undefined {
-  const inputs = [...keys, ...numbers, ...distincts.filter((operand) => operand !== null).map(parseGroupKey)];
-  const attributes = inputs.flatMap((input) => ('attribute' in input ? (input.attribute ?? []) : []));
-  return attributes.length === 0 ? undefined : { kind: 'or', operands: attributes.map(hasAttribute) };
-}
-
-/** Assembled traces hold no duplicate spans. */
-async function tabulateTraces(view: ReadView, { traces, time }: MeasureQuery, plan: MeasurePlan): Promise<Tabulation> {
-  const table = new MeasureTable(plan);
-  const feeder = new TraceSpanFeeder(traces, time, new MeasureSink(table));
-  const { isTruncated, searchedToNs } = await drainSearch(
-    search(
-      { traces, time, limit: Infinity, after: null },
-      { ...view, isOnlyPage: true, visit: (_, spans) => feeder.add(spans) },
-    ),
-  );
-  return { table, maxDuplicates: 0, completeFromMs: toCompleteFromMs(isTruncated ? searchedToNs : null) };
+export function selectMeasuredRecords(plan: MeasurePlan): SpanCondition | undefined {
+  const amounts = plan.numbers.flatMap(({ attributes }) => attributes ?? []).map((attribute) => ({ attribute }));
+  return selectKeyRecords([...listPlanKeys(plan), ...amounts]);
 }
 
 const toCompleteFromMs = (searchedToNs: bigint | null): number =>

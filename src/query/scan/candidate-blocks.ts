@@ -43,9 +43,13 @@ export async function findCandidateBlocks(
   const filters = new Map(filterShards.map((shard, position) => [shard, shards[position] as Uint8Array]));
   const candidates: CandidateBlock[] = [];
   const blocks = await executor.run(pruner.findCandidates(summary, skipsFilters ? null : filters));
+  // One wrong clock can widen the far range of a block, but its window knows which parts of that range have spans.
+  const windowBoundNs = window.times.farRuns && getStartUpperBound(window.times, time, pruner.contents);
+  if (windowBoundNs === null) return [];
+  const occupiedTime = { fromNs: time.fromNs, toNs: windowBoundNs ?? time.toNs };
   for (const block of blocks) {
     const { index } = block;
-    const boundNs = getStartUpperBound(block, time, pruner.contents);
+    const boundNs = getStartUpperBound(block, occupiedTime, pruner.contents);
     // The summary of a window in memory keeps growing after the view is opened.
     if (boundNs !== null && index >= (ranges[findFirstEndingAtOrAfter(ranges, index)]?.first ?? Infinity))
       candidates.push({ window, index, boundNs });
@@ -68,7 +72,7 @@ export function findSegment({ window: { packs, segments, log }, index }: Candida
 export const estimateBlockBytes = ({ window: { first, last, bytes } }: Pick<CandidateBlock, 'window'>): number =>
   bytes / (last - first + 1);
 
-export const findHighestBound = (blocks: readonly CandidateBlock[]): bigint =>
+export const findHighestBound = (blocks: readonly Pick<CandidateBlock, 'boundNs'>[]): bigint =>
   blocks.reduce((highest, { boundNs }) => (boundNs > highest ? boundNs : highest), 0n);
 
 /**

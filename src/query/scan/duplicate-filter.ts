@@ -42,7 +42,11 @@ export class DuplicateFilter {
     const { counts, ...duplicates } = await window.readDuplicates();
     const reroutedByBlock = new Map<LogIndex, number>();
     for (const { block, spanCount } of window.reroutedSpans) addToCount(reroutedByBlock, block, spanCount);
-    const countsByBlock = new Map(counts.map((blockCounts) => [blockCounts.block, blockCounts]));
+    const countsByBlock = new Map(
+      counts
+        .filter(({ markCount, uncertainCount }) => markCount + uncertainCount > 0)
+        .map((blockCounts) => [blockCounts.block, blockCounts]),
+    );
     this.#states.set(window, { ...duplicates, countsByBlock, reroutedByBlock });
   }
 

@@ -1,80 +1,152 @@
 /**
- * The log records on which the result of a span scan depends (rule S6 in docs/protocol.md). If they are few, they are
- * loaded once, for a hash join. Otherwise the records of each group of blocks are found through the trace index, so
- * that time follows the range of the scan, and memory follows the size of a group. Records without a span are ignored,
- * because a scan counts spans.
+ * The log records on which the result of a span scan depends (rule S6 in docs/protocol.md). A query scans for them once.
+ * Only the spans of their traces are then assembled, for a hash join, and all other spans stay in columns.
+ *
+ * If the records exceed the memory limit, only their trace IDs are kept, and the records of each group of blocks are
+ * found through the trace index. If even the scan costs too much, every trace is looked up in that way. Records without
+ * a span are ignored, because a scan counts spans.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { KiB, MiB } from '../../common/units.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import { projectRecord } from '../../otlp/logs/project-record.ts';
 import { recordScopeMarker } from '../../otlp/logs/stored-record.ts';
 import { encodeProvenance, readProvenance } from '../../otlp/provenance.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { hasIndexInRange } from '../../store/log/sorted-indexes.ts';
+import { FieldBuffer } from '../../store/packs/field-buffer.ts';
 import type { SpanCondition } from '../language/query.ts';
-import type { ReadView } from '../read-view.ts';
+import { everyRecord } from '../language/record-condition.ts';
+import type { ReadView, ViewWindow } from '../read-view.ts';
+import { toCacheKey } from '../tasks/cache-key.ts';
+import { type AssembledSpans, visitAssembledSpans } from '../tasks/span-batch.ts';
+import { TraceIdSet } from '../tasks/trace-id-set.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
 import { computeSpanKey } from './block-spans.ts';
 import type { CandidateBlock } from './candidate-blocks.ts';
-import { type RecordScan, scanRecordsWithinBudget } from './record-windows.ts';
+import { estimateSpanBytes, type RecordScan, scanRecordsWithinBudget } from './record-windows.ts';
 import type { SpanVisitor } from './span-slice.ts';
 
 export interface RecordOverlay {
-  /** Returns a joiner with at least the records of the spans that `visitSpans` visits. */
-  readonly getJoiner: (visitSpans: (visit: SpanVisitor) => WaitingJob<void>) => WaitingJob<RecordJoiner>;
-  /** Whether a block may hold a span of one of the records. */
+  /** The traces that have a record. Null if any trace may have one. */
+  readonly traceIds: TraceIdSet | null;
+  /** Whether a block may hold one of those traces. */
   readonly affects: (block: Pick<CandidateBlock, 'window' | 'index'>) => boolean;
+  /** Whether all records are in memory. */
+  readonly isLoaded: boolean;
+  /** Returns a joiner with at least the records of these spans. Throws `unavailable` if they exceed the memory limit. */
+  readonly getJoiner: (spans: readonly AssembledSpans[]) => WaitingJob<RecordJoiner>;
 }
 
-/** Above this many traces, treating every block as affected is cheaper than looking each trace up in the index. */
-const maxLookups = 2_000;
+interface RecordSelection {
+  readonly condition: SpanCondition;
+  readonly spanTime: TimeRangeNs;
+}
+
+/** A field is null if computing it would cost too much. */
+interface ScannedRecords {
+  readonly joiner: RecordJoiner | null;
+  readonly traceIds: TraceIdSet | null;
+  /** The blocks that may hold the traces, by log. */
+  readonly blocks: ReadonlyMap<string, ReadonlySet<LogIndex>> | null;
+}
+
 /** Loading one record takes about as long as looking up this many stored bytes of spans. */
 const spanBytesPerRecord = 100;
+/** This many records are loaded however few spans the time range has. */
+const minOutlierBudget = 2_000;
+/** Looking a trace up in the index takes about as long as probing the trace IDs of this many stored bytes of spans. */
+const spanBytesPerLookup = 256 * KiB;
+const minLookupBudget = 64;
+const maxTraceIdBytes = 32 * MiB;
 const lookupConcurrency = 16;
+const idsPerYield = 4_096;
 
-/** `scan` finds the records that meet `condition`, at any time. Resolves with null if no record matches. */
+/** Keyed by an object that lives as long as the query. The views of a long query share their progress. */
+const recordsByQuery = new WeakMap<object, BoundedCache<string, ScannedRecords>>();
+
+/** `scan` finds the records that meet the condition, at any time. Resolves with null if no record matches. */
 export async function loadRecordOverlay(
   view: ReadView,
   scan: RecordScan,
-  { condition, spanTime }: { readonly condition: SpanCondition; readonly spanTime: TimeRangeNs },
+  selection: RecordSelection,
 ): Promise<RecordOverlay | null> {
-  const keys = listAttributeKeys(condition);
-  const [collector, traceIds] = [new RecordCollector(keys), new Set<string>()];
-  const startMs = view.clock.monotonicMs();
-  // Leave half of the time for the spans.
-  const deadlineMs = startMs + Math.min(limits.searchStreamMs, view.deadlineMs - startMs) / 2;
-  const isLoaded = await scanRecordsWithinBudget(view, {
-    spanTime,
-    scans: [{ scan, time: allTime }],
-    getMaxOutliers: (spanBytes) => maxLookups + spanBytes / spanBytesPerRecord,
-    shouldStop: () => collector.isFull || view.clock.monotonicMs() >= deadlineMs,
-    visitRecord(scope, bytes, fields) {
-      collector.add(scope, bytes, fields);
-      if (traceIds.size <= maxLookups) traceIds.add(readTraceId(bytes, fields));
-    },
-  });
-  if (!isLoaded) return createIndexedOverlay(view, scan, keys);
-  const { joiner } = collector;
-  if (joiner.isEmpty) return null;
-  const blocks = traceIds.size > maxLookups ? null : await findTraceBlocks(view, traceIds);
+  const query = view.progress ?? view.memory;
+  const cache = recordsByQuery.get(query) ?? new BoundedCache<string, ScannedRecords>(limits.joinedRecordBytesMax);
+  recordsByQuery.set(query, cache);
+  const { condition, spanTime } = selection;
+  const key = toCacheKey([view.visibility.cacheKey, condition === everyRecord ? null : condition, spanTime]);
+  const records = (key === null ? null : cache.get(key)) ?? (await scanRecords(view, scan, selection));
+  const { joiner, traceIds, blocks } = records;
+  if (key !== null) cache.set(key, records, key.length + (joiner?.bytes ?? 0) + (traceIds?.ids.buffer.byteLength ?? 0));
+  if (traceIds?.size === 0) return null;
+  joiner?.rewind();
+  const lookUpRecords = createRecordLookup(view, scan, listAttributeKeys(selection.condition));
   return {
-    *getJoiner() {
-      yield;
-      return joiner;
-    },
+    traceIds,
     affects: ({ window, index }) => blocks === null || blocks.get(window.log)?.has(index) === true,
+    isLoaded: joiner !== null,
+    *getJoiner(spans) {
+      return joiner ?? (yield* lookUpRecords(spans));
+    },
   };
 }
 
-/** Its jobs throw `unavailable` if the records of a single group exceed the memory limit. */
-function createIndexedOverlay(view: ReadView, scan: RecordScan, keys: ReadonlySet<string> | null): RecordOverlay {
-  const windows = view.windows(allTime, 'records');
-  const loadRecords = async (traceIds: ReadonlySet<string>, spanKeys: ReadonlySet<number>): Promise<RecordJoiner> => {
+async function scanRecords(
+  view: ReadView,
+  scan: RecordScan,
+  { condition, spanTime }: RecordSelection,
+): Promise<ScannedRecords> {
+  const [collector, ids] = [new RecordCollector(listAttributeKeys(condition)), new FieldBuffer(KiB)];
+  const startMs = view.clock.monotonicMs();
+  const reservation = view.recordMemory?.reserve();
+  const state = { isFull: false };
+  const budgetMs = Math.min(view.progress === undefined ? limits.searchStreamMs : Infinity, view.deadlineMs - startMs);
+  const isComplete = await scanRecordsWithinBudget(view, {
+    spanTime,
+    scans: [{ scan, time: allTime }],
+    getMaxOutliers: (spanBytes) => minOutlierBudget + spanBytes / spanBytesPerRecord,
+    // Leave half of the time for the spans.
+    shouldStop: () => ids.length > maxTraceIdBytes || view.clock.monotonicMs() >= startMs + budgetMs / 2,
+    visitRecord(scope, bytes, fields) {
+      if (!state.isFull) collector.add(scope, bytes, fields);
+      state.isFull ||= collector.isFull || reservation?.tryResize(collector.joiner.bytes) === false;
+      ids.reserve(traceIdBytes);
+      ids.putBytes(bytes, fields.traceIdOffset, traceIdBytes);
+    },
+  });
+  if (!isComplete || state.isFull) reservation?.release();
+  if (!isComplete) return { joiner: null, traceIds: null, blocks: null };
+  const traceIds = await view.executor.run(buildTraceIdSet(ids));
+  const isLookupCheaper =
+    traceIds.size <= minLookupBudget || traceIds.size <= (await estimateSpanBytes(view, spanTime)) / spanBytesPerLookup;
+  const blocks = isLookupCheaper ? await findTraceBlocks(view, traceIds) : null;
+  return { joiner: state.isFull ? null : collector.joiner, traceIds, blocks };
+}
+
+function* buildTraceIdSet({ bytes, length }: FieldBuffer): Generator<void, TraceIdSet, void> {
+  const traceIds = new TraceIdSet(length / traceIdBytes);
+  for (let position = 0; position < length / traceIdBytes; position += 1) {
+    traceIds.add(bytes, position * traceIdBytes);
+    if (position % idsPerYield === 0) yield;
+  }
+  return traceIds;
+}
+
+function createRecordLookup(
+  view: ReadView,
+  scan: RecordScan,
+  keys: ReadonlySet<string> | null,
+): RecordOverlay['getJoiner'] {
+  let windows: readonly ViewWindow[] | null = null;
+  const loadRecords = async (traceIds: TraceIdSet, spanKeys: ReadonlySet<number>): Promise<RecordJoiner> => {
+    windows ??= view.windows(allTime, 'records');
     const collector = new RecordCollector(keys);
     const addRecord: SpanVisitor = (scope, bytes, fields) => {
       if (!spanKeys.has(computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset))) return;
@@ -96,30 +168,24 @@ function createIndexedOverlay(view: ReadView, scan: RecordScan, keys: ReadonlySe
     }
     return collector.joiner;
   };
-  return {
-    affects: () => true,
-    *getJoiner(visitSpans) {
-      const [traceIds, spanKeys] = [new Set<string>(), new Set<number>()];
-      yield* visitSpans((_, bytes, fields) => {
-        traceIds.add(readTraceId(bytes, fields));
-        spanKeys.add(computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
-      });
-      return yield* waitFor(loadRecords(traceIds, spanKeys));
-    },
+  return function* (spans) {
+    const traceIds = new TraceIdSet(spans.reduce((count, { entryTimesMs }) => count + entryTimesMs.length, 0));
+    const spanKeys = new Set<number>();
+    yield* visitAssembledSpans(spans, (_, bytes, fields) => {
+      traceIds.add(bytes, fields.traceIdOffset);
+      spanKeys.add(computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
+    });
+    return yield* waitFor(loadRecords(traceIds, spanKeys));
   };
 }
 
-const readTraceId = (bytes: Buffer, { traceIdOffset }: SpanFields): string =>
-  bytes.toString('hex', traceIdOffset, traceIdOffset + traceIdBytes);
-
 /** Returns the blocks that may hold one of the traces, by log. */
-async function findTraceBlocks(view: ReadView, traceIds: ReadonlySet<string>): Promise<Map<string, Set<LogIndex>>> {
-  const [ids, blocks] = [[...traceIds], new Map<string, Set<LogIndex>>()];
+async function findTraceBlocks(view: ReadView, traceIds: TraceIdSet): Promise<Map<string, Set<LogIndex>>> {
+  const blocks = new Map<string, Set<LogIndex>>();
   const lookUp = function* (): WaitingJob<void> {
-    for (let offset = 0; offset < ids.length; offset += lookupConcurrency) {
-      const lookups = ids
-        .slice(offset, offset + lookupConcurrency)
-        .map((id) => view.findBlocks(Buffer.from(id, 'hex')));
+    for (let first = 0; first < traceIds.size; first += lookupConcurrency) {
+      const length = Math.min(lookupConcurrency, traceIds.size - first);
+      const lookups = Array.from({ length }, (_, offset) => view.findBlocks(traceIds.getId(first + offset)));
       for (const { source, index } of (yield* waitFor(Promise.all(lookups))).flat())
         blocks.set(source.log, (blocks.get(source.log) ?? new Set<LogIndex>()).add(index));
     }
@@ -146,11 +212,10 @@ class RecordCollector {
     let reducedScope = this.#reducedScopes.get(scope);
     if (reducedScope === undefined) {
       const resourceBytes = encodeProvenance(readProvenance(scope));
-      // The scope repeats the writer, so that the reduced records of two writers are never taken for a retry.
-      reducedScope = { resourceBytes, scopeBytes: Buffer.concat([recordScopeMarker, resourceBytes]) };
+      reducedScope = { resourceBytes, scopeBytes: recordScopeMarker };
       this.#reducedScopes.set(scope, reducedScope);
     }
-    this.joiner.add(reducedScope, projectRecord(bytes.subarray(start, end), this.#keys));
+    this.joiner.add(reducedScope, projectRecord(scope, bytes.subarray(start, end), this.#keys));
   }
 }
 

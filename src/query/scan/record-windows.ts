@@ -15,6 +15,7 @@ import type { SpanVisitor } from './span-slice.ts';
 /** A `SpanScan` of stored records. */
 export interface RecordScan {
   readonly findCandidates: (window: ViewWindow) => Promise<CandidateBlock[]>;
+  readonly pruneByRuns: (blocks: readonly CandidateBlock[]) => Promise<CandidateBlock[]>;
   readonly visit: (blocks: readonly CandidateBlock[], visitRecord: SpanVisitor) => Promise<void>;
 }
 
@@ -40,7 +41,7 @@ const scanSpeedup = 32;
 const minScannedBytes = 4 * MiB;
 
 /** Estimates the stored size of the spans in a time range. */
-async function estimateSpanBytes(view: ReadView, time: TimeRangeNs): Promise<number> {
+export async function estimateSpanBytes(view: ReadView, time: TimeRangeNs): Promise<number> {
   const windows = view.windows(time);
   if (windows.length > maxMeasuredWindows) return sumCounts(windows.map(({ bytes }) => bytes));
   const pruner = compilePruner(everySpan);
@@ -79,7 +80,7 @@ export async function scanRecordsWithinBudget(view: ReadView, plan: RecordScanPl
       const isOutside = getStartUpperBound(window.times, spanTime, 'records') === null;
       // Reading the summary of a window also takes time.
       if (isOutside) outliers.bytes += window.bytes / scanSpeedup;
-      for (const blocks of groupBlocks(await scan.findCandidates(window), 'read')) {
+      for (const blocks of groupBlocks(await scan.pruneByRuns(await scan.findCandidates(window)), 'read')) {
         if (isOutside) outliers.bytes += sumCounts(blocks.map(estimateBlockBytes));
         if (!isOverBudget()) await scan.visit(blocks, visit);
       }

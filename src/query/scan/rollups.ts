@@ -24,19 +24,21 @@ export function coarsenSteps(view: Pick<ReadView, 'windows'>, steps: TimeSteps):
 /**
  * Runs `visit` on each window's rollups, filtered to what the client may read, and stops when it returns false. Uses
  * hourly rollups, where available, for the hours in `wholeHours`. Resolves with the windows whose rollups have not been
- * computed yet.
+ * computed yet. `prepare` is called for a window before any rollups that include it are visited.
  */
 export async function visitRollups(
   { executor, visibility }: ReadView,
   windows: readonly RollupWindow[],
   wholeHours: WholeHours | null,
   visit: (rollups: Rollups, window: RollupWindow) => Iterator<void, boolean, void>,
+  prepare?: (window: RollupWindow) => Promise<void>,
 ): Promise<RollupWindow[]> {
   const runVisitor = (rollups: Rollups, window: RollupWindow): Promise<boolean> =>
     executor.run(visit(visibility.filterRollups(rollups), window));
   const uncountedWindows: RollupWindow[] = [];
   /** Whether the hourly rollups have rows for partial hours. Null if they are unavailable. */
   const hasPartialRowsByHour = new Map<HourlyRollups, boolean | null>();
+  const windowsByHour = prepare && Map.groupBy(windows, ({ hour }) => hour);
   for (const window of windows) {
     const { hour } = window;
     let hasPartialHours: boolean | null = null;
@@ -46,6 +48,7 @@ export async function visitRollups(
         const rollups = await hour.readRollups();
         hasPartialHours = rollups && wholeHours.hasPartialHourRows(rollups);
         hasPartialRowsByHour.set(hour, hasPartialHours);
+        if (rollups !== null) for (const member of windowsByHour?.get(hour) ?? []) await prepare?.(member);
         if (rollups !== null && !(await runVisitor(wholeHours.selectWholeHourRows(rollups), window))) break;
       } else hasPartialHours = cached;
       if (hasPartialHours === false || (hasPartialHours === true && !wholeHours.mayOverlapPartialHour(window.times)))
@@ -57,6 +60,7 @@ export async function visitRollups(
       if (!hasExpired) uncountedWindows.push(window);
       continue;
     }
+    await prepare?.(window);
     const remainingRows =
       wholeHours !== null && hasPartialHours === true ? wholeHours.selectPartialHourRows(rollups) : rollups;
     if (!(await runVisitor(remainingRows, window))) break;

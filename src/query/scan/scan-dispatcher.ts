@@ -11,14 +11,24 @@ import { limits } from '../../common/limits.ts';
 import { MiB } from '../../common/units.ts';
 import { TaskTimeoutError, WorkerCrashError } from '../../platform/compute.ts';
 import { asIndex, type Entry } from '../../raft/types.ts';
-import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
+import { type Fingerprint, mix32 } from '../../store/blocks/fingerprint.ts';
 import { describePack, type EntryRange } from '../../store/packs/pack-format.ts';
 import { writePackTask } from '../../store/packs/pack-tasks.ts';
 import { measureRawBytes } from '../../store/segments/segment-cache.ts';
 import type { Segment } from '../../store/segments/segment.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
-import type { ScanHost, ScanInput, ScanOutcome, ScanSpec, ScanTask } from '../tasks/scan-protocol.ts';
+import type {
+  RunInput,
+  RunTask,
+  ScanHost,
+  ScanInput,
+  ScanOutcome,
+  ScanSpec,
+  ScanTask,
+  TraceDiversion,
+} from '../tasks/scan-protocol.ts';
+import type { AssembledSpans } from '../tasks/span-batch.ts';
 import { type CandidateBlock, findSegment, scanConcurrency } from './candidate-blocks.ts';
 import type { DuplicateFilter } from './duplicate-filter.ts';
 
@@ -36,14 +46,24 @@ export interface TaskRequest<Params, Output> {
   readonly task: ScanTask<Params, Output>;
   readonly params: Params;
   readonly selectsCopies?: boolean;
+  /** `affects` tests whether a block may hold one of the diverted traces. */
+  readonly diversion?: (TraceDiversion & { readonly affects: (block: CandidateBlock) => boolean }) | null;
   /** If present, a task is abandoned at this monotonic time, or when its output grows too large. */
   readonly deadlineMs?: number | undefined;
   readonly isBehind?: (fraction: number) => boolean;
 }
 
+export interface RunRequest<Params, Output> extends Pick<RunInput<Params>, 'params' | 'entryRanges'> {
+  readonly task: RunTask<Params, Output>;
+  readonly diversion?: TraceDiversion | null;
+  /** The task is abandoned at this monotonic time. */
+  readonly deadlineMs?: number;
+}
+
 export interface TaskResult<Output> {
   readonly output: Output;
   readonly outputBytes: number;
+  readonly diverted: AssembledSpans | null;
   readonly units: readonly ScanUnit[];
 }
 
@@ -59,6 +79,16 @@ const maxGapEntries = 2;
 
 const getLane = ({ segment }: ScanUnit): number => Math.floor(segment.first / entriesPerStripe) % laneCount;
 
+/** A segment that lies in two index windows is in a group of each, but need be decoded only once. */
+const mergeUnits = (units: readonly ScanUnit[]): ScanUnit[] =>
+  Array.from(Map.groupBy(units, ({ segment }) => segment).values(), (parts) =>
+    parts.reduce((a, b) => ({
+      ...a,
+      blocks: [...a.blocks, ...b.blocks].toSorted((x, y) => x.index - y.index),
+      generation: Math.min(a.generation, b.generation),
+    })),
+  );
+
 function rejectCrash(error: unknown): never {
   throw error instanceof WorkerCrashError
     ? new QuorateError('unavailable', `${error.message}: retry the query`)
@@ -68,15 +98,64 @@ function rejectCrash(error: unknown): never {
 let lastScanId = 0;
 
 export class ScanDispatcher {
+  readonly spec: ScanSpec;
   readonly #view: ReadView;
-  readonly #spec: ScanSpec;
   readonly #duplicates: DuplicateFilter | null;
 
   constructor(view: ReadView, spec: Omit<ScanSpec, 'id'>, duplicates: DuplicateFilter | null) {
     this.#view = view;
-    this.#spec = { ...spec, id: (lastScanId += 1) };
+    this.spec = { ...spec, id: (lastScanId += 1) };
     this.#duplicates = duplicates;
   }
+
+  /** The number of tasks that keep all workers busy. */
+  get concurrency(): number {
+    return tasksPerWorker * this.#view.compute.workerCount;
+  }
+
+  /** Scans the index of a run in a window's log. Resolves with null if the packs must be scanned instead. */
+  async runOnIndex<Params, Output>(
+    { task, params, entryRanges, diversion = null, deadlineMs = Infinity }: RunRequest<Params, Output>,
+    run: EntryRange,
+    { packs, segments }: ViewWindow,
+  ): Promise<Output | null> {
+    const { clock, compute, getTombstones } = this.#view;
+    const runs = packs?.runs;
+    if (runs?.has(run) !== true) return null;
+    const { id, first, last } = segments.getPackedSegment(run);
+    const input: RunInput<Params> = {
+      spec: this.spec,
+      diversion: diversion && { spec: diversion.spec, traceIds: diversion.traceIds },
+      params,
+      run: { id, first, last },
+      entryRanges,
+      isPurged: runs.arePurged(),
+      tombstoneIndex: getTombstones()?.newestIndex ?? null,
+      cacheBytes: segments.columnCapacityBytes / compute.workerCount,
+      maxOutputBytes,
+    };
+    try {
+      return await compute.run(task, input, {
+        host: {
+          readChunks: (chunks) => runs.read(run, chunks),
+          findDeletedFingerprints: this.#findDeletedFingerprints,
+        },
+        generation: compute.generation,
+        // Runs can have equal lengths, so their first entries need not spread evenly by themselves.
+        affinity: mix32(first) % laneCount,
+        timeoutMs: deadlineMs - clock.monotonicMs(),
+      });
+    } catch (error) {
+      return error instanceof TaskTimeoutError ? null : rejectCrash(error);
+    }
+  }
+
+  readonly #findDeletedFingerprints: ScanHost['findDeletedFingerprints'] = async (fingerprints) => {
+    const [tombstones, offsets] = [this.#view.getTombstones(), [] as number[]];
+    for (let offset = 0; offset < fingerprints.length; offset += 1)
+      if (tombstones?.hasFingerprint(fingerprints[offset] as Fingerprint) === true) offsets.push(offset);
+    return offsets;
+  };
 
   /** Scans groups (see `groupBlocks`) in parallel. Resolves with null if any task was abandoned. */
   async runAll<Params, Output>(
@@ -86,8 +165,7 @@ export class ScanDispatcher {
     const units = await this.#findAllUnits(groups, request.deadlineMs);
     if (units === null) return null;
     const batches = [...Map.groupBy(units, (unit) => `${getLane(unit)} ${unit.window.log}`).values()];
-    const queueCount = tasksPerWorker * this.#view.compute.workerCount;
-    const queues = Map.groupBy(batches.entries(), ([, batch]) => getLane(batch[0] as ScanUnit) % queueCount);
+    const queues = Map.groupBy(batches.entries(), ([, batch]) => getLane(batch[0] as ScanUnit) % this.concurrency);
     const results: TaskResult<Output>[] = [];
     let [outputBytes, isAbandoned] = [0, false];
     const runQueue = async (queue: readonly [number, ScanUnit[]][]): Promise<void> => {
@@ -114,7 +192,7 @@ export class ScanDispatcher {
     groups: readonly (readonly CandidateBlock[])[],
     deadlineMs = Infinity,
   ): Promise<ScanUnit[] | null> {
-    const { clock, compute } = this.#view;
+    const { clock } = this.#view;
     const [queue, units] = [groups.entries(), [] as ScanUnit[][]];
     const drainQueue = async (): Promise<boolean> => {
       for (const [position, group] of queue) {
@@ -123,8 +201,8 @@ export class ScanDispatcher {
       }
       return true;
     };
-    const outcomes = await Promise.all(Array.from({ length: tasksPerWorker * compute.workerCount }, drainQueue));
-    return outcomes.includes(false) ? null : units.flat();
+    const outcomes = await Promise.all(Array.from({ length: this.concurrency }, drainQueue));
+    return outcomes.includes(false) ? null : mergeUnits(units.flat());
   }
 
   /** Runs a single task. Resolves with null if it was abandoned. */
@@ -148,7 +226,7 @@ export class ScanDispatcher {
   }
 
   async #submit<Params, Output>(
-    { task, params, selectsCopies = false, deadlineMs, isBehind }: TaskRequest<Params, Output>,
+    { task, params, selectsCopies = false, diversion = null, deadlineMs, isBehind }: TaskRequest<Params, Output>,
     units: readonly ScanUnit[],
   ): Promise<ScanOutcome<Output>> {
     const { clock, compute, getTombstones } = this.#view;
@@ -157,14 +235,15 @@ export class ScanDispatcher {
       units.length === 0 ? 0 : Infinity,
     );
     const input: ScanInput<Params> = {
-      spec: this.#spec,
+      spec: this.spec,
+      diversion: diversion && { spec: diversion.spec, traceIds: diversion.traceIds },
       params,
       segments: units.map(({ segment: { id, first, last, source }, blocks, window }) => ({
         id,
         first,
         last,
-        mayHaveIndex: !(source instanceof Uint8Array) && window.packs?.readIndexParts !== undefined,
         isPurged: !(source instanceof Uint8Array) && window.packs?.isPurged?.(source) === true,
+        mayHaveDivertedTraces: diversion !== null && blocks.some(diversion.affects),
         indexes: blocks.map(({ index }) => index),
         markedBlocks: this.#duplicates?.listMarkedBlocks(blocks) ?? [],
       })),
@@ -194,20 +273,11 @@ export class ScanDispatcher {
         const { source } = segment;
         return source instanceof Uint8Array ? source : (window.packs?.readWithDeleted(source) ?? null);
       },
-      async readIndexParts(positions, parts) {
-        const ranges = positions.map((position) => getUnit(position).segment.source as EntryRange);
-        return getUnit(positions[0]).window.packs?.readIndexParts?.(ranges, parts) ?? [];
-      },
       readMarks: async (position, index) => {
         const block = getUnit(position).blocks.find((candidate) => candidate.index === index) as CandidateBlock;
         return this.#duplicates?.readMarks(block) ?? [];
       },
-      async findDeletedFingerprints(fingerprints) {
-        const [tombstones, offsets] = [getTombstones(), [] as number[]];
-        for (let offset = 0; offset < fingerprints.length; offset += 1)
-          if (tombstones?.hasFingerprint(fingerprints[offset] as Fingerprint) === true) offsets.push(offset);
-        return offsets;
-      },
+      findDeletedFingerprints: this.#findDeletedFingerprints,
       areDeleted: async (traces) =>
         traces.map(({ traceId, tenant }) => getTombstones()?.has(traceId, 0, tenant) === true),
     };

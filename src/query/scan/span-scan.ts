@@ -3,7 +3,8 @@
  * records on which the condition or the visitor depends.
  *
  * Workers read the segments. They reduce columns to partial results where the sink allows it, and otherwise return whole
- * spans. Log records are joined on the main thread. A *distinct* scan hides the marked copies of resent spans.
+ * spans. They also return the traces that have relevant log records whole, and those are joined on the main thread.
+ * A *distinct* scan hides the marked copies of resent spans.
  */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
@@ -18,22 +19,18 @@ import type { SpanCondition } from '../language/query.ts';
 import { toRecordCondition, withoutRecordTests } from '../language/record-condition.ts';
 import type { ReadView, ScanWindow, ViewWindow } from '../read-view.ts';
 import { toPortableCondition } from '../tasks/portable-condition.ts';
-import type { ScanTask } from '../tasks/scan-protocol.ts';
+import type { ScanSpec } from '../tasks/scan-protocol.ts';
 import { assembleSpansTask, findBlocksTask } from '../tasks/scan-tasks.ts';
-import { visitSpanBatch } from '../tasks/span-batch.ts';
+import { visitAssembledSpans } from '../tasks/span-batch.ts';
+import type { TraceFilter } from '../tasks/trace-filter.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
-import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
-import {
-  type CandidateBlock,
-  findCandidateBlocks,
-  findHighestBound,
-  findSegment,
-  groupBlocks,
-} from './candidate-blocks.ts';
+import { type CandidateBlock, findCandidateBlocks, findSegment, groupBlocks } from './candidate-blocks.ts';
 import { DuplicateFilter } from './duplicate-filter.ts';
 import { loadRecordOverlay, type RecordOverlay } from './record-overlay.ts';
 import { listRecordWindows } from './record-windows.ts';
-import { ScanDispatcher } from './scan-dispatcher.ts';
+import { type ColumnSink, RunBlockFilter, visitRuns } from './run-scan.ts';
+import { ScanDispatcher, type TaskRequest, type TaskResult } from './scan-dispatcher.ts';
+import { type RunVisitor, runTrackedScanLoop } from './scan-loop.ts';
 import type { SpanVisitor } from './span-slice.ts';
 import { joinSpan } from './trace-spans.ts';
 import { computeNextWaveSize } from './wave-size.ts';
@@ -47,17 +44,11 @@ export interface SpanScanOptions {
   readonly contents?: 'joined' | 'spans' | 'records';
   /** Selects further records that the visitor needs, for example those with the attribute by which it groups. */
   readonly visitedRecords?: SpanCondition | undefined;
+  /** Selects only the spans of some traces, or all but those. */
+  readonly traces?: TraceFilter | undefined;
   readonly isDistinct?: boolean;
   /** The windows that the caller will visit by descending bound. Their scan indexes are read ahead. */
   readonly expectedWindows?: readonly ScanWindow[];
-}
-
-/** Reduces columns to partial results on workers, and merges those on the main thread. */
-export interface ColumnSink<Params = unknown, Output = unknown> {
-  /** A result of `defineColumnTask`. */
-  readonly task: ScanTask<Params, Output>;
-  readonly params: Params;
-  merge(outputs: readonly Output[]): Iterable<void>;
 }
 
 /** Receives the spans of a scan, as columns where possible. */
@@ -72,10 +63,11 @@ type BlockGroup = readonly CandidateBlock[];
 /** Conversions are slow and cannot be abandoned, and a wave holds their results in memory. */
 const maxConversionsPerWave = 8;
 
-/** Scans the blocks that log records affect. */
+/** The part of a scan that covers the traces with relevant log records. */
 interface JoinedScan extends RecordOverlay {
   /** Finds the spans that may meet the condition once they are joined. */
   readonly scan: SpanScan;
+  readonly spec: ScanSpec;
   readonly matcher: SpanMatcher;
 }
 
@@ -92,6 +84,7 @@ export class SpanScan {
   readonly #time: TimeRangeNs;
   readonly #pruner: Pruner;
   readonly #windowPruner: WindowPruner | null;
+  readonly #runFilter: RunBlockFilter;
   /** Null if the workers decide the condition. */
   readonly #residualMatcher: SpanMatcher | null;
   /** Null if no record can affect the result. The records are loaded on first use. */
@@ -105,13 +98,14 @@ export class SpanScan {
     options: SpanScanOptions = {},
     duplicates = options.isDistinct === true ? new DuplicateFilter(requestedCondition) : null,
   ) {
-    const { contents = 'joined', visitedRecords } = options;
+    const { contents = 'joined', visitedRecords, traces } = options;
     const scannedContents = contents === 'records' ? 'records' : 'spans';
     const condition = contents === 'records' ? toStoredRecordCondition(requestedCondition) : requestedCondition;
     const visibility = view.visibility.select(scannedContents).toPortable();
     const matcher = compileSpanCondition(condition);
     const portable = toPortableCondition(condition);
-    this.dispatcher = new ScanDispatcher(view, { condition: portable, visibility, time }, duplicates);
+    this.dispatcher = new ScanDispatcher(view, { condition: portable, visibility, time, traces }, duplicates);
+    this.#runFilter = new RunBlockFilter(this.dispatcher);
     this.duplicates = duplicates;
     this.isDecidedByColumns = portable.isExact && isDecidedByColumns(condition);
     this.#view = view;
@@ -134,7 +128,7 @@ export class SpanScan {
     const overlay = await loadRecordOverlay(view, recordScan, { condition: recordCondition, spanTime: this.#time });
     if (overlay === null) return null;
     const scan = new SpanScan(view, withoutRecordTests(condition), this.#time, { contents: 'spans' }, this.duplicates);
-    return { ...overlay, scan, matcher: compileSpanCondition(condition) };
+    return { ...overlay, scan, spec: scan.dispatcher.spec, matcher: compileSpanCondition(condition) };
   }
 
   /** Resolves with a test for the blocks whose spans may have relevant log records, or with null if none has. */
@@ -156,11 +150,41 @@ export class SpanScan {
 
   /** Returns the blocks of groups (see `groupBlocks`) that their segments do not rule out. Ignores log records. */
   async filter(groups: readonly BlockGroup[]): Promise<CandidateBlock[]> {
-    const results = await this.dispatcher.runAll({ task: findBlocksTask, params: null }, groups);
-    return (results ?? []).flatMap(({ output, units }) => {
+    const tested = await this.#runFilter.filter(groups);
+    const results = await this.dispatcher.runAll({ task: findBlocksTask, params: null }, tested.untested);
+    const others = (results ?? []).flatMap(({ output, units }) => {
       const indexes = new Set(output);
       return units.flatMap(({ blocks }) => blocks.filter(({ index }) => indexes.has(index)));
     });
+    return [...tested.blocks, ...others];
+  }
+
+  /** Returns the blocks that the indexes of their runs do not rule out, in the same order. */
+  async pruneByRuns(blocks: readonly CandidateBlock[]): Promise<CandidateBlock[]> {
+    const tested = await this.#runFilter.filter(groupBlocks(blocks, 'read'));
+    const remaining = new Set([...tested.blocks, ...tested.untested.flat()]);
+    return blocks.filter((block) => remaining.has(block));
+  }
+
+  /** Returns null if the sink or the condition needs whole spans. `onWave` is called after each wave. */
+  createRunVisitor(sink: SpanSink, deadlineMs: number, onWave?: () => void): RunVisitor | null {
+    if (sink.columns === undefined || sink.columns.needsPacks === true || this.#residualMatcher !== null) return null;
+    const [{ clock, executor }, { dispatcher, duplicates }] = [this.#view, this];
+    const visitor = {
+      waveSize: 1,
+      visit: async (groups: Parameters<RunVisitor['visit']>[0]) => {
+        const diversion = (await this.#getJoinedScan?.()) ?? null;
+        const startMs = clock.monotonicMs();
+        const options = { dispatcher, duplicates, diversion, deadlineMs };
+        const remaining = await runWaitingJob(executor, visitRuns(groups, sink.columns as ColumnSink, options));
+        const endMs = clock.monotonicMs();
+        const cost = { groupCount: groups.length, elapsedMs: endMs - startMs, outputBytes: 0 };
+        visitor.waveSize = Math.max(dispatcher.concurrency, computeNextWaveSize(cost, deadlineMs - endMs));
+        onWave?.();
+        return remaining;
+      },
+    };
+    return visitor;
   }
 
   /** Visits the spans of candidate blocks, in the order of `groupBlocks`. */
@@ -185,13 +209,18 @@ export class SpanScan {
     const end = groups.findIndex(
       (group, position) =>
         position === this.waveSize ||
-        (joined !== null && group.some(joined.affects)) ||
+        // Records that are looked up must fit into memory, so that happens for one group at a time.
+        (joined?.isLoaded === false && position > 0) ||
         (findSegment(group[0] as CandidateBlock) === null && (conversionCount += 1) > maxConversionsPerWave),
     );
     const wave = end < 0 ? groups : groups.slice(0, end);
     if (columns !== undefined && this.#residualMatcher === null && wave.length > 0) {
       const startMs = clock.monotonicMs();
-      const outputBytes = yield* this.#visitColumns(wave, columns, wave.length > 1 ? { deadlineMs } : {});
+      const outputBytes = yield* this.#visitColumns(
+        wave,
+        { addSpan: sink.addSpan, columns },
+        wave.length > 1 ? { deadlineMs } : {},
+      );
       if (outputBytes !== null) {
         const endMs = clock.monotonicMs();
         const cost = { groupCount: wave.length, elapsedMs: endMs - startMs, outputBytes };
@@ -205,79 +234,78 @@ export class SpanScan {
   }
 
   /** With `selectsCopies`, a distinct scan visits only the copies that it would otherwise hide. */
-  *visitGroup(group: readonly CandidateBlock[], sink: SpanSink, selectsCopies = false): WaitingJob<void> {
-    const joined = this.#getJoinedScan && (yield* waitFor(this.#getJoinedScan()));
-    if (joined === null) {
-      yield* this.#visitStored(group, sink, selectsCopies);
+  *visitGroup(group: BlockGroup, { addSpan, columns }: SpanSink, selectsCopies = false): WaitingJob<void> {
+    const matcher = this.#residualMatcher;
+    if (group.length === 0) return;
+    if (columns !== undefined && matcher === null) {
+      yield* this.#visitColumns([group], { addSpan, columns }, { selectsCopies });
       return;
     }
-    const visitAffected = (addSpan: SpanVisitor): WaitingJob<void> =>
-      joined.scan.visitGroup(group.filter(joined.affects), { addSpan }, selectsCopies);
-    const joiner = yield* joined.getJoiner(visitAffected);
-    const joinedFields = new SpanFields();
-    const addSpan: SpanVisitor = (scope, storedBytes, storedFields, entryTimeMs) => {
+    const results = yield* this.#dispatch({ task: assembleSpansTask, params: null, selectsCopies }, [group], addSpan);
+    const matches = matcher && toSpanTest(matcher);
+    yield* visitAssembledSpans(results?.map(({ output }) => output) ?? [], (scope, bytes, fields, entryTimeMs) => {
+      if (matches?.(scope, bytes, fields) !== false) addSpan(scope, bytes, fields, entryTimeMs);
+    });
+  }
+
+  /** Returns the size of the partial results, or null if nothing was added because a task was abandoned. */
+  *#visitColumns(
+    groups: readonly BlockGroup[],
+    { addSpan, columns }: { readonly addSpan: SpanVisitor; readonly columns: ColumnSink },
+    options: { readonly deadlineMs?: number; readonly selectsCopies?: boolean },
+  ): WaitingJob<number | null> {
+    const results = yield* this.#dispatch(
+      { task: columns.task.forPacks, params: columns.params, ...options },
+      groups,
+      addSpan,
+    );
+    if (results === null) return null;
+    for (const { output } of results) yield* columns.merge({ output });
+    return sumCounts(results.map(({ outputBytes }) => outputBytes));
+  }
+
+  /** Runs a task on the traces without relevant log records, and passes the matches in the others to `addSpan`. */
+  *#dispatch<Params, Output>(
+    request: TaskRequest<Params, Output>,
+    groups: readonly BlockGroup[],
+    addSpan: SpanVisitor,
+  ): WaitingJob<TaskResult<Output>[] | null> {
+    const joined = this.#getJoinedScan && (yield* waitFor(this.#getJoinedScan()));
+    const results = yield* waitFor(this.dispatcher.runAll({ ...request, diversion: joined }, groups));
+    if (joined === null || results === null) return results;
+    const batches = results.flatMap(({ diverted }) => diverted ?? []);
+    const joiner = yield* joined.getJoiner(batches);
+    const [joinedFields, matches] = [new SpanFields(), toSpanTest(joined.matcher)];
+    const duplicates = request.selectsCopies === true ? null : this.duplicates;
+    yield* visitAssembledSpans(batches, (scope, storedBytes, storedFields, entryTimeMs) => {
       const span = joinSpan(joiner, scope, storedBytes, storedFields);
       if (span !== null) {
         assertRecordsJoined(span.bytes);
         joinedFields.read(span.bytes, span.start, span.end);
       }
       const [bytes, fields] = span === null ? [storedBytes, storedFields] : [span.bytes, joinedFields];
-      if (!joined.matcher.forScope(scope).matches(bytes, fields)) return;
-      if (
-        span !== null &&
-        !selectsCopies &&
-        this.duplicates?.addJoinedMatch(scope, storedBytes, storedFields) === false
-      )
-        return;
-      sink.addSpan(scope, bytes, fields, entryTimeMs);
-    };
-    yield* visitAffected(addSpan);
-    const unaffectedBlocks = group.filter((block) => !joined.affects(block));
-    yield* this.#visitStored(unaffectedBlocks, sink, selectsCopies);
-  }
-
-  /** Returns the size of the partial results, or null if nothing was added because a task was abandoned. */
-  *#visitColumns(
-    groups: readonly BlockGroup[],
-    columns: ColumnSink,
-    options: { readonly deadlineMs?: number; readonly selectsCopies?: boolean },
-  ): WaitingJob<number | null> {
-    const results = yield* waitFor(
-      this.dispatcher.runAll({ task: columns.task, params: columns.params, ...options }, groups),
-    );
-    if (results === null) return null;
-    yield* columns.merge(results.map(({ output }) => output));
-    return sumCounts(results.map(({ outputBytes }) => outputBytes));
-  }
-
-  *#visitStored(group: BlockGroup, { addSpan, columns }: SpanSink, selectsCopies: boolean): WaitingJob<void> {
-    const matcher = this.#residualMatcher;
-    if (group.length === 0) return;
-    if (columns !== undefined && matcher === null) {
-      yield* this.#visitColumns([group], columns, { selectsCopies });
-      return;
-    }
-    const results = yield* waitFor(
-      this.dispatcher.runAll({ task: assembleSpansTask, params: null, selectsCopies }, [group]),
-    );
-    const matchers = new Map<BlockScope, ScopeMatcher>();
-    for (const { output } of results ?? [])
-      yield* visitSpanBatch(output.spans, (scope, bytes, fields, span) => {
-        if (matcher !== null && !matchers.has(scope)) matchers.set(scope, matcher.forScope(scope));
-        if (matchers.get(scope)?.matches(bytes, fields) !== false)
-          addSpan(scope, bytes, fields, output.entryTimesMs[span]);
-      });
+      if (!matches(scope, bytes, fields)) return;
+      if (span === null || duplicates?.addJoinedMatch(scope, storedBytes, storedFields) !== false)
+        addSpan(scope, bytes, fields, entryTimeMs);
+    });
+    return results;
   }
 }
 
-export interface SpanSelection extends Pick<SpanScanOptions, 'visitedRecords'> {
+/** The test evaluates each scope once. */
+function toSpanTest(matcher: SpanMatcher): (scope: BlockScope, bytes: Buffer, fields: SpanFields) => boolean {
+  const matchers = new Map<BlockScope, ScopeMatcher>();
+  return (scope, bytes, fields) => {
+    let scopeMatcher = matchers.get(scope);
+    if (scopeMatcher === undefined) matchers.set(scope, (scopeMatcher = matcher.forScope(scope)));
+    return scopeMatcher.matches(bytes, fields);
+  };
+}
+
+export interface SpanSelection extends Pick<SpanScanOptions, 'visitedRecords' | 'traces'> {
   readonly condition: SpanCondition;
   readonly time: TimeRangeNs;
 }
-
-/** One step of `scanSpans`: a window to expand, or a group of blocks to scan. */
-type ScanItem = (BoundedItem & { readonly window: ScanWindow }) | GroupItem;
-type GroupItem = BoundedItem & { readonly blocks: BlockGroup };
 
 export interface ScanEnd {
   /** After a timeout, all spans that start after this time have been visited. Otherwise null. */
@@ -289,8 +317,8 @@ export interface ScanEnd {
 }
 
 /**
- * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called once for each group
- * of blocks, returns true. A window's summary is read only when the scan reaches it.
+ * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called at least once for each
+ * wave, returns true.
  */
 export async function scanSpans(
   { condition, time, ...options }: SpanSelection & Pick<SpanScanOptions, 'isDistinct'>,
@@ -301,36 +329,28 @@ export async function scanSpans(
   const scan = new SpanScan(view, condition, time, options);
   const { duplicates } = scan;
   const spanSink = typeof sink === 'function' ? { addSpan: sink } : sink;
-  const queue = new BestFirstQueue<ScanItem>();
-  let hasUnresolvedCopies = false;
-  let maxCopies = 0;
-  for (const window of view.windows(time)) queue.push({ boundNs: window.boundNs, tieBreaker: '', window });
-  /** The groups that have left the queue, but have not been scanned. */
-  const pending: GroupItem[] = [];
-  let plannedWindowCount = 0;
-  for (let next = queue.first; next !== undefined; next = pending[0] ?? queue.first) {
-    if (view.clock.monotonicMs() >= view.deadlineMs)
-      return { searchedToNs: view.visibility.roundProgress(next.boundNs), hasUnresolvedCopies, maxCopies };
-    // Windows without candidates must not hold up the groups that have been found.
-    const isWaveFull = pending.length > 0 && Math.max(pending.length, plannedWindowCount) >= scan.waveSize;
-    const top = isWaveFull ? undefined : queue.pop();
-    if (top === undefined) {
-      plannedWindowCount = 0;
-      const groups = pending.map(({ blocks }) => blocks);
-      const scanned = pending.splice(
-        0,
-        await runWaitingJob(view.executor, scan.visitWave(groups, spanSink, view.deadlineMs)),
-      );
-      for (const block of scanned.flatMap(({ blocks }) => blocks)) {
-        hasUnresolvedCopies ||= (duplicates?.countUnresolved(block) ?? 0) > 0;
-        maxCopies += duplicates?.countUncertain(block) ?? 0;
-      }
-      if (scanned.some(() => isDone())) break;
-    } else if ('window' in top) {
-      plannedWindowCount += 1;
-      for (const blocks of groupBlocks(await scan.findCandidates(top.window), duplicates === null ? 'read' : 'convert'))
-        queue.push({ boundNs: findHighestBound(blocks), tieBreaker: '', blocks });
-    } else pending.push(top);
-  }
-  return { searchedToNs: null, hasUnresolvedCopies, maxCopies };
+  const end = { hasUnresolvedCopies: false, maxCopies: 0 };
+  const state = { isDone: false };
+  const visitWave = async (groups: readonly BlockGroup[]): Promise<number> => {
+    const count = await runWaitingJob(view.executor, scan.visitWave(groups, spanSink, view.deadlineMs));
+    const scanned = groups.slice(0, count);
+    for (const block of scanned.flat()) {
+      end.hasUnresolvedCopies ||= (duplicates?.countUnresolved(block) ?? 0) > 0;
+      end.maxCopies += duplicates?.countUncertain(block) ?? 0;
+    }
+    state.isDone = scanned.some(() => isDone());
+    return count;
+  };
+  const shouldStop = (): boolean => state.isDone || view.clock.monotonicMs() >= view.deadlineMs;
+  const loop = {
+    scan,
+    grouping: duplicates === null ? 'read' : 'convert',
+    windows: view.windows(time),
+    getBoundNs: ({ boundNs }: ScanWindow) => boundNs,
+    runs: scan.createRunVisitor(spanSink, view.deadlineMs, () => (state.isDone = isDone())),
+    visitWave,
+    shouldStop,
+  } as const;
+  const rest = await runTrackedScanLoop(loop, view.progress);
+  return { ...end, searchedToNs: rest === null || state.isDone ? null : view.visibility.roundProgress(rest.boundNs) };
 }

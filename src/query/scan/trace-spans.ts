@@ -14,7 +14,7 @@ import { PackedBlock } from '../../store/packs/packed-block.ts';
 import { getUint32 } from '../../store/record.ts';
 import { registerJoinedSpan } from '../joined-records.ts';
 import type { BlockAddress, ReadView } from '../read-view.ts';
-import type { Visibility } from '../visibility.ts';
+import { Visibility } from '../visibility.ts';
 import { type StoredSpan, visitTraceSpans } from './block-spans.ts';
 import type { OpenBlock, OpenBlockCache } from './block-cache.ts';
 import { scanConcurrency } from './candidate-blocks.ts';
@@ -112,6 +112,14 @@ function* extractFromBlocks(
     if (collection.length % spansPerYield === 0) yield;
   }
   return yield* joinSlices(yield* deduplicate(collection), records);
+}
+
+/** Deduplicates and joins the stored spans and log records of one trace. */
+export function assembleTrace(slices: readonly SpanSlice[]): Generator<void, SpanSlice[], void> {
+  const { spans = [], records = [] } = Object.groupBy(slices, ({ scope }) =>
+    isRecordScope(scope) ? 'records' : 'spans',
+  );
+  return extractFromBlocks([], new Uint8Array(0), Visibility.all, { spans, records, spanIdHashes: new Set() });
 }
 
 /** Extracts the visible spans of a trace from the TracesData messages of a gateway's cells. */

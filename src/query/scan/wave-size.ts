@@ -3,6 +3,7 @@
  * that times out has covered a prefix of its groups. Large waves keep all workers busy with few messages. They start
  * small and grow geometrically, because many scans end early and the cost of a group is unknown.
  */
+import { limits } from '../../common/limits.ts';
 import { maxOutputBytes } from './scan-dispatcher.ts';
 
 const growthFactor = 8;
@@ -17,6 +18,8 @@ export interface WaveCost {
 }
 
 export function computeNextWaveSize({ groupCount, elapsedMs, outputBytes }: WaveCost, remainingMs: number): number {
-  const headroom = Math.min(remainingMs / Math.max(1, elapsedMs), maxOutputBytes / Math.max(1, outputBytes));
+  // A long query reports progress and can be canceled between waves, so a wave lasts about one slice.
+  const budgetMs = Math.min(remainingMs, limits.querySliceMs / targetShare);
+  const headroom = Math.min(budgetMs / Math.max(1, elapsedMs), maxOutputBytes / Math.max(1, outputBytes));
   return Math.max(1, Math.min(maxWaveGroups, Math.floor(groupCount * Math.min(growthFactor, targetShare * headroom))));
 }

@@ -11,6 +11,11 @@ import { getStepsEndMs, type TimeSteps } from './time-steps.ts';
 
 const minutesPerHour = 60;
 
+export interface RollupSteps extends TimeSteps {
+  /** The start of each step, if their lengths vary. */
+  readonly startsMs?: readonly number[] | undefined;
+}
+
 export class WholeHours {
   /** In hours since the Unix epoch. */
   readonly #partialHours: ReadonlySet<number>;
@@ -25,12 +30,12 @@ export class WholeHours {
   }
 
   /** Returns null if most hours are partial, so that hourly rollups would not help. */
-  static fromSteps(steps: TimeSteps): WholeHours | null {
-    const { fromMs, stepMs, count, time } = steps;
+  static fromSteps(steps: RollupSteps): WholeHours | null {
+    const { fromMs, stepMs, count, time, startsMs } = steps;
     const partialHours = new Set<number>();
     for (const ns of [time.fromNs, time.toNs + 1n]) if (ns % nsPerHour !== 0n) partialHours.add(Number(ns / nsPerHour));
     for (let step = 0; step <= count; step += 1) {
-      const ms = fromMs + step * stepMs;
+      const ms = startsMs?.[step] ?? fromMs + step * stepMs;
       if (ms % hourMs !== 0) partialHours.add(Math.floor(ms / hourMs));
     }
     return 2 * partialHours.size * hourMs > getStepsEndMs(steps) - fromMs ? null : new WholeHours(partialHours);

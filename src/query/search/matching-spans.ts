@@ -12,7 +12,7 @@ import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { createSpanColumnReader } from './trace-columns.ts';
+import { compileSpanColumns, type SpanColumnReader } from './trace-columns.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 
 /** The rank of a span for each order. Higher ranks come first. */
@@ -45,7 +45,7 @@ export class MatchingSpanCollector {
   readonly #matcher;
   readonly #computeRank;
   readonly #maxSpansPerTrace;
-  readonly #readColumns;
+  readonly #getColumnReader;
   readonly #fields = new SpanFields();
   readonly #matchesByTrace = new Map<string, TraceMatches>();
   #retainedSpanCount = 0;
@@ -55,7 +55,7 @@ export class MatchingSpanCollector {
     this.#matcher = compileSpanCondition(getPrimarySpanCondition(query));
     this.#computeRank = rankFunctions[order];
     this.#maxSpansPerTrace = maxSpansPerTrace;
-    this.#readColumns = columns.length === 0 ? null : createSpanColumnReader(columns);
+    this.#getColumnReader = columns.length === 0 ? null : compileSpanColumns(columns);
   }
 
   /** The `visit` callback of `SearchOptions`. */
@@ -77,14 +77,18 @@ export class MatchingSpanCollector {
       if (topSpans.length >= 2 * this.#maxSpansPerTrace) keepTop(topSpans, this.#maxSpansPerTrace);
     });
     keepTop(topSpans, this.#maxSpansPerTrace);
-    this.#retain(traceId, { spans: topSpans.map(({ rank, slice }) => ({ rank, span: this.#read(slice) })), count });
+    const readColumns = this.#getColumnReader && (yield* this.#getColumnReader(spans));
+    this.#retain(traceId, {
+      spans: topSpans.map(({ rank, slice }) => ({ rank, span: this.#read(slice, readColumns) })),
+      count,
+    });
   }
 
-  #read({ scope, bytes, start, end }: SpanSlice): MatchingSpan {
+  #read({ scope, bytes, start, end }: SpanSlice, readColumns: SpanColumnReader | null): MatchingSpan {
     const fields = this.#fields;
     fields.read(bytes, start, end);
     const { spanIdOffset, startNs, durationNs, statusCode } = fields;
-    const columns = this.#readColumns?.(scope, bytes, fields);
+    const columns = readColumns?.(scope, bytes, fields);
     return {
       spanId: bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes),
       service: decodeServiceName(scope),

@@ -12,6 +12,8 @@
  * it tests attributes or text, a span can also meet it through a log record. The search then scans the records as well,
  * and the time of a record bounds the rank of its span (rule S6). That rank can precede the time range.
  *
+ * A long search that rejects most of its candidates replaces the scan for spans with a join (search-join.ts).
+ *
  * A gateway has no logs. Its queue holds searches in other clusters in place of windows and blocks.
  */
 import type { Gap } from '../../common/gaps.ts';
@@ -19,6 +21,7 @@ import { traceIdBytes } from '../../otlp/constants.ts';
 import { runWaitingJob, type WaitingJob } from '../../platform/waiting-job.ts';
 import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
+import { hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import { everyRecord, toRecordCondition, withoutRecordTests } from '../language/record-condition.ts';
 import type { TraceIdPage, ReadView, RecordFinder, ScanWindow } from '../read-view.ts';
@@ -29,8 +32,15 @@ import { listRecordWindows } from '../scan/record-windows.ts';
 import { SpanScan } from '../scan/span-scan.ts';
 import { readTraceSpans } from '../scan/trace-spans.ts';
 import type { SpanSlice, SpanVisitor } from '../scan/span-slice.ts';
-import { clampProgress, recordSkewNs, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
+import {
+  clampProgress,
+  intersectTimeRanges,
+  recordSkewNs,
+  type TimeRangeNs,
+  toRecordTimeRange,
+} from '../time-range.ts';
 import { restoreDrivingPredicate, ensureRanked } from './ranking.ts';
+import { type SearchEffort, SearchJoin } from './search-join.ts';
 import { planSearch, type SearchPlan } from './search-plan.ts';
 
 /** The cursor at the end of a page, which is encoded in the page token. */
@@ -93,6 +103,8 @@ export interface SearchEnd {
 /** The scan for the spans that meet the driving predicate, or for the log records that can make a span meet it. */
 interface Scan {
   readonly spanScan: SpanScan;
+  /** The condition on spans, if a join may replace this scan. */
+  readonly joinDriver: SpanCondition | null;
   /** Converts an upper bound on the times of what the scan finds to one on the start times of the spans. */
   readonly toBoundNs: (timeNs: bigint) => bigint;
 }
@@ -117,6 +129,11 @@ interface RemoteItem extends BoundedItem {
   readonly scan: Scan;
   readonly pages: AsyncGenerator<TraceIdPage, void, void>;
 }
+interface JoinItem extends BoundedItem {
+  readonly kind: 'join';
+  readonly join: SearchJoin;
+  readonly driver: SpanCondition;
+}
 interface TraceItem extends BoundedItem {
   readonly kind: 'trace';
   /** The 16 bytes of the trace ID as a latin1 string. */
@@ -128,13 +145,13 @@ interface ResultItem extends BoundedItem {
   /** The start time of the newest span that met the driving predicate. */
   readonly newestMatchNs: bigint;
 }
-type QueueItem = WindowItem | GroupItem | BlockItem | RemoteItem | TraceItem | ResultItem;
+type QueueItem = WindowItem | GroupItem | BlockItem | RemoteItem | JoinItem | TraceItem | ResultItem;
 
 /**
  * Breaks ties between equal bounds. Results come last, because other items could yield the same rank with a lower trace
  * ID.
  */
-const kindOrder = { remote: '0', window: '0', group: '0', block: '1', trace: '2', result: '3' } as const;
+const kindOrder = { remote: '0', join: '0', window: '0', group: '0', block: '1', trace: '2', result: '3' } as const;
 /** The number of windows, blocks or traces that are read concurrently. */
 const readConcurrency = 4;
 /** Bounds the segments that are tested between checks of the deadline. */
@@ -186,6 +203,10 @@ class SearchRun {
   /** The highest bound with which each trace ID has been queued. */
   readonly #highestBoundByTrace = new Map<string, bigint>();
   readonly #evaluatedTraceIds = new Set<string>();
+  readonly #condition: TraceCondition;
+  readonly #effort: SearchEffort;
+  readonly #windowCounts = { total: 0, expanded: 0 };
+  #canJoin: boolean;
   #groupsPerStep = 1;
 
   constructor(condition: TraceCondition, plan: SearchPlan, request: SearchRequest, options: SearchOptions) {
@@ -193,6 +214,11 @@ class SearchRun {
     this.#options = options;
     this.#request = request;
     this.#plan = plan;
+    this.#condition = condition;
+    this.#effort = { startMs: options.clock.monotonicMs(), newestNs: null, matchCount: 0, rejectedCount: 0 };
+    // A join does not cover the archive.
+    const hasJoinSource = options.remote === undefined || options.remote.join !== undefined;
+    this.#canJoin = options.progress !== undefined && hasJoinSource && !hasOnlySpanConditions(condition);
     const drivingPredicate = restoreDrivingPredicate(condition, plan.operandIndexes);
     this.#scanTime =
       after === null || after.scanToNs > scanTime.toNs ? scanTime : { ...scanTime, toNs: after.scanToNs };
@@ -237,16 +263,24 @@ class SearchRun {
     const { toNs } = this.#scanTime;
     const scan: Scan = {
       spanScan: new SpanScan(this.#options, condition, localTime, { contents, expectedWindows: windows }),
+      joinDriver: this.#canJoin && contents === 'spans' ? condition : null,
       toBoundNs: (timeNs) =>
         contents === 'spans' ? timeNs : timeNs + recordSkewNs < toNs ? timeNs + recordSkewNs : toNs,
     };
+    this.#windowCounts.total += windows.length;
     for (const window of windows) {
       const boundNs = scan.toBoundNs(window.boundNs);
       this.#queue.push({ kind: 'window', tieBreaker: kindOrder.window, boundNs, scan, window });
     }
     for (const findTraces of finders) {
       const pages = findTraces(condition, time, spans);
-      this.#queue.push({ kind: 'remote', tieBreaker: kindOrder.remote, boundNs: toNs, scan, pages });
+      this.#queue.push({
+        kind: 'remote',
+        tieBreaker: kindOrder.remote,
+        boundNs: scan.toBoundNs(time.toNs),
+        scan,
+        pages,
+      });
     }
   }
 
@@ -259,13 +293,20 @@ class SearchRun {
     let lastPosition = after;
     let resultCount = 0;
     let windowConcurrency = 1;
+    // A join reports its own progress.
+    const reportProgress = this.#canJoin ? undefined : this.#options.progress?.beginScan();
     for (let headItem = queue.first; headItem !== undefined; headItem = queue.first) {
       const endNs = this.#getReportableBound(headItem.boundNs, resultCount === 0 ? null : lastPosition);
       const canStop = this.#options.isOnlyPage === true || resultCount > 0 || endNs < pageStartNs;
       const isTruncated = canStop && this.#isPastDeadline(resultCount > 0);
       if (resultCount === limit || isTruncated)
         return { ...this.#endPage(endNs, lastPosition), isTruncated: isTruncated && resultCount < limit };
+      reportProgress?.(Math.max(resultCount / limit, this.#windowCounts.expanded / (this.#windowCounts.total || 1)));
+      if (this.#startJoin(headItem)) continue;
       switch (headItem.kind) {
+        case 'join':
+          await this.#expandJoin(headItem);
+          break;
         case 'window':
           // Most searches end in the first window. Longer ones would spend half their time waiting for sequential
           // reads.
@@ -344,6 +385,7 @@ class SearchRun {
 
   /** Queues the candidate blocks of a window, grouped by segment. */
   async #expandWindow({ scan, window }: WindowItem): Promise<void> {
+    this.#windowCounts.expanded += 1;
     for (const blocks of groupBlocks(await scan.spanScan.findCandidates(window), 'read')) {
       const boundNs = scan.toBoundNs(findHighestBound(blocks));
       this.#queue.push({ kind: 'group', tieBreaker: kindOrder.group, boundNs, scan, blocks });
@@ -373,6 +415,36 @@ class SearchRun {
       }
     const factor = blockCount < readConcurrency && clock.monotonicMs() - startMs < targetStepMs ? 2 : 1 / 2;
     this.#groupsPerStep = Math.min(maxGroupsPerStep, Math.ceil(factor * items.length));
+  }
+
+  /** Replaces the scan to which the head of the queue belongs with a join, if that is worthwhile. */
+  #startJoin(headItem: QueueItem): boolean {
+    if (
+      !('scan' in headItem) ||
+      headItem.scan.joinDriver === null ||
+      !SearchJoin.isWorthwhile(this.#effort, this.#options)
+    )
+      return false;
+    const [queue, driver, others] = [this.#queue, headItem.scan.joinDriver, [] as QueueItem[]];
+    for (let item = queue.pop(); item !== undefined; item = queue.pop())
+      if (!('scan' in item) || item.scan !== headItem.scan) others.push(item);
+    for (const item of others) queue.push(item);
+    const query = { traces: this.#condition, driver, groupTime: this.#request.time };
+    const join = new SearchJoin(this.#options, query, this.#effort);
+    queue.push({ kind: 'join', tieBreaker: kindOrder.join, boundNs: headItem.boundNs, join, driver });
+    this.#canJoin = false;
+    return true;
+  }
+
+  /** Queues the traces that may match in the next slice of a join. */
+  async #expandJoin(item: JoinItem): Promise<void> {
+    this.#queue.pop();
+    const time = intersectTimeRanges(this.#scanTime, { fromNs: 0n, toNs: item.boundNs });
+    if (time.fromNs > time.toNs) return;
+    const page = await item.join.findNext(time, this.#request.limit);
+    if (page === null) return this.#addScan(item.driver, time, 'spans');
+    for (const { id, newestNs } of page.traces) this.#addTrace(id, newestNs);
+    if (page.searchedToNs !== null) this.#queue.push({ ...item, boundNs: page.searchedToNs });
   }
 
   /** Queues the next page of traces from another cluster. */
@@ -430,6 +502,8 @@ class SearchRun {
       const spans = yield* spanReaders[index] as Generator<void, SpanSlice[], void>;
       yield* matcher.evaluate(spans);
       const boundNs = matcher.rank;
+      this.#effort.newestNs ??= newestMatchNs;
+      this.#effort[boundNs === null ? 'rejectedCount' : 'matchCount'] += 1;
       if (boundNs === null || !this.#isAfterCursor(boundNs, traceId.toString('hex'))) continue;
       const summary = matcher.summarize(traceId.toString('hex'));
       if (

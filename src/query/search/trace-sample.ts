@@ -25,7 +25,7 @@ export interface TraceSampleRequest {
 }
 
 /** The time range is divided into this many slices, which are searched round-robin. */
-export const sampleSliceCount = 16;
+const sampleSliceCount = 16;
 /** The number of traces per slice and round. Small batches keep the sample evenly spread even if it ends early. */
 const batchSize = 4;
 /**

@@ -6,6 +6,9 @@ import type { SegmentIdentity } from '../../store/segments/segment.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { PortableVisibility } from '../visibility.ts';
 import type { PortableCondition } from './portable-condition.ts';
+import type { AssembledSpans } from './span-batch.ts';
+import type { TraceFilter } from './trace-filter.ts';
+import type { SharedTraceIds } from './trace-id-set.ts';
 
 /** What all tasks of a scan have in common. A worker compiles it once. */
 export interface ScanSpec {
@@ -13,6 +16,19 @@ export interface ScanSpec {
   readonly condition: PortableCondition;
   readonly visibility: PortableVisibility;
   readonly time: TimeRangeNs;
+  /** A worker must not retain it beyond a task. */
+  readonly traces?: TraceFilter | undefined;
+}
+
+/**
+ * Diverts the traces that have relevant log records from a task. It returns their spans whole, besides its own output,
+ * and the main thread joins them with the records.
+ */
+export interface TraceDiversion {
+  /** Selects the spans that may meet the scan's condition once they are joined. */
+  readonly spec: ScanSpec;
+  /** Null diverts all traces. */
+  readonly traceIds: SharedTraceIds | null;
 }
 
 /** A block that has duplicate marks. */
@@ -27,9 +43,10 @@ export interface MarkedBlock {
 }
 
 export interface TaskSegment extends SegmentIdentity {
-  readonly mayHaveIndex: boolean;
   /** Whether the segment is known to have no deleted trace, which saves reading its trace IDs. */
   readonly isPurged: boolean;
+  /** If false, the task need not read the segment's trace IDs for a diversion. */
+  readonly mayHaveDivertedTraces: boolean;
   /** The blocks to scan. */
   readonly indexes: readonly LogIndex[];
   /** Empty unless the scan is distinct. */
@@ -38,6 +55,7 @@ export interface TaskSegment extends SegmentIdentity {
 
 export interface ScanInput<Params> {
   readonly spec: ScanSpec;
+  readonly diversion: TraceDiversion | null;
   readonly params: Params;
   readonly segments: readonly TaskSegment[];
   /** Whether to select the marked copies instead of hiding them. */
@@ -50,7 +68,12 @@ export interface ScanInput<Params> {
 }
 
 export type ScanOutcome<Output> =
-  | { readonly kind: 'done'; readonly output: Output; readonly outputBytes: number }
+  | {
+      readonly kind: 'done';
+      readonly output: Output;
+      readonly outputBytes: number;
+      readonly diverted: AssembledSpans | null;
+    }
   /** The task exceeded a limit on its time or memory. */
   | { readonly kind: 'abandoned' }
   /** The packs of these segments have been dropped or are corrupt. */
@@ -64,8 +87,6 @@ export interface TenantTrace {
 /** A `position` refers to `ScanInput.segments`. */
 export type ScanHost = {
   readonly readPack: (position: number) => Promise<Uint8Array | null>;
-  /** The result is ordered by segment, and then by part. */
-  readonly readIndexParts: (positions: readonly number[], parts: readonly number[]) => Promise<(Uint8Array | null)[]>;
   readonly readMarks: (position: number, index: LogIndex) => Promise<BlockMarks['marks']>;
   /** Returns the offsets of the fingerprints that a deleted trace has. */
   readonly findDeletedFingerprints: (fingerprints: Float64Array) => Promise<number[]>;
@@ -75,3 +96,29 @@ export type ScanHost = {
 };
 
 export type ScanTask<Params, Output> = Task<ScanInput<Params>, ScanOutcome<Output>, ScanHost>;
+
+export interface RunInput<Params>
+  extends
+    Pick<ScanInput<Params>, 'spec' | 'diversion' | 'params' | 'tombstoneIndex' | 'cacheBytes' | 'maxOutputBytes'>,
+    Pick<TaskSegment, 'isPurged'> {
+  readonly run: SegmentIdentity;
+  /** The entries to scan, as offsets from the first one of the run. */
+  readonly entryRanges: readonly (readonly [start: number, end: number])[];
+}
+
+export interface RunOutput<Output> {
+  /** Null if no span was selected. */
+  readonly output: Output | null;
+  /** The steps of the output are relative to this one. */
+  readonly firstStep: number;
+  /** The offsets of the requested entries that the output lacks. */
+  readonly deferredEntries: readonly number[];
+}
+
+export type RunHost = Pick<ScanHost, 'findDeletedFingerprints'> & {
+  /** Resolves with null if the index is gone or corrupt. */
+  readonly readChunks: (chunks: readonly number[]) => Promise<Uint8Array[] | null>;
+};
+
+/** An output of null means that the packs must be scanned instead. */
+export type RunTask<Params, Output> = Task<RunInput<Params>, Output | null, RunHost>;

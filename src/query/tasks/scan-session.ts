@@ -1,69 +1,35 @@
 /**
- * The worker's side of a scan. It selects the spans of each segment that are visible, that may meet the condition, and
+ * The worker's side of a scan of packs. It selects the spans of each segment that are visible, that may meet the condition, and
  * that are neither deleted nor hidden as duplicates.
  */
-import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { TaskContext } from '../../platform/compute.ts';
 import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import { Arena } from '../../store/packs/arena.ts';
 import { Pack } from '../../store/packs/pack.ts';
-import { ColumnCache } from '../../store/segments/column-cache.ts';
 import { entryColumn } from '../../store/segments/columns.ts';
-import { type Column, type ScanColumnCache, SegmentReader } from '../../store/segments/segment.ts';
+import { type Column, SegmentReader } from '../../store/segments/segment.ts';
 import { isCorruption } from '../../store/storage-errors.ts';
-import {
-  combineSelectors,
-  compileScopeSelector,
-  compileSegmentSelector,
-  type SegmentSelector,
-} from '../filter/segment-selector.ts';
-import { no, type SlotVerdicts, toVerdictArray } from '../filter/slot-verdicts.ts';
-import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
-import { Visibility } from '../visibility.ts';
+import { no, toVerdictArray } from '../filter/slot-verdicts.ts';
 import { AssemblyScan } from './assembly-scan.ts';
+import { type CompiledScan, ScanCaches } from './compiled-scan.ts';
 import { findCopies, findDeletedSlots } from './hidden-slots.ts';
-import { fromPortableCondition } from './portable-condition.ts';
-import type { ScanHost, ScanInput, ScanOutcome, ScanSpec, TaskSegment } from './scan-protocol.ts';
+import type { ScanHost, ScanInput, ScanOutcome, TaskSegment } from './scan-protocol.ts';
 import type { Selection } from './selection.ts';
+import { AssembledSpanWriter } from './span-batch.ts';
+import { applyTraceFilter, type TraceFilter } from './trace-filter.ts';
 
-/** A scan that is evicted between two of its tasks is compiled again. */
-const maxCompiledScans = 8;
-// A search returns to a segment for each few of its blocks.
-const maxRememberedSegments = 32;
-const maxOpenPacks = 4;
 const maxIdleArenas = 2;
-/** Each request costs the main thread about as much as reading the index of ten segments. */
-const segmentsPerIndexRead = 32;
-
-class CompiledScan {
-  readonly select: SegmentSelector;
-  /** Null if the condition is inexact. */
-  readonly matcher: SpanMatcher | null;
-  readonly columns: ScanColumnCache;
-  readonly recentVerdicts = new BoundedCache<number, SlotVerdicts>(maxRememberedSegments);
-  readonly usedIndexParts = new Set<number>();
-
-  constructor(spec: ScanSpec, cache: ColumnCache) {
-    const condition = fromPortableCondition(spec.condition);
-    const { allowsScope } = Visibility.fromPortable(spec.visibility);
-    this.select = combineSelectors([compileScopeSelector(allowsScope), compileSegmentSelector(condition)], 'and');
-    this.matcher = spec.condition.isExact ? compileSpanCondition(condition) : null;
-    this.columns = cache.beginScan();
-  }
-}
-
-/** Everything that scans leave on a worker. */
-export class ScanCaches {
-  columns: ColumnCache | null = null;
-  readonly scans = new BoundedCache<number, CompiledScan>(maxCompiledScans);
-  readonly packs = new BoundedCache<number, Pack>(maxOpenPacks);
-  readonly idleArenas: Arena[] = [];
-}
 
 class PackUnavailableError extends Error {}
 
 interface DeletedColumn extends Column {
   readonly slots: readonly number[];
+}
+
+interface DivertedScan {
+  readonly scan: CompiledScan;
+  readonly assembly: AssemblyScan;
+  readonly writer: AssembledSpanWriter;
 }
 
 /** The state of one task. */
@@ -72,22 +38,27 @@ export class ScanSession {
   readonly #context: TaskContext<ScanHost>;
   readonly #caches: ScanCaches;
   readonly #scan: CompiledScan;
+  readonly #diverted: DivertedScan | null = null;
   readonly #arena: Arena | undefined;
   readonly #unavailablePositions = new Set<number>();
-  /** The parts of scan indexes that have been read ahead, by position and part. */
-  readonly #indexParts = new Map<number, Map<number, Uint8Array | null>>();
   #assembly: AssemblyScan | null = null;
 
   /** With `cachesPacks`, the packs that the task opens stay open, because the scan may return to them. */
   constructor(input: ScanInput<unknown>, context: TaskContext<ScanHost>, { cachesPacks = false } = {}) {
-    const { spec, cacheBytes } = input;
-    const caches = cacheBytes > 0 ? context.caches.get(ScanCaches) : new ScanCaches();
-    const columns = (caches.columns ??= new ColumnCache(cacheBytes));
+    const { spec, diversion, cacheBytes } = input;
+    const caches = ScanCaches.open(context, cacheBytes);
     this.#input = input;
     this.#context = context;
     this.#caches = caches;
-    this.#scan = caches.scans.getOrCreate(spec.id, () => new CompiledScan(spec, columns));
+    this.#scan = caches.compile(spec);
     this.#arena = cachesPacks ? undefined : (caches.idleArenas.pop() ?? new Arena());
+    if (diversion === null) return;
+    const scan = caches.compile(diversion.spec);
+    this.#diverted = { scan, assembly: new AssemblyScan(scan.matcher, spec.time), writer: new AssembledSpanWriter() };
+  }
+
+  get divertedBytes(): number {
+    return this.#diverted?.writer.byteLength ?? 0;
   }
 
   get assembly(): AssemblyScan {
@@ -97,13 +68,12 @@ export class ScanSession {
   /** Calls `visit` unless the segment has no selected span. The selection is valid only during that call. */
   *visit(position: number, visit: (selection: Selection) => WaitingJob<void>): WaitingJob<void> {
     try {
-      const selection = yield* this.#select(position);
+      const selection = yield* this.#divertAndSelect(position);
       if (selection !== null) yield* visit(selection);
     } catch (error) {
       if (!(error instanceof PackUnavailableError)) throw error;
       this.#unavailablePositions.add(position);
     }
-    this.#indexParts.delete(position);
     yield;
   }
 
@@ -112,25 +82,44 @@ export class ScanSession {
     const { idleArenas } = this.#caches;
     if (this.#arena !== undefined && idleArenas.length < maxIdleArenas) idleArenas.push(this.#arena);
     const positions = [...this.#unavailablePositions];
-    return positions.length > 0 ? { kind: 'unavailable', positions } : { kind: 'done', output, outputBytes };
+    if (positions.length > 0) return { kind: 'unavailable', positions };
+    const diverted = this.#diverted?.writer.finish() ?? null;
+    return { kind: 'done', output, outputBytes: outputBytes + this.divertedBytes, diverted };
   }
 
-  *#select(position: number): WaitingJob<Selection | null> {
-    const { segments, selectsCopies } = this.#input;
-    const { codec, host } = this.#context;
-    const { select, columns, recentVerdicts, usedIndexParts: usedParts } = this.#scan;
+  *#divertAndSelect(position: number): WaitingJob<Selection | null> {
+    const { segments, diversion } = this.#input;
     const segment = segments[position] as TaskSegment;
     const reader = new SegmentReader(segment, {
-      codec,
-      columns,
+      columns: this.#scan.columns,
       openPack: () => this.#openPack(position),
-      scanIndex: segment.mayHaveIndex
-        ? { readParts: (parts) => this.#readIndexParts(position, parts), usedParts }
-        : undefined,
     });
+    if (this.#diverted === null || !segment.mayHaveDivertedTraces)
+      return yield* this.#select(position, reader, this.#scan);
+    const { scan, assembly, writer } = this.#diverted;
+    const traceIds = diversion?.traceIds ?? undefined;
+    const diverted = yield* this.#select(position, reader, scan, traceIds && { mode: 'only', traceIds });
+    if (diverted !== null) yield* assembly.visit(diverted, writer.add);
+    return traceIds === undefined
+      ? null
+      : yield* this.#select(position, reader, this.#scan, { mode: 'except', traceIds });
+  }
+
+  *#select(
+    position: number,
+    reader: SegmentReader,
+    { select, recentVerdicts }: CompiledScan,
+    traces?: TraceFilter,
+  ): WaitingJob<Selection | null> {
+    const { spec, segments, selectsCopies } = this.#input;
+    const { host } = this.#context;
+    const segment = segments[position] as TaskSegment;
     let verdicts = recentVerdicts.get(segment.id) ?? (yield* select(reader));
     if (verdicts === no) return null;
     recentVerdicts.set(segment.id, verdicts);
+    for (const filter of [spec.traces, traces])
+      if (filter !== undefined) verdicts = yield* applyTraceFilter(reader, verdicts, filter);
+    if (verdicts === no) return null;
     const deleted = segment.isPurged ? [] : yield* this.#readDeletedSlots(reader);
     const copies = yield* findCopies(reader, segment.markedBlocks, (index) => host.readMarks(position, index));
     if (selectsCopies && copies.length === 0) return null;
@@ -170,22 +159,5 @@ export class ScanSession {
     if (pack?.first !== first || pack.last !== last) throw new PackUnavailableError();
     if (this.#arena === undefined) this.#caches.packs.set(id, pack);
     return pack;
-  }
-
-  /** Also requests the same parts for the next segments, which usually need them too. */
-  async #readIndexParts(position: number, parts: readonly number[]): Promise<(Uint8Array | null)[]> {
-    const missing = parts.filter((part) => this.#indexParts.get(position)?.has(part) !== true);
-    if (missing.length > 0) {
-      const positions = this.#input.segments
-        .slice(position, position + segmentsPerIndexRead)
-        .flatMap(({ mayHaveIndex }, offset) => (mayHaveIndex ? position + offset : []));
-      const results = (await this.#context.host.readIndexParts(positions, missing)).values();
-      for (const next of positions) {
-        const known = this.#indexParts.get(next) ?? new Map<number, Uint8Array | null>();
-        for (const part of missing) known.set(part, results.next().value ?? null);
-        this.#indexParts.set(next, known);
-      }
-    }
-    return parts.map((part) => this.#indexParts.get(position)?.get(part) ?? null);
   }
 }

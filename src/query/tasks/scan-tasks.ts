@@ -1,10 +1,10 @@
-/** The basic tasks of a scan, which return blocks or whole spans, and the definition of tasks that read columns. */
-import type { WaitingJob } from '../../platform/waiting-job.ts';
+/** The basic tasks of a scan, which return blocks or whole spans. */
 import type { LogIndex } from '../../raft/types.ts';
-import type { ScanTask } from './scan-protocol.ts';
+import { catchUnavailable, RunSession } from './run-session.ts';
+import type { RunTask, ScanTask } from './scan-protocol.ts';
 import { ScanSession } from './scan-session.ts';
-import { listSelectedBlocks, type Selection } from './selection.ts';
-import { type SpanBatch, SpanBatchWriter } from './span-batch.ts';
+import { listSelectedBlocks } from './selection.ts';
+import { type AssembledSpans, AssembledSpanWriter } from './span-batch.ts';
 
 /** Lists the blocks that the columns do not rule out. */
 export const findBlocksTask: ScanTask<null, LogIndex[]> = {
@@ -20,51 +20,20 @@ export const findBlocksTask: ScanTask<null, LogIndex[]> = {
   },
 };
 
-export interface AssembledSpans {
-  readonly spans: SpanBatch;
-  /** Per span: the timestamp of its entry. */
-  readonly entryTimesMs: Float64Array;
-}
+/** Returns a flag for each entry of a run that its index does not rule out. */
+export const findRunEntriesTask: RunTask<null, Uint8Array> = {
+  name: 'find-run-entries',
+  run: (input, context) => catchUnavailable(new RunSession(input, context).findEntries()),
+};
 
 /** Assembles the matching spans or, if the condition is inexact, those that may match. */
 export const assembleSpansTask: ScanTask<null, AssembledSpans> = {
   name: 'assemble-spans',
   *run(input, context) {
     const session = new ScanSession(input, context, { cachesPacks: true });
-    const [writer, timesMs] = [new SpanBatchWriter(), [] as number[]];
+    const writer = new AssembledSpanWriter();
     for (const position of input.segments.keys())
-      yield* session.visit(position, (selection) =>
-        session.assembly.visit(selection, (scope, bytes, { start, end }, entryTimeMs = 0) => {
-          writer.add(scope, bytes, start, end);
-          timesMs.push(entryTimeMs);
-        }),
-      );
-    return session.finish({ spans: writer.finish(), entryTimesMs: Float64Array.from(timesMs) });
+      yield* session.visit(position, (selection) => session.assembly.visit(selection, writer.add));
+    return session.finish(writer.finish());
   },
 };
-
-/** Reduces the segments of one task to a partial result. */
-export interface ColumnCollector<Output> {
-  /** An estimate of the size of the output so far. */
-  readonly memoryBytes: number;
-  /** Adds the spans whose verdict is `yes`. The collector must skip the ones outside the time range or the blocks. */
-  add(selection: Selection): WaitingJob<void>;
-  finish(): WaitingJob<Output>;
-}
-
-export const defineColumnTask = <Params, Output>(
-  name: string,
-  createCollector: (params: Params) => ColumnCollector<Output>,
-): ScanTask<Params, Output> => ({
-  name,
-  *run(input, context) {
-    const [session, collector] = [new ScanSession(input, context), createCollector(input.params)];
-    for (const position of input.segments.keys()) {
-      if (collector.memoryBytes > input.maxOutputBytes) return { kind: 'abandoned' };
-      yield* session.visit(position, function* (selection) {
-        yield* collector.add(yield* session.assembly.decide(selection));
-      });
-    }
-    return session.finish(yield* collector.finish(), collector.memoryBytes);
-  },
-});

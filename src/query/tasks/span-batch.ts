@@ -3,6 +3,7 @@ import { KiB } from '../../common/units.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { FieldBuffer } from '../../store/packs/field-buffer.ts';
+import type { SpanVisitor } from '../scan/span-slice.ts';
 
 export interface SpanBatch {
   readonly bytes: Uint8Array;
@@ -50,6 +51,38 @@ export class SpanBatchWriter {
     const bytes = new Uint8Array(this.#buffer.bytes.subarray(0, this.#buffer.length));
     return { bytes, scopes: Uint32Array.from(this.#scopes), spans: Uint32Array.from(this.#spans) };
   }
+}
+
+export interface AssembledSpans {
+  readonly spans: SpanBatch;
+  /** Per span: the timestamp of its entry. */
+  readonly entryTimesMs: Float64Array;
+}
+
+export class AssembledSpanWriter {
+  readonly #writer = new SpanBatchWriter();
+  readonly #entryTimesMs: number[] = [];
+
+  get byteLength(): number {
+    return this.#writer.byteLength;
+  }
+
+  readonly add: SpanVisitor = (scope, bytes, { start, end }, entryTimeMs = 0) => {
+    this.#writer.add(scope, bytes, start, end);
+    this.#entryTimesMs.push(entryTimeMs);
+  };
+
+  finish(): AssembledSpans {
+    return { spans: this.#writer.finish(), entryTimesMs: Float64Array.from(this.#entryTimesMs) };
+  }
+}
+
+export function* visitAssembledSpans(
+  batches: readonly AssembledSpans[],
+  visit: SpanVisitor,
+): Generator<void, void, void> {
+  for (const { spans, entryTimesMs } of batches)
+    yield* visitSpanBatch(spans, (scope, bytes, fields, span) => visit(scope, bytes, fields, entryTimesMs[span]));
 }
 
 const spansPerYield = 32;

@@ -35,12 +35,6 @@ export class FloatSum {
     this.#scaledSum += scaledSum;
   }
 
-  multiply(factor: number): void {
-    this.#sum *= factor;
-    this.#compensation *= factor;
-    this.#scaledSum *= factor;
-  }
-
   get total(): number {
     return this.getMean(1);
   }

@@ -116,9 +116,7 @@ export class MetricAggregator implements Aggregator<{ readonly series: MetricSer
     else this.#series.addValue(series, step, value, weight * spans.count);
   }
 
-  /** Scales the series in place, so it can be called only once with a scale other than 1. */
-  result(scale: number): { readonly series: MetricSeries } {
-    if (scale !== 1) this.#series.scaleFromSample(1 / scale);
+  result(): { readonly series: MetricSeries } {
     return { series: this.#series };
   }
 }

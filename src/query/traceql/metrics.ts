@@ -4,13 +4,7 @@
  */
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
-import {
-  aggregate,
-  type Aggregated,
-  type AggregateRequest,
-  aggregateRollups,
-  canScanAll,
-} from '../aggregate/aggregate.ts';
+import { aggregate, type Aggregated, type AggregateRequest, aggregateRollups } from '../aggregate/aggregate.ts';
 import { getMaxDuplicates } from '../aggregate/count-bounds.ts';
 import { sumCounts } from '../counts.ts';
 import { hasOnlySpanConditions } from '../language/query-rewrites.ts';
@@ -30,7 +24,7 @@ import { toCandidateCondition, toExactCondition } from './translate.ts';
 
 export interface MetricResult extends SearchProgress {
   readonly series: MetricSeries;
-  /** True if the counts are estimated from a sample of the spans. */
+  /** True if a cell of version 1.0.0 or older has estimated the counts from a sample. */
   readonly isSample?: boolean;
   /** Number of spans that may have been counted twice because they were resent. Nodes before 0.4.0 omit it. */
   readonly repeated?: number;
@@ -81,17 +75,13 @@ export class SpanMetric {
     return condition && new SpanMetric(base, condition);
   }
 
-  /** If the scan times out, the result omits the oldest spans or, with `allowsSample`, is an estimate. */
-  async scan(view: ReadView, grid: SampleGrid, { allowsSample = false } = {}): Promise<MetricResult> {
-    const request = { ...this.#toScanRequest(grid), allowsSample };
+  /** If the scan times out, the result omits the oldest spans. */
+  async scan(view: ReadView, grid: SampleGrid): Promise<MetricResult> {
+    const request = this.#toScanRequest(grid);
     const result = toMetricResult(await aggregate(view, request, () => new MetricAggregator(this.#base, grid)), 1);
     const { searchedToNs } = result;
     const progressNs = searchedToNs === null ? null : view.visibility.roundProgress(searchedToNs);
     return { ...result, searchedToNs: clampProgress(progressNs, request.grid.time) };
-  }
-
-  canScanAll(view: ReadView, grid: SampleGrid): Promise<boolean> {
-    return canScanAll(view, this.#toScanRequest(grid), new MetricAggregator(this.#base, grid));
   }
 
   #toScanRequest(grid: SampleGrid): AggregateRequest {
@@ -125,7 +115,6 @@ function toMetricResult(result: Aggregated<{ readonly series: MetricSeries }>, u
   return {
     series: result.series,
     searchedToNs: completeFromMs === null ? null : BigInt(completeFromMs) * nsPerMs,
-    isSample: result.sample !== null,
     repeated: getMaxDuplicates(result),
   };
 }

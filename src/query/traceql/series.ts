@@ -137,12 +137,6 @@ export class MetricSeries {
     if (stepIndex !== null) this.addValue(toSeriesKey(labels), stepIndex, value, weight);
   }
 
-  /** Scales the counts up from a sample that covers `sampledFraction` of the spans, and rounds them. */
-  scaleFromSample(sampledFraction: number): void {
-    for (const { steps } of this.#series.values())
-      for (const step of steps.values()) step.scaleFromSample(sampledFraction);
-  }
-
   *encodeCounts(): SeriesJob<SeriesCounts> {
     const series: SeriesCounts['series'][number][] = [];
     for (const { labels, steps } of this.#listSeries()) {

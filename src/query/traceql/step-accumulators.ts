@@ -43,10 +43,6 @@ export class StepAccumulator {
     this.count += count * weight;
   }
 
-  scaleFromSample(sampledFraction: number): void {
-    this.count = Math.max(1, Math.round(this.count / sampledFraction));
-  }
-
   encode(stepIndex: number): EncodedStep {
     return [stepIndex, this.count, 0, 0, 0];
   }
@@ -104,12 +100,6 @@ export class SumAccumulator extends StepAccumulator {
     this.sum.add(stats.sumNs, weight);
   }
 
-  override scaleFromSample(sampledFraction: number): void {
-    const sampledCount = this.count;
-    super.scaleFromSample(sampledFraction);
-    this.sum.multiply(this.count / sampledCount);
-  }
-
   override encode(stepIndex: number): EncodedStep {
     return [stepIndex, this.count, this.sum.total, 0, 0];
   }
@@ -151,11 +141,6 @@ export class HistogramAccumulator extends StepAccumulator {
     // An indexed loop, because `entries` would allocate for each of the millions of buckets in a week.
     for (let i = 0; i < buckets.length; i += 1)
       this.#addToBucket(unitBucket + toCoarseBucket(buckets[i] as number), (counts[i] as number) * weight);
-  }
-
-  override scaleFromSample(sampledFraction: number): void {
-    super.scaleFromSample(sampledFraction);
-    this.counts = this.counts.map((count) => Math.round(count / sampledFraction));
   }
 
   override encode(stepIndex: number): EncodedStep {

@@ -11,6 +11,7 @@
  */
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
+import type { BackgroundJob } from '../../platform/background-job.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -89,6 +90,10 @@ export class LocalLog {
     this.#indexer = index;
     this.#deleter = new TrimmedEntryDeleter({ ...options, clock: options.platform.clock, compactor: log.compactor });
     log.onWriteFailure((error) => this.#fail(error));
+  }
+
+  get jobs(): readonly BackgroundJob[] {
+    return [this.#deleter.job, ...this.#indexer.jobs];
   }
 
   /** Nothing may be written after a failed write (rule A5). */
@@ -314,9 +319,9 @@ export class LocalLog {
 
   async close(): Promise<void> {
     this.#stopped = true;
-    this.#deleter.stop();
+    this.#deleter.job.stop();
     await this.#flushing;
-    await this.#deleter.idle();
+    await this.#deleter.job.idle();
     await this.#indexer.close();
     await this.#log.close();
   }

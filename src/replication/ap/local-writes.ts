@@ -273,7 +273,7 @@ export class LocalWriteService implements LogConsumer {
     const replicator = this.#replicator;
     if (replicator === null) return;
     // A no-op starts a leader's term, and the leader accepts local blocks only after applying it.
-    if (entry.kind === 'noop') replicator.resend();
+    if (entry.kind === 'noop' && entry.payload.length === 0) replicator.resend();
     else if (entry.kind === 'block' && readLocalBlockId(entry.payload) !== null) replicator.onApplied();
   }
 

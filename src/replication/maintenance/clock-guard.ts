@@ -28,8 +28,8 @@ import type { Configuration, ReplicaId } from '../../raft/types.ts';
 
 export interface ClockGuardOptions {
   readonly self: ReplicaId;
-  /** The age at which entries expire, or null if they never do. */
-  readonly ageMs: number | null;
+  /** Returns the age at which entries expire, or null if they never do. */
+  readonly getAgeMs: () => number | null;
   /** The maximum tolerated clock skew. */
   readonly toleranceMs: number;
   readonly logger: Logger;
@@ -92,7 +92,7 @@ export class ClockGuard {
    * The rate limiter's state: the highest expiry time so far, and when it was computed. Null unless this node is the
    * leader and something can expire.
    */
-  #rateLimit: { readonly timeMs: number; readonly atMs: number } | null = null;
+  #rateLimit: { readonly timeMs: number; readonly atMs: number; readonly ageMs: number } | null = null;
   #lastReading: ClockReading | null = null;
   #jump: { readonly deltaMs: number; readonly atMs: number } | null = null;
   #expiryTimeMs: number | null = null;
@@ -164,7 +164,9 @@ export class ClockGuard {
    * much data at once.
    */
   #limitExpiryRate(now: ClockReading, expiredThroughMs: number | null, trustedMs: number | null): number | null {
-    const { ageMs } = this.#options;
+    const ageMs = this.#options.getAgeMs();
+    // The allowance of a longer period would let a clock jump expire the difference at once.
+    if (this.#rateLimit?.ageMs !== ageMs) this.#rateLimit = null;
     if (ageMs === null || expiredThroughMs === null) {
       this.#rateLimit = null;
       return null;
@@ -172,12 +174,12 @@ export class ClockGuard {
     const previousMs = Math.max(expiredThroughMs + ageMs, this.#rateLimit?.timeMs ?? 0);
     const elapsedMs = this.#rateLimit === null ? 0 : now.monotonicMs - this.#rateLimit.atMs;
     const timeMs = trustedMs === null ? null : Math.min(trustedMs, previousMs + elapsedMs * limits.expiryPaceMax);
-    this.#rateLimit = { timeMs: Math.max(previousMs, timeMs ?? 0), atMs: now.monotonicMs };
+    this.#rateLimit = { timeMs: Math.max(previousMs, timeMs ?? 0), atMs: now.monotonicMs, ageMs };
     return timeMs;
   }
 
   #computeAlarm(now: ClockReading, bounds: MedianBounds | null): string | null {
-    const isEnforcingAge = this.#options.ageMs !== null && this.#leaderSinceMs !== null;
+    const isEnforcingAge = this.#options.getAgeMs() !== null && this.#leaderSinceMs !== null;
     if (bounds === null) {
       const leaderDurationMs = now.monotonicMs - (this.#leaderSinceMs ?? now.monotonicMs);
       // A new leader may not have received the other voters' clocks yet.

@@ -4,9 +4,9 @@
  *
  * After an upgrade or an index rebuild, the newest windows come first, and the older ones are backfilled.
  */
-import { toError } from '../../common/errors.ts';
 import type { Limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
+import { BackgroundJob } from '../../platform/background-job.ts';
 import type { SpaceLevel } from '../../platform/disk-space.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { unlimited } from '../../platform/semaphore.ts';
@@ -14,6 +14,7 @@ import { Sleeper } from '../../platform/timers.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
+import { isEmptyRange, type TimeRange } from '../../store/blocks/block-summary.ts';
 import { DuplicateFinder, type DuplicateSource } from '../../store/index/duplicate-finder.ts';
 import type { SearchableWindow } from '../../store/index/searchable-window.ts';
 import type { TraceIndexer } from '../../store/index/trace-indexer.ts';
@@ -34,7 +35,7 @@ export interface DuplicateMarkerOptions {
   readonly packs: Pick<PackedLogStore, 'catalog' | 'openPack'>;
   readonly index: Pick<
     TraceIndexer,
-    'applied' | 'isRebuilding' | 'getSearchableWindowsAfter' | 'lookup' | 'writeDuplicateMarks'
+    'applied' | 'isRebuilding' | 'getSearchableWindowsAfter' | 'lookup' | 'splitFarRanges' | 'writeDuplicateMarks'
   >;
   readonly diskMonitor: { readonly level: SpaceLevel };
   /** Whether writes are queued. */
@@ -43,7 +44,13 @@ export interface DuplicateMarkerOptions {
 
 type MarkedRange = Pick<SearchableWindow, 'last' | 'duplicates'>;
 
-/** Queries wait for this many windows, and not for a longer backfill. */
+interface Waiter {
+  readonly window: MarkedRange;
+  readonly awaitsBackfill: boolean;
+  readonly release: () => void;
+}
+
+/** Short queries wait for this many windows, and not for a longer backfill. */
 const maxAwaitedWindows = 16;
 /** The backfill takes the newest run of windows first. A finder is efficient only within a run, in log order. */
 const backfillRunWindows = 64;
@@ -54,28 +61,46 @@ const retryDelayMs = 1_000;
 const isUnmarked = ({ last, duplicates }: MarkedRange): boolean => duplicates.markedThrough < last;
 
 export class DuplicateMarker {
+  readonly job: BackgroundJob;
   readonly #options: DuplicateMarkerOptions;
   readonly #runner: BackgroundRunner;
   readonly #sleeper: Sleeper;
   readonly #source: DuplicateSource;
-  readonly #waiters = new Set<{ readonly window: MarkedRange; readonly release: () => void }>();
+  readonly #waiters = new Set<Waiter>();
   readonly #unreadableEntries = new Set<LogIndex>();
   /** One finder follows the log, and one works through the older windows. */
   #tailFinder: DuplicateFinder | null = null;
   #backfillFinder: DuplicateFinder | null = null;
-  /** Queries do not wait for the entries up to this one. */
+  /** Short queries do not wait for the entries up to this one. */
   #unawaitedThrough = emptyLog.index;
   /** The applied index when all windows were last found to be marked. Null if some may not be. */
   #finishedAt: LogIndex | null = null;
   #tailBytes = 0;
   #wasTailLast = false;
-  #activeRun: Promise<void> | null = null;
-  #retryAtMs = -Infinity;
-  #isStopped = false;
 
   constructor(options: DuplicateMarkerOptions) {
-    const { platform, limits, log, index, isBusy } = options;
+    const { platform, logger, limits, log, index, isBusy } = options;
     this.#options = options;
+    this.job = new BackgroundJob({
+      name: 'duplicate-marking',
+      clock: platform.clock,
+      logger,
+      failureMessage: 'failed to mark duplicates; will retry',
+      cooldownMs: retryDelayMs,
+      onError: () => {
+        [this.#tailFinder, this.#backfillFinder, this.#finishedAt] = [null, null, null];
+        for (const { release } of this.#waiters) release();
+      },
+      onIdle: () => {
+        // A query may have arrived while the marks were being written.
+        if (this.#waiters.size > 0) this.poll();
+      },
+      onStop: () => {
+        this.#runner.stop();
+        this.#sleeper.wake();
+        this.#releaseWaiters();
+      },
+    });
     this.#sleeper = new Sleeper(platform.clock);
     this.#runner = new BackgroundRunner({
       platform,
@@ -93,36 +118,24 @@ export class DuplicateMarker {
 
   /** Called several times per second. */
   poll(): void {
-    const { platform, index, logger } = this.#options;
+    const { index } = this.#options;
     if (index.isRebuilding) this.#finishedAt = null;
-    if (this.#isStopped || this.#activeRun !== null || index.isRebuilding || this.#finishedAt === index.applied) return;
-    if (platform.clock.monotonicMs() < this.#retryAtMs) return;
-    this.#activeRun = this.#run()
-      .catch((error: unknown) => {
-        [this.#tailFinder, this.#backfillFinder, this.#finishedAt] = [null, null, null];
-        this.#retryAtMs = platform.clock.monotonicMs() + retryDelayMs;
-        for (const { release } of this.#waiters) release();
-        if (!this.#isStopped) logger.info({ error: toError(error).message }, 'failed to mark duplicates; will retry');
-      })
-      .finally(() => {
-        this.#activeRun = null;
-        // A query may have arrived while the marks were being written.
-        if (this.#waiters.size > 0) this.poll();
-      });
+    else if (this.#finishedAt !== index.applied) this.job.poll(() => this.#run());
   }
 
   /** Resolves once the window is marked, or when that is not worth waiting for, or at the monotonic `deadlineMs`. */
-  waitUntilMarked(window: MarkedRange, deadlineMs: number): Promise<void> {
+  waitUntilMarked(window: MarkedRange, deadlineMs: number, awaitsBackfill = false): Promise<void> {
     const { clock } = this.#options.platform;
     const nowMs = clock.monotonicMs();
-    if (!this.#isAwaited(window) || nowMs >= deadlineMs || nowMs < this.#retryAtMs) return Promise.resolve();
+    if (!this.#isAwaited({ window, awaitsBackfill }) || nowMs >= deadlineMs || this.job.isCoolingDown)
+      return Promise.resolve();
     return new Promise((resolve) => {
       const release = (): void => {
         cancelTimer();
         this.#waiters.delete(waiter);
         resolve();
       };
-      const [waiter, cancelTimer] = [{ window, release }, clock.after(deadlineMs - nowMs, release)];
+      const [waiter, cancelTimer] = [{ window, awaitsBackfill, release }, clock.after(deadlineMs - nowMs, release)];
       this.#waiters.add(waiter);
       this.#finishedAt = null;
       this.#runner.wake();
@@ -130,12 +143,13 @@ export class DuplicateMarker {
     });
   }
 
-  #isAwaited(window: MarkedRange): boolean {
-    return !this.#isStopped && isUnmarked(window) && window.last > Math.max(this.#unawaitedThrough, this.#baseIndex);
+  #isAwaited({ window, awaitsBackfill }: Omit<Waiter, 'release'>): boolean {
+    const unawaitedThrough = awaitsBackfill ? emptyLog.index : this.#unawaitedThrough;
+    return !this.job.isStopped && isUnmarked(window) && window.last > Math.max(unawaitedThrough, this.#baseIndex);
   }
 
   #releaseWaiters(): void {
-    for (const { window, release } of this.#waiters) if (!this.#isAwaited(window)) release();
+    for (const waiter of this.#waiters) if (!this.#isAwaited(waiter)) waiter.release();
   }
 
   get #baseIndex(): LogIndex {
@@ -156,12 +170,23 @@ export class DuplicateMarker {
     const { index, diskMonitor } = this.#options;
     const { applied } = index;
     for (let step = this.#plan(applied); step !== null; step = this.#plan(applied)) {
+      const { near, far } = step.window.times;
+      for (let hasMore = true; hasMore;) hasMore = await this.#splitFarRanges(isEmptyRange(near) ? far : near);
       await runWaitingJob(this.#runner, this.#mark(step.window, step.finder));
       if (diskMonitor.level !== 'reserve') await index.writeDuplicateMarks();
+      this.job.recordSuccess();
     }
-    this.#finishedAt = applied;
+    // The other ranges matter only to the speed of queries, so they take one batch per poll.
+    this.#finishedAt = (await this.#splitFarRanges({ min: 0, max: Infinity })) ? null : applied;
     // The index may have been reset, in which case the windows of earlier views are never marked.
     for (const { window, release } of this.#waiters) if (window.last <= applied) release();
+  }
+
+  /** Resolves with whether another batch may remain. */
+  async #splitFarRanges(range: TimeRange): Promise<boolean> {
+    if (this.job.isStopped || !(await this.#options.index.splitFarRanges(range))) return false;
+    for (const finder of [this.#tailFinder, this.#backfillFinder]) finder?.reloadWindows();
+    return true;
   }
 
   /** Returns the window to mark next, or null if all entries up to `applied` are marked. */
@@ -221,24 +246,12 @@ export class DuplicateMarker {
         return entry.kind === 'block' ? yield* readEntryKeys(new BlockReader(entry.payload, platform.codec)) : null;
       } catch (error) {
         if (error instanceof NotInLogError && index <= this.#baseIndex) break;
-        if (!isCorruption(error) || this.#isStopped) throw error;
+        if (!isCorruption(error) || this.job.isStopped) throw error;
         if (attempt === maxReadAttempts) this.#unreadableEntries.add(index);
         if (this.#unreadableEntries.has(index)) return 'unreadable';
         yield* waitFor(this.#sleeper.sleep(retryDelayMs));
       }
     }
     return null;
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#runner.stop();
-    this.#sleeper.wake();
-    this.#releaseWaiters();
-  }
-
-  /** After `stop`, resolves once no marking is in progress. */
-  async idle(): Promise<void> {
-    await this.#activeRun;
   }
 }

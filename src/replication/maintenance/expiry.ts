@@ -1,10 +1,11 @@
 /**
- * Coordinates data expiry on one node (docs/retention.md): the clock guard, the leader's retention policy, and the
+ * Coordinates data expiry on one node (docs/retention.md): the clock guard, the leader's trims, and the
  * deletion of trimmed entries.
  */
 import { toError } from '../../common/errors.ts';
 import type { Limits, RetentionLimits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
+import type { BackgroundJob } from '../../platform/background-job.ts';
 import { type Clock, type ClockReading, readClock } from '../../platform/clock.ts';
 import type { SpaceLevel } from '../../platform/disk-space.ts';
 import { emptyLog, type LogIndex, type ReplicaId } from '../../raft/types.ts';
@@ -14,17 +15,24 @@ import type { BlockLog } from '../../store/log/block-log.ts';
 import { getArchiveState, getTrimLimit, type LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import type { PackCatalog } from '../../store/packs/pack-catalog.ts';
 import { ClockGuard } from './clock-guard.ts';
-import { TrimmedEntryDeleter } from './trimmed-entry-deleter.ts';
+import { isErasureDue, TrimmedEntryDeleter } from './trimmed-entry-deleter.ts';
 import { RetentionEnforcer, type RetentionEnforcerOptions } from './retention.ts';
+import type { SizeCutoff } from './size-cutoff.ts';
+
+/** The retention that the voters have agreed on. */
+interface AgreedRetention extends Pick<RetentionEnforcerOptions, 'listSizeCutoffs'> {
+  readonly retention: RetentionLimits;
+}
 
 export interface ExpiryCoordinatorOptions {
   readonly self: ReplicaId;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: BlockLog;
-  readonly packs: { readonly catalog: Pick<PackCatalog, 'estimateSavedBytes'> };
+  readonly packs: { readonly catalog: Pick<PackCatalog, 'estimateSavedBytes' | 'list' | 'totals'> };
   readonly logReader: Pick<LogReader, 'tryReadRange'>;
-  readonly index: RetentionEnforcerOptions['index'];
+  readonly index: RetentionEnforcerOptions['index'] & { readonly isRebuilding: boolean };
+  /** This node's flags, which may not be in force. */
   readonly retention: RetentionLimits;
   readonly hasArchive: boolean;
   readonly trimGuard: RetentionEnforcerOptions['trimGuard'];
@@ -55,15 +63,16 @@ export class ExpiryCoordinator {
   readonly #clockGuard: ClockGuard;
   readonly #deleter: TrimmedEntryDeleter;
   #replica: Replica | null = null;
+  #agreed: AgreedRetention | null = null;
   #retentionEnforcer: RetentionEnforcer | null = null;
   #isStopped = false;
 
   constructor(options: ExpiryCoordinatorOptions) {
-    const { self, clock, logger, log, peers, retention, limits, diskMonitor, fatal } = options;
+    const { self, clock, logger, log, peers, limits, diskMonitor, fatal } = options;
     this.#options = options;
     this.#clockGuard = new ClockGuard({
       self,
-      ageMs: retention.ageMs,
+      getAgeMs: () => this.#agreed?.retention.ageMs ?? null,
       toleranceMs: limits.clockToleranceMs,
       logger,
       getConfiguration: () => this.#replica?.configuration.configuration ?? null,
@@ -80,11 +89,13 @@ export class ExpiryCoordinator {
   }
 
   /** Called once the replica is running. */
-  start(replica: Replica, packer: { readonly hasBacklog: boolean }): void {
-    const { clock, logReader, index, log, retention, limits } = this.#options;
+  start(replica: Replica, packer: { readonly hasBacklog: boolean }, agreed: AgreedRetention): void {
+    const { clock, logReader, index, log, limits } = this.#options;
     this.#replica = replica;
+    this.#agreed = agreed;
     this.#retentionEnforcer = new RetentionEnforcer({
-      retention: retention,
+      getLimits: () => agreed.retention,
+      listSizeCutoffs: (limitBytes) => agreed.listSizeCutoffs(limitBytes),
       trimIntervalMs: limits.trimEveryMs,
       archiveLookbackMs: limits.archiveMarginMs,
       clock,
@@ -101,6 +112,18 @@ export class ExpiryCoordinator {
     });
     // A crash may have left trimmed entries on disk.
     this.#deleter.wake();
+  }
+
+  /** The limits that are in force or, where there is none, this node's flag, which may take effect at any time. */
+  get expectedLimits(): RetentionLimits {
+    const { retention: flags } = this.#options;
+    const { ageMs, bytes } = this.#agreed?.retention ?? flags;
+    return { ageMs: ageMs ?? flags.ageMs, bytes: bytes ?? flags.bytes };
+  }
+
+  /** What this node reports to the leader. Null without a size limit, and while the size of the log is unknown. */
+  get sizeCutoff(): SizeCutoff | null {
+    return this.#options.index.isRebuilding ? null : (this.#retentionEnforcer?.computeSizeCutoff() ?? null);
   }
 
   /** A leader with an archive trims nothing until it has recorded the start of archiving (rule J3). */
@@ -129,14 +152,16 @@ export class ExpiryCoordinator {
    * leader may wait half a second for them, and accepts no spans meanwhile, because its clock may be wrong.
    */
   get hasTrustedClock(): boolean {
-    return this.#options.retention.ageMs === null || this.#clockGuard.hasQuorumOfReadings(this.#now);
+    return this.expectedLimits.ageMs === null || this.#clockGuard.hasQuorumOfReadings(this.#now);
   }
 
   /** Called a few times per second on every node. */
-  poll(): void {
-    const { log, index, retention } = this.#options;
+  poll({ isPurgePending }: { readonly isPurgePending: boolean }): void {
+    const { log, packs, diskMonitor, index, retention } = this.#options;
     // Entries become deletable when the log is trimmed, or when a reader that had pinned trimmed entries finishes.
-    if (log.compactor.hasTrimmedEntries) this.#deleter.wake();
+    const isUrgent = isPurgePending || diskMonitor.level !== 'ample';
+    if (log.compactor.hasTrimmedEntries && (isUrgent || isErasureDue(packs.catalog, log.base?.position.index ?? 0)))
+      this.#deleter.wake();
     const isLeader = this.#replica?.status.role === 'leader';
     const expiredThroughMs = getRetentionStatus(retention, log).trimmedToMs ?? index.windows[0]?.timeMs ?? null;
     this.#clockGuard.update(this.#now, isLeader ? { expiredThroughMs } : null);
@@ -153,11 +178,11 @@ export class ExpiryCoordinator {
 
   stop(): void {
     this.#isStopped = true;
-    this.#deleter.stop();
+    this.#deleter.job.stop();
   }
 
-  /** After `stop`, resolves once no deletion is in progress. */
-  async idle(): Promise<void> {
-    await this.#deleter.idle();
+  /** Deletes trimmed entries from the disk. */
+  get job(): BackgroundJob {
+    return this.#deleter.job;
   }
 }

@@ -10,9 +10,9 @@
  * - A failure to build or verify a pack stops packing until the node restarts. A disk write error stops the node
  *   (rule A5), unless the disk is merely full. Other failures, including a worker's crash, are retried.
  */
-import { toError } from '../../common/errors.ts';
 import type { Limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
+import { BackgroundJob } from '../../platform/background-job.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import type { SpaceLevel } from '../../platform/disk-space.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -75,12 +75,10 @@ const maxPurgeWaitMs = 60_000;
 const maxRetryDelayMs = 60_000;
 
 export class Packer {
+  readonly job: BackgroundJob;
   readonly #options: PackerOptions;
   readonly #runner: BackgroundRunner;
-  readonly #backoff: Backoff;
   readonly #receivedPacks: ReceivedPacks;
-  #activeRun: Promise<void> | null = null;
-  #polledAtMs = -Infinity;
   #pendingBytes = 0;
   /** The entries that could not be packed since `#blockedAtMs`. */
   readonly #blockedIndexes = new Set<LogIndex>();
@@ -89,12 +87,20 @@ export class Packer {
   readonly #purgeWaitStartsMs = new Map<LogIndex, number>();
   #lastError: Error | null = null;
   #waiterCount = 0;
-  #isStopped = false;
 
   constructor(options: PackerOptions) {
-    const { platform, isLearner, packs, diskMonitor, limits } = options;
+    const { platform, logger, isLearner, packs, diskMonitor, limits } = options;
     this.#options = options;
-    this.#backoff = new Backoff(limits.packPollMs, maxRetryDelayMs);
+    this.job = new BackgroundJob({
+      name: 'packing',
+      clock: platform.clock,
+      logger,
+      failureMessage: 'failed to pack log entries; will retry',
+      backoff: new Backoff(limits.packPollMs, maxRetryDelayMs),
+      isPermanent: (error) => error instanceof PackWriterError,
+      onError: (error) => this.#recordFailure(error),
+      onStop: () => this.#runner.stop(),
+    });
     this.#receivedPacks = new ReceivedPacks(platform.clock);
     const isUrgent = (): boolean =>
       this.#waiterCount > 0 || packs.hasGarbageWaiters || diskMonitor.level !== 'ample' || isLearner();
@@ -140,7 +146,7 @@ export class Packer {
    */
   shouldDrop({ entries }: AppendOutline): boolean {
     const { platform, limits, packAfterMs, diskMonitor, isLearner } = this.#options;
-    if (packAfterMs === null || this.#activeRun === null || this.#lastError !== null) return false;
+    if (packAfterMs === null || !this.job.isRunning || this.#lastError !== null) return false;
     const isLowOnSpace = diskMonitor.level !== 'ample';
     if (!isLowOnSpace && !isLearner()) return false;
     if (this.#pendingBytes <= (isLowOnSpace ? limits.packRoundBytes : limits.packBacklogBytesMax)) return false;
@@ -165,12 +171,10 @@ export class Packer {
 
   /** Called several times per second. */
   poll(): void {
-    const nowMs = this.#options.platform.clock.monotonicMs();
-    if (this.#isStopped || nowMs - this.#polledAtMs < this.#backoff.delayMs) return;
-    this.#polledAtMs = nowMs;
-    if (this.#activeRun === null) void this.#start();
+    if (!this.job.takeTurn()) return;
     // Keep `#pendingBytes` current during a long round.
-    else this.#plan();
+    if (this.job.isRunning) this.#plan();
+    else void this.job.run(() => this.#run());
   }
 
   /** Resolves once the gaps between packs have been packed again, as far as that is possible now. Never rejects. */
@@ -178,23 +182,16 @@ export class Packer {
     if (this.#options.packs.catalog.last === emptyLog.index && !this.#options.packs.hasGarbage) return;
     this.#waiterCount += 1;
     try {
-      await this.#activeRun;
-      if (!this.#isStopped) await (this.#activeRun ?? this.#start());
+      await this.job.idle();
+      await this.job.run(() => this.#run());
     } finally {
       this.#waiterCount -= 1;
     }
   }
 
-  #start(): Promise<void> {
-    this.#activeRun = this.#run()
-      .catch((error: unknown) => this.#recordFailure(toError(error)))
-      .finally(() => (this.#activeRun = null));
-    return this.#activeRun;
-  }
-
   async #run(): Promise<void> {
     const { packs, diskMonitor } = this.#options;
-    while (!this.#isStopped) {
+    while (!this.job.isStopped) {
       this.#discardObsoletePacks();
       if (packs.hasGarbage) await packs.collectGarbage();
       const range = this.#plan().find(({ isDue }) => isDue);
@@ -212,7 +209,7 @@ export class Packer {
   #clearFailure(): void {
     if (this.#state === 'failed') return;
     this.#lastError = null;
-    this.#backoff.reset();
+    this.job.recordSuccess();
   }
 
   /** Returns the ranges that are old enough, in log order, and updates `#pendingBytes`. */
@@ -271,7 +268,7 @@ export class Packer {
       // Include the adjacent earlier packs, in case a crash kept a previous round from compacting their range.
       const skipped = packs.catalog.list(0, packed.first).findLast(({ state }) => state === 'skipped');
       const first = Math.max(skipped?.last ?? 0, packs.catalog.listGaps(0, packed.first).at(-1)?.last ?? 0) + 1;
-      if (!this.#isStopped) await log.compactor.compactRange(asIndex(first), packed.last);
+      if (!this.job.isStopped) await log.compactor.compactRange(asIndex(first), packed.last);
     }
     return installed.length > 0 || isExcluded;
   }
@@ -288,9 +285,7 @@ export class Packer {
   }
 
   #recordFailure(error: Error): void {
-    if (this.#isStopped) return;
-    this.#backoff.nextDelayMs();
-    if (this.#lastError instanceof PackWriterError || this.#lastError?.message === error.message) return;
+    if (this.#lastError instanceof PackWriterError) return;
     this.#lastError = error;
     const { logger } = this.#options;
     if (error instanceof PackWriterError)
@@ -298,17 +293,6 @@ export class Packer {
         { error: error.message },
         'a pack failed verification, so packing has stopped until this node restarts; no data was lost. Check the disk, or report this as a bug',
       );
-    else logger.warn({ error: error.message }, 'failed to pack log entries; will retry');
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#runner.stop();
-  }
-
-  /** After `stop`, resolves once no packing is in progress. */
-  async idle(): Promise<void> {
-    await this.#activeRun;
   }
 }
 

@@ -6,7 +6,8 @@
  *
  *   base < X <= applied
  *   by age:   all entries up to X are older than the limit, measured against the trusted time from clock-guard.ts
- *   by size:  X is the lowest window boundary such that the on-disk size of all later entries is within the limit
+ *   by size:  X is the lowest window boundary such that the on-disk size of all later entries is within the limit, on
+ *             this node or on another voter (size-cutoff.ts)
  *   archive:  X is at most the last archived entry (rule J3), and precedes the entries that the next archive file must
  *             reread (its lookback, rule J1)
  *   holds:    X precedes every block that has the only copy of spans under a legal hold (rule J10)
@@ -20,6 +21,7 @@
  * - A trim that removes no block is not proposed. Otherwise an idle cluster would write trims indefinitely, each
  *   removing the previous one.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { limits, type RetentionLimits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { DiskError } from '../../platform/disk-error.ts';
@@ -30,6 +32,7 @@ import { CorruptionError } from '../../store/storage-errors.ts';
 import type { WindowInfo } from '../../store/index/window-list.ts';
 import { buildBase } from './build-base.ts';
 import { hasBlockWithin } from './archive-lookback.ts';
+import { findCommonCutoff, type SizeCutoff } from './size-cutoff.ts';
 
 export interface TrimPermit {
   /** The last entry that may be trimmed. */
@@ -46,7 +49,10 @@ export interface TrimGuard {
 export interface RetentionEnforcerOptions {
   /** `current` is null until the archive has installed its guard. Nothing is trimmed until then. */
   readonly trimGuard: { readonly current: TrimGuard | null };
-  readonly retention: RetentionLimits;
+  /** Returns the limits that are in force. */
+  readonly getLimits: () => RetentionLimits;
+  /** Returns the cutoffs of the other voters, or null if too few have reported one. */
+  readonly listSizeCutoffs: (limitBytes: number) => readonly SizeCutoff[] | null;
   /** The minimum interval between trims. */
   readonly trimIntervalMs: number;
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -86,11 +92,11 @@ export class RetentionEnforcer {
    * with the end of the proposed trim, or null. Failed reads are retried by a later poll.
    */
   async poll(): Promise<LogIndex | null> {
-    const { ageMs, bytes } = this.#options.retention;
-    if ((ageMs === null && bytes === null) || this.#isPolling || !this.#isLeader) return null;
+    const retention = this.#options.getLimits();
+    if ((retention.ageMs === null && retention.bytes === null) || this.#isPolling || !this.#isLeader) return null;
     this.#isPolling = true;
     try {
-      return await this.#trimExpired();
+      return await this.#trimExpired(retention);
     } catch (error) {
       if (error instanceof NotInLogError || error instanceof CorruptionError || error instanceof DiskError) return null;
       // The node may be stopping, with its log already closed.
@@ -109,21 +115,39 @@ export class RetentionEnforcer {
     return this.#options.replica.base.position.index;
   }
 
-  async #trimExpired(): Promise<LogIndex | null> {
-    const { clock, index, replica } = this.#options;
+  get #windows(): readonly WindowInfo[] {
     const baseIndex = this.#baseIndex;
-    const { applied } = replica.status;
-    const windows = index.windows.filter(({ last }) => last > baseIndex && last <= applied);
-    const expiredThrough = Math.max(this.#findExpiredByAge(windows), this.#findExpiredBySize(windows));
+    const { applied } = this.#options.replica.status;
+    return this.#options.index.windows.filter(({ last }) => last > baseIndex && last <= applied);
+  }
+
+  /** Returns the entries that exceed the size limit on this node, or null if there is no such limit. */
+  computeSizeCutoff(): SizeCutoff | null {
+    const { bytes } = this.#options.getLimits();
+    if (bytes === null) return null;
+    const through = asIndex(this.#findOversized(this.#windows, bytes));
+    return { limitBytes: bytes, through, applied: this.#options.replica.status.applied };
+  }
+
+  async #trimExpired(retention: RetentionLimits): Promise<LogIndex | null> {
+    const { clock, getLimits } = this.#options;
+    const baseIndex = this.#baseIndex;
+    const windows = this.#windows;
+    const expiredThrough = Math.max(
+      this.#findExpiredByAge(windows, retention),
+      this.#findExpiredBySize(windows, retention),
+    );
     if (expiredThrough <= baseIndex || clock.monotonicMs() - this.#proposedAtMs < this.#options.trimIntervalMs)
       return null;
     const endIndex = await this.#limitToArchived(expiredThrough, windows);
     const guard = this.#options.trimGuard.current;
     if (guard === null || endIndex <= baseIndex || !(await this.#wouldRemoveBlock(asIndex(endIndex)))) return null;
     const permit = await guard.checkTrim(asIndex(endIndex));
-    if (permit.through >= endIndex) return this.#proposeTrim(asIndex(endIndex), permit);
+    // A new leader may apply a longer retention while it reads the log.
+    const isCurrent = (): boolean => permit.isCurrent() && isDeepStrictEqual(getLimits(), retention);
+    if (permit.through >= endIndex) return this.#proposeTrim(asIndex(endIndex), isCurrent);
     const window = windows.findLast(({ last }) => last <= permit.through);
-    return window && (await this.#wouldRemoveBlock(window.last)) ? this.#proposeTrim(window.last, permit) : null;
+    return window && (await this.#wouldRemoveBlock(window.last)) ? this.#proposeTrim(window.last, isCurrent) : null;
   }
 
   /**
@@ -148,20 +172,25 @@ export class RetentionEnforcer {
   }
 
   /** Returns the end of the newest window that is too old, or 0 if there is none. */
-  #findExpiredByAge(windows: readonly WindowInfo[]): number {
-    const { ageMs } = this.#options.retention;
+  #findExpiredByAge(windows: readonly WindowInfo[], { ageMs }: RetentionLimits): number {
     const nowMs = ageMs === null ? null : this.#options.getExpiryTimeMs();
     if (ageMs === null || nowMs === null) return 0;
     return windows.findLast(({ timeMs }) => timeMs < nowMs - ageMs)?.last ?? 0;
+  }
+
+  /** Returns the end of the newest window that exceeds the size limit on every voter, or 0 if there is none. */
+  #findExpiredBySize(windows: readonly WindowInfo[], { bytes }: RetentionLimits): number {
+    const cutoffs = bytes === null ? null : this.#options.listSizeCutoffs(bytes);
+    if (bytes === null || cutoffs === null) return 0;
+    const through = Math.min(this.#findOversized(windows, bytes), findCommonCutoff(cutoffs, windows));
+    return windows.findLast(({ last }) => last <= through)?.last ?? 0;
   }
 
   /**
    * Sums window sizes from newest to oldest, and returns the end of the window at which the sum exceeds the limit, or 0
    * if it never does. The newest window is exempt.
    */
-  #findExpiredBySize(windows: readonly WindowInfo[]): number {
-    const { bytes } = this.#options.retention;
-    if (bytes === null) return 0;
+  #findOversized(windows: readonly WindowInfo[], bytes: number): number {
     let totalBytes = 0;
     for (const [newerWindowCount, window] of windows.toReversed().entries()) {
       totalBytes += window.bytes - this.#options.getSavedBytes(window);
@@ -197,12 +226,12 @@ export class RetentionEnforcer {
     return false;
   }
 
-  async #proposeTrim(endIndex: LogIndex, permit: TrimPermit): Promise<LogIndex | null> {
+  async #proposeTrim(endIndex: LogIndex, isCurrent: () => boolean): Promise<LogIndex | null> {
     const { clock, log, replica } = this.#options;
     const readRange = (first: LogIndex, last: LogIndex): Promise<Entry[]> => log.readRange(first, last, 0);
     const { base, configuration, status } = replica;
     const newBase = await buildBase(endIndex, { readRange, base, configuration, formatLevel: status.formatLevel });
-    if (!permit.isCurrent()) return null;
+    if (!isCurrent()) return null;
     if (!this.#isLeader || endIndex <= this.#baseIndex || replica.controlProposer.proposeTrim(newBase) !== 'appended')
       return null;
     this.#proposedAtMs = clock.monotonicMs();

@@ -4,99 +4,73 @@
  * index is corrupt. Queries read the pack itself until then, so nothing waits for an index.
  */
 import { toError } from '../../common/errors.ts';
-import type { Logger } from '../../common/logger.ts';
-import { KiB, MiB } from '../../common/units.ts';
+import { BackgroundJob } from '../../platform/background-job.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import { WorkerCrashError } from '../../platform/compute.ts';
-import { minFormatLevelForScanIndex } from '../../raft/format-level.ts';
 import type { PackInfo } from '../../store/packs/pack-catalog.ts';
 import { allIndexParts, type BuiltScanIndex, encodeIndexRecords } from '../../store/packs/scan-index-records.ts';
+import { getUint32 } from '../../store/record.ts';
 import { buildScanIndexTask, verifyScanIndexTask } from '../../store/segments/scan-index-builder.ts';
-import { BackgroundRunner } from './background-runner.ts';
-import type { DiskSpaceMonitor } from './disk-space-monitor.ts';
-import type { PackerOptions } from './packer.ts';
-
-export interface ScanIndexerOptions extends Pick<
-  PackerOptions,
-  'platform' | 'limits' | 'log' | 'packs' | 'hardState' | 'isLearner' | 'recordCommitAndFormatLevel'
-> {
-  readonly logger: Logger;
-  readonly diskMonitor: Pick<DiskSpaceMonitor, 'status'>;
-  /** Returns the format level that this node knows to be committed. */
-  readonly getFormatLevel: () => number;
-}
+import type { BackgroundRunner } from './background-runner.ts';
+import {
+  canBuildIndexes,
+  createIndexingRunner,
+  type IndexerOptions,
+  maxRetryDelayMs,
+  passIfCrashed,
+  recordIndexFormatLevel,
+  VerificationBudget,
+} from './indexing.ts';
 
 /** The number of indexes that share one synced write. */
 const packsPerRound = 16;
-const maxRetryDelayMs = 60_000;
-/**
- * Recomputing an index costs as much as building it, so a token bucket of pack bytes limits that to about 2% of a core.
- * For the other packs of a pass, only the checksums of the index are verified.
- */
-const recomputation = { bytesPerMs: (128 * KiB) / 1_000, burstBytes: 2 * MiB };
 
 export class ScanIndexer {
-  readonly #options: ScanIndexerOptions;
+  readonly job: BackgroundJob;
+  readonly #options: IndexerOptions;
   readonly #runner: BackgroundRunner;
-  readonly #backoff: Backoff;
   /** A pack that cannot be indexed must not hold up the others. */
   readonly #retryTimesMs = new WeakMap<PackInfo, number>();
-  #activeRun: Promise<void> | null = null;
-  #polledAtMs = -Infinity;
-  /** The time at which the token bucket is empty. */
-  #bucketEmptyAtMs = -Infinity;
-  #isStopped = false;
+  readonly #verificationBudget: VerificationBudget;
 
-  constructor(options: ScanIndexerOptions) {
-    const { platform, limits, log } = options;
+  constructor(options: IndexerOptions) {
+    const { platform, logger, limits } = options;
     this.#options = options;
-    this.#backoff = new Backoff(limits.packPollMs, maxRetryDelayMs);
-    this.#runner = new BackgroundRunner({
-      platform,
-      getLastLogIndex: () => log.last.index,
-      isCpuContended: () => platform.isCpuContended?.() === true,
-      isUrgent: () => false,
+    this.job = new BackgroundJob({
+      name: 'scan-indexing',
+      clock: platform.clock,
+      logger,
+      failureMessage: 'failed to build a scan index; will retry',
+      backoff: new Backoff(limits.packPollMs, maxRetryDelayMs),
+      onStop: () => this.#runner.stop(),
     });
+    this.#runner = createIndexingRunner(options);
+    this.#verificationBudget = new VerificationBudget(platform.clock);
   }
 
   /** Called several times per second. */
   poll(): void {
-    const { platform, logger } = this.#options;
-    const nowMs = platform.clock.monotonicMs();
-    if (this.#activeRun !== null || nowMs - this.#polledAtMs < this.#backoff.delayMs) return;
-    this.#polledAtMs = nowMs;
-    this.#activeRun = this.#run()
-      .catch((error: unknown) => {
-        this.#backoff.nextDelayMs();
-        if (!this.#isStopped)
-          logger.warn({ error: toError(error).message }, 'failed to store scan indexes; will retry');
-      })
-      .finally(() => (this.#activeRun = null));
+    this.job.poll(() => this.#run());
   }
 
   async #run(): Promise<void> {
-    const { platform, packs, hardState, recordCommitAndFormatLevel } = this.#options;
+    const { platform, packs } = this.#options;
     for (let round = this.#planRound(); round.length > 0; round = this.#planRound()) {
-      // An older binary would leave the index behind when it erases a pack.
-      if ((hardState.state?.formatLevelWritten ?? 0) < minFormatLevelForScanIndex)
-        await recordCommitAndFormatLevel(minFormatLevelForScanIndex);
+      await recordIndexFormatLevel(this.#options);
       const built: BuiltScanIndex[] = [];
-      while (round.length > 0 && !this.#isStopped) {
+      while (round.length > 0 && !this.job.isStopped) {
         const batch = round.splice(0, platform.compute.workerCount);
         for (const index of await Promise.all(batch.map((info) => this.#build(info))))
           if (index !== null) built.push(index);
       }
-      if (built.length > 0 && !this.#isStopped) await packs.installIndexes(built);
-      this.#backoff.reset();
+      if (built.length > 0 && !this.job.isStopped) await packs.installIndexes(built);
+      this.job.recordSuccess();
     }
   }
 
-  /** Indexing would delay a learner's promotion, and must not take a disk to the mark at which it rejects spans. */
   #planRound(): PackInfo[] {
-    const { platform, packs, diskMonitor, isLearner, getFormatLevel } = this.#options;
-    const { totalBytes, freeBytes, lowMarkBytes } = diskMonitor.status;
-    if (this.#isStopped || (totalBytes > 0 && freeBytes < 2 * lowMarkBytes) || isLearner()) return [];
-    if (getFormatLevel() < minFormatLevelForScanIndex) return [];
+    const { platform, packs } = this.#options;
+    if (this.job.isStopped || !canBuildIndexes(this.#options)) return [];
     const nowMs = platform.clock.monotonicMs();
     return packs.catalog
       .listUnindexed()
@@ -107,18 +81,15 @@ export class ScanIndexer {
 
   /** Resolves with null after a failure. The scrub repairs a corrupt pack. */
   async #build(info: PackInfo): Promise<BuiltScanIndex | null> {
-    const { platform, packs, limits, logger } = this.#options;
+    const { platform, packs, limits } = this.#options;
     const { generation } = platform.compute;
     try {
       const record = await packs.packStore.readVerifiedRecord(info);
-      return encodeIndexRecords(info, record, await this.#runner.runTask(buildScanIndexTask, record, generation));
+      const parts = await this.#runner.runTask(buildScanIndexTask, record, generation);
+      return encodeIndexRecords(info, getUint32(record, 0), parts);
     } catch (error) {
-      if (this.#isStopped || !packs.catalog.has(info)) return null;
-      if (!this.#retryTimesMs.has(info))
-        logger.warn(
-          { first: info.first, last: info.last, error: toError(error).message },
-          'failed to build a scan index; will retry',
-        );
+      if (this.job.isStopped || !packs.catalog.has(info)) return null;
+      this.job.reportFailure(toError(error), { first: info.first, last: info.last });
       const delayMs = error instanceof WorkerCrashError ? limits.packPollMs : maxRetryDelayMs;
       this.#retryTimesMs.set(info, platform.clock.monotonicMs() + delayMs);
       return null;
@@ -137,39 +108,15 @@ export class ScanIndexer {
       logger.warn({ first, last }, 'log scrub found a corrupt scan index; rebuilding it');
       return false;
     }
-    const record = this.#takeTokens(info.bytes) ? await packs.readIntactPack(info) : null;
+    const record = this.#verificationBudget.take(info.bytes) ? await packs.readIntactPack(info) : null;
     if (record === null || !packs.catalog.has(info)) return true;
-    const isCorrect = await platform.compute
-      .run(verifyScanIndexTask, { record, parts }, { generation })
-      .catch((error: unknown) => {
-        // The pack is then one of those whose checksums alone are verified in this pass.
-        if (error instanceof WorkerCrashError) return true;
-        throw error;
-      });
-    if (isCorrect) return true;
+    if (await platform.compute.run(verifyScanIndexTask, { record, parts }, { generation }).catch(passIfCrashed))
+      return true;
     logger.error(
       { first, last },
       'scan index does not match its pack, so queries may have missed spans; rebuilding it. Please report this bug',
     );
-    if (!this.#isStopped) await packs.discardIndex(info);
+    if (!this.job.isStopped) await packs.discardIndex(info);
     return false;
-  }
-
-  #takeTokens(bytes: number): boolean {
-    const { bytesPerMs, burstBytes } = recomputation;
-    const nowMs = this.#options.platform.clock.monotonicMs();
-    if (this.#bucketEmptyAtMs > nowMs) return false;
-    this.#bucketEmptyAtMs = Math.max(this.#bucketEmptyAtMs, nowMs - burstBytes / bytesPerMs) + bytes / bytesPerMs;
-    return true;
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#runner.stop();
-  }
-
-  /** After `stop`, resolves once no indexing is in progress. */
-  async idle(): Promise<void> {
-    await this.#activeRun;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Continuously rereads the whole log from disk at a low rate, to find corruption while other nodes still have intact
+ * Periodically rereads the whole log from disk at a low rate, to find corruption while other nodes still have intact
  * copies (rule F3 in docs/protocol.md). It also checks that the trace index finds each block through every trace in it
  * (rule F2). Corruption is repaired as for any other read: entries by `LogReader`, and the index by `TraceIndexer`.
  *
@@ -9,14 +9,15 @@
  *
  * A pass starts with the entries that are new since the previous one, and wraps around. Its position is not stored, so
  * the first pass starts at a random position: otherwise restarts would confine the scrub to the oldest entries.
+ * That pass starts at once, so that a node that restarts more often than every `passDelayMs` is still scrubbed.
  *
  * A pack's checksum covers all of its entries, so the scrub rebuilds only a sample of them. It also verifies each
- * pack's scan index (rule P8).
+ * pack's scan index, and each run index (rules P8 and P15).
  */
-import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
-import { MiB } from '../../common/units.ts';
+import { hourMs, MiB } from '../../common/units.ts';
+import { BackgroundJob } from '../../platform/background-job.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -28,8 +29,8 @@ import { Summarizer } from '../../store/blocks/summarizer.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
+import type { PackInfo } from '../../store/packs/pack-catalog.ts';
 import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
-import type { ScanIndexer } from './scan-indexer.ts';
 
 export interface ScrubberOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'random'>;
@@ -38,7 +39,8 @@ export interface ScrubberOptions {
   readonly packs: Pick<PackedLogStore, 'catalog' | 'openPack'>;
   /** Checks that the trace index lists this block for every trace in it. If it does not, the index repairs itself. */
   readonly index: { verifyBlock(block: LogIndex, traces: Iterable<Fingerprint>): Promise<boolean> };
-  readonly scanIndexer: Pick<ScanIndexer, 'verify'>;
+  /** Each checks an index that is derived from a pack, and rebuilds it if it resolves with false. */
+  readonly indexers: readonly { verify(info: PackInfo): Promise<boolean> }[];
   readonly logger: Logger;
   /** Returns the last entry that is committed and indexed. */
   readonly getAppliedIndex: () => LogIndex;
@@ -65,6 +67,7 @@ export interface ScrubStatus {
 }
 
 export class Scrubber {
+  readonly job: BackgroundJob;
   readonly #options: ScrubberOptions;
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
@@ -72,26 +75,30 @@ export class Scrubber {
   /** The entries after this one have never been checked. */
   #checkedThrough = 0;
   #lagStartMs: number;
-  #lastPassMs: number | null = null;
-  #isStopped = false;
-  #running: Promise<void> = Promise.resolve();
 
   private constructor(options: ScrubberOptions) {
     this.#options = options;
+    this.job = new BackgroundJob({
+      name: 'scrub',
+      clock: options.platform.clock,
+      logger: options.logger,
+      failureMessage: 'log scrub failed; will retry',
+      onStop: () => this.#sleeper.wake(),
+    });
     this.#sleeper = new Sleeper(options.platform.clock);
     this.#lagStartMs = options.platform.clock.monotonicMs();
   }
 
   static start(options: ScrubberOptions): Scrubber {
     const scrubber = new Scrubber(options);
-    if (options.bytesPerSecond > 0) scrubber.#running = scrubber.#run();
+    if (options.bytesPerSecond > 0) void scrubber.#run();
     return scrubber;
   }
 
   get status(): ScrubStatus {
     const { bytesPerSecond, platform } = this.#options;
     const lagMs = bytesPerSecond === 0 ? 0 : platform.clock.monotonicMs() - this.#lagStartMs;
-    return { ...this.#totals, lastPassMs: this.#lastPassMs, lagMs };
+    return { ...this.#totals, lastPassMs: this.job.status.lastSuccessMs, lagMs };
   }
 
   get #baseIndex(): number {
@@ -99,28 +106,24 @@ export class Scrubber {
   }
 
   async #run(): Promise<void> {
-    const { logger, platform } = this.#options;
-    while (!this.#isStopped) {
-      try {
-        const startMs = platform.clock.monotonicMs();
-        await this.#runPass();
-        if (this.#isStopped) return;
-        this.#lastPassMs = platform.clock.nowMs();
-        this.#lagStartMs = startMs;
-      } catch (error) {
-        if (this.#isStopped) return;
-        logger.warn({ error: toError(error).message }, 'log scrub failed; will retry');
-      }
-      await this.#waitForNextPass();
+    while (!this.job.isStopped) {
+      const { failureCount } = this.job.status;
+      await this.job.run(() => this.#runPass());
+      await this.#waitForNextPass({ hasFailed: this.job.status.failureCount > failureCount });
     }
   }
 
-  /** Ends early if retention is so short that half of the log has been replaced in the meantime. */
-  async #waitForNextPass(): Promise<void> {
+  /**
+   * Ends early if retention is so short that half of the log has been replaced in the meantime. It also ends after
+   * `shortDelayMs` if the pass failed, or once most entries have never been checked, as on a new node.
+   */
+  async #waitForNextPass({ hasFailed }: { readonly hasFailed: boolean }): Promise<void> {
     const { getAppliedIndex, passDelayMs } = this.#options;
     const middleIndex = (this.#baseIndex + this.#checkedThrough) / 2;
-    for (let leftMs = passDelayMs; leftMs > 0 && !this.#isStopped; leftMs -= delayPollMs) {
-      await this.#sleeper.sleep(Math.min(leftMs, delayPollMs));
+    for (let waitedMs = 0; waitedMs < passDelayMs && !this.job.isStopped; waitedMs += delayPollMs) {
+      const isMostlyUnchecked = this.#checkedThrough < (this.#baseIndex + getAppliedIndex()) / 2;
+      if (waitedMs >= shortDelayMs && (hasFailed || isMostlyUnchecked)) return;
+      await this.#sleeper.sleep(Math.min(passDelayMs - waitedMs, delayPollMs));
       if (this.#baseIndex > middleIndex && getAppliedIndex() > this.#checkedThrough) return;
     }
   }
@@ -128,10 +131,11 @@ export class Scrubber {
   /** Scrubs every entry that was applied when the pass started, unless it is trimmed first. */
   async #runPass(): Promise<void> {
     const { getAppliedIndex, platform } = this.#options;
+    const startMs = platform.clock.monotonicMs();
     const [baseIndex, lastIndex] = [this.#baseIndex, getAppliedIndex()];
     this.#checkedThrough = Math.max(this.#checkedThrough, baseIndex);
     let startIndex = this.#checkedThrough + 1;
-    if (this.#lastPassMs === null) {
+    if (this.job.status.lastSuccessMs === null) {
       const startPointCount = Math.ceil((lastIndex - baseIndex) / startPointInterval);
       startIndex =
         baseIndex + 1 + (startPointCount > 1 ? platform.random.below(startPointCount) * startPointInterval : 0);
@@ -139,13 +143,14 @@ export class Scrubber {
     }
     await this.#scrubRange(startIndex, lastIndex);
     await this.#scrubRange(baseIndex + 1, startIndex - 1);
+    if (!this.job.isStopped) this.#lagStartMs = startMs;
   }
 
   async #scrubRange(firstIndex: number, lastIndex: number): Promise<void> {
     const { bytesPerSecond, getAppliedIndex, getRecentEntryBytes, isBusy, platform } = this.#options;
     const minBytesPerTick = (bytesPerSecond * limits.scrubTickMs) / 1_000;
     let [budgetBytes, indexBudgetBytes, previousApplied] = [0, 0, getAppliedIndex()];
-    for (let nextIndex = firstIndex; nextIndex <= lastIndex && !this.#isStopped;) {
+    for (let nextIndex = firstIndex; nextIndex <= lastIndex && !this.job.isStopped;) {
       await this.#sleeper.sleep(limits.scrubTickMs);
       this.#countMissedEntries();
       if (isBusy()) continue;
@@ -155,7 +160,7 @@ export class Scrubber {
       budgetBytes += Math.max(minBytesPerTick, ingestRateFactor * ingestedBytes);
       budgetBytes = Math.min(budgetBytes, Math.max(minBytesPerTick, maxBudgetBytes));
       indexBudgetBytes = Math.min(budgetBytes, indexBudgetBytes + minBytesPerTick);
-      for (; budgetBytes > 0 && !isBusy() && !this.#isStopped; nextIndex += 1) {
+      for (; budgetBytes > 0 && !isBusy() && !this.job.isStopped; nextIndex += 1) {
         this.#countMissedEntries();
         nextIndex = Math.max(nextIndex, this.#baseIndex + 1);
         if (nextIndex > lastIndex) return;
@@ -182,7 +187,7 @@ export class Scrubber {
       const packedBytes = await this.#checkPackedEntry(index, checksIndex);
       if (packedBytes !== null) return packedBytes + entryCostBytes;
       const entry = await logReader.readStoredEntry(index);
-      if (entry === null || this.#isStopped) return 0;
+      if (entry === null || this.job.isStopped) return 0;
       this.#totals.entries += 1;
       this.#totals.bytes += entry.payload.length;
       if (checksIndex && !(await this.#verifyBlock(entry))) this.#totals.findings += 1;
@@ -190,7 +195,7 @@ export class Scrubber {
     } catch (error) {
       // The entry was trimmed in the meantime, and may already be deleted (rule D3).
       const isTrimmed = index <= this.#baseIndex;
-      if (error instanceof NotInLogError || isTrimmed || this.#isStopped) return entryCostBytes;
+      if (error instanceof NotInLogError || isTrimmed || this.job.isStopped) return entryCostBytes;
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
       this.#totals.findings += 1;
       logger.warn({ index, error: error.message }, 'log scrub found a corrupt entry; repairing it from another node');
@@ -205,7 +210,8 @@ export class Scrubber {
   async #checkPackedEntry(index: LogIndex, checksIndex: boolean): Promise<number | null> {
     const { packs } = this.#options;
     const info = packs.catalog.find(index);
-    if (index === info?.first && !(await this.#options.scanIndexer.verify(info))) this.#totals.findings += 1;
+    if (index === info?.first)
+      for (const indexer of this.#options.indexers) if (!(await indexer.verify(info))) this.#totals.findings += 1;
     if (info === null || index === info.first || (checksIndex && index % summaryCheckInterval === 0)) return null;
     const pack = checksIndex ? await packs.openPack(index) : null;
     if (checksIndex && pack === null) return null;
@@ -232,16 +238,6 @@ export class Scrubber {
     }
     return index.verifyBlock(entry.index, reader.fingerprints());
   }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#sleeper.wake();
-  }
-
-  /** After `stop`, resolves once no read is in progress. */
-  async idle(): Promise<void> {
-    await this.#running;
-  }
 }
 
 /** The scrub reads this many times faster than data arrives, so it reaches an entry about halfway to its expiry. */
@@ -249,6 +245,7 @@ const ingestRateFactor = 1.5;
 /** Limits the burst that follows a pause. */
 const maxBudgetBytes = 64 * MiB;
 const delayPollMs = 10_000;
+const shortDelayMs = hourMs;
 /** The first pass starts at a multiple of this many entries after the log's base. */
 const startPointInterval = 1_024;
 /** The scrub verifies the summary of every Nth block against its spans. */

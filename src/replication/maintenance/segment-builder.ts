@@ -5,6 +5,8 @@
  * This is only an optimization. It skips the entries that it cannot read.
  */
 import { type Limits, limits as defaultLimits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
+import { BackgroundJob } from '../../platform/background-job.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { WindowInfo } from '../../store/index/window-list.ts';
@@ -18,6 +20,7 @@ import { computeContentKey } from './received-packs.ts';
 
 export interface SegmentBuilderOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'compute' | 'isCpuContended'>;
+  readonly logger: Logger;
   readonly limits: Pick<Limits, 'packRawBytesTarget' | 'packEntriesMax' | 'appendBytesMax'>;
   readonly packAfterMs: number | null;
   readonly log: Pick<BlockLog, 'base' | 'last'>;
@@ -32,16 +35,23 @@ export interface SegmentBuilderOptions {
 }
 
 export class SegmentBuilder {
+  readonly job: BackgroundJob;
   readonly #options: SegmentBuilderOptions;
   readonly #runner: BackgroundRunner;
   /** The entries [first, next) belong to the next pack. Only their size is kept, until they fill it. */
   #run = { first: emptyLog.index, next: emptyLog.index, rawBytes: 0 };
-  #activeRun: Promise<void> | null = null;
-  #isStopped = false;
 
   constructor(options: SegmentBuilderOptions) {
-    const { platform, log } = options;
+    const { platform, logger, log } = options;
     this.#options = options;
+    this.job = new BackgroundJob({
+      name: 'segment-building',
+      clock: platform.clock,
+      logger,
+      failureMessage: 'failed to build columns for recent spans; queries will build them on demand',
+      onError: () => this.#startRun(asIndex(this.#run.next + 1)),
+      onStop: () => this.#runner.stop(),
+    });
     this.#runner = new BackgroundRunner({
       platform,
       getLastLogIndex: () => log.last.index,
@@ -54,11 +64,7 @@ export class SegmentBuilder {
   poll(): void {
     const { log, index, segments } = this.#options;
     segments.discardThrough(raftLogName, log.base?.position.index ?? emptyLog.index);
-    if (this.#isStopped || this.#activeRun !== null || this.#run.next > index.applied) return;
-    this.#activeRun = this.#buildAll()
-      // Readers of the log report its faults.
-      .catch(() => this.#startRun(asIndex(this.#run.next + 1)))
-      .finally(() => (this.#activeRun = null));
+    if (this.#run.next <= index.applied) this.job.poll(() => this.#buildAll());
   }
 
   #startRun(first: LogIndex): void {
@@ -67,7 +73,7 @@ export class SegmentBuilder {
 
   async #buildAll(): Promise<void> {
     const { segments, isPacking, isUnpurged } = this.#options;
-    while (!this.#isStopped && !(isPacking() && segments.isFullOfPreparedPacks)) {
+    while (!this.job.isStopped && !(isPacking() && segments.isFullOfPreparedPacks)) {
       const first = this.#findFirstRecentEntry();
       if (first === null) return;
       if (first > this.#run.first) this.#startRun(first);
@@ -115,15 +121,5 @@ export class SegmentBuilder {
       entries.push(...(await logReader.tryReadRange(next, asIndex(firstNew - 1), limits.appendBytesMax)));
     }
     return [...entries, ...newEntries];
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#runner.stop();
-  }
-
-  /** After `stop`, resolves once no work is in progress. */
-  async idle(): Promise<void> {
-    await this.#activeRun;
   }
 }

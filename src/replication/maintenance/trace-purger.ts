@@ -13,6 +13,7 @@
  * - The record's `cleanTo` is the purge watermark: the files hold no trace that was deleted up to that entry,
  *   and neither does the segment cache.
  */
+import { BackgroundJob } from '../../platform/background-job.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -53,6 +54,8 @@ export interface TracePurgerOptions {
   readonly logReader: Pick<LogReader, 'readStoredEntry' | 'rewrite'>;
   readonly packs: Pick<PackedLogStore, 'catalog' | 'unpack' | 'eraseDroppedPacks'>;
   readonly segments: Pick<SegmentCache, 'discardDeleted'>;
+  /** Ends the long queries whose tables may hold deleted data. */
+  readonly filteredLog?: { notifyPurgeListeners(): void };
   readonly diskMonitor: { readonly level: SpaceLevel };
   readonly packer: Pick<Packer, 'repackGaps'>;
   readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'endPurge' | 'compactDroppedWindows'>;
@@ -87,26 +90,35 @@ interface PendingRemoval {
   localLogEndIndex: LogIndex | null;
 }
 
+const maxActiveStallMs = 60_000;
 const emptyPurgeRecord: PurgeRecord = { cleanTo: emptyLog.index, sinceMs: 0, blocks: [] };
 
 export class TracePurger {
+  readonly job: BackgroundJob;
   readonly #options: TracePurgerOptions;
   readonly #sleeper: Sleeper;
   #purgeRecord: PurgeRecord | null = null;
   #status = unknownPurgeStatus;
   #pendingRemoval: PendingRemoval | null = null;
-  #activeRun: Promise<void> | null = null;
-  #polledAtMs = -Infinity;
-  #isStopped = false;
   /** Held during a batch or a pause. It is fair, so consecutive pauses cannot starve the purge. */
   readonly #withBatchLock = createMutex();
   #endPause: () => void = () => undefined;
-  /** The last error that was logged. */
-  #lastLoggedError: string | null = null;
-  readonly #backoff = new Backoff(limits.purgePollMs, limits.summaryRetryMs);
+  /** When the pending purge was first noticed, or last made progress. Null if none is pending. */
+  #progressAtMs: number | null = null;
 
   constructor(options: TracePurgerOptions) {
     this.#options = options;
+    this.job = new BackgroundJob({
+      name: 'purge',
+      clock: options.platform.clock,
+      logger: options.logger,
+      failureMessage: 'failed to purge deleted traces from disk; they remain hidden and the purge will be retried',
+      backoff: new Backoff(limits.purgePollMs, limits.summaryRetryMs),
+      onStop: () => {
+        this.#endPause();
+        this.#sleeper.wake();
+      },
+    });
     this.#sleeper = new Sleeper(options.platform.clock);
   }
 
@@ -115,31 +127,31 @@ export class TracePurger {
     return unpurgedBlocks.isEmpty && !log.compactor.hasReplacedEntries ? this.#status : unknownPurgeStatus;
   }
 
-  /** Called several times per second. */
-  poll(): void {
-    const { tombstones, platform, logger } = this.#options;
-    const nowMs = platform.clock.monotonicMs();
-    if (tombstones.isEmpty || this.#isStopped || this.#activeRun !== null) return;
-    if (nowMs - this.#polledAtMs < this.#backoff.delayMs) return;
-    this.#polledAtMs = nowMs;
-    this.#activeRun = this.#run()
-      .then(() => {
-        this.#lastLoggedError = null;
-        this.#backoff.reset();
-      })
-      .catch((error: unknown) => {
-        // Transient failures are expected: an entry can expire or be corrupt, and the disk can be full. The index can
-        // also be in the middle of a rebuild.
-        this.#backoff.nextDelayMs();
-        const { message } = toError(error);
-        if (this.#isStopped || message === this.#lastLoggedError) return;
-        this.#lastLoggedError = message;
-        logger.info(
-          { error: message },
-          'failed to purge deleted traces from disk; they remain hidden and the purge will be retried',
-        );
-      })
-      .finally(() => (this.#activeRun = null));
+  /**
+   * How long deleted traces have awaited a purge that makes no progress, or 0. Counting failures is not enough, because
+   * a purge can also hang, be paused, or wait for other work.
+   */
+  get stalledMs(): number {
+    return this.#progressAtMs === null ? 0 : this.#options.platform.clock.monotonicMs() - this.#progressAtMs;
+  }
+
+  /** Whether deleted traces await a purge, as of the last poll. */
+  get isPending(): boolean {
+    return this.#progressAtMs !== null;
+  }
+
+  /** Whether a purge is pending, and has not stalled. Work that would delay it can then wait. */
+  get isActive(): boolean {
+    return this.isPending && this.stalledMs < maxActiveStallMs;
+  }
+
+  /** Called several times per second, even while the purge cannot run. */
+  poll({ canRun } = { canRun: true }): void {
+    const { tombstones, platform } = this.#options;
+    if (tombstones.isEmpty) return;
+    if (this.state.cleanTo >= tombstones.newestIndex) this.#progressAtMs = null;
+    else this.#progressAtMs ??= platform.clock.monotonicMs();
+    if (canRun) this.job.poll(() => this.#run());
   }
 
   /** Waits for the current batch, and then changes no block or index window until the returned function is called. */
@@ -149,7 +161,7 @@ export class TracePurger {
       const ended = Promise.withResolvers<void>();
       this.#endPause = ended.resolve;
       started.resolve(ended.resolve);
-      if (!this.#isStopped) await ended.promise;
+      if (!this.job.isStopped) await ended.promise;
     });
     return started.promise;
   }
@@ -170,7 +182,7 @@ export class TracePurger {
     for (;;) {
       const tombstoneIndexAtStart = tombstones.newestIndex;
       const unpurged = await unpurgedBlocks.listBlocks();
-      if (this.#isStopped) return;
+      if (this.job.isStopped) return;
       // The record lists every block that failed in an earlier run, which can be far more than one batch.
       const recorded = record.blocks.filter((block) => !failedBlocks.has(block));
       const oldestUnpurged = unpurged.slice(0, limits.purgeBatchBlocksMax + failedBlocks.size);
@@ -185,13 +197,15 @@ export class TracePurger {
       record = await this.#saveRecord({ ...record, blocks: [...failedBlocks.keys(), ...blocks, ...deferred] });
       const hasPackedBlock = blocks.some((block) => packs.catalog.find(block) !== null);
       await this.#withBatchLock(() => this.#purge(blocks, failedBlocks));
-      if (this.#isStopped) return;
+      if (this.job.isStopped) return;
       // Reset `cleanTo`, because previously purged traces may have reappeared.
       record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failedBlocks.keys(), ...deferred] });
       // If more traces were deleted in the meantime, these blocks may contain them and must be checked again.
       if (tombstones.newestIndex === tombstoneIndexAtStart)
         for (const block of blocks)
           if (hasIndexInRange(unpurged, block, block) && !failedBlocks.has(block)) unpurgedBlocks.markPurged(block);
+      // Newer deletions must not mask a block that keeps failing. Such a block is retried first in each run.
+      if (failedBlocks.size === 0) this.#progressAtMs = platform.clock.monotonicMs();
       if (hasPackedBlock) await packer.repackGaps();
     }
     index.endPurge();
@@ -216,8 +230,10 @@ export class TracePurger {
       await packs.eraseDroppedPacks();
       if (!(await localLog.compactTrimmedEntries())) return;
       await platform.executor.run(this.#options.segments.discardDeleted(tombstones));
+      this.#options.filteredLog?.notifyPurgeListeners();
       await platform.compute.reset();
       record = await this.#saveRecord({ cleanTo: tombstoneIndex, sinceMs: platform.clock.nowMs(), blocks: [] });
+      this.#progressAtMs = null;
     }
     this.#status = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };
   }
@@ -243,14 +259,14 @@ export class TracePurger {
   async #purge(blocks: readonly LogIndex[], failedBlocks: Map<LogIndex, Error>): Promise<void> {
     const { index, log } = this.#options;
     for (const block of this.#filterUnexpired(blocks)) {
-      if (this.#isStopped) return;
+      if (this.job.isStopped) return;
       await this.#rewrite(block).catch((error: unknown) => failedBlocks.set(block, toError(error)));
     }
     const rewrittenBlocks = blocks.filter((block) => !failedBlocks.has(block));
     const unreadableBlocks = await index.purgeTraces(rewrittenBlocks);
     for (const [block, error] of unreadableBlocks) failedBlocks.set(block, error);
     for (const [first, last] of groupNearbyBlocks(this.#filterUnexpired(rewrittenBlocks))) {
-      if (this.#isStopped) return;
+      if (this.job.isStopped) return;
       await log.compactor.compactRange(first, last).catch((error: unknown) => {
         for (const block of rewrittenBlocks)
           if (block >= first && block <= last) failedBlocks.set(block, toError(error));
@@ -280,17 +296,6 @@ export class TracePurger {
     // The rewrite would also unpack, but would treat a failed read as a failed write, which stops the node.
     await packs.unpack(block);
     await logReader.rewrite(withPurgedPayload(entry, payload, newestIndex));
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#endPause();
-    this.#sleeper.wake();
-  }
-
-  /** After `stop`, resolves once no purge is in progress. */
-  async idle(): Promise<void> {
-    await this.#activeRun;
   }
 }
 

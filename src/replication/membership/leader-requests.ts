@@ -54,6 +54,7 @@ export class LeaderRequestRouter {
       'members-changed': ({ requestId, result }) => this.#pending.get(requestId)?.(result),
       'mode-changed': ({ requestId, result }) => this.#pending.get(requestId)?.(result),
       'archive-changed': ({ requestId, result }) => this.#pending.get(requestId)?.(result),
+      'backups-changed': ({ requestId, result }) => this.#pending.get(requestId)?.(result),
       'traces-erased': ({ requestId, result }) => this.#pending.get(requestId)?.(result),
       'stop-answered': ({ requestId, answer: response }) => this.#pending.get(requestId)?.(response),
       'not-handed-over': ({ id, code, reason }) => this.#pending.get(id)?.(new QuorateError(code, reason)),

@@ -1,6 +1,7 @@
 /**
  * Compares this node's flags with the cluster's safety policy and, on the leader, records changes of the policy
- * (section SP of docs/protocol.md). A new cluster without safety settings never writes a `policy` entry.
+ * (section SP of docs/protocol.md). A new cluster without safety settings, retention or an archive never
+ * writes a `policy` entry.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../common/errors.ts';
@@ -39,6 +40,8 @@ import {
   type PolicyFlags,
 } from './policy-conflicts.ts';
 import { planPolicyRecord } from './policy-plan.ts';
+import { withoutRetentionValues } from './retention-plan.ts';
+import type { SharedSettings } from './shared-settings.ts';
 
 export interface PolicyGuardOptions {
   readonly self: ReplicaId;
@@ -53,6 +56,7 @@ export interface PolicyGuardOptions {
   readonly replica: Replica;
   readonly peers: PeerRegistry;
   readonly localWrites: LocalWriteService;
+  readonly settings: Pick<SharedSettings, 'plannedRecord'>;
   readonly fatal: (error: Error) => void;
 }
 
@@ -123,8 +127,17 @@ export class PolicyGuard {
 
   #toRecord(state: PolicyState | undefined): PolicyRecord {
     const epoch = getClusterEpoch(this.#options.log.clusterId ?? '');
+    if (state?.epoch === epoch) return state;
     // A restored or recovered cluster inherits everything except the policy itself (rule SP5).
-    if (state !== undefined) return state.epoch === epoch ? state : { ...state, epoch, policy: emptyPolicy };
+    if (state !== undefined) {
+      const { retention } = state;
+      return {
+        ...state,
+        epoch,
+        policy: emptyPolicy,
+        ...(retention && { retention: withoutRetentionValues(retention) }),
+      };
+    }
     return {
       epoch,
       policy: emptyPolicy,
@@ -333,11 +346,12 @@ export class PolicyGuard {
   }
 
   #proposeChanges(): void {
-    const { replica, logger } = this.#options;
+    const { replica, logger, settings } = this.#options;
     const { voters, outgoing } = replica.configuration.configuration;
     const { record } = this;
+    const retention = settings.plannedRecord;
     const nextRecord = planPolicyRecord(
-      record,
+      { ...record, ...(retention && { retention }) },
       [...voters, ...outgoing].map((voter) => this.#getReport(toNodeId(voter))),
       replica.status.last,
     );
@@ -346,6 +360,8 @@ export class PolicyGuard {
     if (replica.controlProposer.proposePolicy(encodePolicyRecord(nextRecord)) !== 'appended') return;
     if (nextRecord.policy !== record.policy)
       logger.info({ policy: nextRecord.policy, versions: nextRecord.versions }, 'recording the safety policy');
+    if (!isDeepStrictEqual(nextRecord.retention, record.retention))
+      logger.info({ retention }, 'recording the retention');
   }
 
   stop(): void {

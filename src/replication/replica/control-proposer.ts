@@ -1,6 +1,6 @@
 /**
  * Proposes the entries that the leader originates itself: trims, archive records, tombstones (`erase` entries), mode
- * changes, policies, alert states, change events (`notice` entries) and no-ops.
+ * changes, policies, alert states, lists of backups, change events (`notice` entries) and no-ops.
  *
  * These entries are validated against applied state. Except for a no-op, a proposal therefore returns `busy` until the
  * leader has applied an entry of its own term. At most one trim, `archive`, `erase` or `policy` entry is unapplied at a
@@ -44,6 +44,7 @@ export class ControlProposer {
   /** The last entry of one of the `exclusiveKinds` that this replica appended as leader. */
   #lastExclusiveEntry: LogPosition = emptyLog;
   #lastAlertEntry: LogPosition = emptyLog;
+  #lastBackupEntry: LogPosition = emptyLog;
 
   constructor(deps: ControlProposerDeps) {
     this.#deps = deps;
@@ -113,6 +114,19 @@ export class ControlProposer {
     if (previousIndex !== newestIndex || (term === this.#core.term && index > newestIndex)) return 'busy';
     const result = this.#proposeWhenReady('alert', payload);
     if (result === 'appended') this.#lastAlertEntry = this.#core.last;
+    return result;
+  }
+
+  /** Whether the applied list of backups is the newest one in the log. */
+  get canProposeBackupList(): boolean {
+    const [{ term, index }, { applied, appliedTerm }] = [this.#lastBackupEntry, this.#deps.applier];
+    return appliedTerm === this.#core.term && (term !== this.#core.term || index <= applied);
+  }
+
+  /** Proposes a list of backups that was derived from the applied one (rule BK5). It never delays a trim. */
+  proposeBackupList(payload: Uint8Array): ProposeResult {
+    const result = this.canProposeBackupList ? this.#proposeWhenReady('noop', payload) : 'busy';
+    if (result === 'appended') this.#lastBackupEntry = this.#core.last;
     return result;
   }
 

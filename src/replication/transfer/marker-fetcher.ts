@@ -2,8 +2,9 @@
  * Fetches expiry markers from the other voters (rule P14 in docs/protocol.md). An index that was built from a trimmed
  * log cannot derive them, and would present a partly expired trace as whole.
  */
-import { QuorateError, toError } from '../../common/errors.ts';
+import { QuorateError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
+import { BackgroundJob } from '../../platform/background-job.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import { minFormatLevelForStateTransfer } from '../../raft/format-level.ts';
@@ -28,6 +29,7 @@ const maxLookupWaitMs = 1_000;
 const pollIntervalMs = 10;
 
 export class MarkerFetcher {
+  readonly job: BackgroundJob;
   readonly #options: MarkerFetcherOptions;
   /** When each donor that was tried may be tried again. Infinity once its markers are imported. */
   readonly #retryAtMs = new Map<NodeId, number>();
@@ -38,17 +40,22 @@ export class MarkerFetcher {
   #caughtUpIndex = Infinity;
   /** The generation of the index to which `#retryAtMs` and `#caughtUpIndex` apply. */
   #generation = 0;
-  #activeFetch: Promise<void> | null = null;
-  #isStopped = false;
 
   constructor(options: MarkerFetcherOptions) {
     this.#options = options;
+    // A fetch in progress ends when the node stops its transfer client.
+    this.job = new BackgroundJob({
+      name: 'marker-fetch',
+      clock: options.platform.clock,
+      logger: options.logger,
+      failureMessage: 'failed to fetch expiry markers; will retry',
+    });
   }
 
   /** Called several times per second. */
   poll(): void {
-    const { index, transferClient, replica, platform, logger } = this.#options;
-    if (this.#isStopped || this.#activeFetch !== null || !index.lacksMarkers) return;
+    const { index, transferClient, replica, platform } = this.#options;
+    if (this.job.isStopped || this.job.isRunning || !index.lacksMarkers) return;
     if (this.#generation !== index.generation) {
       this.#retryAtMs.clear();
       this.#caughtUpIndex = Infinity;
@@ -64,12 +71,12 @@ export class MarkerFetcher {
       .filter((node) => getRetryAtMs(node) <= platform.clock.monotonicMs())
       .toSorted((a, b) => getRetryAtMs(a) - getRetryAtMs(b));
     if (donor === undefined) return;
-    this.#activeFetch = this.#fetch(donor)
-      .catch((error: unknown) => {
+    this.job.poll(() =>
+      this.#fetch(donor).catch((error: unknown) => {
         this.#retryAtMs.set(donor, platform.clock.monotonicMs() + retryDelayMs);
-        logger.debug({ donor, error: toError(error).message }, 'failed to fetch expiry markers; will retry');
-      })
-      .finally(() => (this.#activeFetch = null));
+        throw error;
+      }),
+    );
   }
 
   get #hasAskedAllVoters(): boolean {
@@ -96,7 +103,7 @@ export class MarkerFetcher {
     let isComplete = true;
     while (buckets.length < postingBucketCount) {
       const chunk = await transferClient.request(donor, { what: 'markers', through, firstBucket: buckets.length });
-      if (chunk.parts.length === 0) throw new Error('the response has no buckets');
+      if (chunk.parts.length === 0) throw new Error(`the response from ${donor} has no buckets`);
       buckets.push(...chunk.parts);
       isComplete &&= chunk.header.isComplete;
     }
@@ -124,10 +131,5 @@ export class MarkerFetcher {
       'not-ready',
       'this node is fetching the list of partly expired traces: retry later or try another node',
     );
-  }
-
-  /** The caller must also stop the client. */
-  stop(): void {
-    this.#isStopped = true;
   }
 }

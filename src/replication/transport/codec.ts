@@ -110,6 +110,7 @@ function attachBody(message: HeaderFields, tag: 'kind' | 'type', body: Uint8Arra
     case 'early':
     case 'archive-written':
     case 'erase-traces':
+    case 'change-backups':
       if (crc32(body) !== parseChecksumHeader(message).crc) throw new FrameError('payload checksum mismatch');
       message.set('payload', body);
       return true;

@@ -4,6 +4,7 @@
  * full. A sender that is waiting for a response then tries another node. Add each new message kind here with its level.
  */
 import {
+  minFormatLevelForBackupReports,
   minFormatLevelForPackTransfer,
   minFormatLevelForPolicy,
   minFormatLevelForStateTransfer,
@@ -32,6 +33,8 @@ const levelsByKind: Partial<Record<PeerMessage['kind'], number>> = {
   'pack-rejected': minFormatLevelForPackTransfer,
   'transfer-request': minFormatLevelForStateTransfer,
   'transfer-response': minFormatLevelForStateTransfer,
+  'change-backups': minFormatLevelForBackupReports,
+  'backups-changed': minFormatLevelForBackupReports,
 };
 
 export function getMessageFormatLevel(message: PeerMessage): number {

@@ -36,7 +36,7 @@ import {
   boolean,
   string,
 } from '../../store/shape.ts';
-import { policyVersions, safetyPolicy } from '../../store/log/policy-record.ts';
+import { policyVersions, retentionFlags, safetyPolicy } from '../../store/log/policy-record.ts';
 
 /** The version of the handshake. Later messages are versioned by the format level, so this number does not change. */
 export const protocolVersion = 1;
@@ -205,6 +205,10 @@ const nodeStats = shape({
   ),
 });
 
+/** The flags of a node that decide something for the whole cluster. `leader` holds its `LeaderSettings`. */
+export type SettingsReport = Read<typeof settingsReport>;
+const settingsReport = shape({ retention: retentionFlags, leader: dictionary(shortString, nullable(string)) });
+
 /** A node's safety settings, and its progress in applying the cluster's (rules SP1, SP3). */
 export type PolicyReport = Read<typeof policyReport>;
 const policyReport = shape({
@@ -220,6 +224,10 @@ const policyReport = shape({
   durableIndex: logIndex,
   /** Whether a block that the node built below the format level for policies could still reach the log (rule SP4). */
   hasPreUpgradeBlocks: boolean,
+  /** Absent from a release that cannot read format level 13 (rule SP7). */
+  settings: optional(settingsReport),
+  /** The entries up to `through` exceed `limitBytes` in the node's log, which ends at `applied` (rule SP8). */
+  sizeCutoff: optional(shape({ limitBytes: wholeNumber, through: logIndex, applied: logIndex })),
 });
 
 /** A position in a donor's index. See `WindowCursor` in src/store/index/window-copy.ts. */
@@ -368,6 +376,9 @@ export const peerMessage = variants('kind', {
   /** A follower forwards one `erase` entry of a deletion to the leader. `payload` is the payload of that entry. */
   'erase-traces': { requestId: shortString, payload },
   'traces-erased': { requestId: shortString, result: tombstoneResult },
+  /** A follower forwards a backup's report, or a request to forget one. `payload` is a `BackupChange` as JSON. */
+  'change-backups': { requestId: shortString, payload },
+  'backups-changed': { requestId: shortString, result: changeResult },
   /** The sender requests the leader's permission to stop. See src/replication/membership/stop-permits.ts. */
   'ask-to-stop': { requestId: shortString },
   'stop-answered': { requestId: shortString, answer: stopResponse },

@@ -28,7 +28,7 @@ export interface TraceRule extends BaseRule {
 export interface Threshold {
   /** The source of the other fields. */
   readonly condition: string;
-  readonly measure: SpanMeasure | { readonly kind: 'cost' };
+  readonly measure: SpanMeasure;
   readonly operator: '<' | '<=' | '>' | '>=';
   /** A bigint if a number would lose precision. */
   readonly bound: number | bigint;

@@ -6,30 +6,38 @@ import type { TimeRangeMs } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import type { AlertSnapshot } from '../../raft/types.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
-import { type Consistency, readWithConsistency } from '../consistency.ts';
+import type { Consistency } from '../consistency.ts';
 import type { EventFeed } from '../events.ts';
-import { type ReadResources, ReadViewFactory } from '../read-views.ts';
+import type { ReadResources } from '../read-resources.ts';
+import { ReadViewFactory } from '../read-views.ts';
+import type { QueryControl } from '../long-query.ts';
 import { AlertEvaluator, type AlertEvaluatorOptions, checkpointIntervalMs } from './alert-evaluator.ts';
 import { AlertOutbox } from './alert-outbox.ts';
 import type { AlertRule, RuleSet } from './alert-rule.ts';
 import { type AlertState, decodeAlertState, findRuleState, isOpen } from './alert-state.ts';
-import { backtestRule } from './backtest.ts';
+import { type BacktestOptions, backtestRule } from './backtest.ts';
 import { formatMeasuredValue, type ThresholdSource } from './threshold-evaluation.ts';
 
 interface AlertServiceDeps extends Pick<ThresholdSource, 'getReads'> {
   readonly node: RaftNode;
   readonly resources: ReadResources;
   readonly events: EventFeed;
+  readonly toReads: (views: ReadViewFactory) => ReturnType<ThresholdSource['getReads']>;
 }
 
 export interface AlertingOptions extends Pick<AlertEvaluatorOptions, 'getRuleSet' | 'estimateCost' | 'checkCells'> {
   readonly hasWebhook: boolean;
 }
 
-export interface BacktestRequest extends TimeRangeMs, Pick<ThresholdSource, 'estimateCost'> {
+export interface BacktestRequest extends TimeRangeMs, Pick<BacktestOptions, 'estimateCost' | 'onGap'> {
   readonly rules: readonly AlertRule[];
   readonly consistency: Consistency | null;
   readonly isCanceled?: () => boolean;
+}
+
+export interface Backtester {
+  backtest(request: BacktestRequest): Promise<AlertTestResponse>;
+  runLong<Result>(control: QueryControl, read: (backtester: Backtester) => Promise<Result>): Promise<Result>;
 }
 
 const noRules: RuleSet = { url: null, rules: [], digest: '' };
@@ -143,21 +151,39 @@ export class AlertService {
   }
 
   /** Reports what the rules would have done. Rejects with the errors of `readWithConsistency`. */
-  async backtest(request: BacktestRequest, access: ReadAccess): Promise<AlertTestResponse> {
-    const { node, resources, events, getReads } = this.#deps;
+  backtest(request: BacktestRequest, access: ReadAccess): Promise<AlertTestResponse> {
+    return this.getBacktester(access).backtest(request);
+  }
+
+  getBacktester(access: ReadAccess): Backtester {
+    const toBacktester = (views: ReadViewFactory): Backtester => ({
+      backtest: (request) => this.#backtest(request, views),
+      runLong: (control, read) => views.runLong(control, (longViews) => read(toBacktester(longViews))),
+    });
+    return toBacktester(new ReadViewFactory(this.#deps.node, this.#deps.resources, Visibility.forClient(access)));
+  }
+
+  async #backtest(request: BacktestRequest, views: ReadViewFactory): Promise<AlertTestResponse> {
+    const { node, events, toReads } = this.#deps;
     const { clock } = node.context.platform;
-    const { rules, fromMs, isCanceled } = request;
+    const [{ rules, fromMs, isCanceled }, { query }] = [request, views];
     const nowMs = Math.floor(events.logTimeMs);
     const toMs = Math.min(request.toMs, nowMs);
-    const endMs = clock.monotonicMs() + node.context.limits.alertTestMs;
-    const { gaps } = await readWithConsistency(node, request.consistency, async () => ({}));
-    const views = new ReadViewFactory(node, resources, Visibility.forClient(access));
+    const endMs = query?.deadlineMs ?? clock.monotonicMs() + node.context.limits.alertTestMs;
+    const { gaps } = await views.withContext(request.consistency, async () => ({}));
+    const getReads: ThresholdSource['getReads'] = (tenant) => toReads(views.narrowToTenant(tenant));
+    for (const gap of gaps) request.onGap?.(gap);
     const results: AlertBacktest[] = [];
+    const onProgress = (fraction: number): void =>
+      query?.progress.setFraction((results.length + fraction) / rules.length);
     for (const rule of rules) {
       // Each rule gets an equal share of the remaining time.
       const stopAtMs = clock.monotonicMs() + (endMs - clock.monotonicMs()) / (rules.length - results.length);
-      const getRemainingMs = (): number => (isCanceled?.() === true ? 0 : stopAtMs - clock.monotonicMs());
-      const result = await backtestRule(rule, { ...request, views, getReads, toMs, nowMs, getRemainingMs });
+      const getRemainingMs = (): number => {
+        query?.throwIfAborted();
+        return isCanceled?.() === true ? 0 : stopAtMs - clock.monotonicMs();
+      };
+      const result = await backtestRule(rule, { ...request, views, getReads, toMs, nowMs, getRemainingMs, onProgress });
       results.push({ ...result, skipped: [...result.skipped, ...describeGaps(gaps, 'time range')] });
     }
     return { fromMs, toMs, rules: results };

@@ -1,6 +1,7 @@
 /** Runs the evaluation of a rule over past data, without writing anything. */
 import type { AlertBacktest, AlertTransition } from '../../common/alert-types.ts';
 import { formatLongDuration, pluralize } from '../../common/format.ts';
+import type { Gap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { sleep } from '../../platform/timers.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
@@ -19,13 +20,19 @@ import { hasBatchThrough, TriggerReader, type TriggerVisit } from './trigger-rea
 export interface BacktestOptions extends ThresholdSource, TimeRangeMs {
   readonly nowMs: number;
   readonly getRemainingMs: () => number;
+  /** Called for each message in `skipped`. */
+  readonly onGap?: (gap: Gap) => void;
+  readonly onProgress: (fraction: number) => void;
 }
 
 interface Findings {
   readonly transitions: AlertTransition[];
   readonly values: AlertBacktest['values'][number][];
-  readonly skipped: string[];
+  readonly skipped: [Gap, message: string][];
 }
+
+const timeoutGap: Gap = { kind: 'not-searched', reason: 'time' };
+const omissionGap: Gap = { kind: 'not-searched', reason: 'limit' };
 
 /** A month of evaluations, one per minute. */
 const maxEvaluations = 45_000;
@@ -35,12 +42,25 @@ export async function backtestRule(rule: AlertRule, options: BacktestOptions): P
   const { alert, tenant, kind } = rule;
   const findings: Findings = { transitions: [], values: [], skipped: [] };
   if (!options.views.visibility.allowsTenant(tenant))
-    findings.skipped.push(`the request does not cover tenant ${tenant}: select it with --tenant or X-Scope-OrgID`);
+    findings.skipped.push([
+      omissionGap,
+      `the request does not cover tenant ${tenant}: select it with --tenant or X-Scope-OrgID`,
+    ]);
   else if (rule.kind === 'threshold') await backtestThreshold(rule, options, findings);
   else await AlertLog.use(options.views, (log) => backtestTraces(rule, log, options, findings));
   const transitions = findings.transitions.toSorted((a, b) => a.timeMs - b.timeMs);
   const fired = transitions.filter(({ state }) => state === 'firing').length;
-  return { alert, tenant, kind, fired, ...findings, transitions: transitions.slice(0, limits.alertTransitionsMax) };
+  for (const [gap] of findings.skipped) options.onGap?.(gap);
+  const skipped = findings.skipped.map(([, message]) => message);
+  return {
+    alert,
+    tenant,
+    kind,
+    fired,
+    ...findings,
+    skipped,
+    transitions: transitions.slice(0, limits.alertTransitionsMax),
+  };
 }
 
 const formatLength = (durationMs: number): string => formatLongDuration(Math.max(60, Math.ceil(durationMs / 1_000)));
@@ -52,7 +72,7 @@ const describeTimeout = (remainingMs: number): string =>
 async function backtestTraces(
   rule: TraceRule,
   log: AlertLog,
-  { fromMs, toMs, nowMs, getRemainingMs }: BacktestOptions,
+  { fromMs, toMs, nowMs, getRemainingMs, onProgress }: BacktestOptions,
   { transitions, skipped }: Findings,
 ): Promise<void> {
   const { alert, tenant } = rule;
@@ -60,7 +80,10 @@ async function backtestTraces(
   const lastIndex = await log.findIndexBefore(Math.min(toMs, nowMs - rule.afterMs));
   const expiredMs = Math.min(toMs, await log.readTimeMs(log.baseIndex)) - fromMs;
   if (log.baseIndex > 0 && expiredMs >= 0)
-    skipped.push(`the first ${formatLength(expiredMs)} of the time range has expired from the log`);
+    skipped.push([
+      { kind: 'expired' },
+      `the first ${formatLength(expiredMs)} of the time range has expired from the log`,
+    ]);
   let incompleteCount = 0;
   const visit: TriggerVisit['visit'] = (traceId, verdict) => {
     if (verdict === 'incomplete') incompleteCount += 1;
@@ -69,10 +92,14 @@ async function backtestTraces(
   };
   const reader = new TriggerReader(log, rule);
   const cursor: TriggerCursor = { index: startIndex, batch: null };
-  while (hasBatchThrough(cursor, lastIndex) && getRemainingMs() > 0)
+  while (hasBatchThrough(cursor, lastIndex) && getRemainingMs() > 0) {
+    onProgress((cursor.index - startIndex) / (lastIndex - startIndex));
     await reader.visitBatch(cursor, { startIndex, lastIndex, budgetMs: getRemainingMs(), visit });
-  if (cursor.index < lastIndex) skipped.push(describeTimeout(toMs - (await log.readTimeMs(cursor.index + 1))));
-  if (incompleteCount > 0) skipped.push(`${pluralize(incompleteCount, 'trace')} could not be read in full`);
+  }
+  if (cursor.index < lastIndex)
+    skipped.push([timeoutGap, describeTimeout(toMs - (await log.readTimeMs(cursor.index + 1)))]);
+  if (incompleteCount > 0)
+    skipped.push([omissionGap, `${pluralize(incompleteCount, 'trace')} could not be read in full`]);
 }
 
 async function backtestThreshold(
@@ -88,8 +115,9 @@ async function backtestThreshold(
   const firstEndMs = Math.max(intervalMs, Math.min(lastEndMs, findWindowEndMs(rule, fromMs - 1) + intervalMs));
   for (let endMs = firstEndMs; endMs <= lastEndMs; endMs += intervalMs) {
     const timeMs = endMs + rule.afterMs;
+    options.onProgress((endMs - firstEndMs) / (lastEndMs + intervalMs - firstEndMs));
     if (getRemainingMs() <= 0 || values.length + failures.length >= maxEvaluations) {
-      skipped.push(describeTimeout(toMs - timeMs));
+      skipped.push([timeoutGap, describeTimeout(toMs - timeMs)]);
       break;
     }
     // An empty window is measured without I/O, so a long run of them would block the event loop.
@@ -103,5 +131,6 @@ async function backtestThreshold(
       failures.push(describeFailure(error));
     }
   }
-  if (failures.length > 0) skipped.push(`${pluralize(failures.length, 'evaluation')} failed: ${failures.at(-1)}`);
+  if (failures.length > 0)
+    skipped.push([omissionGap, `${pluralize(failures.length, 'evaluation')} failed: ${failures.at(-1)}`]);
 }

@@ -19,6 +19,7 @@ import { allTime } from '../../query/time-range.ts';
 import type { AlertLog } from './alert-log.ts';
 import type { TraceRule } from './alert-rule.ts';
 import type { TriggerCursor } from './alert-state.ts';
+import { RefutedTraces } from './refuted-traces.ts';
 
 export interface Firing {
   readonly deadlineMs: number;
@@ -58,6 +59,8 @@ export class TriggerReader {
   readonly #traceMatcher: TraceMatcher;
   readonly #spanMatcher: SpanMatcher;
   readonly #recordMatcher: SpanMatcher | null;
+  /** Only a long backtest visits enough batches to repay the join. */
+  readonly #refutedTraces: RefutedTraces | null;
   readonly #scans = new Map<'spans' | 'records', SpanScan>();
   /** Oldest first. A window has many batches, and is pruned only once for all of them. */
   readonly #prunedWindows: { scan: SpanScan; window: ScanWindow; blocks: readonly CandidateBlock[] }[] = [];
@@ -69,6 +72,7 @@ export class TriggerReader {
     this.#log = log;
     this.#rule = rule;
     this.#view = view;
+    this.#refutedTraces = view.progress === undefined ? null : new RefutedTraces(log, view, rule);
     this.#traceMatcher = new TraceMatcher(rule.traces, allTime);
     this.#spanMatcher = compileSpanCondition(spans);
     this.#recordMatcher = records && compileSpanCondition(toStoredRecordCondition(records));
@@ -143,7 +147,8 @@ export class TriggerReader {
         });
       }
     this.#log.requireRetained(afterIndex);
-    return [...traceIds].toSorted();
+    const sortedIds = [...traceIds].toSorted();
+    return this.#refutedTraces?.omitFrom(sortedIds, afterIndex) ?? sortedIds;
   }
 
   /** Discards the result of `read` unless it covered the whole trace (rule AL3). Null if the trace has been deleted. */

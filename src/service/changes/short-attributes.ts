@@ -1,5 +1,5 @@
 /** Decodes the attributes that are suitable for grouping calls: short strings, numbers and booleans. */
-import { formatCanonicalValue } from '../../query/aggregate/attribute-names.ts';
+import { formatCanonicalValue } from '../../query/statistics/attribute-names.ts';
 import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 
 /** A longer value is unlikely to be a label. */

@@ -21,6 +21,8 @@ export interface DeletionClient extends ReadAccess {
    * them too. It is unverified, so it can add gaps, but never grants access.
    */
   readonly gatewayScope?: 'cluster' | 'any-tenant';
+  /** Set for an administrator of the whole cluster. */
+  readonly seesBackupDestinations?: boolean;
 }
 
 /** Each deletion applies to the one tenant that the client's request selects. */

@@ -9,12 +9,13 @@ import { QuorateError } from '../../common/errors.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { canMissingDataPreventMatch } from '../partial-match.ts';
 
-/** Whether a gap can leave a match readable in the cluster or its archive. */
+/** Whether a gap can leave a match readable in the cluster, its archive or a known backup. */
 const mayRemainReadableByReason: Readonly<Record<DeletionGapReason, boolean>> = {
   'hashed-attribute': true,
   'removed-attribute': true,
   'masked-value': true,
   'pattern-limit': true,
+  'json-string': true,
   'uncopied-spans': true,
   'stale-read': true,
   'node-behind': true,
@@ -23,6 +24,7 @@ const mayRemainReadableByReason: Readonly<Record<DeletionGapReason, boolean>> = 
   'archive-not-adopted': true,
   'old-version': true,
   cell: true,
+  'backup-not-searched': true,
   'other-tenants': true,
   'unknown-tenant': false,
   'hash-key': false,

@@ -2,16 +2,25 @@
 import { describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SearchBarrier } from './deletions.ts';
-import type { NodePurgeStatus, DeletionGap } from '../../common/api-types.ts';
+import type { BackupStatus, NodePurgeStatus, DeletionGap } from '../../common/api-types.ts';
 import { type TimeRangeNs, maxTimestampNs } from '../../query/time-range.ts';
 import { createGap } from './gaps.ts';
 
-/** A cluster has no record of its backups, so every result has this gap. */
+/** Backups are purged later, and a cluster cannot know all copies of them, so every result has this gap. */
 export const backupsGap = createGap(
   'backups',
   [],
-  'Backups are not searched. Each backup keeps the deleted traces until you update it with `quorate backup`. Backups can also contain older traces that have expired from the cluster: delete those by ID.',
+  'Backups keep the deleted traces until `quorate backup` next runs for them. Backups that `quorate cluster status` does not list can also contain matches that have expired from the cluster: search them with --backup.',
 );
+
+/** Gaps pass through gateways and errors unfiltered, so they never name a destination. */
+export const findBackupGaps = (backups: readonly BackupStatus[]): DeletionGap[] =>
+  backups
+    .filter(({ needsSearch }) => needsSearch)
+    .map(({ id, first, last }) => {
+      const message = `Backup ${id}, with entries ${first} to ${last}, holds spans that the cluster no longer has, and was not searched. Repeat the deletion with \`quorate trace delete --where CONDITION --backup LOCATION\`. If that backup no longer exists, run \`quorate backup forget LOCATION\`.`;
+      return { ...createGap('backup-not-searched', [id], message), backup: { id, first, last } };
+    });
 
 export function findBarrierGaps({ isStale, undrainedMembers }: SearchBarrier): DeletionGap[] {
   const gaps: DeletionGap[] = [];

@@ -16,9 +16,11 @@ import { findTracesToDelete, type DeletionCriteria } from './traces-to-delete.ts
 import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import type { DeletionBackend, DeletionClient, DeletionMatches } from './deletion-backend.ts';
 import { assertGapsCannotChangeMatches, summarizeGaps } from './gaps.ts';
+import { findJsonStringGaps } from './json-strings.ts';
 import {
   backupsGap,
   findArchiveGaps,
+  findBackupGaps,
   findBarrierGaps,
   findFileGaps,
   findNodeGaps,
@@ -26,6 +28,7 @@ import {
 } from './location-gaps.ts';
 import { DeletionSearchPlan } from './search-plan.ts';
 import { requireOneTenant, anyTenant, defaultTenant } from '../../common/tenants.ts';
+import { describeBackups } from '../known-backups.ts';
 import type { TraceService } from '../trace-store.ts';
 import type { ClusterAdmin } from '../../replication/cluster-admin.ts';
 import type { Archive } from '../../archive/archive.ts';
@@ -37,8 +40,11 @@ import { reportUnknownTraces } from './unknown-traces.ts';
 
 interface Options {
   readonly store: Pick<TraceService, 'id' | 'getDeletionSearches'>;
-  readonly cluster: Pick<ClusterAdmin, 'status' | 'policy'>;
-  readonly archive: Pick<Archive, 'status' | 'files' | 'integrity' | 'loadFiles' | 'getPurgeProgress'>;
+  readonly cluster: Pick<ClusterAdmin, 'status' | 'policy' | 'backups'>;
+  readonly archive: Pick<
+    Archive,
+    'status' | 'files' | 'integrity' | 'loadFiles' | 'getPurgeProgress' | 'hasAllSpansSince'
+  >;
   readonly deletions: Pick<
     DeletionService,
     'completedDeletions' | 'deleteTraces' | 'getNodeStatuses' | 'listLaggingNodes' | 'prepareSearch'
@@ -57,6 +63,11 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
     ...deletion,
     nodes: deletions.getNodeStatuses(deletion.deletion),
     archive: maskFailure(archive.getPurgeProgress(entryIndex), client),
+    backups: cluster.backups.items.map(({ id, destination, host, purgedDeletion }) => ({
+      id,
+      ...(client.seesBackupDestinations === true && { destination, ...(host !== '' && { host }) }),
+      isPurged: purgedDeletion >= deletion.deletion,
+    })),
   });
   /**
    * Returns the faults of archive files whose entries are all still in the log. A search skips these files, so it does
@@ -126,6 +137,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       const plan = new DeletionSearchPlan(query, redaction, listPreUpgradeRules());
       const gaps = [
         ...(await probeForeignHashes(plan, time, searches)),
+        ...(await findJsonStringGaps(searches, { query, time }, signal)),
         ...(await findScopeGaps({ query, time }, client, signal)),
         ...barrierGaps,
         ...findArchiveGaps(archive.status),
@@ -145,6 +157,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
             ...gaps,
             ...findFileGaps(listFaults(readGaps)),
             ...findTimeGaps(time, readGaps.some(isPermanentGap)),
+            ...findBackupGaps(describeBackups({ cluster, archive }, false)),
             backupsGap,
           ],
         });

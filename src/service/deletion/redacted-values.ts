@@ -6,6 +6,7 @@ import { addressKeys } from '../../otlp/address-keys.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
 import { placeholderKey, unsampledKey } from '../../otlp/logs/placeholder.ts';
 import { bodyKey } from '../../otlp/logs/stored-record.ts';
+import { listMapNames } from '../../otlp/map-entries.ts';
 import { maskCardNumbers } from '../../otlp/redaction/card-numbers.ts';
 import { redactedName } from '../../otlp/redaction/genai-filter.ts';
 import { tagsByField } from '../../otlp/redaction/redactor.ts';
@@ -62,10 +63,16 @@ const isExistenceTest = (condition: ValueCondition): boolean =>
   condition.kind === 'attribute' && condition.test.kind === 'exists';
 
 /** Returns the facts that mean that a value which the condition reads may be stored as a hash. */
-export function listHashFacts(condition: ValueCondition): string[] {
+export function listHashFacts(condition: ValueCondition, mapKeys = listMapKeys(condition)): string[] {
   const keys = getAttributeKeys(condition);
-  return [...listCoveringRuleFacts('hashRule', keys), ...listEffectFacts('hashedPart', keys)];
+  return [...listCoveringRuleFacts('hashRule', keys), ...listEffectFacts('hashedPart', keys && [...keys, ...mapKeys])];
 }
+
+/** The maps that a dotted name reaches into. The stamp has the names of a body's entries, but not those of other maps. */
+const listMapKeys = (condition: ValueCondition): string[] =>
+  condition.kind === 'attribute' && condition.key !== null && getAttributeKeys(condition)?.length === 1
+    ? listMapNames(condition.key)
+    : [];
 
 /** Lists the spans that may have passed the test before redaction. `hashKey` is null if this node has none. */
 export function listUnknownSpans(
@@ -75,7 +82,7 @@ export function listUnknownSpans(
   const keys = getAttributeKeys(condition);
   const unknown: ReturnType<typeof listUnknownSpans> = [
     ...listRemovalTests(condition).map((stamp) => ({ cause: 'removed' as const, stamp })),
-    { cause: 'hashed', stamp: { facts: listEffectFacts('hashedMap', keys) } },
+    { cause: 'hashed', stamp: { facts: listEffectFacts('hashedMap', keys && [...keys, ...listMapKeys(condition)]) } },
   ];
   // No address can be derived from a hashed URL.
   const hasHash = condition.kind === 'to' ? {} : { spans: withTest(condition, hashFormatTest) };
@@ -153,8 +160,16 @@ function listRemovalTests(condition: ValueCondition): StampTest[] {
   if (condition.kind === 'operation')
     return mayReplaceSpanName(promptRules, value) ? [{ facts: [factKinds.prompts] }] : [];
   const keys = getAttributeKeys(condition);
+  const keysAndMaps = keys && [...keys, ...listMapKeys(condition)];
   return [
-    { facts: [...listCoveringRuleFacts('removeRule', keys), ...listEffectFacts('removedPart', keys)] },
+    {
+      facts: [
+        ...new Set([
+          ...listCoveringRuleFacts('removeRule', keysAndMaps),
+          ...listEffectFacts('removedPart', keysAndMaps),
+        ]),
+      ],
+    },
     ...(keys ?? [null])
       .filter((key) => mayRemoveAttribute(promptRules, key, value))
       .map((key) => ({

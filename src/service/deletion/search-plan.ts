@@ -64,11 +64,17 @@ export class DeletionSearchPlan {
 
   /**
    * `rules` is null if this node redacts nothing. `preUpgradeRules` is null if no span from before stamps is stored.
-   * Otherwise, spans without a stamp are assumed to have been redacted by those rules, or by this node's.
+   * Otherwise, spans without a stamp are assumed to have been redacted by those rules, or by this node's. A
+   * caller that has only the key passes an empty `localStamp`.
    */
-  constructor(query: Query, rules: RedactionRules | null, preUpgradeRules: readonly StampRules[] | null = null) {
+  constructor(
+    query: Query,
+    rules: RedactionRules | null,
+    preUpgradeRules: readonly StampRules[] | null = null,
+    localStamp = rules === null ? '' : inferStamp(rules),
+  ) {
     this.#hashKey = rules !== null && rules.hash.length > 0 ? rules.hashKey : null;
-    this.#localStamp = rules === null ? '' : inferStamp(rules);
+    this.#localStamp = localStamp;
     this.#assumedStamps = preUpgradeRules === null ? [] : [this.#localStamp, ...preUpgradeRules.map(inferStamp)];
     this.query = { ...query, traces: this.#planTraceCondition(query.traces, false) };
     this.possibleTraces = this.#planTraceCondition(query.traces, true);
@@ -212,7 +218,7 @@ export class DeletionSearchPlan {
     const value =
       condition.kind === 'text' && condition.speaker === undefined ? condition.text : getExactValue(condition);
     if (value === null || condition.kind === 'operation') return [];
-    if (matchesStamp(this.#localStamp, { facts: listHashFacts(condition) }))
+    if (matchesStamp(this.#localStamp, { facts: listHashFacts(condition, []) }))
       this.#reportGap('hash-key', getConditionName(condition));
     else if (condition.kind === 'attribute' && condition.key !== null && !isHashLike(value))
       this.#plainKeys.add(condition.key);

@@ -49,6 +49,8 @@ export const emptyTimeRange: TimeRange = { min: Infinity, max: -Infinity };
 export interface SpanTimes {
   readonly near: TimeRange;
   readonly far: TimeRange;
+  /** If present, the parts of `far` that have spans, in ascending order (see index/far-runs.ts). Never stored. */
+  readonly farRuns?: readonly TimeRange[];
   /** The time range of log records, which `near` and `far` exclude. Absent or empty if there are none. */
   readonly records?: TimeRange;
 }

@@ -34,6 +34,15 @@ export function computeFingerprintAt(view: DataView, offset: number): Fingerprin
   return ((mix32(high) >>> 16) * 0x1_0000_0000 + mix32(low)) as Fingerprint;
 }
 
+/** Returns the fingerprint of each of the concatenated IDs. */
+export function listFingerprints(traceIds: Uint8Array): Float64Array {
+  const view = toDataView(traceIds);
+  const fingerprints = new Float64Array(traceIds.length / traceIdBytes);
+  for (let trace = 0; trace < fingerprints.length; trace += 1)
+    fingerprints[trace] = computeFingerprintAt(view, traceIdBytes * trace);
+  return fingerprints;
+}
+
 /** The 32-bit finalizer of MurmurHash3. */
 export function mix32(value: number): number {
   let bits = value;

@@ -4,11 +4,12 @@
  *
  * A table of recent span keys names the block that can hold a span's previous copy. An older copy has the same start
  * time and trace, so the trace index is consulted only for the few spans that start within the time range of an older
- * window. Either way, the contents are then compared.
+ * window (see older-windows.ts). Either way, the contents are then compared.
+ *
+ * A span that is no copy, but has the ID key of an earlier one, is marked as a differing copy. Queries confirm that.
  *
  * The search is bounded by a token bucket that every span refills. Spans for which it stops early count as uncertain.
  */
-import { nsPerMsNumber } from '../../common/units.ts';
 import { sortAttributes } from '../../otlp/attribute-order.ts';
 import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
 import { readWriter, withoutWriter } from '../../otlp/provenance.ts';
@@ -17,26 +18,25 @@ import { computeSpanIdentity, sortScopeAttributes } from '../../otlp/trace-merge
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
-import type { SpanTimes } from '../blocks/block-summary.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import type { EntryRange } from '../packs/pack-format.ts';
 import { type KeyedBlock, noKey } from '../segments/span-keys.ts';
 import type { BlockMarks, DuplicateMark } from './duplicate-marks.ts';
-import { type Interval, IntervalTree } from './interval-tree.ts';
+import { type OlderWindow, OlderWindows, type WindowSource } from './older-windows.ts';
 import { RecentSpanKeys } from './recent-span-keys.ts';
 
-export interface DuplicateSource {
-  /** Lists the index windows that have unexpired entries. */
-  readonly listWindows: () => readonly (EntryRange & { readonly times: SpanTimes })[];
+export interface DuplicateSource extends WindowSource {
   /** Resolves with the blocks that may hold a trace, in ascending order, among at least those of `windows`. */
   readonly lookup: (trace: Fingerprint, windows: readonly EntryRange[]) => Promise<readonly LogIndex[]>;
-  /** Returns null if the entry has expired or is not a block. */
-  readonly readKeys: (index: LogIndex) => WaitingJob<KeyedBlock | null | 'unreadable'>;
 }
 
-/** A range of start times, in ns, in an index window whose spans are not all in the table of recent keys. */
-interface OlderRange extends Interval {
-  readonly window: EntryRange;
+/** A span that may have an earlier copy. */
+interface Suspect {
+  readonly position: number;
+  /** The newest block that has its key, or 0. */
+  readonly previous: number;
+  /** Whether a recent span has its ID key. */
+  readonly isIdKnown: boolean;
 }
 
 const matchAny = (): boolean => true;
@@ -45,8 +45,8 @@ const matchAny = (): boolean => true;
 const tokensPerSpan = 4;
 const tokensPerRead = 4;
 const maxTokens = 2 ** 20;
-/** The index stores times in ms, which can be off by one. */
-const timeMarginMs = 2;
+/** Narrowing a window reads its spans in order, and saves lookups later. */
+const tokensPerNarrowedSpan = 1 / 8;
 const maxCachedBlocks = 8;
 const spansPerYield = 256;
 
@@ -55,8 +55,9 @@ export class DuplicateFinder {
   next: LogIndex;
   readonly #source: DuplicateSource;
   readonly #recentKeys: RecentSpanKeys;
-  /** The ranges cover the entries before `before`. */
-  #older: { readonly before: LogIndex; readonly ranges: IntervalTree<OlderRange> } | null = null;
+  readonly #recentIdKeys: RecentSpanKeys;
+  /** The windows whose spans are not all in the table of recent keys. */
+  readonly #older: OlderWindows;
   #tokens = maxTokens;
   /** The earlier blocks and the lookups of the current call of `mark`, which retains no span data afterward. */
   readonly #blocks = new BoundedCache<LogIndex, BlockContents | null | 'unreadable'>(maxCachedBlocks);
@@ -66,6 +67,13 @@ export class DuplicateFinder {
     this.#source = source;
     this.next = first;
     this.#recentKeys = new RecentSpanKeys(first, recentSpanCount);
+    this.#recentIdKeys = new RecentSpanKeys(first, recentSpanCount);
+    this.#older = new OlderWindows(source);
+  }
+
+  /** Call this between two entries if the time ranges of windows have become more precise. */
+  reloadWindows(): void {
+    this.#older.invalidate();
   }
 
   /** Marks the next entry. If it throws, or the entry is unreadable, the finder must be discarded. */
@@ -82,14 +90,15 @@ export class DuplicateFinder {
     let uncertainCount = 0;
     /** Per key: the block that had it before this one. */
     const previousBlocks = new Map<number, number>();
-    for (const [count, { position, previous }] of suspects.entries()) {
+    for (const [count, { position, previous, isIdKnown }] of suspects.entries()) {
       const key = spans.keys[position] as number;
       if (previous !== block) previousBlocks.set(key, previous);
       const search = new CopySearch(contents, position);
       if (previous === block) yield* search.searchBlock(block, contents);
       const isComplete = yield* this.#searchEarlierBlocks(search, block, asIndex(previousBlocks.get(key) ?? 0));
       const { original, originalOfWriter } = search;
-      if (original > 0) marks.push({ key, ordinal: contents.getOrdinal(position), original, originalOfWriter });
+      if (original > 0 || isIdKnown || search.hasSameId)
+        marks.push({ key, ordinal: contents.getOrdinal(position), original, originalOfWriter });
       // Even a marked span is uncertain if its writer may have sent an earlier copy.
       if (!isComplete) uncertainCount += 1;
       if (count % spansPerYield === 0 || original > 0) yield;
@@ -99,37 +108,21 @@ export class DuplicateFinder {
     return { block, marks, uncertainCount };
   }
 
-  /** Returns the spans that may have an earlier copy, each with the newest block that has its key, or 0. */
-  #addKeys(block: LogIndex, { keys, startsNs }: KeyedBlock): { position: number; previous: number }[] {
+  #addKeys(block: LogIndex, { keys, idKeys, startsNs }: KeyedBlock): Suspect[] {
+    this.#recentIdKeys.beginBlock(block, keys.length);
     this.#recentKeys.beginBlock(block, keys.length);
-    const ranges = this.#olderRanges;
+    const older = this.#older;
+    older.cover(this.#recentKeys.first);
     const suspects = [];
     for (let position = 0; position < keys.length; position += 1) {
       const key = keys[position] as number;
       if (key === noKey) continue;
       const previous = this.#recentKeys.add(key, block);
-      if (previous > 0 || ranges.some(startsNs[position] as number, matchAny)) suspects.push({ position, previous });
+      const isIdKnown = this.#recentIdKeys.add(idKeys[position] as number, block) > 0;
+      if (previous > 0 || isIdKnown || older.some(key, startsNs[position] as number, matchAny))
+        suspects.push({ position, previous, isIdKnown });
     }
     return suspects;
-  }
-
-  get #olderRanges(): IntervalTree<OlderRange> {
-    const before = this.#recentKeys.first;
-    if (this.#older?.before === before) return this.#older.ranges;
-    const ranges = this.#source
-      .listWindows()
-      .filter(({ first }) => first < before)
-      .flatMap(({ first, last, times: { near, far } }) =>
-        [near, far]
-          .filter(({ min, max }) => min <= max)
-          .map(({ min, max }) => ({
-            window: { first, last },
-            min: (min - timeMarginMs) * nsPerMsNumber,
-            max: (max + timeMarginMs) * nsPerMsNumber,
-          })),
-      );
-    this.#older = { before, ranges: new IntervalTree(ranges) };
-    return this.#older.ranges;
   }
 
   /** `previous` is the newest earlier block with the span's key, or 0. Returns false if the search was cut short. */
@@ -139,12 +132,14 @@ export class DuplicateFinder {
     if (search.isDone) return true;
     // The table remembers only one block per key, so any other recent block must be found through the index too.
     const firstSearched = previous > 0 ? previous : this.#recentKeys.first;
-    const windows = this.#findOlderWindows(search.startNs);
-    if (windows === null) return false;
+    const olderWindows = this.#findOlderWindows(search);
+    if (olderWindows === null) return false;
+    const windows: EntryRange[] = [...olderWindows];
     if (previous > 0) windows.push({ first: this.#recentKeys.first, last: block });
     if (windows.length === 0) return true;
-    const lookupKey = `${search.fingerprint} ${windows.map(({ first }) => first).join()} ${previous > 0}`;
+    const lookupKey = `${search.fingerprint} ${windows.map(({ first, last }) => `${first}-${last}`).join()}`;
     let blocks = this.#lookups.get(lookupKey);
+    const isNewLookup = blocks === undefined;
     if (blocks === undefined) {
       if (this.#tokens <= 0) return false;
       this.#tokens -= windows.length;
@@ -154,22 +149,25 @@ export class DuplicateFinder {
     for (const index of blocks.toReversed()) {
       if (index >= firstSearched || !windows.some(({ first, last }) => index >= first && index <= last)) continue;
       if (!(yield* this.#searchBlock(search, index))) return false;
-      if (search.isDone) break;
+      if (search.isDone) return true;
     }
+    for (const window of isNewLookup ? olderWindows : [])
+      if (this.#older.countLookup(window) && this.#tokens > 0)
+        this.#tokens -= tokensPerNarrowedSpan * (yield* this.#older.narrow(window));
     return true;
   }
 
   /** Returns null if there are too many ranges to test. */
-  #findOlderWindows(startNs: number): EntryRange[] | null {
-    const windows: EntryRange[] = [];
-    const isCutShort = this.#olderRanges.some(startNs, ({ window }) => {
+  #findOlderWindows({ key, startNs }: CopySearch): OlderWindow[] | null {
+    const windows = new Set<OlderWindow>();
+    const isCutShort = this.#older.some(key, startNs, (window) => {
       if (this.#tokens <= 0) return true;
       // Finding a range is far cheaper than testing a Bloom filter.
       this.#tokens -= 1 / 64;
-      windows.push(window);
+      windows.add(window);
       return false;
     });
-    return isCutShort ? null : windows;
+    return isCutShort ? null : [...windows];
   }
 
   /** Returns false if the block could not be searched. */
@@ -191,6 +189,9 @@ export class DuplicateFinder {
 class CopySearch {
   original = emptyLog.index;
   originalOfWriter = emptyLog.index;
+  /** Whether a searched block other than its own has a span with its ID key. */
+  hasSameId = false;
+  readonly key: number;
   readonly startNs: number;
   readonly fingerprint: Fingerprint;
   readonly #contents: BlockContents;
@@ -199,6 +200,7 @@ class CopySearch {
   constructor(contents: BlockContents, position: number) {
     this.#contents = contents;
     this.#position = position;
+    this.key = contents.spans.keys[position] as number;
     this.startNs = contents.spans.startsNs[position] as number;
     this.fingerprint = contents.spans.fingerprints[position] as Fingerprint;
   }
@@ -209,7 +211,10 @@ class CopySearch {
 
   *searchBlock(index: LogIndex, other: BlockContents): Generator<void, void, void> {
     const firstCopies = yield* other.findFirstCopies(this.#contents, this.#position);
-    if (firstCopies === null) return;
+    if (firstCopies === null) {
+      this.hasSameId ||= other.hasIdKey(this.#contents.spans.idKeys[this.#position] as number);
+      return;
+    }
     const end = other === this.#contents ? this.#position : Infinity;
     const [firstCopy = end] = firstCopies.values();
     if (this.original === 0 && firstCopy < end) this.original = index;
@@ -225,6 +230,7 @@ type FirstCopies = Map<string | null, number>;
 class BlockContents {
   readonly spans: KeyedBlock;
   #positionsByKey: Map<number, number[]> | null = null;
+  #idKeys: ReadonlySet<number> | null = null;
   readonly #ordinals: number[] = [];
   readonly #identities: string[] = [];
   /** By key and identity. Hashing keeps the cost linear when many different spans have the same key. */
@@ -244,6 +250,10 @@ class BlockContents {
       }
     }
     return this.#positionsByKey.get(key) ?? [];
+  }
+
+  hasIdKey(idKey: number): boolean {
+    return (this.#idKeys ??= new Set(this.spans.idKeys)).has(idKey);
   }
 
   getOrdinal(position: number): number {

@@ -17,9 +17,17 @@ export interface DuplicateMark {
   readonly originalOfWriter: LogIndex;
 }
 
+/**
+ * A mark without an original hides nothing. Its span has the IDs and the start time of an earlier one, but probably
+ * other contents. Version 1.0.0 ignores such marks, and does not write them.
+ */
+export const isDifferingCopy = ({ original }: DuplicateMark): boolean => original === 0;
+
 export interface DuplicateCounts {
   readonly block: LogIndex;
+  /** The number of marks that have an original, and of those that have none. */
   readonly markCount: number;
+  readonly differingCount: number;
   /** The number of spans whose search for copies was cut short. Infinity if the block could not be read. */
   readonly uncertainCount: number;
 }
@@ -27,6 +35,19 @@ export interface DuplicateCounts {
 export interface BlockMarks extends Pick<DuplicateCounts, 'block' | 'uncertainCount'> {
   readonly marks: readonly DuplicateMark[];
 }
+
+/**
+ * Version 1.0.0 cut its search short whenever wrong clocks widened the time ranges of windows. Later records that have
+ * uncertain spans start with this empty block, which that version ignores.
+ */
+const finalSearchMarker: BlockMarks = { block: asIndex(0), uncertainCount: 0, marks: [] };
+
+const hasUncertainSpans = (blocks: readonly BlockMarks[]): boolean =>
+  blocks.some(({ uncertainCount }) => uncertainCount > 0);
+
+/** Whether stored marks leave spans uncertain that a new search may resolve. */
+export const areMarksOutdated = (blocks: readonly BlockMarks[]): boolean =>
+  hasUncertainSpans(blocks) && blocks[0]?.block !== finalSearchMarker.block;
 
 /** The duplicates in an index window. The object outlives the window's flush, and its replacement by a purge. */
 export class WindowDuplicates {
@@ -55,7 +76,8 @@ export class WindowDuplicates {
     const { block, marks, uncertainCount } = blockMarks;
     this.markedThrough = block;
     if (marks.length === 0 && uncertainCount === 0) return;
-    this.counts.push({ block, markCount: marks.length, uncertainCount });
+    const differingCount = marks.filter(isDifferingCopy).length;
+    this.counts.push({ block, markCount: marks.length - differingCount, differingCount, uncertainCount });
     this.unwrittenMarks?.push(blockMarks);
   }
 
@@ -74,7 +96,8 @@ export class WindowDuplicates {
  *
  *   block count | per block: log index, uncertain count, mark count | per mark: key, ordinal, distances to its originals
  */
-export function encodeDuplicateMarks(blocks: readonly BlockMarks[]): Uint8Array {
+export function encodeDuplicateMarks(markedBlocks: readonly BlockMarks[]): Uint8Array {
+  const blocks = hasUncertainSpans(markedBlocks) ? [finalSearchMarker, ...markedBlocks] : markedBlocks;
   const writer = new ByteWriter();
   writer.writeVarint(blocks.length);
   for (const { block, uncertainCount, marks } of blocks) {

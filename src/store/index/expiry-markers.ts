@@ -46,6 +46,10 @@ export class ExpiryMarkers {
     return markers;
   }
 
+  get isEmpty(): boolean {
+    return this.#postingsByBucket.size === 0;
+  }
+
   getEncodedBucket(bucket: number): Uint8Array {
     return this.#postingsByBucket.get(bucket) ?? new Uint8Array(0);
   }
@@ -182,19 +186,21 @@ export async function exportMarkers(
 
 const keepEnds = (blocks: readonly LogIndex[]): LogIndex[] => blocks.toSpliced(1, blocks.length - 2);
 
-/** Returns those of `traces` that any of the windows lists. */
-async function findListedTraces(
+/** Returns those of `traces` that any of the windows lists, in an entry up to `through`. */
+export async function findListedTraces(
   store: IndexStore,
   traces: readonly Fingerprint[],
   { stored, inMemory }: Pick<WindowList, 'stored' | 'inMemory'>,
+  through = Infinity,
 ): Promise<Set<Fingerprint>> {
   const wanted = new Set(traces);
-  const listed = new Set(traces.filter((trace) => inMemory.some((window) => window.find(trace).length > 0)));
+  const isListed = ([first]: readonly LogIndex[]): boolean => first !== undefined && first <= through;
+  const listed = new Set(traces.filter((trace) => inMemory.some((window) => isListed(window.find(trace)))));
   const tracesByBucket = Map.groupBy(traces, getPostingBucket);
   const mayMatch = ({ window, bucket }: BucketRecord): boolean =>
     tracesByBucket.get(bucket)?.some((trace) => window.mayContain(trace)) === true;
-  const visit = ({ fingerprint }: Posting): void => {
-    if (wanted.has(fingerprint)) listed.add(fingerprint);
+  const visit = ({ fingerprint, indices }: Posting): void => {
+    if (wanted.has(fingerprint) && isListed(indices)) listed.add(fingerprint);
   };
   await visitPostings(store, listRecords(stored, [...tracesByBucket.keys()]), visit, mayMatch);
   return listed;

@@ -7,6 +7,9 @@
  * - every lookup that started while the window existed has finished its reads.
  */
 import { limits } from '../../common/limits.ts';
+import { type Logger, silentLogger } from '../../common/logger.ts';
+import { BackgroundJob } from '../../platform/background-job.ts';
+import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { successorKey } from '../record.ts';
@@ -21,24 +24,35 @@ export interface GcRequest {
 }
 
 /** The collection in progress. */
-interface GcJob extends GcRequest {
-  isStopped: boolean;
+interface Collection extends GcRequest {
+  isCanceled: boolean;
+}
+
+export interface IndexGcOptions {
+  readonly clock: Clock;
+  readonly executor: Executor;
+  readonly logger?: Logger;
 }
 
 export class IndexGarbageCollector {
+  readonly job: BackgroundJob;
   readonly #executor: Executor;
-  /** Called when a collection fails. No further collection starts until `stop` has been called. */
-  readonly #onFailure: (error: unknown) => void;
   /** All windows below this one are deleted. */
   #firstUncollectedWindow = 0;
-  #job: GcJob | null = null;
+  #collection: Collection | null = null;
   /** The request to run after the current one. */
   #queuedRequest: GcRequest | null = null;
-  #activeRun: Promise<void> = Promise.resolve();
 
-  constructor(executor: Executor, onFailure: (error: unknown) => void) {
+  /** After `onError`, no further collection starts until `cancel` has been called. */
+  constructor({ clock, executor, logger = silentLogger }: IndexGcOptions, onError: (error: Error) => void) {
     this.#executor = executor;
-    this.#onFailure = onFailure;
+    this.job = new BackgroundJob({
+      name: 'index-gc',
+      clock,
+      logger,
+      failureMessage: 'failed to delete expired index windows; will retry',
+      onError,
+    });
   }
 
   /** Whether all windows below `firstWindow` are deleted from the store. */
@@ -49,59 +63,56 @@ export class IndexGarbageCollector {
   /** Starts a collection, or queues it behind the one in progress. */
   start(request: GcRequest): void {
     if (request.firstWindow <= this.#firstUncollectedWindow) return;
-    if (this.#job !== null) {
+    if (this.#collection !== null) {
       this.#queuedRequest = request;
       return;
     }
-    const job = { ...request, isStopped: false };
-    this.#job = job;
-    void request.readsDrained.then(() => {
-      if (!job.isStopped) this.#activeRun = this.#run(job);
+    const collection = { ...request, isCanceled: false };
+    this.#collection = collection;
+    void request.readsDrained.then(async () => {
+      // The previous run may still be ending.
+      if (this.job.isRunning) await this.job.idle();
+      if (!collection.isCanceled) await this.job.run(() => this.#run(collection));
     });
   }
 
-  async #run(job: GcJob): Promise<void> {
-    try {
-      await this.#collect(job);
-    } catch (error) {
-      this.#onFailure(error);
-      return;
-    }
-    if (job.isStopped) return;
-    this.#firstUncollectedWindow = job.firstWindow;
-    this.#job = null;
+  async #run(collection: Collection): Promise<void> {
+    await this.#collect(collection);
+    if (collection.isCanceled) return;
+    this.#firstUncollectedWindow = collection.firstWindow;
+    this.#collection = null;
     const nextRequest = this.#queuedRequest;
     this.#queuedRequest = null;
     if (nextRequest !== null) this.start(nextRequest);
   }
 
   /** Resolves when the collector no longer uses the store. The next request may be for a different store. */
-  async stop(): Promise<void> {
-    if (this.#job !== null) this.#job.isStopped = true;
-    this.#job = null;
+  async cancel(): Promise<void> {
+    if (this.#collection !== null) this.#collection.isCanceled = true;
+    this.#collection = null;
     this.#queuedRequest = null;
     this.#firstUncollectedWindow = 0;
-    await this.#activeRun;
+    await this.job.idle();
   }
 
-  async #collect(job: GcJob): Promise<void> {
-    const { store, firstWindow } = job;
-    for (let startKey = firstKey; !job.isStopped;) {
+  async #collect(collection: Collection): Promise<void> {
+    const { store, firstWindow } = collection;
+    for (let startKey = firstKey; !collection.isCanceled;) {
       const [key] = await store.keys({ gte: startKey, lt: windowKey(firstWindow), limit: 1 });
       if (key === undefined) return;
       const endKey = windowKey(Math.min(firstWindow, parseWindowNumber(key) + limits.indexGcWindowsMax));
-      await this.#deleteRange(job, key, endKey);
-      if (!job.isStopped) await store.compact({ gte: key, lt: endKey });
+      await this.#deleteRange(collection, key, endKey);
+      if (!collection.isCanceled) await store.compact({ gte: key, lt: endKey });
       startKey = endKey;
     }
   }
 
-  async #deleteRange(job: GcJob, rangeStart: Uint8Array, endKey: Uint8Array): Promise<void> {
-    for (let startKey = rangeStart; !job.isStopped;) {
-      const keys = await job.store.keys({ gte: startKey, lt: endKey, limit: limits.indexGcKeysMax });
+  async #deleteRange(collection: Collection, rangeStart: Uint8Array, endKey: Uint8Array): Promise<void> {
+    for (let startKey = rangeStart; !collection.isCanceled;) {
+      const keys = await collection.store.keys({ gte: startKey, lt: endKey, limit: limits.indexGcKeysMax });
       const lastKey = keys.at(-1);
       if (lastKey === undefined) return;
-      await job.store.batch(
+      await collection.store.batch(
         keys.map((key) => ({ type: 'del', key })),
         { sync: false },
       );

@@ -14,7 +14,7 @@ import {
   timesKey,
   windowKey,
 } from './index-records.ts';
-import { type BlockMarks, decodeDuplicateMarks, WindowDuplicates } from './duplicate-marks.ts';
+import { areMarksOutdated, type BlockMarks, decodeDuplicateMarks, WindowDuplicates } from './duplicate-marks.ts';
 import { decodeReroutedSpans, type ReroutedSpans } from './rerouted-spans.ts';
 import { getLastWindowInGroup } from './trace-signatures.ts';
 import type { IndexStore } from './index-store.ts';
@@ -36,10 +36,11 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
       if (record === undefined) throw new CorruptionError(`index window ${windowNumber}`, 'record is missing');
       const window = StoredWindow.decode(windowNumber, record, records[count + offset], records[2 * count + offset]);
       if (hasReroutedSpans(record)) window.reroutedSpans = await loadReroutedSpans(store, windowNumber);
-      // The marks are written later than the window, and are computed again if they are missing.
+      // The marks are written later than the window, and are computed again if they are missing or outdated.
       const marksRecord = records[3 * count + offset];
-      if (marksRecord !== undefined)
-        window.duplicates = WindowDuplicates.fromStored(window.last, decodeMarksRecord(windowNumber, marksRecord));
+      const marks = marksRecord && decodeMarksRecord(windowNumber, marksRecord);
+      if (marks !== undefined && !areMarksOutdated(marks))
+        window.duplicates = WindowDuplicates.fromStored(window.last, marks);
       const groupEnd = getLastWindowInGroup(windowNumber);
       if (groupEnd !== signatureGroup.last)
         signatureGroup = { last: groupEnd, hasSignatures: await store.has(signaturesKey(groupEnd, 0)) };

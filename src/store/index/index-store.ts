@@ -7,20 +7,18 @@
  */
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
-import type { Executor } from '../../platform/executor.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
 import { successorKey } from '../record.ts';
 import { CorruptionError } from '../storage-errors.ts';
-import { IndexGarbageCollector } from './index-gc.ts';
+import { IndexGarbageCollector, type IndexGcOptions } from './index-gc.ts';
 import { SummaryReader } from './summary-reader.ts';
 import { SignatureReader } from './trace-signatures.ts';
 
-export interface IndexStoreOptions {
+export interface IndexStoreOptions extends IndexGcOptions {
   /** Opens the index's store. Called again after a failed write. */
   readonly openStore: () => Promise<KeyValueStore>;
   /** Deletes the closed store and all its data. */
   readonly destroyStore: () => Promise<void>;
-  readonly executor: Executor;
   readonly codec: Codec;
 }
 
@@ -45,7 +43,7 @@ export class IndexStore {
     this.#options = options;
     this.#kvStore = Promise.resolve(kvStore);
     this.#summaryReader = this.#createSummaryReader();
-    this.gc = new IndexGarbageCollector(options.executor, (error) => {
+    this.gc = new IndexGarbageCollector(options, (error) => {
       this.hasWriteFailed = true;
       if (error instanceof DiskError && error.code === 'damaged') this.gcError = toCorruptionError(error);
     });
@@ -137,7 +135,7 @@ export class IndexStore {
   /** Safe to call even if the store failed to open. */
   async close(): Promise<void> {
     const store = this.#kvStore;
-    await this.gc.stop();
+    await this.gc.cancel();
     await store.then((openedStore) => openedStore.close()).catch(() => undefined);
   }
 

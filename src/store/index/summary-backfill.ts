@@ -8,9 +8,9 @@
  * - Blocks from version 0.3 have no rollups. Until their window is backfilled, statistics omit their spans and report
  *   the time from which they are complete.
  */
-import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
+import { BackgroundJob } from '../../platform/background-job.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
@@ -33,11 +33,10 @@ export interface SummaryBackfillOptions {
 }
 
 export class SummaryBackfill {
+  readonly job: BackgroundJob;
   readonly #options: SummaryBackfillOptions;
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
-  #activeRun: Promise<void> | null = null;
-  #isStopped = false;
   /**
    * The most recent flush after which there was no work. Only a flush or a purge creates work for windows on disk, so
    * remembering it avoids rescanning thousands of windows.
@@ -46,17 +45,25 @@ export class SummaryBackfill {
 
   constructor(options: SummaryBackfillOptions) {
     this.#options = options;
+    this.job = new BackgroundJob({
+      name: 'summary-backfill',
+      clock: options.platform.clock,
+      logger: options.logger,
+      failureMessage:
+        'failed to backfill search summaries; search results are unaffected and the backfill will be retried',
+      cooldownMs: limits.summaryRetryMs,
+      onError: () => this.requestScan(),
+      onStop: () => this.#sleeper.wake(),
+    });
     this.#sleeper = new Sleeper(options.platform.clock);
   }
 
   /** Starts the backfill if there is work. Safe to call at any time. */
   wake(): void {
     const { index } = this.#options;
-    if (this.#isStopped || this.#activeRun !== null) return;
+    if (this.job.isStopped || this.job.isRunning) return;
     if (index.flushed === this.#lastIdleFlush && index.updater.nextBlockWithoutRollups === null) return;
-    this.#activeRun = this.#run().finally(() => {
-      this.#activeRun = null;
-    });
+    this.job.poll(() => this.#run());
   }
 
   /** Makes the next `wake` check the windows on disk, even if there has been no flush. */
@@ -65,8 +72,8 @@ export class SummaryBackfill {
   }
 
   async #run(): Promise<void> {
-    const { index, logger } = this.#options;
-    while (!this.#isStopped) {
+    const { index } = this.#options;
+    while (!this.job.isStopped) {
       const block = index.updater.nextBlockWithoutRollups;
       const window = index.updater.nextUnsummarizedWindow;
       const hour = index.updater.nextHourToRollUp;
@@ -75,20 +82,11 @@ export class SummaryBackfill {
         this.#lastIdleFlush = index.flushed;
         return;
       }
-      try {
-        if (block !== null) await this.#backfillBlock(block);
-        else if (window !== null) await this.#summarizeWindow(window);
-        else if (hour !== null) await index.updater.rollUpHour(hour);
-        else if (signatureGroup !== null) await index.updater.writeSignatures(signatureGroup);
-      } catch (error) {
-        if (this.#isStopped) return;
-        // For example, an entry expired during the read, or the disk is full.
-        logger.info(
-          { error: toError(error).message },
-          'failed to backfill search summaries; search results are unaffected and the backfill will be retried',
-        );
-        await this.#sleeper.sleep(limits.summaryRetryMs);
-      }
+      if (block !== null) await this.#backfillBlock(block);
+      else if (window !== null) await this.#summarizeWindow(window);
+      else if (hour !== null) await index.updater.rollUpHour(hour);
+      else if (signatureGroup !== null) await index.updater.writeSignatures(signatureGroup);
+      this.job.recordSuccess();
     }
   }
 
@@ -107,7 +105,7 @@ export class SummaryBackfill {
     const summary = new WindowSummary();
     const accumulator = new RollupAccumulator();
     for (let entryIndex = window.first; entryIndex <= window.last; entryIndex = asIndex(entryIndex + 1)) {
-      if (this.#isStopped) return;
+      if (this.job.isStopped) return;
       if (entryIndex <= getBaseIndex()) continue;
       const [entry] = await entries.readRange(entryIndex, entryIndex, 1);
       if (entry?.kind !== 'block') continue;
@@ -117,15 +115,5 @@ export class SummaryBackfill {
       await this.#sleeper.sleep(limits.summaryPauseMs);
     }
     await index.updater.addSummary(window, summary, accumulator.snapshot()());
-  }
-
-  stop(): void {
-    this.#isStopped = true;
-    this.#sleeper.wake();
-  }
-
-  /** Resolves when all background work has finished. Call it after `stop`. */
-  async waitUntilIdle(): Promise<void> {
-    await this.#activeRun;
   }
 }

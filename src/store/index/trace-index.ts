@@ -13,13 +13,13 @@
  *   D3).
  */
 import { limits } from '../../common/limits.ts';
-import type { Clock } from '../../platform/clock.ts';
+import type { BackgroundJob } from '../../platform/background-job.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
-import { emptyLog, type EntryHash, type LogMetadata, type LogIndex } from '../../raft/types.ts';
+import { asIndex, emptyLog, type EntryHash, type LogMetadata, type LogIndex } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { ExpiryMarkerJoin, ExpiryMarkers, exportMarkers } from './expiry-markers.ts';
+import { ExpiryMarkerJoin, ExpiryMarkers, exportMarkers, findListedTraces } from './expiry-markers.ts';
 import {
   bucketKey,
   decodeFlushRecord,
@@ -37,6 +37,7 @@ import {
 } from './index-records.ts';
 import { groupClosedHours, getHourlyRollupRef } from './hourly-rollups.ts';
 import { encodeDuplicateMarks } from './duplicate-marks.ts';
+import { withFarRuns } from './far-runs.ts';
 import { encodeReroutedSpans } from './rerouted-spans.ts';
 import { IndexWindow } from './index-window.ts';
 import type { IndexedBlock } from '../blocks/indexed-block.ts';
@@ -61,8 +62,10 @@ import { type IndexRecord, readWindowBatch, type WindowBatch, type WindowCursor 
 import { WindowList, type WindowInfo } from './window-list.ts';
 import { WindowUpdater } from './window-updater.ts';
 
+/** The number of posting records that can be read in the time of one lookup. */
+const bucketsPerLookup = 8;
+
 export interface TraceIndexOptions extends IndexStoreOptions {
-  readonly clock: Clock;
   readonly clusterId: string;
   readonly incarnation: string;
   /**
@@ -77,6 +80,8 @@ export interface TraceIndexOptions extends IndexStoreOptions {
   readonly windowTraces?: number;
   readonly windowMs?: number;
   readonly windowBytes?: number;
+  /** Replaces `windowMs` and `windowBytes` if they can change. */
+  readonly getWindowBounds?: () => { readonly windowMs: number; readonly windowBytes: number };
   /** `maybeFlush` flushes at this many unflushed entries, after this much time, or at this many full windows. */
   readonly flushEntries?: number;
   readonly flushMs?: number;
@@ -100,7 +105,7 @@ const unbatchedWindows = 48;
 export class TraceIndex {
   readonly scanner: IndexScanner;
   readonly updater: WindowUpdater;
-  readonly #options: Required<TraceIndexOptions>;
+  readonly #options: Required<Omit<TraceIndexOptions, 'logger'>>;
   readonly #store: IndexStore;
   readonly #windows = new WindowList();
   /** Keyed by guard, because the cached windows read through it. */
@@ -127,6 +132,7 @@ export class TraceIndex {
       windowTraces: limits.indexWindowTraces,
       windowMs: Infinity,
       windowBytes: Infinity,
+      getWindowBounds: () => this.#options,
       flushEntries: limits.indexFlushEntries,
       flushMs: limits.indexFlushMs,
       flushWindows: limits.indexFlushWindows,
@@ -202,6 +208,9 @@ export class TraceIndex {
   get corruption(): string | null {
     return this.#store.corruption;
   }
+  get gcJob(): BackgroundJob {
+    return this.#store.gc.job;
+  }
   /** The last applied entry. */
   get applied(): LogIndex {
     return this.#windows.open.last;
@@ -264,7 +273,8 @@ export class TraceIndex {
   /** Adds the entry after `applied`. */
   apply(index: LogIndex, hash: EntryHash, block: IndexedBlock, stats: EntryStats): void {
     this.#store.assertIntact();
-    const { windowTraces, windowMs, windowBytes } = this.#options;
+    const { windowTraces, getWindowBounds } = this.#options;
+    const { windowMs, windowBytes } = getWindowBounds();
     if (this.#windows.open.entryCount > 0 && stats.timeMs - this.#windows.open.firstTimeMs > windowMs)
       this.#windows.closeOpenWindow();
     this.#windows.open.add(index, hash, block, stats);
@@ -370,6 +380,25 @@ export class TraceIndex {
   async lookupWithDropped(fingerprint: Fingerprint, limiter: Limiter): Promise<LogIndex[]> {
     const droppedBlocks = this.#expiryMarkers.find(fingerprint);
     return [...droppedBlocks, ...(await this.lookup(fingerprint, limiter))];
+  }
+
+  /** Returns those of the traces that have a block at or below `base`. It is fastest if they share a posting bucket. */
+  findExpired(traces: readonly Fingerprint[], base: LogIndex, limiter: Limiter): Promise<Set<Fingerprint>> {
+    return this.#store.protect(async () => {
+      const ranges = [{ first: asIndex(1), last: base }];
+      const stored = this.#windows.findStored(ranges);
+      const inMemory = this.#windows.inMemory.filter(({ first }) => first <= base);
+      const isScanCheaper = stored.length <= traces.length * bucketsPerLookup;
+      const expired = await limiter(() =>
+        findListedTraces(this.#store, isScanCheaper ? traces : [], { stored, inMemory }, base),
+      );
+      for (const trace of isScanCheaper ? [] : traces)
+        if ((await this.#lookup(trace, limiter, ranges)).some((index) => index <= base)) expired.add(trace);
+      // The markers come last, because they replace the windows that were dropped in the meantime.
+      for (const bucket of new Set(traces.map(getPostingBucket)))
+        for (const { fingerprint } of this.#expiryMarkers.readBucket(bucket)) expired.add(fingerprint);
+      return expired.intersection(new Set(traces));
+    });
   }
 
   async #lookup(fingerprint: Fingerprint, limiter: Limiter, ranges?: readonly EntryRange[]): Promise<LogIndex[]> {
@@ -500,13 +529,14 @@ export class TraceIndex {
         markedWindows.push(storedWindow);
         operations.push(createPutRecord(duplicatesKey(number), encodeDuplicateMarks(duplicates.unwrittenMarks ?? [])));
       }
-      if (storedWindow.hasRollups)
-        operations.push(createRollupsRecord(number, window.snapshotRollups()(), this.#options.codec));
+      const rollups = storedWindow.hasRollups ? window.snapshotRollups()() : null;
+      if (rollups !== null) operations.push(createRollupsRecord(number, rollups, this.#options.codec));
       addPut(windowKey(number), storedWindow.encode());
       for (const { bucket, postings } of encoded.buckets)
         operations.push(createPutRecord(bucketKey(number, bucket), postings));
       if (!window.summary.isComplete) continue;
-      storedWindow.times = window.summary.times;
+      const { times } = window.summary;
+      storedWindow.times = rollups === null ? times : withFarRuns(times, rollups.columns.minute);
       operations.push(...createSummaryRecords(number, window.summary, this.#options.codec));
     }
     const key = flushKey(firstWindow + this.#windows.stored.length + storedWindows.length - 1);

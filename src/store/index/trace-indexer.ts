@@ -11,6 +11,7 @@
 import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
+import type { BackgroundJob } from '../../platform/background-job.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { Sleeper } from '../../platform/timers.ts';
@@ -22,6 +23,7 @@ import { CorruptEntryError, CorruptionError } from '../storage-errors.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import { getEntryStats } from '../log/entry.ts';
 import { type LogMetadataTracker, toStoredMetadata } from '../log/log-metadata.ts';
+import type { TimeRange } from '../blocks/block-summary.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { readIndexedBlock } from '../blocks/indexed-block.ts';
 import { PartialRollupCache } from './partial-rollups.ts';
@@ -41,7 +43,13 @@ export const indexStoreName = 'index';
 export interface TraceIndexerOptions extends Partial<
   Pick<
     TraceIndexOptions,
-    'flushEntries' | 'flushWindows' | 'windowMs' | 'windowBytes' | 'expiredWindows' | 'maxFilterBytes'
+    | 'flushEntries'
+    | 'flushWindows'
+    | 'windowMs'
+    | 'windowBytes'
+    | 'getWindowBounds'
+    | 'expiredWindows'
+    | 'maxFilterBytes'
   >
 > {
   readonly platform: Platform;
@@ -250,6 +258,11 @@ export class TraceIndexer {
     return this.#runGuarded(() => this.#traceIndex.lookupWithDropped(fingerprint, limiter));
   }
 
+  /** Returns those of the traces that have a block at or below `base`. Rejects with `not-ready` during a rebuild. */
+  findExpired(traces: readonly Fingerprint[], base: LogIndex, limiter: Limiter): Promise<Set<Fingerprint>> {
+    return this.#runGuarded(() => this.#traceIndex.findExpired(traces, base, limiter));
+  }
+
   /** Scans all windows for entries with a matching fingerprint. Rejects with `not-ready` during a rebuild. */
   findBlocks(predicate: (fingerprint: Fingerprint) => boolean): Promise<LogIndex[]> {
     const abortablePredicate = (fingerprint: Fingerprint): boolean => {
@@ -289,6 +302,11 @@ export class TraceIndexer {
   #createReadGuard(): ReadGuard {
     const resetCount = this.#resetCount;
     return (read) => this.#runGuarded(read, resetCount);
+  }
+
+  /** See `WindowUpdater.splitFarRanges`. Rejects with `not-ready` during a rebuild. */
+  splitFarRanges(range: TimeRange): Promise<boolean> {
+    return this.#runGuarded(() => this.#traceIndex.updater.splitFarRanges(range));
   }
 
   /** Writes the duplicate marks that have become final. Rejects if the write fails, but no data is lost. */
@@ -500,17 +518,22 @@ export class TraceIndexer {
     }
   }
 
+  /** The indexer polls and stops these itself. */
+  get jobs(): readonly BackgroundJob[] {
+    return [this.#backfill.job, this.#traceIndex.gcJob];
+  }
+
   /** Aborts any rebuild or backfill in progress. */
   stop(): void {
     this.#isStopped = true;
-    this.#backfill.stop();
+    this.#backfill.job.stop();
     this.#sleeper.wake();
   }
 
   async close(): Promise<void> {
     this.stop();
     await this.#activeRebuild;
-    await this.#backfill.waitUntilIdle();
+    await this.#backfill.job.idle();
     try {
       await this.#traceIndex.close({ shouldFlush: this.#canFlush });
     } catch (error) {

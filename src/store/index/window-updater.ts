@@ -29,6 +29,8 @@ import {
   findHourWindows,
 } from './hourly-rollups.ts';
 import { encodeDuplicateMarks } from './duplicate-marks.ts';
+import { needsFarRuns, withFarRuns } from './far-runs.ts';
+import type { SpanTimes, TimeRange } from '../blocks/block-summary.ts';
 import type { IndexWindow } from './index-window.ts';
 import { filterShardCount } from '../blocks/value-filter.ts';
 import { createPutRecord, createRollupsRecord, createSummaryRecords } from './searchable-window.ts';
@@ -43,6 +45,7 @@ import type { IndexStore } from './index-store.ts';
 import type { WindowList, WindowInfo } from './window-list.ts';
 
 const bucketsPerRead = 32;
+const farRangesPerBatch = 64;
 
 export interface WindowUpdaterOptions {
   readonly codec: Codec;
@@ -113,7 +116,7 @@ export class WindowUpdater {
         ...(timesRecord === undefined ? [] : [timesRecord, deleteLegacyTimes]),
       ]);
       window.hasRollups = true;
-      window.times ??= summary.times;
+      window.times ??= withFarRuns(summary.times, rollups.columns.minute);
     };
     await this.#store.protect(() => this.#withReplacementLock(writeRecords));
   }
@@ -130,6 +133,25 @@ export class WindowUpdater {
         await this.#store.writeUnsynced(store, [record]);
         duplicates.unwrittenMarks = null;
       });
+  }
+
+  /**
+   * Splits a batch of the far ranges that were loaded from disk and overlap `range`, newest first. Resolves with false if
+   * there was none.
+   */
+  async splitFarRanges({ min, max }: TimeRange): Promise<boolean> {
+    const isDue = ({ times, hasRollups }: StoredWindow): boolean =>
+      hasRollups && times !== null && needsFarRuns(times) && times.far.min <= max && times.far.max >= min;
+    let hasSplit = false;
+    for (const window of this.#windows.stored.filter(isDue).slice(-farRangesPerBatch).toReversed()) {
+      const rollups = await this.#store.protect(async () =>
+        this.#windows.isCurrent(window) ? this.#store.summaryReader.readRollups(window, unlimited) : null,
+      );
+      if (rollups === null || !this.#windows.isCurrent(window)) continue;
+      window.times = withFarRuns(window.times as SpanTimes, rollups.columns.minute);
+      hasSplit = true;
+    }
+    return hasSplit;
   }
 
   /** The windows of the newest closed hour that has no hourly rollup and is not being purged, or null. */
@@ -200,7 +222,8 @@ export class WindowUpdater {
     const encoded = await executor.run(rebuiltWindow.encode());
     const replacement = StoredWindow.from(number, rebuiltWindow, encoded);
     replacement.hasRollups = true;
-    replacement.times = summary.times;
+    const rollups = rebuiltWindow.snapshotRollups()();
+    replacement.times = withFarRuns(summary.times, rollups.columns.minute);
     replacement.reroutedSpans = window.reroutedSpans;
     replacement.duplicates = window.duplicates;
     // Overwrites the old Bloom filter shards in case the new window has none. Records must not be empty.
@@ -219,7 +242,7 @@ export class WindowUpdater {
         createPutRecord(filterKey(number, shard), placeholderShard),
       ),
       ...createSummaryRecords(number, summary, codec),
-      createRollupsRecord(number, rebuiltWindow.snapshotRollups()(), codec),
+      createRollupsRecord(number, rollups, codec),
       { type: 'del' as const, key: legacyTimesKey(number) },
     ];
     if (window.hasSignatures) replacement.dropBloomFilter();

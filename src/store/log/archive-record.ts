@@ -126,9 +126,13 @@ export interface ArchiveSettings {
 
 export const hasTenantRules = ({ keep }: ArchiveSettings): boolean => keep.some(({ tenant }) => tenant !== undefined);
 
+export const keepRules = list(
+  shape({ service: string, days: wholeNumber, tenant: optional(string) } satisfies ReadersOf<KeepRule>),
+);
+
 const settings = shape({
   everyMs: wholeNumber,
-  keep: list(shape({ service: string, days: wholeNumber, tenant: optional(string) } satisfies ReadersOf<KeepRule>)),
+  keep: keepRules,
   traceWindowMs: optional(wholeNumber),
   proofs: optional(boolean),
   hasTenants: optional(boolean),

@@ -149,3 +149,10 @@ export function addMissingDeletions(existingList: DeletionList, parts: readonly 
   );
   return mergeDeletionLists([existingList, { ...existingList, parts: missingDeletions.flat() }]) ?? existingList;
 }
+
+/** Returns the number up to which all deletions in `parts` are among `includedParts`, which may be numbered differently. */
+export function findLastIncludedDeletion(parts: readonly ListedPart[], includedParts: readonly ListedPart[]): number {
+  const includedKeys = new Set(includedParts.map(getPartKey));
+  const firstMissing = parts.find((part) => !includedKeys.has(getPartKey(part)));
+  return firstMissing === undefined ? (parts.at(-1)?.deletion ?? 0) : firstMissing.deletion - 1;
+}

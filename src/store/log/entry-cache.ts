@@ -6,6 +6,7 @@
  *
  * Entries above `writtenIndex` are never evicted, because the cache has the only readable copy.
  */
+import { limits } from '../../common/limits.ts';
 import type { Entry, LogIndex } from '../../raft/types.ts';
 import { getEntryBytes } from './entry.ts';
 import { invariant } from '../../raft/invariant.ts';
@@ -52,12 +53,13 @@ export class EntryCache {
   }
 
   /**
-   * Evicts the expired entries, up to `baseIndex`, and then the oldest entries until the cache is within its limit.
+   * Evicts the expired entries, up to `baseIndex`, and then the oldest entries until the cache is within its limits.
    * Evicts nothing above `writtenIndex`.
    */
   evict(baseIndex: LogIndex, writtenIndex: LogIndex): void {
     while (this.#firstIndex <= writtenIndex && this.#entries.size > 0) {
-      if (this.#firstIndex > baseIndex && this.#totalBytes <= this.#maxBytes) return;
+      const isWithinLimits = this.#totalBytes <= this.#maxBytes && this.#entries.size <= limits.entryCacheEntriesMax;
+      if (this.#firstIndex > baseIndex && isWithinLimits) return;
       this.#drop(this.#firstIndex);
       this.#firstIndex += 1;
     }

@@ -13,6 +13,7 @@ import {
   type LogIndex,
   type LocalPosition,
 } from '../../raft/types.ts';
+import { isBackupListEntry } from '../../raft/format-level.ts';
 import { type LocalBlockId, readLocalBlockId } from '../blocks/block-format.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { getUint64, setUint64, toDataView } from '../record.ts';
@@ -33,6 +34,7 @@ import { toArchiveState } from './archive-record.ts';
 import { toTombstoneState } from './tombstone-record.ts';
 import { policyState, toPolicyState } from './policy-record.ts';
 import { alertSnapshot, toAlertSnapshot } from './alert-record.ts';
+import { backupList, toBackupList } from './backup-record.ts';
 
 const archiveState: Reader<ArchiveState> = shape({
   epoch: string,
@@ -52,6 +54,7 @@ export const storedMetadata: Reader<LogMetadata> = shape({
   erased: optional(shape({ newest: storedEntryRef } satisfies ReadersOf<TombstoneState>)),
   policy: optional(policyState),
   alerts: optional(alertSnapshot),
+  backups: optional(backupList),
 } satisfies ReadersOf<LogMetadata>);
 
 type LocalBlockLocation = LogMetadata['early'][string];
@@ -86,6 +89,7 @@ function readEntryMetadata(entry: Entry): LogMetadata | undefined {
   if (kind === 'erase') return { ...emptyMetadata, erased: toTombstoneState(entry) };
   if (kind === 'policy') return { ...emptyMetadata, policy: toPolicyState(entry) };
   if (kind === 'alert') return { ...emptyMetadata, alerts: toAlertSnapshot(entry) };
+  if (isBackupListEntry(entry)) return { ...emptyMetadata, backups: toBackupList(entry) };
   if (kind === 'mode') return { ...emptyMetadata, modeEpoch: decodeMode(payload) };
   const block = kind === 'block' ? readLocalBlockId(payload) : null;
   if (block === null) return undefined;
@@ -172,6 +176,7 @@ function mergeMetadata(a: LogMetadata, b: LogMetadata | undefined): LogMetadata 
   const erased = pickNewer(a.erased, b.erased);
   const policy = pickNewer(a.policy, b.policy);
   const alerts = pickNewer(a.alerts, b.alerts);
+  const backups = pickNewer(a.backups, b.backups);
   return {
     modeEpoch,
     early: newestLocalBlocks,
@@ -179,6 +184,7 @@ function mergeMetadata(a: LogMetadata, b: LogMetadata | undefined): LogMetadata 
     ...(erased === undefined ? {} : { erased }),
     ...(policy === undefined ? {} : { policy }),
     ...(alerts === undefined ? {} : { alerts }),
+    ...(backups === undefined ? {} : { backups }),
   };
 }
 
@@ -203,8 +209,10 @@ export function getTrimLimit(metadata: LogMetadata, clusterId: string | null): L
 
 /** Returns undefined for empty metadata, so that the record omits the field, as Quorate 0.2 does. */
 export function toStoredMetadata(metadata: LogMetadata): LogMetadata | undefined {
-  const { modeEpoch, early, archive, erased, policy, alerts } = metadata;
+  const { modeEpoch, early, archive, erased, policy, alerts, backups } = metadata;
   const isEmpty =
-    modeEpoch === 0 && Object.keys(early).length === 0 && (archive ?? erased ?? policy ?? alerts) === undefined;
+    modeEpoch === 0 &&
+    Object.keys(early).length === 0 &&
+    (archive ?? erased ?? policy ?? alerts ?? backups) === undefined;
   return isEmpty ? undefined : metadata;
 }

@@ -2,13 +2,22 @@
  * The payload of a `policy` entry (rule SP1 in docs/protocol.md). Each entry holds the whole policy and its
  * history, so only the newest one matters, and the log metadata carries it across trims.
  */
-import type { Entry, PolicyRecord, PolicyState, RecordedRedaction, SafetyPolicy } from '../../raft/types.ts';
+import type {
+  Entry,
+  PolicyRecord,
+  PolicyState,
+  RecordedRedaction,
+  RetentionRecord,
+  RetentionValues,
+  SafetyPolicy,
+} from '../../raft/types.ts';
 import { parseJson, validateFields } from '../record.ts';
 import {
   boolean,
   list,
   logIndex,
   nullable,
+  optional,
   type Reader,
   type ReadersOf,
   shape,
@@ -16,6 +25,7 @@ import {
   string,
   wholeNumber,
 } from '../shape.ts';
+import { keepRules } from './archive-record.ts';
 
 const recordedRedaction: Reader<RecordedRedaction> = shape({
   remove: list(string),
@@ -40,6 +50,22 @@ export const policyVersions = shape({
   redaction: wholeNumber,
 });
 
+const retentionFields = {
+  retention: optional(nullable(wholeNumber)),
+  'retention-bytes': optional(nullable(wholeNumber)),
+  'archive-keep': optional(keepRules),
+  'archive-trace-window': optional(wholeNumber),
+} satisfies ReadersOf<Partial<RetentionValues>>;
+export const retentionFlags: Reader<Partial<RetentionValues>> = shape(retentionFields);
+
+const versionFields = { version: wholeNumber, confirmedBy: optional(string) };
+const retentionRecord: Reader<RetentionRecord> = shape({
+  retention: shape({ ...versionFields, value: retentionFields.retention }),
+  'retention-bytes': shape({ ...versionFields, value: retentionFields['retention-bytes'] }),
+  'archive-keep': shape({ ...versionFields, value: retentionFields['archive-keep'] }),
+  'archive-trace-window': shape({ ...versionFields, value: retentionFields['archive-trace-window'] }),
+});
+
 const recordFields = {
   epoch: string,
   policy: safetyPolicy,
@@ -48,6 +74,7 @@ const recordFields = {
   history: list(safetyPolicy),
   preUpgradeRedactions: nullable(list(recordedRedaction)),
   preUpgradeIndex: nullable(logIndex),
+  retention: optional(retentionRecord),
 } satisfies ReadersOf<PolicyRecord>;
 const policyRecord: Reader<PolicyRecord> = shape(recordFields);
 export const policyState: Reader<PolicyState> = shape({ newest: storedEntryRef, ...recordFields });

@@ -20,7 +20,7 @@ import {
   term,
   wholeNumber,
 } from '../shape.ts';
-import { type EntryRange, findFirstEndingAtOrAfter } from './pack-format.ts';
+import { type EntryRange, findFirstEndingAtOrAfter, listOverlappingRanges } from './pack-format.ts';
 
 /**
  * - `packed`: the pack holds the entries.
@@ -33,6 +33,20 @@ export interface ScanIndexInfo {
   readonly bytes: number;
   /** The checksums of the index include this, so that the index of an earlier pack with the same key is never used. */
   readonly packChecksum: number;
+  /** Absent in an index of format level 11, which has further parts with columns. */
+  readonly partCount?: number | undefined;
+}
+
+/** Describes the index of the run that starts with a pack. */
+export interface RunIndexInfo {
+  /** The last entry of the run. */
+  readonly last: LogIndex;
+  /** The index is valid only while its packs have this checksum. */
+  readonly packsChecksum: number;
+  /** The checksum of the whole index, which those of its chunks include. */
+  readonly checksum: number;
+  readonly chunkCount: number;
+  readonly bytes: number;
 }
 
 /** A catalog record. It is stored as JSON, so the field names are part of the on-disk format. */
@@ -47,6 +61,8 @@ export interface PackInfo extends PackOutline {
   readonly trimIndex: LogIndex;
   /** Present once this node has stored the pack's scan index. Only `PackCatalog.setScanIndex` changes it. */
   scanIndex?: ScanIndexInfo | undefined;
+  /** Only `RunStore` changes it. */
+  runIndex?: RunIndexInfo | undefined;
 }
 
 const packInfo: Reader<PackInfo> = shape({
@@ -60,7 +76,16 @@ const packInfo: Reader<PackInfo> = shape({
   end: storedPosition,
   timeMs: wholeNumber,
   trimIndex: logIndex,
-  scanIndex: optional(shape({ bytes: wholeNumber, packChecksum: wholeNumber })),
+  scanIndex: optional(shape({ bytes: wholeNumber, packChecksum: wholeNumber, partCount: optional(wholeNumber) })),
+  runIndex: optional(
+    shape({
+      last: logIndex,
+      packsChecksum: wholeNumber,
+      checksum: wholeNumber,
+      chunkCount: wholeNumber,
+      bytes: wholeNumber,
+    }),
+  ),
 } satisfies ReadersOf<PackInfo>);
 
 /** `entries` must not be empty. */
@@ -159,6 +184,8 @@ interface Gap {
 
 /** The packed and skipped ranges, which never overlap. */
 export class PackCatalog {
+  /** Increases whenever a range is added or removed. */
+  version = 0;
   /** In log order. */
   readonly #ranges: PackInfo[] = [];
   readonly #totals = { packCount: 0, bytes: 0, entryBytes: 0 };
@@ -194,9 +221,7 @@ export class PackCatalog {
 
   /** Returns the packed and skipped ranges that overlap [first, last], in log order. */
   list(first: number, last: number): PackInfo[] {
-    const end = findFirstEndingAtOrAfter(this.#ranges, last);
-    const includesEnd = (this.#ranges[end]?.first ?? Infinity) <= last;
-    return this.#ranges.slice(findFirstEndingAtOrAfter(this.#ranges, first), includesEnd ? end + 1 : end);
+    return listOverlappingRanges(this.#ranges, first, last);
   }
 
   /** Returns the parts of [first, last] that are neither packed nor skipped, in log order. */
@@ -235,6 +260,7 @@ export class PackCatalog {
   add(info: PackInfo): void {
     this.#ranges.splice(findFirstEndingAtOrAfter(this.#ranges, info.first), 0, info);
     this.#gaps = null;
+    this.version += 1;
     this.#addToTotals(info, 1);
   }
 
@@ -248,6 +274,7 @@ export class PackCatalog {
       next += Math.max(1, count);
     }
     this.#gaps = null;
+    this.version += 1;
   }
 
   /** Yields the packs that have no scan index, newest first. The catalog must not change meanwhile. */

@@ -153,6 +153,11 @@ export class PackColumn {
     return { texts: this.#texts, binary: this.#binary };
   }
 
+  /** The size of `text`, which this does not decompress. */
+  get textBytes(): number {
+    return this.#sizes.texts + this.#sizes.binary;
+  }
+
   /** Returns false if neither the key nor any value contains these bytes. It searches the whole dictionary at once. */
   mayContain(substring: Buffer): boolean {
     return (this.key !== null && includes(this.key, substring)) || mayContainSubstring(this.text, substring);

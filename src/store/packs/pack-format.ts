@@ -65,6 +65,17 @@ export function findFirstEndingAtOrAfter(ranges: readonly EntryRange[], index: n
   return low;
 }
 
+/** Returns the ranges that overlap [first, last]. They must be in log order, and must not overlap each other. */
+export function listOverlappingRanges<Range extends EntryRange>(
+  ranges: readonly Range[],
+  first: number,
+  last: number,
+): Range[] {
+  const end = findFirstEndingAtOrAfter(ranges, last);
+  const includesEnd = (ranges[end]?.first ?? Infinity) <= last;
+  return ranges.slice(findFirstEndingAtOrAfter(ranges, first), includesEnd ? end + 1 : end);
+}
+
 export const describePack = ({ first, last }: EntryRange): string => `pack of entries ${first} to ${last}`;
 
 /** Smaller chunks are not worth compressing. */

@@ -13,7 +13,7 @@ import { PackCache } from './pack-cache.ts';
 import { isSameRange, packKey, packKeyBytes, parsePackKey, toPackKeyRange } from './pack-catalog.ts';
 import { describePack, type EntryRange } from './pack-format.ts';
 import { Pack } from './pack.ts';
-import { allIndexParts, type BuiltScanIndex, indexPartKey, listIndexPartKeys } from './scan-index-records.ts';
+import { allIndexParts, type BuiltScanIndex, listIndexPartKeys, obsoleteIndexParts } from './scan-index-records.ts';
 
 export const packStoreName = 'log-packs';
 
@@ -22,6 +22,13 @@ export const maxLogIndex = asIndex(Number.MAX_SAFE_INTEGER);
 
 /** No acknowledgement depends on a pack being written or erased, so these writes can wait for disk space. */
 export const deferrableWrite = { sync: true, isDeferrable: true };
+
+/**
+ * LevelDB may report a failed compaction only on the next write. This key sorts after every pack, so the write does not
+ * make files overlap.
+ */
+export const confirmCompaction = (kvStore: KeyValueStore): Promise<void> =>
+  kvStore.batch([{ type: 'del', key: packKey({ first: maxLogIndex, last: maxLogIndex }) }], deferrableWrite);
 
 export interface OpenPackOptions {
   /** Limits the number of concurrent disk reads. */
@@ -113,10 +120,11 @@ export class PackStore {
     return this.#kvStore.getMany(listIndexPartKeys(ranges, parts));
   }
 
-  /** Also compacts the `replaced` ranges, so that no file keeps a corrupt block of their previous index. */
+  /** Also erases the previous indexes of the `replaced` ranges, so that no file keeps a corrupt or obsolete part. */
   async writeIndexes(indexes: readonly BuiltScanIndex[], replaced: readonly EntryRange[]): Promise<void> {
     const operations = indexes.flatMap(({ writes }) => writes);
-    await this.#kvStore.batch(operations, deferrableWrite);
+    const deletions = listIndexPartKeys(replaced, obsoleteIndexParts).map((key) => ({ type: 'del', key }) as const);
+    await this.#kvStore.batch([...operations, ...deletions], deferrableWrite);
     await this.#compact(replaced.toSorted((a, b) => a.first - b.first));
   }
 
@@ -141,7 +149,7 @@ export class PackStore {
   /** Deletes packs, which must be in log order, with their scan indexes, and removes their bytes from all files. */
   async erase(ranges: readonly EntryRange[]): Promise<void> {
     const operations = ranges
-      .flatMap((range) => [...allIndexParts.map((part) => indexPartKey(range, part)), packKey(range)])
+      .flatMap((range) => [...listIndexPartKeys([range], [...allIndexParts, ...obsoleteIndexParts]), packKey(range)])
       .map((key) => ({ type: 'del', key }) as const);
     await this.#kvStore.batch(operations, deferrableWrite);
     await this.#compact(ranges);
@@ -152,12 +160,7 @@ export class PackStore {
   /** Removes the bytes of deleted packs in `gaps` from all files. The gaps must be in log order. */
   async compactGaps(gaps: readonly EntryRange[]): Promise<void> {
     await this.#compact(gaps);
-    // LevelDB may report a failed compaction only on the next write. This key sorts after every pack, so the write does
-    // not make files overlap.
-    await this.#kvStore.batch(
-      [{ type: 'del', key: packKey({ first: maxLogIndex, last: maxLogIndex }) }],
-      deferrableWrite,
-    );
+    await confirmCompaction(this.#kvStore);
   }
 
   /** Compacts each group of adjacent packs separately, so that the packs between the groups are not rewritten. */

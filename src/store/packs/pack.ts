@@ -2,13 +2,11 @@
  * An open pack. Its parts are decoded on first use, so a reader pays only for what it needs. Every member throws
  * `CorruptionError` if the pack is malformed. pack-format.ts defines the terms.
  */
-import { traceIdBytes } from '../../otlp/constants.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { computeFingerprintAt, type Fingerprint } from '../blocks/fingerprint.ts';
+import { type Fingerprint, listFingerprints } from '../blocks/fingerprint.ts';
 import { decodeScopes } from '../blocks/frame-writer.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
-import { toDataView } from '../record.ts';
 import { VarintReader } from '../varint.ts';
 import { allocateUnpooled, type Arena } from './arena.ts';
 import { type FrameTable, readEntryTable, readFrameTable, type TableEntry } from './entry-table.ts';
@@ -102,12 +100,7 @@ export class Pack implements EntryRange, PackColumns {
 
   /** The fingerprint of each trace. */
   get fingerprints(): Float64Array {
-    if (this.#fingerprints !== null) return this.#fingerprints;
-    const view = toDataView(this.traceIds);
-    const fingerprints = new Float64Array(view.byteLength / traceIdBytes);
-    for (let trace = 0; trace < fingerprints.length; trace += 1)
-      fingerprints[trace] = computeFingerprintAt(view, traceIdBytes * trace);
-    return (this.#fingerprints = fingerprints);
+    return (this.#fingerprints ??= listFingerprints(this.traceIds));
   }
 
   get assembler(): SpanAssembler {

@@ -21,13 +21,15 @@ import { encodeEntry } from '../log/entry.ts';
 import { entriesEndKey, entryKey, parseEntryKey } from '../log/log-keys.ts';
 import type { PackedEnd, PackedEntries, PackOutline } from '../log/packed-entries.ts';
 import { successorKey } from '../record.ts';
+import type { BuiltRunIndex } from './run-records.ts';
+import { type IndexedRun, RunStore } from './run-store.ts';
 import { ignoreCorruption, isCorruption } from '../storage-errors.ts';
 import { loadCatalog, type LoadedCatalog } from './catalog-loader.ts';
 import { createCatalogPut, isSameRange, overlaps, type PackCatalog, type PackInfo, packKey } from './pack-catalog.ts';
 import { describePack, type EntryRange } from './pack-format.ts';
 import { deferrableWrite, mergeAdjacent, type OpenPackOptions, PackStore, packStoreName } from './pack-store.ts';
 import type { Pack } from './pack.ts';
-import { type BuiltScanIndex, decodeIndexRecord } from './scan-index-records.ts';
+import { allIndexParts, type BuiltScanIndex, decodeIndexRecord, encodeIndexRecords } from './scan-index-records.ts';
 
 /** A pack that has been built, but has not replaced its entries yet. */
 export interface PackCandidate {
@@ -44,6 +46,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   readonly unpackedStore: KeyValueStore;
   readonly packStore: PackStore;
   readonly catalog: PackCatalog;
+  readonly runs: RunStore;
   onWriteFailure = toError;
   /** The dropped packs whose bytes may still be on disk. */
   #garbage: PackInfo[];
@@ -62,7 +65,13 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   /** Between `beginPacking` and the end of `install`: the watched range, and its parts that were written meanwhile. */
   #packingInProgress: { readonly range: EntryRange; readonly written: EntryRange[] } | null = null;
 
-  private constructor(unpackedStore: KeyValueStore, packStore: PackStore, { catalog, garbage, gaps }: LoadedCatalog) {
+  private constructor(
+    unpackedStore: KeyValueStore,
+    packStore: PackStore,
+    runs: RunStore,
+    { catalog, garbage, gaps }: LoadedCatalog,
+  ) {
+    this.runs = runs;
     this.unpackedStore = unpackedStore;
     this.packStore = packStore;
     this.catalog = catalog;
@@ -75,11 +84,12 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     const logStore = await platform.disk.openKeyValue('log');
     let packStore: PackStore | null = null;
     try {
-      packStore = new PackStore(await platform.disk.openKeyValue(packStoreName), platform);
+      const kvStore = await platform.disk.openKeyValue(packStoreName);
+      packStore = new PackStore(kvStore, platform);
       const loaded = await loadCatalog(logStore, packStore);
       if (loaded.changedRecords.length > 0)
         await logStore.batch(loaded.changedRecords.map(createCatalogPut), { sync: true });
-      return new PackedLogStore(logStore, packStore, loaded);
+      return new PackedLogStore(logStore, packStore, await RunStore.open(kvStore, loaded.catalog), loaded);
     } catch (error) {
       await Promise.allSettled([packStore?.close(), logStore.close()]);
       throw error;
@@ -157,7 +167,9 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     const listCurrent = (): BuiltScanIndex[] => built.filter(({ info }) => this.catalog.has(info));
     // A pack that is dropped during the write is erased after it, because that needs this lock too.
     return this.#withPackStoreLock(async () => {
-      const replaced = built.map(({ info }) => info).filter((info) => this.#packsWithCorruptIndex.delete(info));
+      const replaced = built
+        .map(({ info }) => info)
+        .filter((info) => this.#packsWithCorruptIndex.delete(info) || info.scanIndex !== undefined);
       await this.packStore.writeIndexes(listCurrent(), replaced).catch(this.#rejectPackWrite);
       await this.#withCatalogLock(async () => {
         const current = listCurrent();
@@ -167,15 +179,48 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     });
   }
 
-  /** Stops using a wrong scan index. The pack gets a new identity, so that no column from that index stays in use. */
+  /** Removes the columns from any scan indexes of format level 11. */
+  async eraseIndexColumns(packs: readonly PackInfo[]): Promise<void> {
+    const built: BuiltScanIndex[] = [];
+    for (const info of packs) {
+      const { scanIndex } = info;
+      if (scanIndex === undefined || scanIndex.partCount !== undefined) continue;
+      const parts = await this.readIndexParts([info], allIndexParts);
+      if (parts.every((part) => part !== null)) built.push(encodeIndexRecords(info, scanIndex.packChecksum, parts));
+    }
+    if (built.length > 0) await this.installIndexes(built);
+  }
+
+  /** Stores a run index, unless one of its packs has been dropped since it was read (rule P16). */
+  installRunIndex(built: BuiltRunIndex): Promise<void> {
+    const isCurrent = (): boolean => built.packs.every((info) => this.catalog.has(info));
+    return this.#withPackStoreLock(async () => {
+      await this.#eraseGarbage();
+      if (!isCurrent()) return;
+      const listRun = await this.runs.write(built).catch(this.#rejectPackWrite);
+      await this.#withCatalogLock(async () => {
+        if (!isCurrent()) return;
+        listRun();
+        await this.#writeLogOrDefer(built.packs.slice(0, 1).map(createCatalogPut));
+      });
+    });
+  }
+
+  /** Stops using a wrong run index, even after a restart. */
+  discardRunIndex(run: IndexedRun): Promise<void> {
+    return this.#withCatalogLock(async () => {
+      if (!this.runs.has(run)) return;
+      this.runs.discard(run);
+      await this.#writeLogOrDefer(this.runs.listPacks(run).slice(0, 1).map(createCatalogPut));
+    });
+  }
+
+  /** Stops using a wrong scan index. */
   discardIndex(info: PackInfo): Promise<void> {
     return this.#withCatalogLock(async () => {
       if (!this.catalog.has(info)) return;
-      const unindexed = { ...info, scanIndex: undefined };
-      this.catalog.remove([info]);
-      this.catalog.add(unindexed);
-      this.packStore.evict(info);
-      await this.#writeLogOrDefer([createCatalogPut(unindexed)]);
+      this.catalog.setScanIndex(info, undefined);
+      await this.#writeLogOrDefer([createCatalogPut(info)]);
     });
   }
 
@@ -314,6 +359,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     await this.#writeLog([...dropped.map(createCatalogPut), ...operations]);
     this.catalog.remove(ranges);
     for (const info of ranges) this.packStore.evict(info);
+    for (const info of ranges) this.runs.discard(info);
     this.#dropCount += ranges.length;
     this.#garbage.push(...dropped);
   }
@@ -373,7 +419,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   }
 
   get hasGarbage(): boolean {
-    return this.#garbage.length > 0;
+    return this.#garbage.length > 0 || this.runs.hasGarbage;
   }
 
   /** Whether a `collectGarbage` call may be blocked behind `install`. If so, the packer runs at high priority. */
@@ -397,6 +443,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
    */
   async eraseDroppedPacks(): Promise<void> {
     await this.collectGarbage();
+    await this.runs.compactGaps().catch(this.#rejectPackWrite);
     if (this.#uncompactedGaps.length === 0) return;
     await this.packStore.compactGaps(this.#uncompactedGaps).catch(this.#rejectPackWrite);
     this.#uncompactedGaps = [];
@@ -404,6 +451,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
 
   async #eraseGarbage(): Promise<void> {
     const garbage = this.#garbage.toSorted((a, b) => a.first - b.first);
+    await this.runs.eraseGarbage().catch(this.#rejectPackWrite);
     if (garbage.length === 0) return;
     // Also erase unlisted packs in these ranges: a catalog record that corruption has resurrected can hide them from
     // `loadCatalog`.

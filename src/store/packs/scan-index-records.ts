@@ -8,8 +8,9 @@ import { checksumBytes, getUint32, writeChecksum } from '../record.ts';
 import { type PackInfo, packKeyBytes, type ScanIndexInfo, writePackKey } from './pack-catalog.ts';
 import type { EntryRange } from './pack-format.ts';
 
-export const scanIndexPartCount = 16;
-export const allIndexParts = Array.from({ length: scanIndexPartCount }, (_, part) => part);
+export const allIndexParts = [0, 1, 2, 3, 4];
+/** The further parts of an index of format level 11. They hold columns, which nothing reads. */
+export const obsoleteIndexParts = [5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15];
 
 export interface BuiltScanIndex {
   readonly info: PackInfo;
@@ -40,19 +41,15 @@ export const indexPartKey = (range: EntryRange, part: number): Uint8Array =>
 /** Binds a record to its part, and to the exact bytes of its pack. */
 const computeSeed = (packChecksum: number, part: number): number => (packChecksum + part) >>> 0;
 
-export function encodeIndexRecords(
-  info: PackInfo,
-  packRecord: Uint8Array,
-  parts: readonly Uint8Array[],
-): BuiltScanIndex {
-  const packChecksum = getUint32(packRecord, 0);
+export function encodeIndexRecords(info: PackInfo, packChecksum: number, parts: readonly Uint8Array[]): BuiltScanIndex {
   const writes = parts.map((bytes, part) => {
     const value = new Uint8Array(checksumBytes + bytes.length);
     value.set(bytes, checksumBytes);
     writeChecksum(value, computeSeed(packChecksum, part));
     return { type: 'put', key: indexPartKey(info, part), value } as const;
   });
-  return { info, writes, scanIndex: { packChecksum, bytes: writes.reduce((sum, { value }) => sum + value.length, 0) } };
+  const bytes = writes.reduce((sum, { value }) => sum + value.length, 0);
+  return { info, writes, scanIndex: { packChecksum, bytes, partCount: parts.length } };
 }
 
 /** Returns null if the record is missing or corrupt. */

@@ -5,24 +5,25 @@
  */
 import { KiB } from '../../common/units.ts';
 import { spanIdBytes } from '../../otlp/constants.ts';
-import { parentSpanIdTag } from '../../otlp/span-fields.ts';
+import { eventsTag, parentSpanIdTag } from '../../otlp/span-fields.ts';
 import { growArray } from '../blocks/grow-array.ts';
 import { PairTable } from '../blocks/pair-table.ts';
 import { FieldBuffer } from '../packs/field-buffer.ts';
 import { mayHoldAttribute, type PackColumn } from '../packs/pack-column.ts';
-import { firstColumnStep, scopeLevel, spanLevel, verbatimLevel } from '../packs/pack-constants.ts';
+import {
+  eventEndStep,
+  eventLevel,
+  firstColumnStep,
+  scopeLevel,
+  spanLevel,
+  verbatimLevel,
+} from '../packs/pack-constants.ts';
 import type { Pack } from '../packs/pack.ts';
 import { toDataView } from '../record.ts';
 import { concatUnpooled } from './columns.ts';
-import { defineAttributeSection, defineTagSection, rootSection, scopeClassesSection } from './scan-index-format.ts';
-import type { ColumnSpec } from './segment.ts';
-import {
-  allocateClassCodes,
-  type ClassColumn,
-  combineClasses,
-  createClassColumn,
-  decodeClasses,
-} from './stored-classes.ts';
+import { listAttributeColumns, listStoredKeys, runColumns, toTagColumn } from './run-columns.ts';
+import type { ColumnSpec, IndexedPart } from './segment.ts';
+import { allocateClassCodes, type ClassColumn, createClassColumn, decodeClasses } from './stored-classes.ts';
 
 export type { ClassCodes, ClassColumn } from './stored-classes.ts';
 
@@ -33,7 +34,10 @@ export type { ClassCodes, ClassColumn } from './stored-classes.ts';
 export interface SpanProjection {
   /** The tags of fields other than IDs, times, attributes and events. */
   readonly fieldTags?: readonly number[];
-  /** Attributes of the span, its events and its links. A partial span wraps each event attribute in its own event. */
+  /**
+   * Attributes of the span, its events and its links, and the maps that may have them as entries. A partial span keeps
+   * the values of one key in their events, but may put different keys of an event into separate ones.
+   */
   readonly attributeKeys?: readonly string[];
   /** Whether `SpanFields.isRoot` must hold for the partial span exactly if it holds for the spans. */
   readonly readsRoot?: boolean;
@@ -47,30 +51,26 @@ export const mergeProjections = (projections: readonly SpanProjection[]): Requir
 
 export function defineClassColumn(projection: SpanProjection): ColumnSpec<ClassColumn> {
   const normalized = mergeProjections([projection]);
-  const keys = normalized.attributeKeys.map((key) => Buffer.from(key));
+  const stored = listStoredKeys(normalized.attributeKeys);
+  const keys = [...stored.keys, ...stored.mapKeys];
   const isSelected = (column: PackColumn): boolean =>
     column.level === scopeLevel ||
     column.level === verbatimLevel ||
     (column.level === spanLevel && normalized.fieldTags.includes(column.tag)) ||
     keys.some((key) => mayHoldAttribute(column, key));
+  const listColumns = (part: IndexedPart): string[] => [
+    runColumns.slotScopes,
+    ...normalized.fieldTags.map(toTagColumn),
+    ...listAttributeColumns(part, stored),
+    ...(normalized.readsRoot ? [runColumns.root] : []),
+  ];
   return {
     key: `class ${JSON.stringify(normalized)}`,
     build: (pack) => buildClassColumn(pack, isSelected, normalized.readsRoot),
-    stored: {
-      sections: [
-        scopeClassesSection,
-        ...normalized.fieldTags.map(defineTagSection),
-        ...keys.map(defineAttributeSection),
-        ...(normalized.readsRoot ? [rootSection] : []),
-      ],
-      *decode([scopeClasses, ...fields]) {
-        let classes = decodeClasses(scopeClasses as Uint8Array);
-        for (const field of fields) {
-          if (field.length > 0) classes = combineClasses(classes, decodeClasses(field));
-          yield;
-        }
-        return classes;
-      },
+    *load(part) {
+      const sections: Uint8Array[] = [];
+      for (const column of listColumns(part)) sections.push(yield* part.readSection(column));
+      return yield* decodeClasses(sections, part.slotCount);
     },
   };
 }
@@ -89,11 +89,13 @@ export function* buildClassColumn(
 
 /** The column number of the trie nodes that stand for "has a parent". */
 const parentColumn = -1;
+/** Added to the column number of a value that is in the same event as the previous one. */
+const sameEventFlag = 2 ** 30;
 const parentField = Uint8Array.of(parentSpanIdTag, spanIdBytes, ...new Uint8Array(spanIdBytes).fill(1));
 const workPerYield = 4_096;
 const classesPerYield = 512;
 
-/** The steps of each column as a linked list that ends with -1. A scan index builds many class columns of one pack. */
+/** The steps of each column as a linked list that ends with -1. A run index builds many class columns of one pack. */
 const stepListsByPack = new WeakMap<Pack, { readonly heads: Int32Array; readonly links: Int32Array }>();
 
 /** Returns the positions of the columns' steps in `PackShapes.steps`, in ascending order. */
@@ -175,7 +177,8 @@ class ClassTrie {
     let commonNode = 0;
     for (let position = start; position < end; position += 1) {
       const step = this.#selectedSteps[position] as number;
-      const column = (steps[step] as number) - firstColumnStep;
+      const isSameEvent = position > start && this.#isSameEvent(this.#selectedSteps[position - 1] as number, step);
+      const column = (steps[step] as number) - firstColumnStep + (isSameEvent ? sameEventFlag : 0);
       const stepValue = stepValues[step] as number;
       if (commonNode >= 0 && stepValue < 0) {
         commonNode = this.#extend(commonNode, column, -1 - stepValue);
@@ -188,9 +191,17 @@ class ClassTrie {
     if (commonNode >= 0) this.#slotNodes.fill(commonNode, firstSlot, slotEnd);
   }
 
+  /** Takes two positions in the steps of one shape. */
+  #isSameEvent(first: number, second: number): boolean {
+    const { shapes, columns } = this.#pack;
+    if (columns[(shapes.steps[first] as number) - firstColumnStep]?.level !== eventLevel) return false;
+    for (let step = first; step < second; step += 1) if (shapes.steps[step] === eventEndStep) return false;
+    return true;
+  }
+
   #extendSlots(firstSlot: number, slotEnd: number, column: number, stepValue: number): void {
     const slotNodes = this.#slotNodes;
-    const numbers = stepValue < 0 ? null : (this.#pack.columns[column] as PackColumn).valueNumbers;
+    const numbers = stepValue < 0 ? null : (this.#pack.columns[column & ~sameEventFlag] as PackColumn).valueNumbers;
     // Adjacent slots usually have the same node and value, so reuse the previous result.
     for (let slot = firstSlot, lastNode = -1, lastNumber = -1, child = 0; slot < slotEnd; slot += 1) {
       const number = numbers === null ? -1 - stepValue : (numbers[stepValue + slot - firstSlot] as number);
@@ -219,11 +230,15 @@ class ClassTrie {
   }
 
   #extend(parent: number, column: number, valueNumber: number): number {
-    const valueId = (this.#firstValueIds[column] as number) + valueNumber;
+    const valueId = (this.#firstValueIds[column & ~sameEventFlag] as number) + valueNumber;
     const firstNode = this.#firstNodes[valueId] ?? this.#pack.throwCorrupt('code selects a missing value');
     if (firstNode === 0) return (this.#firstNodes[valueId] = this.#addNode(parent, column, valueNumber));
-    if (this.#nodes[3 * firstNode] === parent) return firstNode;
-    return (this.#otherNodes[this.#otherPairs.add(parent, valueId)] ??= this.#addNode(parent, column, valueNumber));
+    if (this.#nodes[3 * firstNode] === parent && this.#nodes[3 * firstNode + 1] === column) return firstNode;
+    return (this.#otherNodes[this.#otherPairs.add(parent, valueId | (column & sameEventFlag))] ??= this.#addNode(
+      parent,
+      column,
+      valueNumber,
+    ));
   }
 
   #addNode(parent: number, column: number, valueNumber: number): number {
@@ -259,7 +274,7 @@ class ClassTrie {
     let depth = 0;
     for (let node = lastNode; node > 0; node = nodes[3 * node] as number, depth += 1) path[depth] = node;
     const start = target.length;
-    let scopeNumber = 0;
+    let [scopeNumber, eventStart] = [0, 0];
     for (depth -= 1; depth >= 0; depth -= 1) {
       const node = path[depth] as number;
       const columnNumber = nodes[3 * node + 1] as number;
@@ -268,8 +283,15 @@ class ClassTrie {
         target.putBytes(parentField, 0, parentField.length);
         continue;
       }
-      const column = columns[columnNumber] as PackColumn;
-      column.writePartialSpan(nodes[3 * node + 2] as number, target);
+      const column = columns[columnNumber & ~sameEventFlag] as PackColumn;
+      if (column.level === eventLevel && columnNumber < sameEventFlag) {
+        target.reserve(1);
+        target.putByte(eventsTag);
+        eventStart = target.beginMessage(1);
+      }
+      column.writeField(nodes[3 * node + 2] as number, target);
+      const isEventEnd = depth === 0 || (nodes[3 * (path[depth - 1] as number) + 1] as number) < sameEventFlag;
+      if (column.level === eventLevel && isEventEnd) target.endMessage(eventStart, 1);
       if (column.level !== scopeLevel) continue;
       // The scope is always the first step. Read its number, and remove it from the span.
       scopeNumber = target.view.getUint32(start, true);

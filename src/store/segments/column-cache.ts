@@ -2,7 +2,8 @@
  * The decoded columns that one worker holds, within a memory limit.
  *
  * Columns are evicted in LRU order, but a scan never evicts a column that was used since it started. A repeated scan
- * that exceeds the capacity therefore keeps its first part cached, where plain LRU would keep nothing of use.
+ * that exceeds the capacity therefore keeps its first part cached, where plain LRU would keep nothing of use. One
+ * scan also evicts only a share of the capacity, so that a huge one leaves the columns of other recent queries cached.
  */
 import { MiB } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
@@ -19,6 +20,12 @@ interface CachedColumn {
   usedAt: number;
 }
 
+interface ScanState {
+  readonly startedAt: number;
+  evictedBytes: number;
+}
+
+const maxEvictedShare = 1 / 4;
 /** The approximate heap size of the objects around a column. */
 const overheadBytes = 1_024;
 /** The share of the capacity for the table of interned scopes. */
@@ -48,11 +55,11 @@ export class ColumnCache {
   }
 
   beginScan(): ScanColumnCache {
-    const startedAt = (this.#scanCount += 1);
+    const scan = { startedAt: (this.#scanCount += 1), evictedBytes: 0 };
     return {
       internScope: (scope) => this.#internScope(scope),
       get: ({ id }, key) => this.#use(id, key),
-      add: ({ id }, key, value) => this.#add({ segmentId: id, key, value, usedAt: this.#scanCount }, startedAt),
+      add: ({ id }, key, value) => this.#add({ segmentId: id, key, value, usedAt: this.#scanCount }, scan),
     };
   }
 
@@ -81,10 +88,10 @@ export class ColumnCache {
     return column.value;
   }
 
-  #add(column: CachedColumn, scanStartedAt: number): boolean {
+  #add(column: CachedColumn, scan: ScanState): boolean {
     const { segmentId, key, value } = column;
     const bytes = value.memoryBytes + overheadBytes;
-    if (this.#columnsBySegment.get(segmentId)?.has(key) === true || !this.#makeRoom(bytes, scanStartedAt)) return false;
+    if (this.#columnsBySegment.get(segmentId)?.has(key) === true || !this.#makeRoom(bytes, scan)) return false;
     const columns = this.#columnsBySegment.get(segmentId) ?? new Map<string, CachedColumn>();
     this.#columnsBySegment.set(segmentId, columns.set(key, column));
     this.#columns.add(column);
@@ -92,17 +99,19 @@ export class ColumnCache {
     return true;
   }
 
-  /** Evicts columns that were last used before `usedBefore`. Returns whether there is room for `bytes` afterward. */
-  #makeRoom(bytes: number, usedBefore: number): boolean {
+  /** Evicts columns that were last used before the scan. Returns whether there is room for `bytes` afterward. */
+  #makeRoom(bytes: number, scan: ScanState): boolean {
     const maxUsedBytes = this.capacityBytes * (1 - scopeShare) - bytes;
     if (maxUsedBytes < 0) return false;
     for (const column of this.#columns) {
-      if (this.usedBytes <= maxUsedBytes || column.usedAt >= usedBefore) break;
+      if (this.usedBytes <= maxUsedBytes || column.usedAt >= scan.startedAt) break;
+      if (scan.evictedBytes >= maxEvictedShare * this.capacityBytes) break;
       const columns = this.#columnsBySegment.get(column.segmentId);
       columns?.delete(column.key);
       if (columns?.size === 0) this.#columnsBySegment.delete(column.segmentId);
       this.#columns.delete(column);
       this.usedBytes -= column.value.memoryBytes + overheadBytes;
+      scan.evictedBytes += column.value.memoryBytes + overheadBytes;
       this.evictionCount += 1;
     }
     return this.usedBytes <= maxUsedBytes;

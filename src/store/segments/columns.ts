@@ -1,42 +1,29 @@
 /** The columns of a segment that hold one number per span or trace, and the text of its dictionaries. */
 import { toFineBuckets } from '../../common/duration-buckets.ts';
-import { nsPerSecond } from '../../common/units.ts';
+import type { WaitingJob } from '../../platform/waiting-job.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { decodeScopes } from '../blocks/frame-writer.ts';
+import { listFingerprints } from '../blocks/fingerprint.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
 import { FieldBuffer } from '../packs/field-buffer.ts';
 import { type ColumnText, mayHoldAttribute } from '../packs/pack-column.ts';
 import { scopeLevel, verbatimLevel } from '../packs/pack-constants.ts';
 import type { Pack } from '../packs/pack.ts';
-import { toDataView } from '../record.ts';
-import { VarintReader } from '../varint.ts';
-import * as format from './scan-index-format.ts';
-import type { Column, ColumnSpec, SegmentReader, StoredColumn } from './segment.ts';
-import { decodeAscending, decodeDurations, decodeSeconds } from './slot-encodings.ts';
-import { decodeClasses } from './stored-classes.ts';
+import { loadDurations, loadTraceIds, runColumns, listAttributeColumns, listStoredKeys } from './run-columns.ts';
+import type { Column, ColumnSpec, IndexedPart, SegmentReader } from './segment.ts';
+import { decodeDeltas, toTick } from './slot-encodings.ts';
+import { decodeClassTexts } from './stored-classes.ts';
 
 /** Defines a column that takes too little time to build to need a yield. */
 const defineColumn = <Value extends Column>(
   key: string,
   build: (pack: Pack) => Value,
-  stored?: StoredColumn<Value>,
+  load?: ColumnSpec<Value>['load'],
 ): ColumnSpec<Value> => ({
   key,
-  stored,
+  load,
   *build(pack) {
     yield;
     return build(pack);
-  },
-});
-
-const defineStored = <Value>(
-  sections: readonly format.SectionId[],
-  decode: (...sections: Uint8Array[]) => Value,
-): StoredColumn<Value> => ({
-  sections,
-  *decode(bytes) {
-    yield;
-    return decode(...bytes);
   },
 });
 
@@ -61,9 +48,9 @@ export interface ScopeColumn extends Column {
 
 const scopesPerYield = 256;
 
-function* toScopeColumn(
+export function* toScopeColumn(
   packScopes: readonly BlockScope[],
-  { internScope }: SegmentReader,
+  { internScope }: Pick<SegmentReader, 'internScope'>,
 ): Generator<void, ScopeColumn, void> {
   const scopes: BlockScope[] = [];
   // Scopes are usually shared between segments, so this is an upper bound.
@@ -75,14 +62,15 @@ function* toScopeColumn(
   return { scopes, memoryBytes };
 }
 
-export const scopeColumn: ColumnSpec<ScopeColumn> = {
+const scopeColumn: ColumnSpec<ScopeColumn> = {
   key: 'scope',
   build: (pack, reader) => toScopeColumn(pack.scopes, reader),
-  stored: {
-    sections: [format.scopesSection],
-    decode: ([bytes], reader) => toScopeColumn(decodeScopes(new VarintReader(bytes as Uint8Array)), reader),
-  },
 };
+
+/** Returns the interned scopes of a segment, by scope number. */
+export function* readScopes(reader: SegmentReader): WaitingJob<readonly BlockScope[]> {
+  return reader.part?.scopes ?? (yield* reader.read(scopeColumn)).scopes;
+}
 
 /** Bounds on the start times, which may be up to 4 µs too wide. */
 export interface StartRange extends Column {
@@ -98,7 +86,7 @@ export interface StartColumn extends StartRange {
 /** The largest distance between adjacent doubles below 2^64. */
 const roundingErrorNs = 2_048n;
 
-export function buildStartColumn(pack: Pack): StartColumn {
+function buildStartColumn(pack: Pack): StartColumn {
   const { rowCount, rowSlot, startTimes } = pack.rows;
   const words = new Uint32Array(2 * rowCount);
   for (let row = 0; row < rowCount; row += 1) {
@@ -122,38 +110,29 @@ export function buildStartColumn(pack: Pack): StartColumn {
 
 export const startColumn = defineColumn('start', buildStartColumn);
 
-export function encodeStartRange({ minNs, maxNs }: StartRange): Uint8Array {
-  const bytes = new Uint8Array(16);
-  toDataView(bytes).setFloat64(0, Number(minNs + roundingErrorNs));
-  toDataView(bytes).setFloat64(8, Number(maxNs - roundingErrorNs));
-  return bytes;
-}
-
-const decodeStartRange = (bytes: Uint8Array): StartRange => ({
-  minNs: BigInt(toDataView(bytes).getFloat64(0)) - roundingErrorNs,
-  maxNs: BigInt(toDataView(bytes).getFloat64(8)) + roundingErrorNs,
-  memoryBytes: 0,
+export const startRangeColumn = defineColumn('start range', (pack): StartRange => {
+  const { minNs, maxNs } = buildStartColumn(pack);
+  return { minNs, maxNs, memoryBytes: 0 };
 });
 
-export const startRangeColumn = defineColumn(
-  'start range',
-  (pack): StartRange => {
-    const { minNs, maxNs } = buildStartColumn(pack);
-    return { minNs, maxNs, memoryBytes: 0 };
+/** Per slot: the tick of its start time. A run index has this column instead of `startColumn`. */
+export const startTickColumn = defineColumn(
+  'start ticks',
+  (pack) => toTickColumn(listStartTicks(pack)),
+  function* (part) {
+    return toTickColumn(decodeDeltas(yield* part.readSection(runColumns.starts), new Float64Array(part.slotCount)));
   },
-  defineStored([format.startRangeSection], decodeStartRange),
 );
 
-/** Like `startColumn`, but a fraction of a second may be replaced by 1 ns, and `minNs` may be a second lower. */
-export const startSecondsColumn = defineColumn(
-  'start seconds',
-  buildStartColumn,
-  defineStored([format.startRangeSection, format.startSecondsSection], (range, seconds) => {
-    const { minNs, maxNs } = decodeStartRange(range);
-    const words = decodeSeconds(seconds);
-    return { words, minNs: minNs - nsPerSecond, maxNs, memoryBytes: words.byteLength };
-  }),
-);
+const toTickColumn = (ticks: Float64Array) => ({ ticks, memoryBytes: ticks.byteLength });
+
+export function listStartTicks(pack: Pack): Float64Array {
+  const { words } = buildStartColumn(pack);
+  const ticks = new Float64Array(words.length / 2);
+  for (let slot = 0; slot < ticks.length; slot += 1)
+    ticks[slot] = toTick(words[2 * slot] as number, words[2 * slot + 1] as number);
+  return ticks;
+}
 
 export interface DurationColumn extends Column {
   /** Per slot, as `SpanFields.durationNs`. */
@@ -174,17 +153,24 @@ export function listDurations(pack: Pack): Float64Array {
   return durationsNs;
 }
 
+/** Only histograms need the buckets, so they are computed on first use. */
 function toDurationColumn(durationsNs: Float64Array): DurationColumn {
-  const buckets = toFineBuckets(durationsNs);
-  return { durationsNs, buckets, memoryBytes: durationsNs.byteLength + buckets.byteLength };
+  let buckets: Uint16Array | undefined;
+  return {
+    durationsNs,
+    get buckets() {
+      return (buckets ??= toFineBuckets(durationsNs));
+    },
+    memoryBytes: durationsNs.byteLength + Uint16Array.BYTES_PER_ELEMENT * durationsNs.length,
+  };
 }
 
 export const durationColumn = defineColumn(
   'duration',
   (pack) => toDurationColumn(listDurations(pack)),
-  defineStored([format.durationSizesSection, format.durationBitsSection], (sizes, bits) =>
-    toDurationColumn(decodeDurations({ sizes, bits })),
-  ),
+  function* (part) {
+    return toDurationColumn(yield* loadDurations(part));
+  },
 );
 
 export interface EntryColumn extends Column {
@@ -205,14 +191,11 @@ export function buildEntryColumn(pack: Pack): EntryColumn {
   return { entries, timesMs, memoryBytes: entries.byteLength + timesMs.byteLength };
 }
 
-export const entryColumn = defineColumn(
-  'entry',
-  buildEntryColumn,
-  defineStored([format.entriesSection], (bytes) => {
-    const { codes, values } = decodeAscending(bytes);
-    return { entries: codes, timesMs: values, memoryBytes: codes.byteLength + values.byteLength };
-  }),
-);
+export const entryColumn = defineColumn('entry', buildEntryColumn, function* (part, { segment: { first, last } }) {
+  const entries = decodeDeltas(yield* part.readSection(runColumns.entries), new Uint16Array(part.slotCount));
+  const timesMs = decodeDeltas(yield* part.readSection(runColumns.entryTimes, 0), new Float64Array(last - first + 1));
+  return { entries, timesMs, memoryBytes: entries.byteLength + timesMs.byteLength };
+});
 
 export interface TraceColumn extends Column {
   /** The fingerprints of the segment's traces, in no particular order. */
@@ -224,7 +207,44 @@ const toTraceColumn = (fingerprints: Float64Array): TraceColumn => ({
   memoryBytes: fingerprints.byteLength,
 });
 
-export const traceColumn = defineColumn('trace', (pack) => toTraceColumn(pack.fingerprints));
+const toTraceIdColumn = (ids: Uint8Array) => ({ ids, memoryBytes: ids.length });
+
+/** The IDs of the segment's traces, 16 bytes each. */
+export const traceIdColumn = defineColumn(
+  'trace IDs',
+  ({ traceIds }) => toTraceIdColumn(new Uint8Array(traceIds)),
+  function* (part) {
+    return toTraceIdColumn(yield* loadTraceIds(part));
+  },
+);
+
+export const traceColumn = defineColumn(
+  'trace',
+  (pack) => toTraceColumn(pack.fingerprints),
+  function* (_, reader) {
+    return toTraceColumn(listFingerprints((yield* reader.read(traceIdColumn)).ids));
+  },
+);
+
+export function listSlotTraces({ rows: { rowCount, rowSlot, rowTrace } }: Pack): Uint16Array | Uint32Array {
+  const traces = allocateTraceNumbers(rowCount);
+  for (let row = 0; row < rowCount; row += 1) traces[rowSlot[row] as number] = rowTrace[row] as number;
+  return traces;
+}
+
+const allocateTraceNumbers = (slotCount: number) => new (slotCount <= 2 ** 16 ? Uint16Array : Uint32Array)(slotCount);
+
+const toSlotTraceColumn = (traces: Uint16Array | Uint32Array) => ({ traces, memoryBytes: traces.byteLength });
+
+/** Per slot: the position of its trace in `traceIdColumn`. */
+export const slotTraceColumn = defineColumn(
+  'slot traces',
+  (pack) => toSlotTraceColumn(listSlotTraces(pack)),
+  function* (part) {
+    const section = yield* part.readSection(runColumns.slotTraces);
+    return toSlotTraceColumn(decodeDeltas(section, allocateTraceNumbers(part.slotCount)));
+  },
+);
 
 /**
  * The concatenated dictionaries that can hold an attribute or, if `key` is null, any field. One search of them rules
@@ -232,22 +252,27 @@ export const traceColumn = defineColumn('trace', (pack) => toTraceColumn(pack.fi
  */
 export function defineTextColumn(key: string | null): ColumnSpec<ColumnText & Column> {
   if (key === null) return defineColumn('text', (pack) => buildTextColumn(pack, null));
-  const keyBytes = Buffer.from(key);
-  const stored = defineStored([format.defineAttributeSection(keyBytes)], (bytes) => {
-    const texts = bytes.length === 0 ? noBytes : decodeClasses(bytes).spans;
+  const stored = listStoredKeys([key]);
+  function* load(part: IndexedPart): WaitingJob<ColumnText & Column> {
+    const parts: Uint8Array[] = [];
+    for (const column of listAttributeColumns(part, stored)) {
+      const section = yield* part.readSection(column);
+      if (section.length > 0) parts.push(decodeClassTexts(section));
+    }
+    const texts = parts.length > 1 ? concatUnpooled(parts) : (parts[0] ?? noBytes);
     return { texts, binary: noBytes, memoryBytes: texts.length };
-  });
-  return defineColumn(`text ${key}`, (pack) => buildTextColumn(pack, keyBytes), stored);
+  }
+  return defineColumn(`text ${key}`, (pack) => buildTextColumn(pack, [...stored.keys, ...stored.mapKeys]), load);
 }
 
 const noBytes = new Uint8Array(0);
 
-function buildTextColumn(pack: Pack, keyBytes: Uint8Array | null): ColumnText & Column {
+function buildTextColumn(pack: Pack, keys: readonly Uint8Array[] | null): ColumnText & Column {
   const parts = pack.columns
     .filter((column) =>
-      keyBytes === null
+      keys === null
         ? column.level !== scopeLevel
-        : column.level === verbatimLevel || mayHoldAttribute(column, keyBytes),
+        : column.level === verbatimLevel || keys.some((key) => mayHoldAttribute(column, key)),
     )
     .map((column) => ({ key: column.key, ...column.text }));
   const texts = concatUnpooled(parts.flatMap((part) => (part.key === null ? part.texts : [part.key, part.texts])));

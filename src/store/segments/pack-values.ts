@@ -96,8 +96,6 @@ const isNumberCharacter = Uint8Array.from({ length: 256 }, (_, byte) =>
 
 /** Collects the attribute values of a pack. If protobuf lets a later field override an earlier one, both are kept. */
 export class PackValues {
-  /** The keys, in Latin-1, that occur outside their own columns: in links, verbatim spans and unusual encodings. */
-  readonly embeddedKeys = new Set<string>();
   /** Indexed by shard. */
   readonly #hashes = filterSections.map((): number[] => []);
   readonly #rangesByKeyHash = new Map<number, NumberRange>();
@@ -108,8 +106,8 @@ export class PackValues {
   static *collect(pack: Pack): Generator<void, PackValues, void> {
     const values = new PackValues();
     for (const { resourceBytes, scopeBytes } of pack.scopes) {
-      values.#addAttributes(resourceBytes, getResourceAttributes(resourceBytes), false);
-      values.#addAttributes(scopeBytes, getScopeAttributes(scopeBytes), false);
+      values.#addAttributes(resourceBytes, getResourceAttributes(resourceBytes));
+      values.#addAttributes(scopeBytes, getScopeAttributes(scopeBytes));
       yield;
     }
     const [buffer, fields] = [new FieldBuffer(KiB), new SpanFields()];
@@ -124,7 +122,7 @@ export class PackValues {
         buffer.length = 0;
         column.writePartialSpan(valueNumber, buffer);
         fields.read(buffer.bytes, 0, buffer.length);
-        values.#addAttributes(buffer.bytes, fields.attributes, column.key === null);
+        values.#addAttributes(buffer.bytes, fields.attributes);
         if (valueNumber % valuesPerYield === 0) yield;
       }
     }
@@ -137,7 +135,7 @@ export class PackValues {
     this.#finishKey(key, 0, key.length);
   }
 
-  #addAttributes(bytes: Uint8Array, { length, start, end }: AttributeRanges, isEmbedded: boolean): void {
+  #addAttributes(bytes: Uint8Array, { length, start, end }: AttributeRanges): void {
     for (let index = 0; index < length; index += 1) {
       const reader = new WireReader(bytes, start[index], end[index]);
       let keyStart = 0;
@@ -150,7 +148,6 @@ export class PackValues {
           keyEnd = reader.offset;
         } else reader.skip(tag);
       }
-      if (isEmbedded) this.embeddedKeys.add(decodeLatin1(bytes.subarray(keyStart, keyEnd)));
       this.#finishKey(bytes, keyStart, keyEnd);
     }
   }

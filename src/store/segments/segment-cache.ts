@@ -92,7 +92,7 @@ export class SegmentCache {
     return this.#preparedBytes + 2 * averageBytes >= this.capacityBytes / 2;
   }
 
-  /** `range` must be the catalog's object for the pack. */
+  /** `range` must be the catalog's object for a pack or a run. */
   getPackedSegment(range: EntryRange): Segment {
     let segment = this.#segmentsByPack.get(range);
     if (segment === undefined) this.#segmentsByPack.set(range, (segment = new Segment(range, range)));

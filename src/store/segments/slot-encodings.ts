@@ -1,114 +1,62 @@
 /**
- * How the scan index stores one number per slot. Unlike a pack, it has no dependencies between the spans of a trace, so
+ * How a run index stores one number per slot. Unlike a pack, it has no dependencies between the spans of a trace, so
  * each column decodes in one sequential pass. The decoders throw `CorruptionError`.
  */
+import { nsPerSecond } from '../../common/units.ts';
 import { toDataView } from '../record.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
 import { assertFullyRead } from './scan-index-format.ts';
 
-/** Codes have at most two bytes. */
-export const maxDistinctCodes = 2 ** 16;
+type Numbers = Uint16Array | Uint32Array | Float64Array;
 
-/** Writes the low byte of each code and then, if they need it, the high bytes. */
-export function writeCodes(writer: ByteWriter, codes: ArrayLike<number>, distinctCount: number): void {
-  const plane = new Uint8Array(codes);
-  writer.writeVarint(plane.length);
-  writer.writeBytes(plane);
-  if (distinctCount <= 256) return;
-  for (let slot = 0; slot < plane.length; slot += 1) plane[slot] = (codes[slot] as number) >> 8;
-  writer.writeBytes(plane);
-}
-
-/** Reads the codes at the end of a section into new memory. */
-export function readCodes(reader: VarintReader, distinctCount: number): Uint8Array | Uint16Array {
-  const low = reader.readBytes(reader.readVarint());
-  const high = distinctCount <= 256 ? null : reader.readBytes(low.length);
-  assertFullyRead(reader);
-  if (high === null) return new Uint8Array(low);
-  const codes = new Uint16Array(low.length);
-  for (let slot = 0; slot < codes.length; slot += 1)
-    codes[slot] = (low[slot] as number) | ((high[slot] as number) << 8);
-  return codes;
-}
-
-/** Encodes a table of integers and a position in it per slot. Both mostly ascend, so their differences are stored. */
-export function encodeAscending(values: Float64Array, codes: Uint16Array): Uint8Array {
+/** Stores the differences of integers that mostly ascend. */
+export function encodeDeltas(values: Numbers): Uint8Array {
   const writer = new ByteWriter();
-  writer.writeVarint(values.length);
-  for (const [position, value] of values.entries()) writer.writeSigned(value - (values[position - 1] ?? 0));
-  const deltas = codes.slice();
-  for (let slot = 1; slot < codes.length; slot += 1) {
-    const delta = (codes[slot] as number) - (codes[slot - 1] as number);
-    deltas[slot] = delta < 0 ? delta + values.length : delta;
+  for (let slot = 0, previous = 0; slot < values.length; slot += 1) {
+    writer.writeSigned((values[slot] as number) - previous);
+    previous = values[slot] as number;
   }
-  writeCodes(writer, deltas, values.length);
   return writer.bytes;
 }
 
-export function decodeAscending(bytes: Uint8Array): { readonly values: Float64Array; readonly codes: Uint16Array } {
+/** Fills `values`, whose length must be that of the original. */
+export function decodeDeltas<Values extends Numbers>(bytes: Uint8Array, values: Values): Values {
   const reader = new VarintReader(bytes);
-  const count = Math.min(maxDistinctCodes, reader.readVarint());
-  const values = new Float64Array(count);
-  for (let position = 0, value = 0; position < count; position += 1) values[position] = value += reader.readSigned();
-  const codes = new Uint16Array(readCodes(reader, count));
-  for (let slot = 0, code = 0; slot < codes.length; slot += 1) {
-    code += codes[slot] as number;
-    if (code >= count) code -= count;
-    codes[slot] = code;
+  let offset = 0;
+  for (let slot = 0, value = 0; slot < values.length; slot += 1) {
+    const byte = bytes[offset] as number;
+    if (byte < 0x80) {
+      value += (byte >> 1) ^ -(byte & 1);
+      offset += 1;
+    } else {
+      reader.offset = offset;
+      value += reader.readSigned();
+      ({ offset } = reader);
+    }
+    values[slot] = value;
   }
-  return { values, codes };
+  reader.offset = offset;
+  assertFullyRead(reader);
+  return values;
 }
 
-const secondNs = 1e9;
 /** 2^32 ns are four seconds and this remainder, and a second is 2^9 times `secondOddFactor` ns. */
-const wordRemainderNs = 2 ** 32 - 4 * secondNs;
-const secondOddFactor = secondNs / 2 ** 9;
+const wordRemainderNs = 2 ** 32 - 4e9;
+const secondOddFactor = 1e9 / 2 ** 9;
 
 /**
- * Stores each time as a *tick*: twice its whole seconds, plus one if it has a fraction. That decides both `<` and `<=`
- * against a whole second. `words` has the low and high 32 bits of each time. Returns null if there are too many ticks.
+ * Returns the *tick* of a time: twice its whole seconds, plus one if it has a fraction. That decides both `<` and `<=`
+ * against a whole second. The arguments are the low and the high 32 bits of the time in ns.
  */
-export function encodeSeconds(words: Uint32Array): Uint8Array | null {
-  const ticks = new Float64Array(words.length / 2);
-  const codesByTick = new Map<number, number>();
-  for (let slot = 0, previous = -1; slot < ticks.length; slot += 1) {
-    const low = words[2 * slot] as number;
-    const high = words[2 * slot + 1] as number;
-    // In units of 2^9 ns, this stays below 2^53.
-    const rest = high * (wordRemainderNs / 2 ** 9) + (low >>> 9);
-    const seconds = Math.floor(rest / secondOddFactor);
-    const tick = 2 * (4 * high + seconds) + (seconds * secondOddFactor === rest && (low & 511) === 0 ? 0 : 1);
-    if (tick !== previous) codesByTick.set(tick, 0);
-    ticks[slot] = previous = tick;
-  }
-  if (codesByTick.size > maxDistinctCodes) return null;
-  const values = Float64Array.from(codesByTick.keys()).toSorted();
-  for (const [code, tick] of values.entries()) codesByTick.set(tick, code);
-  const codes = new Uint16Array(ticks.length);
-  for (let slot = 0, code = 0; slot < codes.length; slot += 1) {
-    if (values[code] !== ticks[slot]) code = codesByTick.get(ticks[slot] as number) as number;
-    codes[slot] = code;
-  }
-  return encodeAscending(values, codes);
+export function toTick(low: number, high: number): number {
+  // In units of 2^9 ns, this stays below 2^53.
+  const rest = high * (wordRemainderNs / 2 ** 9) + (low >>> 9);
+  const seconds = Math.floor(rest / secondOddFactor);
+  return 2 * (4 * high + seconds) + (seconds * secondOddFactor === rest && (low & 511) === 0 ? 0 : 1);
 }
 
-/** Returns the words of the times, with each fraction of a second replaced by 1 ns. */
-export function decodeSeconds(bytes: Uint8Array): Uint32Array {
-  const { values, codes } = decodeAscending(bytes);
-  const [lows, highs] = [new Uint32Array(values.length), new Uint32Array(values.length)];
-  for (const [code, tick] of values.entries()) {
-    const timeNs = BigInt(Math.floor(tick / 2)) * BigInt(secondNs) + BigInt(tick % 2);
-    lows[code] = Number(timeNs & 0xffff_ffffn);
-    highs[code] = Number(timeNs >> 32n);
-  }
-  const words = new Uint32Array(2 * codes.length);
-  for (let slot = 0; slot < codes.length; slot += 1) {
-    const code = codes[slot] as number;
-    words[2 * slot] = lows[code] as number;
-    words[2 * slot + 1] = highs[code] as number;
-  }
-  return words;
-}
+/** Returns the earliest time that has a tick. */
+export const getTickStartNs = (tick: number): bigint => BigInt(Math.floor(tick / 2)) * nsPerSecond + BigInt(tick % 2);
 
 /**
  * Durations in an Elias gamma code whose two halves are stored apart, because only the first compresses. A duration is

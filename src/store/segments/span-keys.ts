@@ -1,6 +1,8 @@
 /**
  * Span keys: 48-bit hashes of a span's tenant, IDs, start time and end time. Copies of a span have equal keys, so only
  * spans with equal keys need to be compared by content. Keys are stored in duplicate marks, so the hash must not change.
+ *
+ * An *ID key* omits the end time, so a span that was sent in progress shares it with its final version. It is not stored.
  */
 import { limits } from '../../common/limits.ts';
 import { KiB } from '../../common/units.ts';
@@ -23,6 +25,7 @@ export const noKey = -1;
 /** The spans of a block, in stored order. */
 export interface KeyedBlock {
   readonly keys: readonly number[];
+  readonly idKeys: readonly number[];
   readonly fingerprints: readonly number[];
   /** Rounded to the precision of a double. */
   readonly startsNs: readonly number[];
@@ -32,6 +35,7 @@ export interface KeyedBlock {
 
 class KeyList {
   readonly keys: number[] = [];
+  readonly idKeys: number[] = [];
   readonly fingerprints: number[] = [];
   readonly startsNs: number[] = [];
   readonly #scopes: readonly BlockScope[];
@@ -54,6 +58,8 @@ class KeyList {
       mix32(mix32((fingerprint / 2 ** 32) ^ endLow) ^ idHigh ^ (tenantHash ?? 0)) + idLow + startLow,
     );
     this.keys.push(tenantHash === null ? noKey : (second >>> 16) * 2 ** 32 + mix32(first ^ second));
+    const idWord = mix32(mix32((fingerprint / 2 ** 32) ^ idHigh ^ (tenantHash ?? 0)) + idLow + startLow);
+    this.idKeys.push((idWord >>> 16) * 2 ** 32 + mix32(first ^ idWord));
     this.fingerprints.push(fingerprint);
     this.startsNs.push(startHigh * 2 ** 32 + startLow);
   }
@@ -66,6 +72,13 @@ class KeyList {
 type KeyTimes = Pick<SpanFields, 'startHigh' | 'startLow' | 'endLow'>;
 
 const hashTenant = (scope: BlockScope): number | null => (isRecordScope(scope) ? null : crc32(readTenantBytes(scope)));
+
+/** Returns the key of one span. */
+export function computeContentKey(scope: BlockScope, bytes: Uint8Array, fields: SpanFields): number {
+  const list = new KeyList([scope]);
+  list.addMessage(0, toDataView(bytes), fields);
+  return list.keys[0] as number;
+}
 
 /** No job yields while it uses this. */
 const scratch = new Uint8Array(limits.frameRawBytesTarget + 1);
@@ -96,7 +109,7 @@ export function* readEntryKeys(block: BlockReader): Generator<void, KeyedBlock, 
     }
     return spans[position] as ReturnType<KeyedBlock['readSpan']>;
   };
-  return { keys: list.keys, fingerprints: list.fingerprints, startsNs: list.startsNs, readSpan };
+  return { keys: list.keys, idKeys: list.idKeys, fingerprints: list.fingerprints, startsNs: list.startsNs, readSpan };
 }
 
 /** Reads the keys from the pack's rows, without assembling the spans. Throws `CorruptionError`. */
@@ -128,5 +141,5 @@ export function readPackedKeys(block: PackedBlock): KeyedBlock {
     spanId.offset = spanIdBytes * row;
     list.add(scope, fingerprints[rowTrace[row] as number] as number, spanId, fields);
   }
-  return { keys: list.keys, fingerprints: list.fingerprints, startsNs: list.startsNs, readSpan };
+  return { keys: list.keys, idKeys: list.idKeys, fingerprints: list.fingerprints, startsNs: list.startsNs, readSpan };
 }

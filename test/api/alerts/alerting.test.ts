@@ -153,7 +153,7 @@ test('threshold values equal those of the aggregation and usage APIs', async () 
     }),
   );
   await sendSpans(url, spans);
-  const range = { from: `${toNs(fromMs)}`, to: `${toNs(toMs) - 1n}` };
+  const range = { from: `${toNs(fromMs)}`, to: `${toNs(toMs)}` };
   const evaluate = async (threshold: string) => {
     const rules = JSON.stringify({ rules: [{ alert: 'A', threshold, after: '0s' }] });
     const response = await postJson(`${url}/api/v1/alerts/test?from=${toMs}&to=${toMs + 1}`, { rules });

@@ -232,6 +232,22 @@ test('logs rejected requests over HTTP and gRPC', async () => {
   ]);
 });
 
+test('logs the start of an export, and then its outcome and size', async () => {
+  const query = `q=trace:${traceId}&column=user.id`;
+  const headers = { ...authHeaders('shop'), ...protobuf };
+  await send('/v1/traces', { method: 'POST', headers, body: new Uint8Array(body) });
+  const lines = await captureLines(2, () => send(`/api/v1/export/spans?${query}`, { headers: authHeaders('ada') }));
+  const record = {
+    client: 'ada',
+    request: 'GET /api/v1/export/spans',
+    asked: { q: `trace:${traceId}`, column: 'user.id' },
+  };
+  expect(lines).toEqual([
+    { audit: 'stream-start', ...record },
+    { audit: 'read', ...record, status: 200, export: 'complete', rows: 3 },
+  ]);
+});
+
 test.each([
   ['services', { services: ['cart'] }, (route: Route) => route.requiresAllServices !== undefined],
   ['tenants', { tenants: ['shop'] }, (route: Route) => getTenantScope(route) === 'cluster'],

@@ -69,6 +69,7 @@ beforeAll(async () => {
       await deviceRoutes(server, signInOptions);
       serveResourceMetadata(server, signInOptions.signIn);
     },
+    maxQueryMs: 1_800_000,
     getMaxConnectionAgeMs: () => 300_000,
     warnings,
     ports,
@@ -116,6 +117,9 @@ test('every route and gRPC method declares the expected role', () => {
     'GET /api/v1/attributes/:key/values': 'read',
     'GET /api/v1/groups': 'read',
     'GET /api/v1/aggregate': 'read',
+    'GET /api/v1/export/spans': 'read',
+    'GET /api/v1/export/groups': 'read',
+    'POST /api/v1/traces/join': 'read',
     'GET /api/v1/map': 'read',
     'GET /api/v1/changes': 'read',
     'GET /api/v1/alerts': 'read',
@@ -145,6 +149,10 @@ test('every route and gRPC method declares the expected role', () => {
     'GET /api/v1/cluster/checkpoint': 'admin',
     'GET /api/v1/cluster/proofs/:traceId': 'admin',
     'GET /api/v1/log': 'admin',
+    'GET /api/v1/log/markers': 'admin',
+    'GET /api/v1/backups': 'admin',
+    'POST /api/v1/backups': 'admin',
+    'DELETE /api/v1/backups/:id': 'admin',
     'GET /api/v1/deletions/tombstones': 'admin',
     'GET /api/v1/deletions/traces': 'admin',
     'POST /api/v1/deletions/found': 'admin',

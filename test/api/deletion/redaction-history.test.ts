@@ -116,6 +116,10 @@ const rows: readonly Row[] = [
   ['service:current cards!=12*', '', hashed],
   ['service:current profile=Ada', '', hashed],
   ['service:current profile!=Ada', '', hashed],
+  ['service:old login.form.password=secret', '', removed],
+  ['service:current cards.pin=1234', 'deep'],
+  ['service:current cards.pin=12*', '', hashed],
+  ['service:current profile.name=Ada', '', hashed],
   // The span was stored without redaction, but its log record was not.
   ['service:plain late=1 number=P1', '', removed],
   ['service:plain -number=P1', 'abe ann', removed],

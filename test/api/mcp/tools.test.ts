@@ -52,7 +52,9 @@ test('three tool calls lead to the cause of a failed payment', async () => {
 test('group_spans counts spans by an attribute', async () => {
   const args = { query: 'service:payment last:15m', by: 'exception.type', first: 'errors' };
   const { text: groups } = await call('group_spans', args);
-  expect(groups).toMatch(/^Spans by exception.type:\n- "CardDeclined": \d+ calls, 100% failed, p50 .*, longest .*\n/);
+  expect(groups).toMatch(
+    /^Spans by exception.type in the last 15m:\n- "CardDeclined": \d+ calls, 100% failed, p50 .*, longest .*\n/,
+  );
   expect(groups).toContain('- (not set): ');
 });
 
@@ -81,7 +83,7 @@ test('read_conversation shows why a voucher was issued, whichever SDK sent the s
   }
   // Each span format stores the tool name in a different attribute.
   const { text: traceList } = await call('find_traces', { query: 'tool:pay_credit error', limit: 50 });
-  expect(traceList.split('\n')).toHaveLength(sdkFormatNames.length);
+  expect(traceList.match(/^- /gm)).toHaveLength(sdkFormatNames.length);
   const summaries = traceList.match(
     /3 failed, conversation "conv-.*", prompt "Fine, do that.", "pay_credit" failed: ".*", [\d,]+ tokens/g,
   );
@@ -93,7 +95,7 @@ test('read_conversation shows why a voucher was issued, whichever SDK sent the s
     const { text: matches } = await call('find_traces', {
       query: `conversation:${conversation} tool:pay_credit error`,
     });
-    expect(matches.split('\n'), format).toHaveLength(1);
+    expect(matches.match(/^- /gm), format).toHaveLength(1);
     expect((await call('list_usage', { query: `conversation:${conversation}` })).text, format).toMatch(
       /^- "opal-4": 12 calls, 1 failed, .* each, [\d,]+ input tokens .*, [\d,]+ output tokens(, cost .*)?$/m,
     );
@@ -189,4 +191,49 @@ test('find_traces finds a trace by its ID, even outside the default time range',
   await sendSpans(node.url, [{ trace: 'old', id: 'root', startNs, endNs: startNs + 1_000n }]);
   const { text } = await call('find_traces', { query: `trace:${deriveTraceId('old')}` });
   expect(text).toContain(`- ${deriveTraceId('old')}`);
+});
+
+test('every tool rejects an unknown argument', async () => {
+  const { tools } = await client.listTools();
+  expect(new Set(tools.map(({ inputSchema }) => inputSchema['additionalProperties']))).toEqual(new Set([false]));
+  expect(await call('find_traces', { query: 'error', last: '7d' })).toEqual({
+    isError: true,
+    text: expect.stringContaining('last'),
+  });
+});
+
+test.each([
+  ['aggregate_spans', { query: 'last:1h', last: '7d' }],
+  ['aggregate_spans', { query: 'last:1h', from: 'now-7d' }],
+  ['aggregate_spans', { query: '', range: 'yesterday', to: 'now' }],
+  ['list_services', { last: '1h service:payment' }],
+  ['explain_traces', { query: 'error', against: '-error last:7d' }],
+  ['read_trace', { traceId: deriveTraceId('any'), from: 2 }],
+])('%s rejects %j, in which an argument would have no effect', async (name, args) => {
+  expect(await call(name, args)).toEqual({ isError: true, text: expect.stringMatching(/last|range|attribute/) });
+});
+
+test.each([
+  ['list_services', { last: '2h' }],
+  ['list_calls', { last: '2h' }],
+  ['list_attributes', { last: '2h' }],
+  ['list_attributes', { last: '2h', key: 'user.id' }],
+  ['find_traces', { query: 'error last:2h' }],
+  ['explain_traces', { query: 'error last:2h' }],
+  ['group_spans', { query: 'last:2h', by: 'service' }],
+  ['list_usage', { query: 'last:2h' }],
+])('%s states its time range for %j', async (name, args) => {
+  expect((await call(name, args)).text).toContain('the last 2h');
+});
+
+test('aggregate_spans covers the range of `last`, and states it', async () => {
+  const startNs = toNs(Date.now() - 3 * 3_600_000);
+  const payment = { service: 'till', startNs, endNs: startNs + 1n, values: { cents: 50 } };
+  await sendSpans(
+    node.url,
+    Array.from({ length: 10 }, (_, n) => ({ ...payment, trace: `till${n}`, id: 'a' })),
+  );
+  const { text } = await call('aggregate_spans', { query: 'service:till', measures: ['sum(cents)'], last: '7d' });
+  const [, from = '', to = ''] = /^500$[^]* from (\S+) to (\S+)\.$/m.exec(text) ?? [];
+  expect(Date.parse(to) - Date.parse(from), text).toBe(7 * 24 * 3_600_000);
 });

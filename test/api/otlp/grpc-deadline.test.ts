@@ -49,6 +49,7 @@ beforeAll(async () => {
     logger,
     warnings,
     maxConnections: 9,
+    maxQueryMs: 1_800_000,
     getMaxConnectionAgeMs: () => 300_000,
     ports: { http: 4318, grpc: 4317 },
   });

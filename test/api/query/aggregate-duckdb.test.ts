@@ -82,15 +82,16 @@ const batches: readonly Readonly<Record<string, string>>[] = [
   ),
 ];
 
-const inRange = `start_ms BETWEEN ${from} AND ${to}`;
+const inRange = `start_ms >= ${from} AND start_ms < ${to}`;
 const scenarios = [
   { name: 'all spans', q: '', where: 'true', by: ['currency'] },
   { name: 'three keys', q: 'cents>0', where: 'cents > 0', by: ['service', 'currency', 'shard'] },
   { name: 'two passes', q: 'service:pay', where: "service = 'pay'", by: ['buyer'], maxTallies: 50 },
+  { name: 'packed groups', q: '', where: 'true', by: ['buyer'], maxRows: 50 },
   {
     name: 'whole traces',
     q: '{service:pay} {error currency=EUR shard=1}',
-    where: "service = 'pay' AND trace IN (SELECT trace FROM spans WHERE failed AND currency = 'EUR' AND shard = 1)",
+    where: "service = 'pay' AND trace IN (SELECT trace FROM stored WHERE failed AND currency = 'EUR' AND shard = 1)",
     by: ['currency', 'shard'],
   },
 ];
@@ -111,7 +112,8 @@ async function queryDuckDb(where: string, by: readonly string[]): Promise<Map<st
         FROM matches GROUP BY id
       ) USING (id) GROUP BY CUBE (label, step)`;
   });
-  const sql = `WITH spans AS (FROM read_csv('${path}', header = false, columns = {${columns.join(', ')}}) WHERE ${inRange}),
+  const sql = `WITH stored AS (FROM read_csv('${path}', header = false, columns = {${columns.join(', ')}})),
+    spans AS (FROM stored WHERE ${inRange}),
     matches AS (
       SELECT *, concat_ws('+', ${by.map((key) => `coalesce(${key}::TEXT, '~')`).join(', ')}) AS id,
         (start_ms - ${originMs}) // 60000 AS step,
@@ -154,7 +156,8 @@ function listDifferences(
   );
 }
 
-test.each(scenarios)('every measure equals that of DuckDB: $name', async ({ q, where, by, maxTallies }) => {
+test.each(scenarios)('every measure equals that of DuckDB: $name', async ({ q, where, by, maxTallies, maxRows }) => {
+  if (maxRows !== undefined) overrideLimit('aggregateRowsMax', maxRows);
   if (maxTallies !== undefined) overrideLimit('aggregateTalliesMax', maxTallies);
   const expected = await queryDuckDb(where, by);
   for (const { url } of [client.node, client.cells])
@@ -169,7 +172,7 @@ test.each(['duration', 'cents', 'score'] as const)(
   'the heat map of %s counts each value in its bucket',
   async (name) => {
     const { heatmap } = await fetchAggregate(client.cells.url, { from, to, step: '1m', heatmap: name });
-    const matches = rows.filter((row) => row.start_ms >= from && row.start_ms <= to);
+    const matches = rows.filter((row) => row.start_ms >= from && row.start_ms < to);
     const bounds = heatmap?.bounds ?? [];
     const counts = Array.from({ length: stepCount }, (_, step) => {
       const values = matches.flatMap((row) =>

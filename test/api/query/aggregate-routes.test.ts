@@ -115,11 +115,6 @@ test.each<AggregateParameters>([
   expect(await (await requestAggregate(url, parameters)).json()).toMatchObject({ error: { code: 'bad-request' } });
 });
 
-test('rejects too many groups instead of ranking some of them', async () => {
-  overrideLimit('aggregateGroupsMax', 3);
-  for (const target of [url, cells.url]) expect((await requestAggregate(target, { by: 'operation' })).status).toBe(400);
-});
-
 test('an unavailable cell fails the request, or marks a stale result and fails the command', async () => {
   cells.downCells.add(1);
   onTestFinished(() => cells.downCells.clear());

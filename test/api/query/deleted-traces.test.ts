@@ -11,7 +11,7 @@ import { decodeExportResponse } from '../../../src/otlp/responses.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { findHashError } from '../../../src/store/log/entry.ts';
-import { readSegment } from '../../../src/store/log/log-segment.ts';
+import { readLogStream } from '../../../src/store/log/log-stream.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
 import { TracePurger } from '../../../src/replication/maintenance/trace-purger.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
@@ -139,7 +139,7 @@ test.each([...jaegerMethods.keys()])('%s omits the deleted traces', async (path)
 test('the log stream for backups and Parquet files omits the deleted traces', async () => {
   const { body } = await fetch(`${nodeWithDeletions.url}/api/v1/log`);
   if (body === null) throw new Error('the response has no body');
-  const { entries } = await readSegment(body);
+  const { entries } = await readLogStream(body);
   const texts: string[] = [];
   for await (const entry of entries) {
     expect(findHashError(entry)).toBeNull();

@@ -156,3 +156,21 @@ test.each([
   await grpc.readStream(`/jaeger.api_v3.QueryService/${name}`, request, {}, onMetadata);
   expect(onMetadata).toHaveBeenCalledWith(expect.objectContaining({ 'quorate-partial': 'expired' }));
 });
+
+test.each(['node', 'gateway'])(
+  'an export from a %s is incomplete if its range has expired, unless it has no start',
+  async (target) => {
+    const url = target === 'node' ? node.url : cells.url;
+    const readLastLine = async (path: string): Promise<unknown> => {
+      const response = await fetch(`${url}/api/v1/export/${path}`, { headers: { accept: 'application/x-ndjson' } });
+      return JSON.parse((await response.text()).trim().split('\n').at(-1) ?? '');
+    };
+    const expired = { gaps: ['expired'], warnings: [expect.stringContaining('expired')] };
+    for (const route of ['spans', 'groups'])
+      expect(await readLastLine(`${route}?from=${trimmedMs - hourMs}`)).toMatchObject({
+        isComplete: false,
+        ...expired,
+      });
+    expect(await readLastLine('spans')).toMatchObject({ isComplete: true, rows: 1, ...expired });
+  },
+);

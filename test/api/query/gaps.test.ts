@@ -14,6 +14,7 @@ import { SearchService } from '../../../src/service/searches.ts';
 import { TraceStore } from '../../../src/service/trace-store.ts';
 import { createTraceId, ProxiedCells } from '../../gateway/proxied-cells.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
+import { formatGapFields, parseGapHeaders } from '../../../src/common/gap-encoding.ts';
 
 const fault = { name: 'spans/a.parquet', problem: 'corrupt', reason: '' } as const;
 
@@ -40,11 +41,10 @@ const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records'
     exitCode: 0,
     fields: { expired: true },
   },
-  // A client that reads only headers sees this gap as `expired`.
   'expiry-unknown': {
     gap: { kind: 'expiry-unknown' },
     headers: { partial: 'expired' },
-    warning: /(has|may have) expired/,
+    warning: /may have expired/,
     strictStatus: 200,
     exitCode: 0,
   },
@@ -78,6 +78,20 @@ const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records'
     strictStatus: 200,
     exitCode: 1,
   },
+  'cell-gone': {
+    gap: { kind: 'cell-gone', cell: 'us' },
+    headers: { partial: 'sample' },
+    warning: /cell us was skipped/i,
+    strictStatus: 200,
+    exitCode: 1,
+  },
+  unrecognized: {
+    gap: { kind: 'unrecognized', item: 'future; x=1' },
+    headers: { partial: 'sample' },
+    warning: /future; x=1/,
+    strictStatus: 200,
+    exitCode: 1,
+  },
   unreplicated: {
     gap: { kind: 'unreplicated', member: 'n3' },
     headers: { unsettled: 'n3' },
@@ -85,11 +99,10 @@ const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records'
     strictStatus: 200,
     exitCode: 0,
   },
-  // A client that reads only headers sees this gap as `limit`.
   'records-omitted': {
     gap: { kind: 'records-omitted' },
     headers: { partial: 'limit' },
-    warning: /too many log records|truncated/,
+    warning: /too many log records/,
     strictStatus: 413,
     exitCode: 1,
   },
@@ -160,13 +173,14 @@ function injectIntoSearches(gap: Gap): void {
   });
 }
 
-async function get(url: string): Promise<{ status: number; headers: object; text: string }> {
+async function get(url: string): Promise<{ status: number; headers: object; gaps: Gap[]; text: string }> {
   const response = await fetch(url);
   const headers = ['partial', 'lost', 'skipped-files', 'unsettled'].flatMap((name) => {
     const value = response.headers.get(`quorate-${name}`)?.replace(/^page(?:, |$)/, '') ?? '';
     return value === '' ? [] : [[name, value] as const];
   });
-  return { status: response.status, headers: Object.fromEntries(headers), text: await response.text() };
+  const gaps = parseGapHeaders(response.headers).filter(({ kind }) => kind !== 'more-pages');
+  return { status: response.status, gaps, headers: Object.fromEntries(headers), text: await response.text() };
 }
 
 describe.each(Object.entries(table))(
@@ -181,8 +195,10 @@ describe.each(Object.entries(table))(
         '/jaeger/api/traces',
         '/jaeger/api/v3/traces',
         '/zipkin/api/v2/trace',
-      ])
-        expect((await get(`${urls[server]}${path}/${traceId}`)).headers, path).toEqual(headers);
+      ]) {
+        const response = await get(`${urls[server]}${path}/${traceId}`);
+        expect([response.headers, response.gaps], path).toEqual([headers, [gap]]);
+      }
     });
 
     describe.each(['first', 'later'] as const)('on the %s page', (position) => {
@@ -210,6 +226,7 @@ describe.each(Object.entries(table))(
         expect(JSON.stringify(await mcp.callTool({ name: 'read_trace', arguments: { traceId } }))).toMatch(warning);
         expect(JSON.parse((await get(`${urls.node}/api/v1/turns`)).text)).toMatchObject({
           turns: [{ isPartial: true }],
+          gaps: formatGapFields([gap]).gaps,
         });
       });
 
@@ -231,8 +248,12 @@ describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
     beforeEach(() => injectIntoSearches(gap));
 
     test.each(['node', 'gateway'] as const)('reports it in every HTTP API on a %s', async (server) => {
-      for (const path of ['/api/v1/traces', '/api/v1/traces?order=oldest'])
-        expect(JSON.parse((await get(urls[server] + path)).text), path).toMatchObject(fields);
+      for (const path of ['/api/v1/traces', '/api/v1/traces?order=oldest']) {
+        const response = await get(urls[server] + path);
+        expect(JSON.parse(response.text), path).toMatchObject(fields);
+        expect(response.gaps, path).toEqual([gap]);
+        expect(response.headers, path).toEqual(kind === 'faulty-file' ? headers : {});
+      }
       const range = 'query.startTimeMin=2020-01-01T00:00:00Z&query.startTimeMax=2100-01-01T00:00:00Z';
       for (const path of [
         '/tempo/api/search',

@@ -209,6 +209,11 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
   'GET /api/v1/aggregate': queries.map(
     (query) => `by=service&by=user&measure=traces&measure=max&measure=distinct(operation)&heatmap=duration&${query}`,
   ),
+  'GET /api/v1/export/spans': queries.flatMap((query) => [
+    `column=span_id&column=user&${query}`,
+    `format=otlp&${query}`,
+  ]),
+  'GET /api/v1/export/groups': queries.map((query) => `by=service&by=user&measure=traces&measure=max&${query}`),
   'GET /api/v1/traces/differences': [
     toQueryString('error'),
     toQueryString('user=ada1'),
@@ -348,7 +353,9 @@ export const argumentsByTool: Readonly<Record<string, readonly object[]>> = {
   list_services: [{}, { service: 'shop' }, { service: hiddenService }],
   list_calls: [{}, { service: 'shop' }, { service: hiddenService }],
   group_spans: ['service', 'operation', 'user', `key.${leakMarker}`].map((groupBy) => ({ query: '', by: groupBy })),
-  aggregate_spans: [{ query: '', by: ['service', 'user'], measures: ['count', 'traces', 'sum'] }],
+  aggregate_spans: [
+    { query: '', by: ['service', 'user'], measures: ['count', 'traces', 'sum'], from: fromIso, to: toIso },
+  ],
   list_attributes: [{}, { key: 'user' }, { key: `key.${leakMarker}` }, { service: hiddenService }],
   find_traces: ['error', '>1s', `service:${hiddenService}`].map((query) => ({ query, limit: 50 })),
   explain_traces: [{ query: 'error' }, { query: 'user=ada1' }],

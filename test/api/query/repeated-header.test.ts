@@ -52,7 +52,8 @@ test.each([
   ['TraceQL with resent spans, which a scan counts once', buildTraceQlPath('shop'), null],
   ['TraceQL with rerouted spans', buildTraceQlPath('mail'), '4'],
   ['TraceQL without resent spans', buildTraceQlPath('bank'), null],
-  ['Jaeger Monitor with resent spans', buildMonitorPath('shop'), '3'],
+  ['Jaeger Monitor with resent spans', buildMonitorPath('shop'), null],
+  ['Jaeger Monitor with rerouted spans', buildMonitorPath('mail'), '4'],
   ['Jaeger Monitor without resent spans', buildMonitorPath('bank'), null],
 ])('sets the header only if spans may be counted twice: %s', async (_, path, expected) => {
   for (const url of [cells.nodes[0]?.url, cells.url]) {

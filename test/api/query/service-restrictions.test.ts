@@ -35,6 +35,7 @@ import {
   leakMarker,
   recordReadRoutes,
 } from './read-route-fixtures.ts';
+import { runJoinSteps } from './join-steps.ts';
 
 const restrictedToken = 'token-of-limited';
 const unrestrictedToken = 'token-of-all';
@@ -132,6 +133,7 @@ test('this file covers every route that requires the read role', () => {
     archiveVerificationRoute,
     ...changeRoutes,
     ...alertRoutes,
+    'POST /api/v1/traces/join',
     ...logRoutes,
     ...fileRoutes,
     ...archiveSizeRoutes,
@@ -164,6 +166,12 @@ describe.each(Object.entries(requestsByRoute))('%s', (route, requests) => {
       );
     expect(await fetchAll(unrestrictedToken)).not.toEqual(await fetchAll(restrictedToken));
   });
+});
+
+test('the steps of a join find nothing of the hidden spans', async () => {
+  const results = await runJoinSteps(fullNode, { authorization: `Bearer ${restrictedToken}` });
+  expect(results).toEqual(await runJoinSteps(referenceNode, { authorization: `Bearer ${restrictedToken}` }));
+  expect(results).not.toEqual(await runJoinSteps(fullNode, { authorization: `Bearer ${unrestrictedToken}` }));
 });
 
 test('a live tail shows traces as if the hidden spans did not exist', async () => {

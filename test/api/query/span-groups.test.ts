@@ -139,7 +139,7 @@ test(`groups and their queries match a full scan (SEED=${testSeed})`, async () =
     if (from === to) continue;
     const context = `${q} by ${by} from ${from} to ${to}`;
     const matching = spans.filter(
-      (span) => getStartNs(span) >= from && getStartNs(span) <= to && matchesSpanCondition(span, condition),
+      (span) => getStartNs(span) >= from && getStartNs(span) < to && matchesSpanCondition(span, condition),
     );
     const result = await fetchGroups({ q, by, from: String(from), to: String(to), limit: '1000' });
     // Null means that the counts cover the whole time range.
@@ -170,7 +170,7 @@ test(`groups and their queries match a full scan (SEED=${testSeed})`, async () =
       const groupCondition = parseSpanCondition(group.query ?? '');
       if (groupCondition === null) throw new Error(`${group.query} is not a valid query: ${context}`);
       const byQuery = spans.filter(
-        (span) => getStartNs(span) >= from && getStartNs(span) <= to && matchesSpanCondition(span, groupCondition),
+        (span) => getStartNs(span) >= from && getStartNs(span) < to && matchesSpanCondition(span, groupCondition),
       );
       expect(byQuery.length, `${group.query}, ${context}`).toBe(members.length);
     };

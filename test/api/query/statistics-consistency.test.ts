@@ -79,8 +79,6 @@ const exports: readonly (readonly Span[])[] = [...Map.groupBy(uniqueSpans, ({ se
     ),
 );
 const resentExports = exports.filter(() => random.below(6) === 0);
-/** Includes duplicates, because rollups count every copy of a resent span. */
-const storedSpans = [...uniqueSpans, ...resentExports.flat()];
 
 function encodeExport(spans: readonly Span[]): string {
   const encodeAttributes = (values: Readonly<Record<string, string>>): object[] =>
@@ -135,8 +133,8 @@ afterAll(async () => {
 const sumValues = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
 type CountsByName = Readonly<Record<string, number>>;
 
-/** Counts the stored spans by the name that `getName` returns, and skips those for which it returns null. */
-function countBy(getName: (span: Span) => string | null, spans = storedSpans): CountsByName {
+/** Counts the spans by the name that `getName` returns, and skips those for which it returns null. */
+function countBy(getName: (span: Span) => string | null, spans: readonly Span[]): CountsByName {
   const names = spans.flatMap((span) => getName(span) ?? []);
   return Object.fromEntries([...Map.groupBy(names, (name) => name)].map(([name, { length }]) => [name, length]));
 }
@@ -154,6 +152,9 @@ const getEdgeName = (span: Span): string | null => {
 
 describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment) => {
   const url = (): string => (deployment === 'a node' ? singleNode.url : cells.url);
+  /** Each cell counts a resent span once. */
+  const listCountedSpans = (): Span[] =>
+    url() === cells.url ? [...cellSpans.values()].flatMap((spans) => [...spans]) : uniqueSpans;
   const fetchJson = async <Body>(path: string): Promise<Body> => {
     // On a busy machine, a node or a cell can time out.
     const response = await eventually(`a response from ${path}`, async () => {
@@ -176,11 +177,11 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
   test('the service list, which `quorate services` also uses, matches a full scan', async () => {
     const { series, counted } = await fetchJson<Rates>(`/api/v1/services?${range}`);
     expect(Object.fromEntries(series.map(({ name, calls }) => [name, sumValues(calls)]))).toEqual(
-      countBy((span) => (isCall(span) ? span.service : null)),
+      countBy((span) => (isCall(span) ? span.service : null), listCountedSpans()),
     );
-    const failed = countBy((span) => (isCall(span) && span.hasFailed ? span.service : null));
+    const failed = countBy((span) => (isCall(span) && span.hasFailed ? span.service : null), listCountedSpans());
     for (const { name, errors } of series) expect([name, sumValues(errors)]).toEqual([name, failed[name] ?? 0]);
-    const calls = storedSpans.filter(isCall).length;
+    const calls = listCountedSpans().filter(isCall).length;
     const bounds = typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: calls, atMost: calls };
     expect(bounds.atMost).toBe(calls);
     expect(bounds.atLeast).toBe(uniqueSpans.filter(isCall).length);
@@ -189,13 +190,13 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
   test('the service map and the Jaeger and Zipkin dependencies match a full scan', async () => {
     const { edges } = await fetchJson<{ readonly edges: readonly MapEdge[] }>(`/api/v1/map?${range}`);
     expect(Object.fromEntries(edges.map(({ from, to, calls }) => [`${from} > ${to}`, calls]))).toEqual(
-      countBy(getEdgeName),
+      countBy(getEdgeName, listCountedSpans()),
     );
     // Jaeger and Zipkin show only services and message brokers.
     const expectedEdges = countBy((span) => {
       const edge = getEdgeName(span);
       return edge === null || /db\.svc|push/.test(edge) ? null : edge.replace('orders', 'kafka');
-    });
+    }, listCountedSpans());
     const time = `endTs=${toMs}&lookback=${toMs - fromMs}`;
     const toCounts = (dependencies: readonly Dependency[]): CountsByName =>
       Object.fromEntries(dependencies.map(({ parent, child, callCount }) => [`${parent} > ${child}`, callCount]));
@@ -217,7 +218,7 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
     );
     const rate = metrics[0]?.metricPoints[0]?.gaugeValue.doubleValue ?? 0;
     expect(Math.round((rate * lookback) / 1_000)).toBe(
-      countBy(({ kind, service }) => (kind === kinds.server ? service : null))['shop'],
+      countBy(({ kind, service }) => (kind === kinds.server ? service : null), listCountedSpans())['shop'],
     );
     const q = encodeURIComponent('{} | count_over_time() by (resource.service.name)');
     const { series } = await fetchJson<{
@@ -233,12 +234,7 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
           sumValues(samples.map(({ value = 0 }) => value)),
         ]),
       ),
-    ).toEqual(
-      countBy(
-        ({ service }) => service,
-        url() === cells.url ? [...cellSpans.values()].flatMap((spans) => [...spans]) : uniqueSpans,
-      ),
-    );
+    ).toEqual(countBy(({ service }) => service, listCountedSpans()));
   });
 
   test('the MCP tools match a full scan', async () => {
@@ -247,15 +243,17 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
     const callTool = async (name: string, args: Record<string, string>): Promise<string> =>
       JSON.stringify((await client.callTool({ name, arguments: args })).content);
     const services = await callTool('list_services', { last: '3h' });
-    for (const [name, calls] of Object.entries(countBy((span) => (isCall(span) ? span.service : null))))
+    for (const [name, calls] of Object.entries(
+      countBy((span) => (isCall(span) ? span.service : null), listCountedSpans()),
+    ))
       expect(services).toContain(`- ${name}: ${pluralize(calls, 'call')}`);
     const callList = await callTool('list_calls', { last: '3h' });
-    for (const [name, calls] of Object.entries(countBy(getEdgeName)))
+    for (const [name, calls] of Object.entries(countBy(getEdgeName, listCountedSpans())))
       expect(callList).toContain(`- ${name}: ${pluralize(calls, 'call')}`);
     await client.close();
   });
 
-  test('groups for a query with several span sets have bounds that include the true count', async () => {
+  test('groups for a query with several span sets have the true count', async () => {
     const billedTraceIds = new Set(
       uniqueSpans.filter(({ service }) => service === 'bill').map(({ traceId }) => traceId),
     );
@@ -266,15 +264,7 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
     const { groups, counted } = await fetchJson<GroupsResponse>(`/api/v1/groups?by=tenant&q=${q}&${range}`);
     const callsByTenant = Object.fromEntries(groups.map(({ value, calls }) => [value, sumValues(calls)]));
     const sum = sumValues(Object.values(callsByTenant));
-    // On a busy machine the result comes from a sample, but it is never empty.
-    const { atLeast, atMost } =
-      typeof counted === 'object' && 'atLeast' in counted
-        ? counted
-        : { atLeast: expectedSpans.length, atMost: expectedSpans.length };
-    expect(
-      [sum > 0, atLeast === sum, expectedSpans.length <= atMost],
-      JSON.stringify({ callsByTenant, counted }),
-    ).toEqual([true, true, true]);
+    expect([sum, counted]).toEqual([expectedSpans.length, 'all']);
   });
 
   async function listAllTraces(path: string): Promise<readonly object[]> {

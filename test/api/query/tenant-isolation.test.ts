@@ -47,6 +47,7 @@ import {
   toHexTraceId,
   visibleTraces,
 } from './read-route-fixtures.ts';
+import { runJoinSteps } from './join-steps.ts';
 
 const [visibleToken, allToken] = [deriveTestToken('visible'), deriveTestToken('all')];
 const allTraces = [...visibleTraces, ...mixedTraces, ...hiddenTraces];
@@ -96,7 +97,7 @@ const statusRoutes = [
 ].map((path) => `GET /api/v1/${path}`);
 const separatelyTestedRoutes = [
   // These have their own tests below.
-  ...['GET /api/v1/tail', 'GET,POST,DELETE /mcp', 'GET,POST,DELETE /tempo/api/mcp'],
+  ...['GET /api/v1/tail', 'POST /api/v1/traces/join', 'GET,POST,DELETE /mcp', 'GET,POST,DELETE /tempo/api/mcp'],
   // The test data has no changes to detect. See test/service/changes/tenant-changes.test.ts.
   'GET /api/v1/changes',
   // See test/api/alerts/alerting.test.ts.
@@ -246,6 +247,12 @@ describe.each([
       );
       expect(new Set(jaegerMethods.keys().map((path) => path.split('/').at(-1)))).toEqual(
         new Set(Object.keys(grpcRequestsByMethod)),
+      );
+    });
+
+    test('the steps of a join find nothing of the other tenant', async () => {
+      expect(await runJoinSteps(fullNode, asClient('visible'))).toEqual(
+        await runJoinSteps(referenceNode, asClient('visible')),
       );
     });
 

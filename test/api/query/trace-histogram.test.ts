@@ -70,7 +70,7 @@ test(`the histogram matches a full scan (SEED=${testSeed})`, async () => {
     );
     if (from === to) continue;
     const expected = spans.filter(
-      (span) => getStartNs(span) >= from && getStartNs(span) <= to && matchesSpanCondition(span, condition),
+      (span) => getStartNs(span) >= from && getStartNs(span) < to && matchesSpanCondition(span, condition),
     ).length;
     const parameters = new URLSearchParams({ q, from: String(from), to: String(to) }).toString();
     const response = await fetch(`${node.url}/api/v1/traces/histogram?${parameters}`);

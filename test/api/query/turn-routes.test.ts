@@ -22,5 +22,10 @@ test('the last page of turns is marked as truncated only if traces exceed the re
   await sendSpans(node.url, spans.slice(0, -1));
   expect(await readLastPage()).toEqual({ turnCount: 1, next: null, truncated: false });
   await sendSpans(node.url, spans.slice(-1));
-  expect(await readLastPage()).toEqual({ turnCount: 1, next: null, truncated: true });
+  expect(await readLastPage()).toEqual({
+    turnCount: 1,
+    next: null,
+    truncated: true,
+    gaps: ['not-searched; reason=limit'],
+  });
 });

@@ -123,7 +123,6 @@ describe.for(targets)('on a %s', (target) => {
 });
 
 test.for([
-  ['{} | rate()', { searchedToNs: oldNs }, 'timed out'],
   ['{} | rate()', { repeated: 3 }, 'counted twice'],
   ['{} | rate()', { isSample: true }, 'sample'],
   ['{} | rate() > 100000', { isSample: true }, 'sample'],
@@ -133,6 +132,13 @@ test.for([
   onTestFinished(() => client.cells.responseTransforms.clear());
   const { status, message } = await client.query('gateway', q);
   expect([status, message]).toEqual(['PARTIAL', expect.stringContaining(reason)]);
+});
+
+test('a metric fails if a cell has timed out, because Grafana would show it as complete', async () => {
+  const packr = new Packr({ useRecords: false });
+  client.cells.responseTransforms.set(0, (body) => packr.pack({ ...decodeCellCounts(body), searchedToNs: oldNs }));
+  onTestFinished(() => client.cells.responseTransforms.clear());
+  await expect(client.query('gateway', '{} | rate()')).rejects.toThrow(/timed out.*503/);
 });
 
 test('a sampled compare() is marked as partial', async () => {

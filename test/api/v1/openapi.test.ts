@@ -77,5 +77,6 @@ test('every number that can exceed 32 bits has a 64-bit format', () => {
 
 test('all trace routes have the tag Traces, which names their class in a generated client', () => {
   for (const [path, methods] of Object.entries(document.paths))
-    if (path.startsWith('/api/v1/traces')) expect(methods, path).toMatchObject({ get: { tags: ['Traces'] } });
+    if (path.startsWith('/api/v1/traces'))
+      expect(Object.values(methods as object), path).toMatchObject([{ tags: ['Traces'] }]);
 });

@@ -1,8 +1,8 @@
 /** Tests the reading process's cache of byte ranges. */
 import { expect, test, vi } from 'vitest';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
-import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
-import { VerifyingReader } from '../../../src/archive/process/object-store/verifying-reader.ts';
+import { openObjectStore } from '../../../src/archive/process/store-ownership.ts';
+import { VerifyingReader } from '../../../src/archive/process/verifying-reader.ts';
 import { writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
 import { toParquetKey } from '../../../src/archive/file-name.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';

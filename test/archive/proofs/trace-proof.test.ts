@@ -6,9 +6,9 @@ import { type ArchiveReader, UnindexedFilesError } from '../../../src/archive/ar
 import { FilterReader } from '../../../src/archive/filter-file.ts';
 import { purgeFile } from '../../../src/archive/process/purge-file.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
-import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
+import { openObjectStore } from '../../../src/archive/process/store-ownership.ts';
 import { writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
-import { VerifyingReader } from '../../../src/archive/process/object-store/verifying-reader.ts';
+import { VerifyingReader } from '../../../src/archive/process/verifying-reader.ts';
 import {
   initialChainHash,
   extendChainHash,

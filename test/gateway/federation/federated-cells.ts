@@ -27,6 +27,8 @@ export class FederatedCells {
   readonly downCells = new Set<number>();
   /** Functions that rewrite a cell's response bodies, by cell index. */
   readonly responseTransforms = new Map<number, (body: Buffer) => Buffer>();
+  /** Functions that rewrite the paths of the requests to a cell, by cell index. */
+  readonly pathTransforms = new Map<number, (path: string) => string | Promise<string>>();
   readonly #server: FastifyInstance;
   readonly #jsonCodec: JsonCodec;
 
@@ -46,6 +48,7 @@ export class FederatedCells {
     const server = Fastify({ routerOptions: { maxParamLength: 1_000 } });
     const cells = new FederatedCells(nodes, server, json);
     server.setErrorHandler((error, _request, reply) => sendError(reply, error, logger));
+    server.decorate('queryOptions', { authorizer: allowAllAuthorizer, logger, maxQueryMs: 600_000 });
     server.decorateRequest('principal');
     server.decorateRequest('span', null);
     server.addHook('onRequest', async (request) => {
@@ -53,7 +56,7 @@ export class FederatedCells {
     });
     const targets = nodes.map((node, index): CellTarget => ({
       name: `c${index + 1}`,
-      request: async ({ path, headers, signal = null }) => {
+      request: async ({ method, path, body: content, headers, signal = null }) => {
         if (cells.downCells.has(index)) {
           // Fail late, so that the other cells usually respond first.
           await delay(200);
@@ -61,7 +64,8 @@ export class FederatedCells {
         }
         // Like a real gateway, request an uncompressed response, so that its length is known.
         const identityHeaders = { ...headers, 'accept-encoding': 'identity' };
-        const response = await fetch(node.url + path, { headers: identityHeaders, signal });
+        const request = { method, body: content, headers: identityHeaders, signal };
+        const response = await fetch(node.url + ((await cells.pathTransforms.get(index)?.(path)) ?? path), request);
         const statusAndHeaders = { status: response.status, headers: Object.fromEntries(response.headers) };
         const transform = cells.responseTransforms.get(index);
         if (transform !== undefined)

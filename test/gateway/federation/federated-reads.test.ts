@@ -170,6 +170,34 @@ test.each(countedPaths)('%s returns the same counts as a single node', async (pa
   expect(JSON.stringify(expected)).toMatch(/"calls":\[[\d,]*[1-9]|"counts":\[[\d,]*[1-9]|"operations":\[\{/);
 });
 
+// These APIs cannot report bounds, so they are compared before any export is resent to another cell.
+describe('without copies in other cells', () => {
+  test.each([
+    '/tempo/api/v2/search/tags',
+    '/tempo/api/search/tags?scope=span',
+    '/tempo/api/v2/search/tag/resource.service.name/values',
+    '/tempo/api/search/tag/host/values',
+    '/jaeger/api/services',
+    '/jaeger/api/v3/operations?service=cart',
+    '/zipkin/api/v2/services',
+  ])('%s matches a single node', async (path) => {
+    const [federated, expected] = await fetchBoth<object>(path);
+    expect(federated).toEqual(expected);
+  });
+
+  test.each(['calls?spanKind=server&spanKind=client&groupByOperation=true', 'errors?spanKind=server'])(
+    'the Jaeger metric %s matches a single node',
+    async (metric) => {
+      const period = 'endTs=1750100000000&lookback=200000000&step=3600000&ratePer=3600000';
+      const [federated, expected] = await fetchBoth<{ metrics: object[] }>(
+        `/jaeger/api/metrics/${metric}&service=cart&${period}`,
+      );
+      expect(expected.metrics.length).toBeGreaterThan(0);
+      expect(federated).toEqual(expected);
+    },
+  );
+});
+
 interface Counts {
   readonly counted?: CountAccuracy;
   readonly counts?: readonly number[];
@@ -281,31 +309,6 @@ describe('statistics', () => {
     const [federated, expected] = await fetchBoth<object>(path + range);
     expect(normalizeStatistics(federated)).toEqual(normalizeStatistics(expected));
   });
-
-  test.each([
-    '/tempo/api/v2/search/tags',
-    '/tempo/api/search/tags?scope=span',
-    '/tempo/api/v2/search/tag/resource.service.name/values',
-    '/tempo/api/search/tag/host/values',
-    '/jaeger/api/services',
-    '/jaeger/api/v3/operations?service=cart',
-    '/zipkin/api/v2/services',
-  ])('%s matches a single node', async (path) => {
-    const [federated, expected] = await fetchBoth<object>(path);
-    expect(federated).toEqual(expected);
-  });
-
-  test.each(['calls?spanKind=server&spanKind=client&groupByOperation=true', 'errors?spanKind=server'])(
-    'the Jaeger metric %s matches a single node',
-    async (metric) => {
-      const period = 'endTs=1750100000000&lookback=200000000&step=3600000&ratePer=3600000';
-      const [federated, expected] = await fetchBoth<{ metrics: object[] }>(
-        `/jaeger/api/metrics/${metric}&service=cart&${period}`,
-      );
-      expect(expected.metrics.length).toBeGreaterThan(0);
-      expect(federated).toEqual(expected);
-    },
-  );
 
   test('the service map has calls between spans in different cells', async () => {
     const from = nsAgo(0);

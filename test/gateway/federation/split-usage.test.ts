@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { UsageResponse } from '../../../src/common/api-types.ts';
+import { overrideLimit } from '../../api/query/aggregate-client.ts';
 import { TestNode } from '../../api/test-node.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { getJson, sendSpans } from '../../support/json-spans.ts';
@@ -39,6 +40,13 @@ afterAll(() => Promise.all([cells.stop(), reference.stop()]));
 test.each(usageQueries)('usage by $by for $q equals that of a single node', async (parameters) => {
   const expected = await fetchUsage(reference.url, parameters);
   expect(expected.usage).not.toEqual([]);
+  expect(await fetchUsage(cells.url, parameters)).toEqual(expected);
+});
+
+test('a long query searches for split traces beyond the time budget of a short one', async () => {
+  const parameters = { by: 'agent', timeout: '1m' };
+  const expected = await fetchUsage(reference.url, parameters);
+  overrideLimit('searchStreamMs', -1);
   expect(await fetchUsage(cells.url, parameters)).toEqual(expected);
 });
 

@@ -188,6 +188,8 @@ describe('a GenAI span', () => {
       varintField(6, 3),
       ...labels.map((key) => attribute(key, 'Zoë Smith')),
       ...counts.flatMap((key) => [attribute(key, integer(120_000)), attribute(key, '120'), attribute(key, '1.5e-05')]),
+      attribute('rpc.system.name', 'grpc'),
+      attribute('rpc.status_code', 'OK'),
       attribute('acme.retries', integer(2)),
       attribute('acme.score', doubleField(4, 0.5)),
       attribute('acme.cached', varintField(2, 1)),

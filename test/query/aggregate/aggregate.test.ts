@@ -10,8 +10,8 @@ import {
   countCalls,
   type Grouping,
   createSingleServiceGrouping,
-} from '../../../src/query/aggregate/call-rates.ts';
-import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
+} from '../../../src/query/statistics/call-rates.ts';
+import { groupSpans } from '../../../src/query/statistics/grouped-spans.ts';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
 import type { ReadView, RollupWindow } from '../../../src/query/read-view.ts';
@@ -19,7 +19,7 @@ import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/keywords.ts';
 import { CallGraphSampler } from '../../../src/query/analysis/call-graph-sampler.ts';
 import { getDistinguishingAddress } from '../../../src/otlp/peer-address.ts';
-import { type SpanHistogram, computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
+import { type SpanHistogram, computeSpanHistogram } from '../../../src/query/statistics/span-histogram.ts';
 import { getStepsEndMs, createStepsBetween, createStepsWithin } from '../../../src/query/scan/time-steps.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
@@ -34,10 +34,10 @@ import {
   type NaiveSpan,
 } from '../naive-search.ts';
 import { createTestView, frozenClockPlatform, createStoredWindows } from '../stored-windows.ts';
-import { type AttributeValueList, listAttributeValues } from '../../../src/query/aggregate/attribute-values.ts';
+import { type AttributeValueList, listAttributeValues } from '../../../src/query/statistics/attribute-values.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import { allTime } from '../../../src/query/time-range.ts';
-import { listAttributeNames } from '../../../src/query/aggregate/attribute-names.ts';
+import { listAttributeNames } from '../../../src/query/statistics/attribute-names.ts';
 import { SegmentCache } from '../../../src/store/segments/segment-cache.ts';
 
 const startMs = 29_000_000 * minuteMs + 12_345;
@@ -227,7 +227,7 @@ describe('span histogram', () => {
     );
     const result = await computeSpanHistogram(createTestView(windows), traces, steps);
     const isMatch = createPredicate(text);
-    expect(result).toMatchObject({ counts: naiveCounts(isMatch), counted: 'all', sample: null });
+    expect(result).toMatchObject({ counts: naiveCounts(isMatch), counted: 'all', uncountedWindows: [] });
     expect(result.errors).toEqual(naiveCounts((span) => isMatch(span) && isError(span)));
     expect(listBuckets(result)).toEqual(naiveBuckets(isMatch));
     expect(listBuckets({ durations: result.errorDurations })).toEqual(
@@ -239,7 +239,11 @@ describe('span histogram', () => {
     'counts %j exactly by reading all candidate blocks',
     async (text) => {
       const result = await computeSpanHistogram(createTestView(windows), parseQuery(text).traces, steps);
-      expect(result).toMatchObject({ counts: naiveCounts(createPredicate(text)), counted: 'all', sample: null });
+      expect(result).toMatchObject({
+        counts: naiveCounts(createPredicate(text)),
+        counted: 'all',
+        uncountedWindows: [],
+      });
       expect(listBuckets(result)).toEqual(naiveBuckets(createPredicate(text)));
     },
   );
@@ -289,7 +293,10 @@ describe('span histogram', () => {
     const { traces } = parseQuery('');
     const result = await computeSpanHistogram(createTestView([newest, uncountedWindow, ...rest]), traces, steps);
     const withoutWindow = await computeSpanHistogram(createTestView([newest, ...rest]), traces, steps);
-    expect(result).toEqual({ ...withoutWindow, uncountedWindows: [uncountedWindow] });
+    expect(result).toEqual({
+      ...withoutWindow,
+      uncountedWindows: [{ times: expect.objectContaining({ near: old.times.near }) }],
+    });
     const fromMs = computeCompleteFromMs(result.uncountedWindows) ?? 0;
     expect(fromMs % minuteMs).toBe(0);
     const spans = exports.filter(({ timeMs }) => timeMs <= old.timeMs).flatMap((stored) => stored.spans);
@@ -297,13 +304,6 @@ describe('span histogram', () => {
     // A window that has expired in the meantime is not reported as uncounted.
     const expired = { ...uncountedWindow, summary: async () => null };
     expect((await computeSpanHistogram(createTestView([expired]), traces, steps)).uncountedWindows).toEqual([]);
-  });
-
-  test('counts a resent span once when spans are scanned', async () => {
-    const { traces } = parseQuery('user.tier=gold');
-    const once = await computeSpanHistogram(createTestView(windows), traces, steps);
-    expect(sumAll(once.counts)).toBeGreaterThan(0);
-    expect(await computeSpanHistogram(createTestView([...windows, ...windows]), traces, steps)).toEqual(once);
   });
 });
 
@@ -358,28 +358,35 @@ describe('sampling', () => {
 
   test('counts all spans of a large store if the scan finishes in time', async () => {
     const query = parseQuery('thread>=0').traces;
-    const { counts, counted, sample } = await computeSpanHistogram(createSlowView(1 / 200), query, alignedSteps);
-    expect([sumAll(counts), counted, sample]).toEqual([spans.filter(createPredicate('thread>=0')).length, 'all', null]);
+    const { counts, counted, uncountedWindows } = await computeSpanHistogram(
+      createSlowView(1 / 200),
+      query,
+      alignedSteps,
+    );
+    expect([sumAll(counts), counted, uncountedWindows]).toEqual([
+      spans.filter(createPredicate('thread>=0')).length,
+      'all',
+      [],
+    ]);
   });
 
-  test('samples if the scan times out, reports the fraction, and is approximately correct', async () => {
+  test('counts some spans without scaling them if the scan times out, and reports the rest', async () => {
     const query = parseQuery('thread>=0').traces;
-    const { counts, counted, sample } = await computeSpanHistogram(createSlowView(1 / 25), query, alignedSteps);
-    const { share } = counted as { readonly share: number };
-    expect(share).toBeGreaterThan(0.05);
-    expect(share).toBeLessThan(0.25);
-    expect(sample?.of).toBe(150);
-    const { length } = spans.filter(createPredicate('thread>=0'));
-    expect(Math.abs(sumAll(counts) / length - 1)).toBeLessThan(0.25);
-    // The sample is deterministic.
-    expect(await computeSpanHistogram(createSlowView(1 / 25), query, alignedSteps)).toMatchObject({ counts, counted });
+    const { counts, counted, uncountedWindows } = await computeSpanHistogram(
+      createSlowView(1 / 25),
+      query,
+      alignedSteps,
+    );
+    expect([counted, uncountedWindows.length]).toEqual(['all', 1]);
+    expect(sumAll(counts)).toBeGreaterThan(0);
+    expect(sumAll(counts)).toBeLessThan(spans.filter(createPredicate('thread>=0')).length / 2);
   });
 
-  test('returns an estimate even if the first block exceeds the deadline', async () => {
+  test('returns a partial result even if the first block exceeds the deadline', async () => {
     const request = { key: { field: 'status' }, steps: alignedSteps, limit: 10 } as const;
-    const { groups, counted } = await groupSpans(createSlowView(2), parseQuery('thread>=0').traces, request);
+    const { groups, uncountedWindows } = await groupSpans(createSlowView(2), parseQuery('thread>=0').traces, request);
     expect(groups.length).toBeGreaterThan(0);
-    expect(counted).toEqual({ share: expect.closeTo(1 / 150, 4) });
+    expect(uncountedWindows).toHaveLength(1);
   });
 
   test('returns complete counts for the newest steps on a timeout, instead of a smaller sample', async () => {

@@ -4,10 +4,10 @@
  */
 import { expect, test } from 'vitest';
 import { mergeDurations, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
-import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-names.ts';
-import { groupAggregation } from '../../../src/query/aggregate/grouped-spans.ts';
+import { mergeAttributeNames } from '../../../src/query/statistics/attribute-names.ts';
+import { groupAggregation } from '../../../src/query/statistics/grouped-spans.ts';
 import { mergeCountAccuracy } from '../../../src/query/aggregate/merge.ts';
-import { type CallSeries, mergeRates } from '../../../src/query/aggregate/call-rates.ts';
+import { type CallSeries, mergeRates } from '../../../src/query/statistics/call-rates.ts';
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { createSingleStep } from '../../../src/query/scan/time-steps.ts';
 

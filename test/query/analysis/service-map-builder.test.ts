@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import { findDependencies, buildServiceMap } from '../../../src/query/analysis/service-map-builder.ts';
 import type { Callee, CallGraph } from '../../../src/query/analysis/call-graph.ts';
-import type { CallSeries } from '../../../src/query/aggregate/call-rates.ts';
+import type { CallSeries } from '../../../src/query/statistics/call-rates.ts';
 
 /** Returns a series of two steps with `calls + 1` calls in total, one of which failed. */
 const createSeries = (name: string, kind: string, to: string, calls: number): CallSeries => ({

@@ -23,7 +23,7 @@ import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
 import { createReadView, type RemoteTraces, type RollupWindow } from '../../../src/query/read-view.ts';
 import { minuteMs } from '../../../src/common/units.ts';
-import { computeBaselines, buildSlowCallCondition } from '../../../src/query/aggregate/baselines.ts';
+import { computeBaselines, buildSlowCallCondition } from '../../../src/query/statistics/baselines.ts';
 import { BankRound, roundMinutes, roundStartMs } from '../../service/changes/bank-round.ts';
 import { type Differences, pickBestDifference } from '../../../ui/views/traces/differences.ts';
 import { type PerOperationResult, compareByOperation } from '../../../ui/views/traces/per-operation-differences.ts';

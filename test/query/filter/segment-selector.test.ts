@@ -22,7 +22,7 @@ function createReader(resourceCount: number): SegmentReader {
     yield;
     return pack;
   };
-  return new SegmentReader(new Segment(pack, pack), { codec: realCodec, openPack, columns });
+  return new SegmentReader(new Segment(pack, pack), { openPack, columns });
 }
 
 const countYields = (condition: SpanCondition, reader: SegmentReader): number =>

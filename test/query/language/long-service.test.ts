@@ -1,10 +1,10 @@
 /** A service name that is too long for the index must not force aggregations to scan the spans of other services. */
 import { expect, test } from 'vitest';
-import { serviceGrouping, countCalls, createSingleServiceGrouping } from '../../../src/query/aggregate/call-rates.ts';
+import { serviceGrouping, countCalls, createSingleServiceGrouping } from '../../../src/query/statistics/call-rates.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
-import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
+import { groupSpans } from '../../../src/query/statistics/grouped-spans.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
+import { computeSpanHistogram } from '../../../src/query/statistics/span-histogram.ts';
 import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
 import { IndexedNode, nowMs } from '../../store/index/indexed-node.ts';
 import {

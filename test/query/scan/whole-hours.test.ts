@@ -1,8 +1,8 @@
 /** Long time ranges are aggregated from hourly rollups. The result must always equal that of a full scan. */
 import { expect, test } from 'vitest';
-import { serviceGrouping, countCalls } from '../../../src/query/aggregate/call-rates.ts';
+import { serviceGrouping, countCalls } from '../../../src/query/statistics/call-rates.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
-import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
+import { computeSpanHistogram } from '../../../src/query/statistics/span-histogram.ts';
 import { createDefaultSteps, createStepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
 import { WholeHours } from '../../../src/query/scan/whole-hours.ts';
 import { SpanMetric } from '../../../src/query/traceql/metrics.ts';

@@ -6,7 +6,7 @@ import type { PackSource } from '../../../src/query/read-view.ts';
 import { WindowPruner } from '../../../src/query/scan/window-pruner.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { EntryRange } from '../../../src/store/packs/pack-format.ts';
-import { encodeIndexPart, encodeSection, filterSections } from '../../../src/store/segments/scan-index-format.ts';
+import { encodeIndexPart, filterSections } from '../../../src/store/segments/scan-index-format.ts';
 
 /** The sections are too small to be compressed. */
 const codec = {} as Codec;
@@ -30,7 +30,7 @@ function createLog(stateOffset: number) {
     requested.flatMap(({ first }) =>
       sections.map((id) => {
         const contents = Uint8Array.of(Number(getState(first) === `match ${id.part}`));
-        return getState(first) === 'unindexed' ? null : encodeIndexPart([encodeSection(id, contents, codec)], []);
+        return getState(first) === 'unindexed' ? null : encodeIndexPart(id, contents, codec);
       }),
     ),
   );

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { minuteMs } from '../../../src/common/units.ts';
 import { type Compute, TaskTimeoutError } from '../../../src/platform/compute.ts';
-import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
+import { groupSpans } from '../../../src/query/statistics/grouped-spans.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
 import { SpanScan } from '../../../src/query/scan/span-scan.ts';

@@ -69,17 +69,19 @@ class Fixture {
   /** The error of n1's wall clock. */
   skewMs = 0;
   logTimeMs = 0;
+  ageMs: number | null;
   configuration: Configuration | null;
   readonly readings = new Map<ReplicaId, ClockReading>();
   readonly log: string[] = [];
   readonly guard: ClockGuard;
 
   constructor(voters: readonly ReplicaId[] = [n1, n2, n3], ageMs: number | null = 7 * day) {
+    this.ageMs = ageMs;
     this.configuration = createVoterConfiguration(voters);
     this.guard = new ClockGuard({
       self: n1,
       toleranceMs: limits.clockToleranceMs,
-      ageMs,
+      getAgeMs: () => this.ageMs,
       logger: {
         debug: () => undefined,
         info: (_, line) => this.log.push(line),
@@ -411,4 +413,13 @@ describe('in a cluster', () => {
     expect([leader, followers[1]].map((node) => node.runningStore.cluster.status.clockAlarm)).toEqual([null, null]);
     expect(followers[0].logLines.filter((line) => line.startsWith("error: this node's clock"))).toHaveLength(1);
   });
+});
+
+test('the expiry time is still paced after the retention was shortened', () => {
+  const node = new Fixture();
+  const expiredThroughMs = node.trueMs - 7 * day;
+  node.runFor(1_000, [n2, n3], expiredThroughMs);
+  node.ageMs = day;
+  const expiryTimeMs = node.runFor(1_000, [n2, n3], expiredThroughMs) ?? Infinity;
+  expect(expiryTimeMs - day - expiredThroughMs).toBeLessThanOrEqual(1_000 * limits.expiryPaceMax);
 });

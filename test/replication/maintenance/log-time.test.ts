@@ -1,8 +1,8 @@
 /** All clocks of a simulated cluster jump together, so no voter can correct the others. */
 import { expect, test } from 'vitest';
-import { restoreBackup } from '../../../src/cli/offline/restore-backup.ts';
+import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
 import { dayMs } from '../../../src/common/units.ts';
-import { bootPlatform, createBackup } from '../../cli/offline/simulated-recovery.ts';
+import { bootPlatform, createBackup } from '../../recovery/simulated-recovery.ts';
 import { StoreCluster } from '../../service/store-cluster.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
 

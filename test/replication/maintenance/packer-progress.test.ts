@@ -65,8 +65,8 @@ function runPacker({ ageMs, corruptIndex, unpurgedIndex = corruptIndex, pollCoun
       packer.poll();
       await new Sleeper(platform.clock).sleep(limits.packPollMs);
     }
-    packer.stop();
-    await packer.idle();
+    packer.job.stop();
+    await packer.job.idle();
     return packs.catalog.list(first, last).map((info) => [info.first, info.last]);
   });
 }

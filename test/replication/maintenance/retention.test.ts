@@ -29,6 +29,7 @@ import {
   type RetentionEnforcerOptions,
   computeWindowBounds,
 } from '../../../src/replication/maintenance/retention.ts';
+import type { SizeCutoff } from '../../../src/replication/maintenance/size-cutoff.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 
 const makeConfiguration = (name: string | number): Configuration =>
@@ -59,13 +60,15 @@ class FakeLeader {
   /** Called during each read of the log. */
   duringRead: () => void = () => undefined;
   readonly retention: RetentionEnforcer;
-  readonly retentionLimits: RetentionLimits;
+  retentionLimits: RetentionLimits;
+  sizeCutoffs: readonly SizeCutoff[] | null = [];
   #newest: IndexedConfiguration = { index: emptyLog.index, configuration: initialBase.configuration };
 
   constructor(retentionLimits: RetentionLimits, initialLastIndex = 0) {
     this.retentionLimits = retentionLimits;
     this.retention = new RetentionEnforcer({
-      retention: retentionLimits,
+      getLimits: () => this.retentionLimits,
+      listSizeCutoffs: () => this.sizeCutoffs,
       trimIntervalMs: limits.trimEveryMs,
       clock: { monotonicMs: () => this.monotonicMs },
       index: this,
@@ -175,6 +178,41 @@ test.each([
   const leader = createLeaderWithTenEntries({ bytes: limitEntries * entryBytes }, initialLastIndex);
   leader.hasPackingBacklog = hasPackingBacklog;
   expect(await leader.poll()).toBe(expected);
+});
+
+// The leader's own log fits from entry 7 on. A voter is given as [last oversized entry, last applied entry].
+test.each<[string, [number, number][] | null, number | null]>([
+  ['waits for the reports of a quorum', null, null],
+  [
+    'keeps the entries that fit on any voter',
+    [
+      [3, 10],
+      [6, 10],
+    ],
+    2,
+  ],
+  ['keeps the entries that fit on the leader', [[8, 10]], 6],
+  [
+    'ignores a voter that has stalled',
+    [
+      [0, 4],
+      [6, 10],
+    ],
+    6,
+  ],
+  ['heeds the most advanced voter even if it lags', [[0, 4]], null],
+])('expiry by size %s', async (_, voters, expected) => {
+  const limitBytes = 4 * entryBytes;
+  const leader = createLeaderWithTenEntries({ bytes: limitBytes });
+  leader.sizeCutoffs =
+    voters?.map(([through, applied]) => ({ limitBytes, through: asIndex(through), applied: asIndex(applied) })) ?? null;
+  expect(await leader.poll()).toBe(expected);
+});
+
+test('no trim is proposed if the limit is raised while the leader reads the log', async () => {
+  const leader = createLeaderWithTenEntries({ bytes: 4 * entryBytes });
+  leader.duringRead = () => (leader.retentionLimits = { ageMs: null, bytes: 100 * entryBytes });
+  expect(await leader.poll()).toBeNull();
 });
 
 describe('by age', () => {

@@ -7,6 +7,8 @@ import { bucketKey, verifyRecord, addRecordChecksum } from '../../../src/store/i
 import { decodePostings, encodePostings } from '../../../src/store/index/postings.ts';
 import { asIndex, emptyLog, type Entry, type LogPosition } from '../../../src/raft/types.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { hourMs } from '../../../src/common/units.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import type { BaseRecord } from '../../../src/store/log/base-record.ts';
 import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
@@ -136,7 +138,7 @@ test('skips entries that are trimmed during a pass, without reporting corruption
   await machine.scheduler.run({ afterEvent: () => scrub.status.lastPassMs !== null });
   expect(readIndexes).toEqual([1, 2, 3, 9, 10, 11, 12]);
   expect(scrub.status.findings).toBe(0);
-  scrub.stop();
+  scrub.job.stop();
 });
 
 test('starts at different entries after restarts, and reads every entry once per pass', async () => {
@@ -159,12 +161,45 @@ test('starts at different entries after restarts, and reads every entry once per
       getAppliedIndex: () => asIndex(baseIndex + entryCount),
     });
     await machine.scheduler.run({ afterEvent: () => scrub.status.lastPassMs !== null });
-    scrub.stop();
+    scrub.job.stop();
     expect(readIndexes.toSorted((a, b) => a - b)).toEqual(allIndexes);
     startIndexes.add(readIndexes[0]);
   }
   expect(startIndexes.size).toBeGreaterThan(2);
 });
+
+test.each([
+  { scenario: 'a quiet node', initialCount: 10, failedReadCount: 0, expectedHours: [0, 24] },
+  { scenario: 'a node that starts empty', initialCount: 0, failedReadCount: 0, expectedHours: [1, 25] },
+  { scenario: 'a node whose first pass fails', initialCount: 10, failedReadCount: 1, expectedHours: [0, 1, 25] },
+])(
+  '$scenario scrubs at hours $expectedHours after startup',
+  async ({ initialCount, failedReadCount, expectedHours }) => {
+    const { platform, scheduler } = new SimulatedMachine(1);
+    const startMs = platform.clock.monotonicMs();
+    const getHour = (): number => Math.round((platform.clock.monotonicMs() - startMs) / hourMs);
+    const passHours: number[] = [];
+    let entryCount = initialCount;
+    const scrub = Scrubber.start({
+      ...defaultOptions,
+      platform,
+      passDelayMs: limits.scrubRestMs,
+      log: { base: null },
+      logReader: {
+        readStoredEntry: async (index) => {
+          if (index === 1) passHours.push(getHour());
+          if (passHours.length <= failedReadCount) throw new Error('out of memory');
+          return null;
+        },
+      },
+      getAppliedIndex: () => asIndex(entryCount),
+    });
+    entryCount = 10;
+    await scheduler.run({ afterEvent: () => getHour() > 25 });
+    scrub.job.stop();
+    expect(passHours).toEqual(expectedHours);
+  },
+);
 
 /** Scrubs a log that receives 2.6 MB per second, or 30,000 spans, and retains 200 seconds of them. */
 async function scrubUnderIngest(isBusy: () => boolean) {
@@ -192,7 +227,7 @@ async function scrubUnderIngest(isBusy: () => boolean) {
     getRecentEntryBytes: () => entry.payload.length,
   });
   await scheduler.run({ afterEvent: () => getBaseIndex() >= 1_000 });
-  scrub.stop();
+  scrub.job.stop();
   return { ...scrub.status, uncheckedCount: unchecked.size };
 }
 

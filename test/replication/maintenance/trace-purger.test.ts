@@ -10,8 +10,9 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
+import { minuteMs } from '../../../src/common/units.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
-import { type VerifiedDirectory, verifyDirectory } from '../../../src/cli/offline/verify-directory.ts';
+import { type VerifiedDirectory, verifyDirectory } from '../../../src/recovery/verify-directory.ts';
 import type { SpaceLevel } from '../../../src/platform/disk-space.ts';
 import { Sleeper } from '../../../src/platform/timers.ts';
 import type { Platform } from '../../../src/platform/platform.ts';
@@ -152,7 +153,7 @@ test.each([
   expect(purger.state.cleanTo).toBe(0);
   tombstones.apply({ ...record, index: tombstoneEntry.index });
   purger.poll();
-  await purger.idle();
+  await purger.job.idle();
   expect(purger.state.cleanTo).toBe(21);
   expect(purged).toEqual(new Set([4, 5]));
   expect(await node.index.lookup(fingerprint)).toEqual([]);
@@ -251,7 +252,7 @@ test('applies a deletion that arrives while the block is being purged for anothe
   });
   addTombstone(1);
   purger.poll();
-  await machine.wait(purger.idle());
+  await machine.wait(purger.job.idle());
   const rewritten = stored.get(first.index) ?? first;
   expect(readSpanCount(rewritten.payload)).toBe(0);
   expect(findHashError(rewritten)).toBeNull();
@@ -267,14 +268,14 @@ test('does not report a deletion loaded from disk as purged until the index has 
   unpurgedBlocks.clear();
   addTombstone(1);
   purger.poll();
-  await machine.wait(purger.idle());
+  await machine.wait(purger.job.idle());
   expect(purger.state.cleanTo).toBe(0);
 
   index.applied = asIndex(11);
   unpurgedBlocks.add(first.index);
   await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.purgePollMs));
   purger.poll();
-  await machine.wait(purger.idle());
+  await machine.wait(purger.job.idle());
   expect(purger.state.cleanTo).toBe(11);
   expect(readSpanCount((stored.get(first.index) ?? first).payload)).toBe(1);
 });
@@ -285,7 +286,7 @@ test('does not report a purge until the local log has been opened and trimmed', 
   const poll = async (): Promise<LogIndex> => {
     await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.purgePollMs));
     purger.poll();
-    await machine.wait(purger.idle());
+    await machine.wait(purger.job.idle());
     return purger.state.cleanTo;
   };
   localLog.isBacklogUnknown = true;
@@ -303,12 +304,44 @@ test('a corrupt block does not prevent purging the others, but keeps the purge i
   const { purger, addTombstone, unpurgedBlocks, index } = createPurger(machine, stored, { corruptIndex: asIndex(2) });
   addTombstone(3);
   purger.poll();
-  await machine.wait(purger.idle());
+  await machine.wait(purger.job.idle());
   expect(index.endPurge).toHaveBeenCalledOnce();
   expect([...stored.values()].map(({ payload }) => readSpanCount(payload))).toEqual([2, 2, 1]);
   expect([...unpurgedBlocks]).toEqual([2]);
   expect(purger.state).toEqual({ cleanTo: 0, sinceMs: null });
 });
+
+test.each(['an unreadable block', 'a full disk', 'an untrimmed local log', 'a pause'] as const)(
+  'reports a purge that %s has stalled, until it completes',
+  async (cause) => {
+    const machine = new SimulatedMachine(1);
+    const [entry] = buildEntries(machine.platform, 1) as [Entry];
+    const stored = new Map([[entry.index, entry]]);
+    const { purger, addTombstone, localLog } = createPurger(machine, stored, {});
+    const pollForMinutes = async (minutes: number, canRun: boolean): Promise<void> => {
+      for (let minute = 0; minute < minutes; minute += 1) {
+        purger.poll({ canRun });
+        await machine.wait(new Sleeper(machine.platform.clock).sleep(minuteMs));
+      }
+    };
+    await pollForMinutes(2, true);
+    expect(purger.stalledMs).toBe(0);
+
+    if (cause === 'an unreadable block') stored.clear();
+    if (cause === 'an untrimmed local log') localLog.lastIndex = asIndex(5);
+    const resume = cause === 'a pause' ? await purger.pause() : null;
+    addTombstone(1);
+    await pollForMinutes(10, cause !== 'a full disk');
+    expect(purger.stalledMs).toBeGreaterThan(9 * minuteMs);
+    expect(purger.job.status.failureCount > 0).toBe(cause === 'an unreadable block');
+
+    stored.set(entry.index, entry);
+    localLog.base = 5;
+    resume?.();
+    await pollForMinutes(2, true);
+    expect([purger.state.cleanTo, purger.stalledMs]).toEqual([11, 0]);
+  },
+);
 
 test('does not unpack entries while the disk is almost full, and keeps the purge incomplete', async () => {
   const machine = new SimulatedMachine(1);
@@ -322,7 +355,7 @@ test('does not unpack entries while the disk is almost full, and keeps the purge
   });
   addTombstone(1);
   purger.poll();
-  await machine.wait(purger.idle());
+  await machine.wait(purger.job.idle());
   expect(unpacked).toEqual([]);
   expect(purger.state.cleanTo).toBe(0);
 });
@@ -357,12 +390,12 @@ test.each([
     );
     for (const { index } of entries) addTombstone(index);
     purger.poll();
-    await machine.wait(purger.idle());
+    await machine.wait(purger.job.idle());
 
     diskMonitor.level = level;
     await machine.wait(new Sleeper(machine.platform.clock).sleep(limits.summaryRetryMs));
     purger.poll();
-    await machine.wait(purger.idle());
+    await machine.wait(purger.job.idle());
     expect(Math.max(...batchSizes)).toBe(maxBatchSize);
     expect(unpurgedBlocks.size).toBe(0);
     expect(purger.state.cleanTo).toBe(10 + entries.length);
@@ -388,13 +421,13 @@ test('if a block expires between two batches, the purge stays incomplete until t
   );
   addTombstone(2);
   purger.poll();
-  await machine.wait(purger.idle());
+  await machine.wait(purger.job.idle());
   expect(purger.state.cleanTo).toBe(0);
 
   log.deletedTo = 2;
   await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.purgePollMs));
   purger.poll();
-  await machine.wait(purger.idle());
+  await machine.wait(purger.job.idle());
   expect(purger.state.cleanTo).toBe(12);
 });
 
@@ -413,7 +446,7 @@ test('if a block expires during a purge, the purge stays incomplete until the bl
   const pollOnce = async (): Promise<number> => {
     await machine.wait(new Promise<void>((resolve) => machine.scheduler.after(limits.purgePollMs, resolve)));
     purger.poll();
-    await machine.wait(purger.idle());
+    await machine.wait(purger.job.idle());
     return purger.state.cleanTo;
   };
   expect(await pollOnce()).toBe(0);

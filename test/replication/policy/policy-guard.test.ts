@@ -9,9 +9,9 @@ import type { PolicyOptions } from '../../../src/service/policy-flags.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../../service/store-cluster.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts';
-import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
-import { bootPlatform, startSingleNode } from '../../cli/offline/simulated-recovery.ts';
+import { recoverDirectory } from '../../../src/recovery/recover-directory.ts';
+import { readRecoverySource } from '../../../src/recovery/recovery-source.ts';
+import { bootPlatform, startSingleNode } from '../../recovery/simulated-recovery.ts';
 
 const withKey = (key: string, ...policyConfirmations: string[]): PolicyOptions => ({
   redactor: new Redactor({ remove: [], hash: ['user.id'], hashKey: Buffer.from(key), cards: false, prompts: false }),

@@ -271,6 +271,12 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('write-archive' as const), first: index, last: index, seenTo: index }),
   fc.record({ kind: fc.constant('archive-written' as const), first: index, last: index, payload }),
+  fc.record({ kind: fc.constant('change-backups' as const), requestId: anyString, payload }),
+  fc.record({
+    kind: fc.constant('backups-changed' as const),
+    requestId: anyString,
+    result: fc.record({ outcome: fc.constant('begun' as const), index }),
+  }),
   fc.record({ kind: fc.constant('erase-traces' as const), requestId: anyString, payload }),
   fc.record({
     kind: fc.constant('traces-erased' as const),

@@ -1,5 +1,6 @@
 /** The states of threshold rules over simulated minutes. test/api/alerts compares their values with the other APIs. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { StatisticsService } from '../../../src/service/statistics.ts';
 import { epochMs } from '../../sim/platform/clock.ts';
@@ -57,6 +58,21 @@ test.for([
   expect(await runMinutes(cluster, [3])).toEqual(['ok']);
   expect(cluster.status.error).toBeNull();
 });
+
+test.for(['error_rate < 5%', 'p99 < 1s', 'count < 4'])(
+  '%s fires from rollups despite a resent span',
+  async (threshold) => {
+    const { aggregateScanBytesMax } = limits;
+    Object.assign(limits, { aggregateScanBytesMax: 0 });
+    onTestFinished(() => void Object.assign(limits, { aggregateScanBytesMax }));
+    const cluster = await startCluster({ threshold: 'count > 9' });
+    const startMs = epochMs - 2 * minuteMs;
+    for (const traces of [[1, 2, 3], [1]]) await cluster.send('payment', traces, { startMs });
+    cluster.setRules([{ alert: 'Calls', query: 'service:payment', threshold, window: '5m', after: '0s' }]);
+    await cluster.runFor(2_000);
+    expect(cluster.status).toMatchObject({ state: 'firing', error: null });
+  },
+);
 
 test('an edited threshold takes effect before its next window is due', async () => {
   const cluster = await startCluster({ threshold: 'count < 1', window: '24h' });

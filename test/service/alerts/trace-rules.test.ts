@@ -1,10 +1,10 @@
 /** Trace rules on a simulated cluster, one scenario at a time. test/sim/alert-rules.test.ts adds random faults. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { listAlertmanagerAlerts } from '../../../src/api/alerts/alertmanager.ts';
-import { planCarryOver } from '../../../src/cli/offline/compliance-state.ts';
-import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts';
-import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
-import { restoreBackup } from '../../../src/cli/offline/restore-backup.ts';
+import { planCarryOver } from '../../../src/recovery/compliance-state.ts';
+import { recoverDirectory } from '../../../src/recovery/recover-directory.ts';
+import { readRecoverySource } from '../../../src/recovery/recovery-source.ts';
+import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
 import { dayMs, hourMs } from '../../../src/common/units.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
 import { sleep } from '../../../src/platform/timers.ts';
@@ -13,9 +13,9 @@ import { SpanScan } from '../../../src/query/scan/span-scan.ts';
 import { minFormatLevelForAlerts, supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { AlertLog } from '../../../src/service/alerts/alert-log.ts';
-import { readSegment } from '../../../src/store/log/log-segment.ts';
+import { readLogStream } from '../../../src/store/log/log-stream.ts';
 import { decodeTrim } from '../../../src/store/log/trim-record.ts';
-import { bootPlatform, createBackup, startSingleNode } from '../../cli/offline/simulated-recovery.ts';
+import { bootPlatform, createBackup, startSingleNode } from '../../recovery/simulated-recovery.ts';
 import { epochMs } from '../../sim/platform/clock.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
 import { isDeep } from '../../support/depth.ts';
@@ -234,7 +234,7 @@ test('a trim carries the state only if it removes its entry, and a lagging node 
   const follower = cluster.nodes.find((node) => node !== cluster.leader) as ClusterNode;
   follower.crash();
   for (const trace of [1, 2, 3, 4]) await pay(cluster, trace);
-  const { entries } = await readSegment((await createBackup(cluster, cluster.leader as ClusterNode)).read());
+  const { entries } = await readLogStream((await createBackup(cluster, cluster.leader as ClusterNode)).read());
   const carriedStates = new Set<unknown>();
   for await (const { kind, payload } of entries)
     if (kind === 'trim') carriedStates.add(decodeTrim(payload).facts?.alerts);

@@ -14,6 +14,7 @@ import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { allTime } from '../../../src/query/time-range.ts';
 import { FrameSampler } from '../../../src/service/changes/frame-sampler.ts';
 import type { WatchedSpan } from '../../../src/service/changes/watched-span.ts';
+import type { ExportSource } from '../../../src/service/ingest.ts';
 import { StatisticsService } from '../../../src/service/statistics.ts';
 import { epochMs } from '../../sim/platform/clock.ts';
 import { StoreCluster } from '../store-cluster.ts';
@@ -37,10 +38,12 @@ async function startNode() {
   return {
     cluster,
     node,
-    async write(traces: readonly (readonly WatchedSpan[])[]): Promise<void> {
+    async write(traces: readonly (readonly WatchedSpan[])[], source: ExportSource = {}): Promise<void> {
       for (let index = 0; index < traces.length; index += tracesPerExport) {
         const body = JSON.stringify(toJsonExport(traces.slice(index, index + tracesPerExport), 0));
-        await cluster.scheduler.complete(node.runningStore.write(decodeJsonExport(Buffer.from(body), limits).request));
+        await cluster.scheduler.complete(
+          node.runningStore.write(decodeJsonExport(Buffer.from(body), limits).request, source),
+        );
       }
     },
     async read(services: ServiceSet = null): Promise<ChangesResponse> {
@@ -167,13 +170,22 @@ test('reports the same change after a restart, and does not end it because traff
   );
 });
 
-test('marks the counts as approximate if an export was resent', async () => {
+test('counts a resent export once', async () => {
   const { write, read } = await startNode();
   await write(repeatedQueries);
   await write(repeatedQueries.slice(-tracesPerExport));
   const { changes } = await read();
+  expect(changes.map(describeChange)).toEqual([repeatedQueriesHeadline]);
+  expect(changes[0]?.spans).toBe(5_760);
+});
+
+test('marks the counts as approximate if another cell may also have an export', async () => {
+  const { write, read } = await startNode();
+  await write(repeatedQueries.slice(0, -tracesPerExport));
+  await write(repeatedQueries.slice(-tracesPerExport), { origin: { isSecondTry: true } });
+  const { changes } = await read();
   expect(changes.map(describeChange)).toEqual([`cart: ${queries} rose from 2 to about 16 per request, 25-`]);
-  expect(changes[0]?.counted).toEqual({ atLeast: 5_760, atMost: 5_760 + 16 * tracesPerExport });
+  expect(changes[0]?.counted).toEqual({ atLeast: 5_760 - 16 * tracesPerExport, atMost: 5_760 });
 });
 
 /** Stores all spans, but the detector's sample includes only those that `isSeen` accepts. */

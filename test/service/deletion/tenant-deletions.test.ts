@@ -2,9 +2,9 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { planCompliance } from '../../../src/archive/compliance-plan.ts';
 import { getClusterEpoch } from '../../../src/store/epoch.ts';
-import { BackupPurger } from '../../../src/cli/offline/backup-purger.ts';
-import { dropHoldsOnDeletedTraces } from '../../../src/cli/offline/inherited-archive.ts';
-import { restoreBackup } from '../../../src/cli/offline/restore-backup.ts';
+import { BackupPurger } from '../../../src/recovery/backup-purger.ts';
+import { dropHoldsOnDeletedTraces } from '../../../src/recovery/inherited-archive.ts';
+import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { allTime } from '../../../src/query/time-range.ts';
 import { minFormatLevelForTenants } from '../../../src/raft/format-level.ts';
@@ -20,7 +20,7 @@ import {
 import { encodeTombstoneRecord } from '../../../src/store/log/tombstone-record.ts';
 import { toHex } from '../../../src/store/record.ts';
 import { toTraceSet } from '../../../src/store/tombstone-set.ts';
-import { bootPlatform, createBackup, startSingleNode, toBackupFile } from '../../cli/offline/simulated-recovery.ts';
+import { bootPlatform, createBackup, startSingleNode, toBackupFile } from '../../recovery/simulated-recovery.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
 import { decodeTestSpans, encodeTestExport, makeTraceId } from '../../store/export-fixtures.ts';

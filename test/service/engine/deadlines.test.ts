@@ -1,9 +1,7 @@
-/** A scan is exact whenever it can finish by its deadline, and is marked as a sample or as partial otherwise. */
-import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { limits } from '../../../src/common/limits.ts';
+/** A scan is exact whenever it can finish by its deadline, and is marked as partial otherwise. */
+import { beforeAll, expect, test, vi } from 'vitest';
 import { nsPerMinute } from '../../../src/common/units.ts';
-import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
-import { sumCounts } from '../../../src/query/counts.ts';
+import { groupSpans } from '../../../src/query/statistics/grouped-spans.ts';
 import type { ReadView } from '../../../src/query/read-view.ts';
 import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
 import { type BaseMetric, listBaseMetrics, type MetricResult, SpanMetric } from '../../../src/query/traceql/metrics.ts';
@@ -14,7 +12,6 @@ import { tabulateSpans } from '../../../src/query/measure/tabulate-spans.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
 
 const spansPerMinute = 10;
-const spanCount = 60 * spansPerMinute;
 let cluster: EngineCluster;
 
 beforeAll(async () => {
@@ -46,39 +43,27 @@ function readWithin<Result extends object>(
 const countByUser = (view: ReadView): ReturnType<typeof groupSpans> =>
   groupSpans(view, allSpans, { key: { attribute: 'user' }, steps: minuteSteps, limit: 10 });
 
-function countWithTraceql(view: ReadView, allowsSample: boolean): Promise<MetricResult> {
+function countWithTraceql(view: ReadView): Promise<MetricResult> {
   const [base] = listBaseMetrics(parseTraceql('{ span.user = "ada" } | count_over_time()'));
   const grid = { afterNs: lastHour.fromNs, firstNs: lastHour.fromNs + nsPerMinute, stepNs: nsPerMinute, count: 60 };
-  return (SpanMetric.from(base as BaseMetric) as SpanMetric).scan(view, grid, { allowsSample });
+  return (SpanMetric.from(base as BaseMetric) as SpanMetric).scan(view, grid);
 }
 
 const listCounts = ({ series, searchedToNs }: MetricResult): number[] =>
   series.toTimeSeries(searchedToNs).flatMap(({ samples }) => samples.map(({ value }) => value));
 
-/** Makes the store too large for a scan that goes newest first. */
-function exceedOrderedScanLimit(): void {
-  const { orderedScanBytesMax } = limits;
-  Object.assign(limits, { orderedScanBytesMax: 0 });
-  onTestFinished(() => void Object.assign(limits, { orderedScanBytesMax }));
-}
-
 const [shortBudgetMs, longBudgetMs] = [12, 3_000];
 
-describe.each(['small', 'large'])('a %s scan that can finish', (size) => {
-  test('is exact', async () => {
-    if (size === 'large') exceedOrderedScanLimit();
-    const expected = listNumbers(60).fill(spansPerMinute);
-    const groups = await readWithin(longBudgetMs, countByUser);
-    expect(groups).toMatchObject({ groups: [{ calls: expected }], counted: 'all', sample: null, uncountedWindows: [] });
-    for (const allowsSample of [false, true]) {
-      const metric = await readWithin(longBudgetMs, (view) => countWithTraceql(view, allowsSample));
-      expect(metric).toMatchObject({ isSample: false, searchedToNs: null, repeated: 0 });
-      expect(listCounts(metric)).toEqual(expected);
-    }
-  });
+test('a scan that can finish is exact', async () => {
+  const expected = listNumbers(60).fill(spansPerMinute);
+  const groups = await readWithin(longBudgetMs, countByUser);
+  expect(groups).toMatchObject({ groups: [{ calls: expected }], counted: 'all', uncountedWindows: [] });
+  const metric = await readWithin(longBudgetMs, countWithTraceql);
+  expect(metric).toMatchObject({ searchedToNs: null, repeated: 0 });
+  expect(listCounts(metric)).toEqual(expected);
 });
 
-test('a small scan that times out reports from when its counts are complete', async () => {
+test('a scan that times out reports from when its counts are complete', async () => {
   const { groups, counted, uncountedWindows } = await readWithin(shortBudgetMs, countByUser);
   const firstCompleteStep = ((computeCompleteFromMs(uncountedWindows) ?? 0) - minuteSteps.fromMs) / minuteSteps.stepMs;
   expect(firstCompleteStep).toBeGreaterThan(0);
@@ -87,30 +72,11 @@ test('a small scan that times out reports from when its counts are complete', as
   expect(new Set(groups[0]?.calls.slice(firstCompleteStep))).toEqual(new Set([spansPerMinute]));
 });
 
-test('a large scan that times out is a marked sample, which is scaled to the whole range', async () => {
-  exceedOrderedScanLimit();
-  const { groups, counted, sample } = await readWithin(shortBudgetMs, countByUser);
-  const metric = await readWithin(shortBudgetMs, (view) => countWithTraceql(view, true));
-  expect(counted).toEqual({ share: expect.closeTo((sample?.blocks ?? 0) / 60, 1) });
-  expect(sample?.blocks).toBeLessThan(45);
-  expect(metric.isSample).toBe(true);
-  for (const counts of [groups[0]?.calls ?? [], listCounts(metric)]) {
-    expect(Math.abs(sumCounts(counts) / spanCount - 1)).toBeLessThan(0.15);
-    for (const half of [counts.slice(0, 30), counts.slice(30)]) expect(sumCounts(half)).toBeGreaterThan(0);
-  }
+test('a TraceQL scan that times out omits the incomplete steps', async () => {
+  const counts = listCounts(await readWithin(shortBudgetMs, countWithTraceql));
+  expect(counts.length).toBeLessThan(60);
+  expect(new Set(counts)).toEqual(new Set([spansPerMinute]));
 });
-
-test.each(['small', 'large'])(
-  'a %s TraceQL scan that times out and cannot be sampled omits the incomplete steps',
-  async (size) => {
-    if (size === 'large') exceedOrderedScanLimit();
-    const metric = await readWithin(shortBudgetMs, (view) => countWithTraceql(view, false));
-    const counts = listCounts(metric);
-    expect(metric.isSample).toBe(false);
-    expect(counts.length).toBeLessThan(60);
-    expect(new Set(counts)).toEqual(new Set([spansPerMinute]));
-  },
-);
 
 test('an aggregation that times out names the incomplete time, and reports no zeros in it', async () => {
   const request = {

@@ -9,12 +9,13 @@ import { conditionKinds } from '../../../src/query/filter/condition-kinds.ts';
 import type { SpanCondition, TraceCondition } from '../../../src/query/language/query.ts';
 import type { Mode } from '../../../src/raft/types.ts';
 import { raftLogName } from '../../../src/store/segments/segment-cache.ts';
+import type { NaiveSpan } from '../../query/naive-search.ts';
 import { isDeep } from '../../support/depth.ts';
 import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
 import type { ClusterNode } from '../store-cluster.ts';
 import { EngineCluster, inMemoryNode, openNode, packingNode } from './engine-cluster.ts';
 import { RandomWorkload, serviceNames, tenantNames } from './random-workload.ts';
-import { checkHistogram, checkSearch, readChecks } from './read-checks.ts';
+import { checkHistogram, checkPartitions, checkSearch, readChecks } from './read-checks.ts';
 
 const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 30 : 2));
 const seeds = Array.from({ length: seedCount }, (_, run) => 1_000 * testSeed + run);
@@ -39,10 +40,13 @@ const traceKinds: Record<TraceCondition['kind'], true> = {
 const requiredFeatures = [
   ...Object.keys({ ...conditionKinds, ...otherSpanKinds }).map((kind) => `span condition ${kind}`),
   ...Object.keys(traceKinds).map((kind) => `trace condition ${kind}`),
-  ...['search', 'histogram', 'groups', 'attribute values', 'metrics'],
+  ...['search', 'histogram', 'groups', 'attribute values', 'metrics', 'amounts'],
+  ...['partitions of groups', 'partitions of values'],
 ];
 /** The first seed runs up to this many further rounds, until it has reached every feature. */
 const maxExtraRounds = 1_000;
+/** A partitioned query makes dozens of scans, so only some states run one. */
+const partitionRound = { rounds: 1, checks: [checkPartitions] };
 
 function pickAccess(random: SeededRandom): ReadAccess {
   const services = random.below(4) === 0 ? new Set([random.pick(serviceNames), random.pick(serviceNames)]) : null;
@@ -55,6 +59,7 @@ class Scenario {
   readonly coveredFeatures = new Set<string>();
   readonly #cluster: EngineCluster;
   readonly #random: SeededRandom;
+  #replayedExamples: readonly NaiveSpan[] | null = null;
 
   constructor(cluster: EngineCluster, random: SeededRandom, resendPercent: number) {
     this.#cluster = cluster;
@@ -92,7 +97,31 @@ class Scenario {
         }
       }
   }
+
+  /** Asks the same questions as the previous call, as several clients, so that a stale cached result would be wrong. */
+  async replay(state: string, node: ClusterNode, seed: number): Promise<void> {
+    const { oracle } = this.workload;
+    const examples = (this.#replayedExamples ??= oracle.sentSpans.map(({ span }) => span));
+    for (const access of replayedAccesses) {
+      const trial = {
+        random: new SeededRandom(seed),
+        api: node.runningStore.getScopedReadApi(access),
+        spans: oracle.listVisible(access),
+        examples,
+        isSettled: true,
+        description: `replayed ${state}, as client ${replayedAccesses.indexOf(access)}`,
+        cover: () => undefined,
+      };
+      for (const check of [...readChecks, ...readChecks]) await this.#cluster.scheduler.complete(check(trial));
+    }
+  }
 }
+
+const replayedAccesses: readonly ReadAccess[] = [
+  { services: null, tenants: new Set(tenantNames) },
+  { services: null, tenants: new Set(tenantNames.slice(0, 1)) },
+  { services: new Set(serviceNames.slice(0, 2)), tenants: new Set(tenantNames) },
+];
 
 const getShare = (states: readonly string[], state: string): number =>
   states.filter((other) => other === state).length / states.length;
@@ -105,7 +134,8 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   const settings = [openNode, inMemoryNode, packingNode].map((node) => ({
     ...node,
     crashesWorkers: true,
-    tuning: { ...node.tuning, ...tuning },
+    // A search uses the index of a run only if it has three packs.
+    tuning: { ...node.tuning, ...tuning, runPacks: mode === 'cp' ? 3 : 2 },
   }));
   const cluster = await EngineCluster.launch(settings, mode);
   const { nodes } = cluster;
@@ -121,10 +151,12 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   expect(getShare(cluster.listStates(inMemory), 'in memory')).toBeGreaterThan(0.5);
   await cluster.runUntilDone(() => getShare(cluster.listStates(packed), 'packed') > 0.5);
   await cluster.runUntilDone(() => packed.runningStore.cluster.scanIndexTotals.unindexedPackCount === 0);
-  // Discard any columns that were cached before the packs had their scan index.
-  await cluster.restart(packed);
+  await cluster.runUntilDone(() => packed.runningStore.cluster.runIndexTotals.pendingPackCount === 0);
+  expect(packed.runningStore.cluster.runIndexTotals.bytes).toBeGreaterThan(0);
   await cluster.settle();
   await scenario.check('settled', nodes);
+  await scenario.check('settled', nodes, partitionRound);
+  await scenario.replay('when settled', packed, seed);
 
   for (const node of nodes) {
     await workload.send(3, [node]);
@@ -138,6 +170,8 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   await workload.send(3, nodes);
   await cluster.settle();
   await scenario.check('before the purge', nodes);
+  await scenario.check('before the purge', nodes, partitionRound);
+  await scenario.replay('after retries and deletions', packed, seed);
   expect(cluster.isPurged(open, deletion)).toBe(false);
   resumePurges();
   await cluster.runFor(random.below(1_000));
@@ -146,6 +180,7 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   await workload.send(3, nodes);
   await cluster.settle();
   await scenario.check('after the purge', nodes, { rounds: 1 });
+  await scenario.replay('after the purge', packed, seed);
 
   if (mode === 'ap') {
     const survivor = random.pick(nodes);
@@ -157,6 +192,7 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
       expect(survivor.runningStore.cluster.unreplicated.blocks).toBeGreaterThan(0);
       await scenario.check('with a local log', [survivor], { isSettled: false });
     }
+    await scenario.check('with a local log', [survivor], partitionRound);
     await cluster.start(...others);
     await scenario.check('while the local log is replicated', [survivor], { isSettled: false });
     await cluster.settle();
@@ -179,6 +215,10 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   await cluster.restart(packed, { columnCacheBytes: 32 * MiB });
   const listMissing = (): string[] => requiredFeatures.filter((feature) => !scenario.coveredFeatures.has(feature));
   for (let round = 0; round < maxExtraRounds && listMissing().length > 0; round += 1) {
+    if (listMissing().some((feature) => feature.startsWith('partitions'))) {
+      await scenario.check('at the end', [packed], partitionRound);
+      continue;
+    }
     const lacksOnlySpanKinds = listMissing().every((feature) => feature.startsWith('span condition'));
     const lacksOnlyKinds = listMissing().every((feature) => feature.includes('condition'));
     const checks = lacksOnlySpanKinds ? [checkHistogram] : lacksOnlyKinds ? [checkHistogram, checkSearch] : readChecks;

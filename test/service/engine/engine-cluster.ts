@@ -25,7 +25,7 @@ export interface NodeSettings {
 /** The default pack size is never reached, so the node builds segments only on demand. */
 export const openNode: NodeSettings = {};
 export const inMemoryNode: NodeSettings = { tuning: { packEntriesMax: 4 } };
-export const packingNode: NodeSettings = { packAfterMs: 500, tuning: { packEntriesMax: 4 } };
+export const packingNode: NodeSettings = { packAfterMs: 500, tuning: { packEntriesMax: 4, runPacks: 2 } };
 
 export const encodeJsonExport = (document: object, signal: 'traces' | 'logs'): Uint8Array =>
   decodeJsonExport(Buffer.from(JSON.stringify(document)), limits, signal).request;

@@ -4,7 +4,7 @@ import { type Limits, limits } from '../../../src/common/limits.ts';
 import { minuteMs, nsPerMinute } from '../../../src/common/units.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { sleep } from '../../../src/platform/timers.ts';
-import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
+import { computeSpanHistogram } from '../../../src/query/statistics/span-histogram.ts';
 import { CallGraphSampler } from '../../../src/query/analysis/call-graph-sampler.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
@@ -100,9 +100,9 @@ describe.each(states)('spans that are %s', (...state) => {
   ])('count once each if %s', async (_, exports, counts) => {
     const [cluster, node] = await startWithExports(state, exports);
     expect(await countGroups(cluster, node, 'amount')).toEqual({ counts, counted: 'all' });
-    // The rollups include the copies.
+    // This count comes from rollups, which include the copies.
     const distinctCount = Object.values(counts).reduce((a, b) => a + b);
-    expect(getBounds(await countGroups(cluster, node, 'service'))).toEqual([distinctCount, exports.flat().length]);
+    expect(getBounds(await countGroups(cluster, node, 'service'))).toEqual([distinctCount, distinctCount]);
   });
 });
 
@@ -134,7 +134,7 @@ test.each([states[0], states[2]])(
     // The marks are now read from disk.
     await cluster.restart(node);
     expect(await countGroups(cluster, node, 'amount')).toEqual({ counts: { 19: 30 }, counted: 'all' });
-    expect(getBounds(await countGroups(cluster, node, 'service'))).toEqual([30, 37]);
+    expect(getBounds(await countGroups(cluster, node, 'service'))).toEqual([30, 30]);
   },
 );
 

@@ -26,6 +26,8 @@ export interface JoinedSpan extends StoredSpan {
 interface NaiveRecord {
   readonly event: NaiveEvent;
   readonly writer: string;
+  /** Whatever else distinguishes the record from a retry of another one. */
+  readonly id: string;
 }
 
 type NaiveEvent = NonNullable<NaiveSpan['events']>[number];

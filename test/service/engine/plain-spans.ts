@@ -2,7 +2,7 @@
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { minuteMs, nsPerMinute } from '../../../src/common/units.ts';
 import { getMaxDuplicates } from '../../../src/query/aggregate/count-bounds.ts';
-import type { SpanGroupsResult } from '../../../src/query/aggregate/grouped-spans.ts';
+import type { SpanGroupsResult } from '../../../src/query/statistics/grouped-spans.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { parseGroupKey } from '../../../src/query/language/group-key.ts';
 import { everySpan } from '../../../src/query/language/query.ts';

@@ -186,17 +186,23 @@ export class RandomWorkload {
     const random = this.#random;
     const { tenant, writer } = random.pick(this.#exports);
     const candidates = this.oracle.sentSpans.filter((stored) => stored.tenant === tenant);
+    const repeatCounts = new Map<string, number>();
     const resourceLogs = Array.from({ length: random.between(1, 12) }, () => {
       const stored = random.pick(candidates);
       const { traceId, spanId, resource } = stored.span;
       const event = { name: 'db.exception', attributes: this.#createAttributes(2) };
-      this.oracle.addRecord(stored, { event, writer });
       // A record can be slightly older than its span, or arrive much later.
       const timeUnixNano = String(getStartNs(stored.span) + BigInt(random.pick([-30_000, 5, 20 * minuteMs])) * nsPerMs);
       // Equal records of two writers would be one record, whose writer depends on the order of the log.
       const flags = writerNames.indexOf(writer);
       const record = { traceId, spanId, timeUnixNano, flags, eventName: event.name, attributes: event.attributes };
-      return { resource, scopeLogs: [{ logRecords: random.below(4) === 0 ? [record, record] : [record] }] };
+      const logRecords = random.below(4) === 0 ? [record, record] : [record];
+      // Equal records within one export are separate records.
+      for (const content of logRecords.map((copy) => JSON.stringify([resource, copy]))) {
+        repeatCounts.set(content, (repeatCounts.get(content) ?? 0) + 1);
+        this.oracle.addRecord(stored, { event, writer, id: `${repeatCounts.get(content)} ${content}` });
+      }
+      return { resource, scopeLogs: [{ logRecords }] };
     });
     return runningStore.writeLogs?.(encodeJsonExport({ resourceLogs }, 'logs'), toSource({ tenant, writer }));
   }

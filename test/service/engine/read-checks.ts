@@ -2,14 +2,16 @@
  * Runs one random read of each kind, and compares it with the oracle. A result that claims to be exact must be equal to
  * the oracle's, and any other must have bounds that contain the truth.
  */
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import { createSpanCounter } from '../../../src/api/tempo/span-counts.ts';
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { toFineBucket } from '../../../src/common/duration-buckets.ts';
+import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { minuteMs, nsPerMinute, nsPerMs } from '../../../src/common/units.ts';
 import { kindTag } from '../../../src/otlp/span-fields.ts';
-import type { SpanSeries } from '../../../src/query/aggregate/grouped-spans.ts';
+import type { SpanSeries } from '../../../src/query/statistics/grouped-spans.ts';
+import { ByteKeys } from '../../../src/store/byte-keys.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import type { GroupField, GroupKey } from '../../../src/query/language/group-key.ts';
 import {
@@ -24,7 +26,6 @@ import { type BaseMetric, listBaseMetrics } from '../../../src/query/traceql/met
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import type { NodeReadApi } from '../../../src/service/trace-store.ts';
 import {
-  type AnyValue,
   getCalledAddress,
   getSpanDurationNs,
   getSpanService,
@@ -35,9 +36,12 @@ import {
 import { generateSpanCondition, generateTraceCondition } from '../../query/random-query.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { getStartNs, hasEvenKind, type JoinedSpan, matchesStoredSpan, searchStoredSpans } from './naive-store.ts';
+import { findValue, listKeyValues, listTexts, sumHundredths, toSumsByKey } from './naive-values.ts';
 import { attributeKeys, nowNs, serviceNames, tenantNames, workloadMinutes, writerNames } from './random-workload.ts';
 import { parseMeasure } from '../../../src/common/measures.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
+import type { MeasureRequest } from '../../../src/query/measure/group-ranking.ts';
+import { StatisticsService } from '../../../src/service/statistics.ts';
 
 export interface Trial {
   readonly random: SeededRandom;
@@ -232,9 +236,6 @@ const fieldReaders: Readonly<Record<GroupField, (span: NaiveSpan) => string>> = 
   status: ({ status }) => statusNames[status?.code ?? 0] as string,
 };
 
-const listTexts = ({ arrayValue, ...scalar }: AnyValue): string[] =>
-  arrayValue === undefined ? Object.values(scalar).map(String) : (arrayValue.values ?? []).flatMap(listTexts);
-
 /** Returns the distinct values of an attribute, wherever in the span it occurs. */
 const listValues = (span: NaiveSpan, attributeKey: string): string[] => [
   ...new Set(listSpanAttributes(span).flatMap(({ key, value = {} }) => (key === attributeKey ? listTexts(value) : []))),
@@ -250,7 +251,7 @@ function rankValues(spans: readonly NaiveSpan[], readValues: (span: NaiveSpan) =
 
 async function checkGroups(trial: Trial): Promise<void> {
   const { random, api, isSettled, cover } = trial;
-  const key: GroupKey =
+  const key: Exclude<GroupKey, { provenance: unknown }> =
     random.below(2) === 0
       ? { field: random.pick(Object.keys(fieldReaders) as GroupField[]) }
       : { attribute: random.pick(attributeKeys) };
@@ -264,7 +265,7 @@ async function checkGroups(trial: Trial): Promise<void> {
   if (!checkAccuracy(trial, result.counted, selection)) return;
 
   const readValues = (span: NaiveSpan): string[] =>
-    'field' in key ? [fieldReaders[key.field](span)] : listValues(span, key.attribute);
+    'field' in key ? [fieldReaders[key.field](span)] : listKeyValues(span, key.attribute);
   const summarize = (spans: readonly NaiveSpan[]): object | null => {
     const durationsNs = spans.map(getDurationNs);
     if (spans.length === 0) return null;
@@ -325,9 +326,6 @@ async function checkAttributeValues(trial: Trial): Promise<void> {
   ).toEqual(expected.map(([value, { length }]) => [value, length]));
   if (expected.length > 0) cover('attribute values');
 }
-
-const findValue = ({ attributes = [] }: NaiveSpan['scope'], name: string): AnyValue | undefined =>
-  attributes.find(({ key }) => key === name)?.value;
 
 function readAmount(span: NaiveSpan): number | undefined {
   const { intValue, doubleValue } = findValue(span, 'amount') ?? {};
@@ -471,9 +469,99 @@ async function checkMeasures(trial: Trial): Promise<void> {
       matches.filter(isError).length,
       new Set(matches.map(({ traceId }) => traceId)).size,
       matches.length === 0 ? null : Math.max(...matches.map(getDurationNs)),
-      new Set(matches.flatMap((span) => listValues(span, key))).size,
+      new Set(matches.flatMap((span) => listKeyValues(span, key))).size,
     ],
   });
 }
 
-export const readChecks = [checkSearch, checkHistogram, checkGroups, checkAttributeValues, checkMetric, checkMeasures];
+async function checkAmounts(trial: Trial): Promise<void> {
+  const key = trial.random.pick(attributeKeys);
+  const selection = pickSelection(trial, `amounts by ${key}`);
+  const { condition, query, steps, label } = selection;
+  const request = { traces: query, time: steps.time, measures: [parseMeasure('sum(amount)')], by: [key], limit: 1_000 };
+  const { result } = await measureSpans(trial.api, 'stale', request);
+  // The oracle does not know which copy of a span a test of the writer selects.
+  if (!checkAccuracy(trial, result.counted, selection) || readsWriter(condition)) return;
+  const spans = trial.spans.filter(({ span }) => isWithin(span, steps.time));
+  const expected = sumHundredths(spans, { amount: 'amount', key, condition });
+  // Only spans that match bound the number of copies.
+  if (result.total.spans > 0 || trial.isSettled) expect(toSumsByKey(result), label).toEqual(expected);
+  if (expected.size > 0) trial.cover('amounts');
+}
+
+/**
+ * Runs a long aggregation whose tables have room for only `maxKeys` keys. The keys are made larger instead of the budget
+ * smaller, because the tallies of this small workload outweigh them. Resolves with null if the query is refused.
+ */
+async function measureWithinKeys({ api }: Trial, request: MeasureRequest, maxKeys: number) {
+  const { aggregateRowsMax, queryMemoryBytes } = limits;
+  const passes = vi.spyOn(StatisticsService.prototype, 'tabulateSpans');
+  const sizes = vi.spyOn(ByteKeys.prototype, 'memoryBytes', 'get').mockImplementation(function (this: ByteKeys) {
+    return Math.floor((this.size * queryMemoryBytes) / 2 / maxKeys);
+  });
+  Object.assign(limits, { aggregateRowsMax: 16 });
+  try {
+    const { result } = await api.runLong({ timeoutMs: 60 * minuteMs }, (reads) =>
+      measureSpans(reads, 'stale', request),
+    );
+    return { result, passes: passes.mock.calls.map(([, query]) => query) };
+  } catch (error) {
+    if (error instanceof QuorateError && error.limit === 'queryPartitionsMax') return null;
+    throw error;
+  } finally {
+    Object.assign(limits, { aggregateRowsMax });
+    for (const spy of [passes, sizes]) spy.mockRestore();
+  }
+}
+
+export async function checkPartitions(trial: Trial): Promise<void> {
+  const { random, cover } = trial;
+  const [key, groupKey, sortPosition] = [random.pick(attributeKeys), random.pick(attributeKeys), random.below(4)];
+  const selection = pickSelection(trial, `partitions of ${key} by ${groupKey}, sorted by measure ${sortPosition},`);
+  const { query, steps, matches, label } = selection;
+  const measures = ['count', 'traces', 'max', `distinct("${key}")`].map(parseMeasure);
+  const request = { traces: query, time: steps.time, measures, by: ['operation', `"${groupKey}"`], sortPosition };
+  const stepMs = 5 * minuteMs;
+  const response = await measureWithinKeys(trial, { ...request, stepMs, limit: 2 }, 16 + matches.length / 8);
+  if (response === null || !checkAccuracy(trial, response.result.counted, selection)) return;
+  const { result, passes } = response;
+
+  const measure = (spans: readonly NaiveSpan[]): (number | null)[] => [
+    spans.length,
+    new Set(spans.map(({ traceId }) => traceId)).size,
+    spans.length === 0 ? null : Math.max(...spans.map(getDurationNs)),
+    new Set(spans.flatMap((span) => listKeyValues(span, key))).size,
+  ];
+  const grid = { ...steps, fromMs: result.fromMs, stepMs, count: result.total.series?.[0]?.length ?? 0 };
+  const summarize = (spans: readonly NaiveSpan[]) => {
+    const byStep = splitByStep(spans, grid).map(measure);
+    return { values: measure(spans), series: measures.map((_, position) => byStep.map((values) => values[position])) };
+  };
+  const groups = rankValues(matches, (span) => {
+    const hasKey = listSpanAttributes(span).some((attribute) => attribute.key === groupKey);
+    return (hasKey ? listKeyValues(span, groupKey) : [null]).map((value) => JSON.stringify([span.name ?? '', value]));
+  });
+  const top = groups
+    .map(([id, spans]) => ({ id, spans, value: Number(measure(spans)[sortPosition]) }))
+    .toSorted((a, b) => b.value - a.value || (a.id < b.id ? -1 : 1))
+    .slice(0, 2);
+  const others = matches.filter((span) => top.every(({ spans }) => !spans.includes(span)));
+  expect(result, label).toMatchObject({
+    groups: top.map(({ id, spans }) => ({ key: JSON.parse(id) as unknown, ...summarize(spans) })),
+    others: others.length === 0 ? null : summarize(others),
+    total: summarize(matches),
+    groupCount: groups.length,
+  });
+  if (passes.some(({ groupPartition }) => groupPartition?.index === 1)) cover('partitions of groups');
+  if (passes.some(({ valuePartition }) => valuePartition?.index === 1)) cover('partitions of values');
+}
+
+export const readChecks = [
+  checkSearch,
+  checkHistogram,
+  checkGroups,
+  checkAttributeValues,
+  checkMetric,
+  checkMeasures,
+  checkAmounts,
+];

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { asIndex, zeroHash } from '../../../src/raft/types.ts';
 import { SummaryBackfill, type SummaryBackfillOptions } from '../../../src/store/index/summary-backfill.ts';
+import { SimulatedMachine } from '../simulated-machine.ts';
 
 test('scans the windows after a flush, not on every wakeup', async () => {
   let [scans, rolledUp] = [0, 0];
@@ -26,12 +27,12 @@ test('scans the windows after a flush, not on every wakeup', async () => {
       return flushed;
     },
   };
-  const options = { index, platform: {} } as unknown as SummaryBackfillOptions;
+  const options = { index, platform: new SimulatedMachine(1).platform } as unknown as SummaryBackfillOptions;
   const backfill = new SummaryBackfill(options);
   const wakeRepeatedly = async (): Promise<void> => {
     for (let i = 0; i < 10; i += 1) {
       backfill.wake();
-      await backfill.waitUntilIdle();
+      await backfill.job.idle();
     }
   };
   await wakeRepeatedly();

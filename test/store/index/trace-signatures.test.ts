@@ -3,7 +3,7 @@
  * of 64 windows. They must find every block that a full scan finds (rule F2 in docs/protocol.md).
  */
 import { expect, test } from 'vitest';
-import { reindexDirectory } from '../../../src/cli/offline/reindex-directory.ts';
+import { reindexDirectory } from '../../../src/recovery/reindex-directory.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { asIndex } from '../../../src/raft/types.ts';

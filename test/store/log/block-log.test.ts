@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -272,6 +273,21 @@ describe('block log', () => {
       await log.flush();
       expect(log.getCachedEntries(asIndex(16), asIndex(16))).toBeNull();
       expect(log.getCachedEntries(asIndex(17), asIndex(20))?.length).toBe(4);
+      expect(getHashes(await readAllEntries(log))).toEqual(getHashes(entries));
+    }),
+  );
+
+  test(
+    'the cache limits the number of small entries once they are durable',
+    withMachine(async (machine) => {
+      const last = asIndex(limits.entryCacheEntriesMax + 10);
+      const entries = makeEntriesAfter(emptyLog, Array<number>(last).fill(1));
+      const log = await bootstrapLog(await openStore(machine));
+      log.stage({ sequence: 1, truncateFrom: null, entries });
+      expect(log.getCachedEntries(asIndex(1), last)).toHaveLength(last);
+      await log.flush();
+      expect(log.getCachedEntries(asIndex(10), asIndex(10))).toBeNull();
+      expect(log.getCachedEntries(asIndex(11), last)).toHaveLength(limits.entryCacheEntriesMax);
       expect(getHashes(await readAllEntries(log))).toEqual(getHashes(entries));
     }),
   );

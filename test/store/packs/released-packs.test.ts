@@ -2,6 +2,7 @@
 import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
+import { version } from '../../../src/common/version.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { firstReleaseByFormatLevel, minFormatLevelForPacks } from '../../../src/raft/format-level.ts';
@@ -38,7 +39,7 @@ function describeEntry({ hash, kind, payload, rewritten }: Entry): unknown {
 
 test('there is a fixture for the first release of every format level that has packs', () => {
   const required = Object.entries(firstReleaseByFormatLevel).filter(
-    ([level]) => Number(level) >= minFormatLevelForPacks,
+    ([level, release]) => Number(level) >= minFormatLevelForPacks && version !== `${release}-dev`,
   );
   expect(releases).toEqual(expect.arrayContaining(required.map(([, release]) => release)));
 });

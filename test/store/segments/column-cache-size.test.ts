@@ -23,5 +23,5 @@ test.each([
 ])('the available memory is %s', (_, limitBytes, expectedBytes) => {
   const spy = vi.spyOn(process, 'constrainedMemory').mockReturnValue(limitBytes);
   onTestFinished(() => spy.mockRestore());
-  expect(readAvailableMemoryBytes()).toBe(expectedBytes);
+  expect(readAvailableMemoryBytes({ root: '/nonexistent', membership: '/nonexistent' })).toBe(expectedBytes);
 });

@@ -1,35 +1,37 @@
 /**
  * Estimated job durations. They are checked in, so that CI's selection does not depend on the speed of the machine.
- * `make test-all DURATIONS=1` refreshes the table.
+ * `.ci/run --durations` and `make test-all DURATIONS=1` refresh the table.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
+import type { FileCosts } from '../file-costs.ts';
 import type { JobResult } from './job-runner.ts';
-import { isPlantJob, type Job, type Stage } from './jobs.ts';
+import { getJobName, listJobs, type Job } from './jobs.ts';
+import { listRequiredJobs } from './required-jobs.ts';
 
-/** Seconds on two cores, by job ID. */
+/** Seconds on two cores, by job name. */
 export type Durations = Readonly<Record<string, number>>;
 
 export const durationsFile = 'test/tooling/pipeline/durations.json';
 
-/** Rough estimates for jobs that have not been measured yet. */
-const defaultSeconds: Readonly<Record<Stage | 'plants', number>> = {
-  test: 300,
-  browser: 300,
-  packages: 240,
-  containers: 300,
-  interop: 300,
-  deep: 60,
-  plants: 300,
-};
+const coreCount = 2;
 
 export const readDurations = (): Durations => JSON.parse(readFileSync(durationsFile, 'utf8')) as Durations;
 
-export function writeDurations(durations: Durations): void {
+export function recordDurations(results: readonly JobResult[]): void {
+  const durations = mergeDurations(readDurations(), [...listJobs(), ...listRequiredJobs()], results);
   writeFileSync(durationsFile, `${JSON.stringify(durations, null, 2)}\n`);
+  console.log(`Updated ${durationsFile}.`);
 }
 
-export function estimateSeconds(durations: Durations, job: Job): number {
-  return durations[job.id] ?? defaultSeconds[isPlantJob(job) ? 'plants' : job.stage];
+/**
+ * Returns a function that estimates a job's duration in seconds. A job without a record counts as an average one.
+ * `make test` grows with every test file, so the CPU time of its files is a lower bound.
+ */
+export function createEstimator(durations: Durations, fileCosts: FileCosts): (job: Job) => number {
+  const sum = (table: Durations): number => Object.values(table).reduce((total, seconds) => total + seconds, 0);
+  const meanSeconds = sum(durations) / Object.keys(durations).length;
+  return (job) =>
+    Math.max(durations[getJobName(job)] ?? meanSeconds, job.stage === 'test' ? sum(fileCosts) / coreCount : 0);
 }
 
 /**
@@ -38,11 +40,13 @@ export function estimateSeconds(durations: Durations, job: Job): number {
  * them.
  */
 export function mergeDurations(previous: Durations, jobs: readonly Job[], results: readonly JobResult[]): Durations {
-  const entries = jobs.flatMap(({ id, stage }) => {
-    const result = results.find((candidate) => candidate.id === id && candidate.failures.length === 0);
-    const minSeconds = stage === 'interop' ? (previous[id] ?? 0) : 0;
-    const seconds = result === undefined ? previous[id] : Math.max(minSeconds, Math.ceil(result.seconds));
-    return seconds === undefined ? [] : [[id, seconds] as const];
+  const passed = results.filter(({ failures, skipped }) => failures.length + skipped.length === 0);
+  const entries = jobs.flatMap((job) => {
+    const name = getJobName(job);
+    const result = passed.find((candidate) => getJobName(candidate) === name);
+    const minSeconds = job.stage === 'interop' ? (previous[name] ?? 0) : 0;
+    const seconds = result === undefined ? previous[name] : Math.max(minSeconds, Math.ceil(result.seconds));
+    return seconds === undefined ? [] : [[name, seconds] as const];
   });
   return Object.fromEntries(entries);
 }

@@ -36,8 +36,11 @@ export function hashWorkTree(root: string, excludedPaths: readonly string[] = []
 }
 
 /** Derives a seed from the content of the commit, so that a rebase or a new commit message does not change it. */
-export function deriveSeed(root: string): number {
-  return Number.parseInt(runGit(root, 'rev-parse', 'HEAD^{tree}').slice(0, 7), 16);
+export function deriveSeed(root: string, excludedPaths: readonly string[] = []): number {
+  const entries = splitPaths(runGit(root, 'ls-tree', '-rz', 'HEAD')).filter(
+    (entry) => !excludedPaths.some((path) => entry.endsWith(`\t${path}`)),
+  );
+  return Number.parseInt(createHash('sha256').update(entries.join('\0')).digest('hex').slice(0, 7), 16);
 }
 
 /**

@@ -27,13 +27,14 @@ const clearedVariables = [
   'PROGRAM',
   'UPDATE',
   'CHANGED_FILES',
-  'PLANT_SEARCH_SECONDS',
+  'REDUCED',
 ];
 /** The exit code of timeout(1) when the limit is reached. */
 const timedOutCode = 124;
 
 export interface JobResult extends Job, TestCounts {
   readonly seconds: number;
+  readonly isTimedOut?: boolean;
 }
 
 interface JobOptions {
@@ -83,7 +84,8 @@ export async function runJob(
         toFailureCounts(`make ${makeArguments.join(' ')}: ${cause} before its tests finished; see its output above`),
       );
     }
-    return { ...job, ...sumCounts(runs), seconds: (performance.now() - startMs) / 1_000 };
+    const seconds = (performance.now() - startMs) / 1_000;
+    return { ...job, ...sumCounts(runs), seconds, isTimedOut: code === timedOutCode };
   } finally {
     if (output !== 'inherit') {
       closeSync(output);

@@ -8,6 +8,8 @@ export interface Job {
   /** The test file in the interop and deep stages; otherwise the name of the stage. */
   readonly id: string;
   readonly stage: Stage;
+  /** Runs the test at its smaller size (see test/support/reduced-size.ts). */
+  readonly isReduced?: true;
 }
 
 /** Lists all jobs in execution order. */
@@ -22,10 +24,10 @@ export function listJobs(): readonly Job[] {
   ];
 }
 
-/** Whether the job checks that the simulator detects planted bugs. */
-export const isPlantJob = ({ id }: Job): boolean => /^test\/sim\/plants[^/]*\.test\.ts$/.test(id);
+/** Distinguishes the two sizes of a test in plans and in the table of durations. */
+export const getJobName = ({ id, isReduced }: Job): string => (isReduced === true ? `${id} (reduced)` : id);
 
-export function buildMakeArguments({ id, stage }: Job): readonly string[] {
+export function buildMakeArguments({ id, stage, isReduced }: Job): readonly string[] {
   const argumentsByStage: Record<Stage, readonly string[]> = {
     test: ['test', 'FULL=1'],
     browser: ['test-ui'],
@@ -34,5 +36,5 @@ export function buildMakeArguments({ id, stage }: Job): readonly string[] {
     interop: ['interop', `ONLY=${id}`],
     deep: ['test-deep', `ONLY=${id}`],
   };
-  return argumentsByStage[stage];
+  return [...argumentsByStage[stage], ...(isReduced === true ? ['REDUCED=1'] : [])];
 }

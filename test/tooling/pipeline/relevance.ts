@@ -4,7 +4,7 @@
  */
 import { dirname } from 'node:path';
 import { listImports } from '../deep-files.ts';
-import { isPlantJob, type Job } from './jobs.ts';
+import type { Job } from './jobs.ts';
 
 /**
  * `direct` means that the test or one of its declared inputs changed. `module` means that the code under test changed.
@@ -27,7 +27,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/cluster/': ['cluster/'],
   'test/fuzz/': ['test/fuzz/corpus/'],
   'test/interop/archive': ['docs/archive.md'],
-  'test/interop/backup': ['src/cli/backup/', 'src/archive/process/object-store/'],
+  'test/interop/backup': ['src/cli/backup/', 'src/object-store/'],
   'test/interop/chart': ['cluster/chart/', 'cluster/k8s/'],
   'test/interop/collector': exporterInputs,
   'test/interop/kubernetes': ['cluster/k8s/'],
@@ -49,6 +49,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/tooling/generated-pages': ['docs/', 'src/'],
   'test/tooling/links': ['*.md'],
   'test/tooling/manual': ['*.md'],
+  'test/tooling/pipeline/required-jobs': ['docs/guarantees.md'],
   'test/tooling/plants': ['src/'],
   'test/ui/': ['*.css'],
 };
@@ -56,10 +57,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
 const matchesInput = (path: string, input: string): boolean =>
   input.startsWith('*') ? path.endsWith(input.slice(1)) : path.startsWith(input);
 
-export const isPlantInput = (path: string): boolean => path.startsWith('src/') || path.startsWith('test/sim/');
-
 export function assessRelevance(job: Job, changedFiles: readonly string[]): Relevance {
-  if (job.stage === 'deep' && isPlantJob(job)) return changedFiles.some(isPlantInput) ? 'direct' : 'none';
   const imports = job.id === job.stage ? [] : listImports(job.id);
   const inputs = [
     job.id,

@@ -6,7 +6,7 @@
  * failure.
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { formatSeconds, formatSkip } from '../test-report.ts';
+import { failSkippedTests, formatSeconds } from '../test-report.ts';
 import type { JobResult } from './job-runner.ts';
 import type { Job } from './jobs.ts';
 
@@ -69,11 +69,6 @@ export async function runResumably(jobs: readonly Job[], options: ResumableRunOp
   );
   await Promise.all([runPendingJobs(() => true), ...extraWorkers]);
   return { results: jobs.flatMap(({ id }) => results.get(id) ?? []), isConsistent };
-}
-
-function failSkippedTests(result: JobResult): JobResult {
-  const skips = result.skipped.map((test) => `skipped ${formatSkip(test)}`);
-  return { ...result, failures: [...result.failures, ...skips], skipped: [] };
 }
 
 function readPassedJobs(stateFile: string, key: string): readonly JobResult[] {

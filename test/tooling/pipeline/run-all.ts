@@ -10,7 +10,7 @@ import { rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { testSeed } from '../../support/seeded-random.ts';
 import { toFailureCounts, printSummary, sumCounts } from '../test-report.ts';
-import { durationsFile, mergeDurations, readDurations, writeDurations } from './durations.ts';
+import { durationsFile, recordDurations } from './durations.ts';
 import { hashWorkTree } from './git-tree.ts';
 import { printStageDurations, runJob } from './job-runner.ts';
 import { listJobs } from './jobs.ts';
@@ -46,10 +46,7 @@ const { results, isConsistent } = await runResumably(jobs, {
 });
 
 printStageDurations(results);
-if (values.durations === true) {
-  writeDurations(mergeDurations(readDurations(), allJobs, results));
-  console.log(`Updated ${durationsFile}.`);
-}
+if (values.durations === true) recordDurations(results);
 if (jobs.length < allJobs.length) console.log(`This was a partial run: ${jobs.length} of ${allJobs.length} jobs.`);
 printSummary(
   sumCounts([

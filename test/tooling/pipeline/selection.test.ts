@@ -1,16 +1,17 @@
 import { describe, expect, it } from 'vitest';
 import type { Stage } from './jobs.ts';
 import { assessRelevance, type Relevance } from './relevance.ts';
-import { selectJobs, sumEstimates, type Candidate } from './selection.ts';
+import { matchesJob, selectJobs, sumEstimates, type Candidate } from './selection.ts';
 
 const budgetSeconds = 1_380;
-const plants = 'test/sim/plants.test.ts';
+const plants = 'test/sim/plant-rotation.test.ts';
 const seeds = Array.from({ length: 200 }, (_, seed) => seed);
 
 function createCandidates(isChanged: (id: string) => boolean): Candidate[] {
   const create = (id: string, stage: Stage, estimatedSeconds: number): Candidate => ({
     id,
     stage,
+    isRequired: ['test', 'browser', plants].includes(id),
     estimatedSeconds,
     relevance: isChanged(id) ? 'direct' : 'none',
   });
@@ -50,7 +51,7 @@ describe('selectJobs', () => {
       1,
       0,
     );
-    expect(plan.map(({ reason }) => reason)).toEqual(['required', 'required', 'rotation']);
+    expect(plan.map(({ reason }) => reason)).toEqual(['required', 'required', 'required', 'rotation']);
   });
 
   it('selects changed deep tests with every seed', () => {
@@ -64,7 +65,13 @@ describe('selectJobs', () => {
   });
 
   it('selects every job for some seed, including one that exceeds the budget', () => {
-    const oversized: Candidate = { id: 'oversized', stage: 'interop', estimatedSeconds: 2_000, relevance: 'none' };
+    const oversized: Candidate = {
+      id: 'oversized',
+      stage: 'interop',
+      isRequired: false,
+      estimatedSeconds: 2_000,
+      relevance: 'none',
+    };
     const candidates = [...createCandidates((id) => id !== 'deep-0'), oversized];
     expect(new Set(seeds.flatMap((seed) => selectIds(candidates, seed))).size).toBe(candidates.length);
   });
@@ -76,12 +83,20 @@ describe('selectJobs', () => {
   });
 });
 
+it.each([
+  ['test', ['test']],
+  ['required', ['test', 'browser', plants]],
+  ['sim/plant', [plants]],
+])('the pattern %s matches %j', (pattern, ids) => {
+  const matches = createCandidates(() => false).filter((job) => matchesJob(job, pattern));
+  expect(matches.map(({ id }) => id)).toEqual(ids);
+});
+
 it.each<[string, Stage, string, Relevance]>([
   ['test', 'test', 'README.md', 'none'],
   ['packages', 'packages', 'packaging/deb.sh', 'direct'],
   ['packages', 'packages', 'src/raft/raft.ts', 'none'],
   ['containers', 'containers', 'Dockerfile', 'direct'],
-  [plants, 'deep', 'src/store/log/log-metadata.ts', 'direct'],
   [plants, 'deep', 'test/sim/nemesis.ts', 'direct'],
   [plants, 'deep', 'docs/testing.md', 'none'],
   ['test/interop/jaeger.test.ts', 'interop', 'test/interop/install.ts', 'direct'],

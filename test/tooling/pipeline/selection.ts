@@ -2,14 +2,15 @@
  * Selects the jobs of a CI run within a time budget. The result depends only on the arguments.
  *
  * Optional jobs are selected if the changed files affect them, or by rotation: in a random order that the seed
- * determines. Only the required jobs and the first job of the rotation can exceed the budget. This exception guarantees
- * that even the longest job runs for some commits.
+ * determines. Only the required jobs and the first job of the rotation can exceed the budget. This exception lets
+ * long jobs run for some commits.
  */
 import { createHash } from 'node:crypto';
-import { isPlantJob, type Job } from './jobs.ts';
+import { getJobName, type Job } from './jobs.ts';
 import type { Relevance } from './relevance.ts';
 
 export interface Candidate extends Job {
+  readonly isRequired: boolean;
   readonly estimatedSeconds: number;
   readonly relevance: Relevance;
 }
@@ -33,7 +34,7 @@ export function selectJobs(candidates: readonly Candidate[], seed: number, budge
   const selectedJobs: SelectedJob[] = [];
   const add = (job: Candidate, reason: SelectedJob['reason'], limitSeconds: number): void => {
     if (
-      selectedJobs.some(({ id }) => id === job.id) ||
+      selectedJobs.some((other) => getJobName(other) === getJobName(job)) ||
       sumEstimates(selectedJobs) + job.estimatedSeconds > limitSeconds
     )
       return;
@@ -51,7 +52,6 @@ export function selectJobs(candidates: readonly Candidate[], seed: number, budge
   );
 
   for (const job of rotation.slice(0, 1)) add(job, 'rotation', Infinity);
-  for (const job of relevantJobs.filter(isPlantJob)) add(job, 'changed', budgetSeconds);
   for (const job of relevantJobs.filter(isIntegrationJob)) {
     const otherIntegrationJobs = selectedJobs.filter((other) => isIntegrationJob(other) && other.relevance !== 'none');
     const isWithinFraction = sumEstimates([...otherIntegrationJobs, job]) <= integrationFraction * optionalSeconds;
@@ -68,9 +68,18 @@ export function selectJobs(candidates: readonly Candidate[], seed: number, budge
 export const sumEstimates = (jobs: readonly Candidate[]): number =>
   jobs.reduce((total, job) => total + job.estimatedSeconds, 0);
 
-const isRequired = ({ stage }: Job): boolean => stage === 'test' || stage === 'browser';
+/**
+ * A pattern is `required`, `optional`, a stage, or a part of a test file's path that contains a slash, such as
+ * `system/kill`.
+ */
+export const matchesJob = (job: Candidate, pattern: string): boolean =>
+  pattern.includes('/')
+    ? job.id.includes(pattern)
+    : pattern === job.stage || pattern === (job.isRequired ? 'required' : 'optional');
+
+const isRequired = (job: Candidate): boolean => job.isRequired;
 const isDeepJob = ({ stage }: Job): boolean => stage === 'deep';
-const isIntegrationJob = (job: Job): boolean => !isRequired(job) && !isDeepJob(job);
+const isIntegrationJob = (job: Candidate): boolean => !isRequired(job) && !isDeepJob(job);
 
 function shuffle(jobs: readonly Candidate[], seed: number): Candidate[] {
   return jobs

@@ -24,9 +24,9 @@ export const readGapDescriptions: ReadGapDescriptions = {
     title: 'More pages',
     example: { kind: 'more-pages' },
     absentFrom: ['lookups', 'cli'],
-    meaning: 'The trace is too large for one response.',
+    meaning: 'The trace is too large for one response, or a search has another page.',
     remedy:
-      'Follow the [`Link` header](http.md#look-up-a-trace). The Tempo API has no pages, so open the trace in the web UI instead.',
+      'Follow the [`Link` header](http.md#look-up-a-trace) of a trace, or the `next` cursor of a search. The Tempo API has no pages, so open the trace in the web UI instead.',
   },
   expired: {
     title: 'Expired',
@@ -66,8 +66,16 @@ export const readGapDescriptions: ReadGapDescriptions = {
     title: 'Unreachable cell',
     example: { kind: 'cell-unreachable', cell: 'CELL' },
     meaning:
-      'A gateway served a stale read without the data of this [cell](cells.md). If the name of the cell is also a keyword of the header, it appears twice, as in `archive, cell:archive`.',
+      'A gateway served a stale read without the data of this [cell](cells.md). If the name of the cell is also a keyword of `Quorate-Partial`, it appears twice, as in `archive, cell:archive`.',
     remedy: 'Retry when the cell is reachable.',
+  },
+  'cell-gone': {
+    title: 'Gone cell',
+    example: { kind: 'cell-gone', cell: 'CELL' },
+    meaning:
+      'A gateway skipped this [cell](cells.md), because its state is `gone`. Every read reports it, at any consistency level.',
+    remedy:
+      'Set the state to `read` when the cell is back, or remove the cell from the cells file if its data no longer exists.',
   },
   unreplicated: {
     title: 'Unreplicated spans',
@@ -97,21 +105,21 @@ export const readGapDescriptions: ReadGapDescriptions = {
     example: { kind: 'not-searched', reason: 'search' },
     absentFrom: ['lookups', 'cli'],
     meaning:
-      'A search in an API without pages, such as those of [Jaeger and Zipkin](integrations.md), timed out, so more traces may match.',
+      'A search without pages, such as one with `order=longest` or in the [Jaeger and Zipkin APIs](integrations.md), timed out, so more traces may match.',
     remedy: 'Narrow the time range.',
   },
   limit: {
     title: 'Truncated list',
     example: { kind: 'not-searched', reason: 'limit' },
-    absentFrom: ['lookups', 'cli'],
-    meaning: 'A list in the Jaeger, Zipkin or Tempo API has more items than the response contains.',
+    absentFrom: ['lookups'],
+    meaning: 'A list, statistic or metric has more items or series than the response contains.',
     remedy: 'Raise the limit or add a filter, if the route accepts one.',
   },
   sample: {
     title: 'Sample',
     example: { kind: 'not-searched', reason: 'sample' },
-    absentFrom: ['lookups', 'cli'],
-    meaning: 'A list in the Jaeger, Zipkin or Tempo API, or a TraceQL metric, is based on a sample of the spans.',
+    absentFrom: ['lookups'],
+    meaning: 'A list, statistic or metric is based on a sample of the spans.',
     remedy: 'Narrow the time range, if the route accepts one.',
   },
   time: {
@@ -119,8 +127,14 @@ export const readGapDescriptions: ReadGapDescriptions = {
     example: { kind: 'not-searched', reason: 'time' },
     absentFrom: ['lookups'],
     meaning:
-      'An [aggregation](explore.md), or a query in the Jaeger, Zipkin or Tempo API, covers only the most recent spans, usually because it timed out.',
+      'An [aggregation](explore.md), a statistic, or a query in the Jaeger, Zipkin or Tempo API, covers only the most recent spans, usually because it timed out.',
     remedy: 'Narrow the time range, if the route accepts one.',
+  },
+  unrecognized: {
+    title: 'Any other kind',
+    example: { kind: 'unrecognized', item: 'KIND' },
+    meaning: 'Later releases may add kinds. Treat the result as incomplete, as gateways and commands do.',
+    remedy: 'See the manual of the release that the nodes run.',
   },
 };
 
@@ -141,9 +155,16 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
     remedy: '[Restore the file](archive-reference.md#repair-or-accept-a-file), then repeat the deletion.',
   },
   backups: {
-    meaning: '[Backups](backup.md) are not searched, and each keeps the deleted traces until its next run.',
+    meaning:
+      'Each [backup](backup.md) keeps the deleted traces until its next run. The cluster cannot account for a backup that has not reported to it.',
     remedy:
-      'Run `quorate backup` for each backup, unless `--every` does so automatically. A backup can contain traces that have expired from the cluster: delete those by ID.',
+      'Run `quorate backup` for each backup, unless `--every` does so automatically. Search a backup that `quorate cluster status` does not list with `--backup`.',
+  },
+  'backup-not-searched': {
+    meaning:
+      'A [known backup](backup.md#known-backups) holds entries that are in neither the Raft log nor the archive, or a file of a searched backup is damaged.',
+    remedy:
+      'Repeat the deletion with [`--backup`](deletion.md#traces-that-remain-only-in-a-backup). If the backup no longer exists, run `quorate backup forget`.',
   },
   cell: {
     meaning: 'A gateway applies a deletion to every [cell](cells.md), but the deletion is incomplete in this one.',
@@ -168,6 +189,10 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
     ].join('\n'),
     remedy:
       'Use `key="exact value"`. If the key has changed, repeat the deletion on a node with the old `--redact-key-file`. Otherwise, select the traces by another attribute.',
+  },
+  'json-string': {
+    meaning: 'A trace that the condition does not select has its key and value inside a JSON string.',
+    remedy: 'Repeat the deletion with the condition in the message, which matches the JSON text.',
   },
   'masked-value': {
     meaning:

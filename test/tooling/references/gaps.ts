@@ -32,14 +32,21 @@ A *gap* is a reason why a [read](#read-gaps) may lack data, or why a [deletion](
 
 ## Read gaps
 
-A response with status 200 can be incomplete, so check for these headers:
+A response with status 200 can be incomplete, and a trace that is not found can be in a gap. One check covers every read of spans, in every HTTP API: the result may lack data if the response has the header \`Quorate-Gaps\`.
 
 \`\`\`
-Quorate-Partial: page, expired
-Quorate-Unsettled: n3
+Quorate-Gaps: expired, cell-gone; cell=eu
 \`\`\`
 
-A paginated result is incomplete if any of its pages reports a gap other than \`page\`.
+Items are separated by commas. Each is a kind, followed by its parameters, whose values are percent-encoded.
+
+A stream can encounter a gap after it has sent its headers. For NDJSON, check the field \`gaps\` of the last line instead, and for \`/api/v1/turns\`, that of the body. It lists all items, and is absent if there are none:
+
+\`\`\`json
+{"searchedTo":null,"next":null,"truncated":false,"gaps":["cell-gone; cell=eu"]}
+\`\`\`
+
+A paginated result is incomplete if any of its pages reports a gap other than \`more-pages\`.
 
 ${renderTable(
   ['Gap', 'Meaning', 'Remedy'],
@@ -49,7 +56,11 @@ ${renderTable(
 ### How each protocol reports a gap
 
 - All HTTP APIs set the headers below, and Jaeger's gRPC searches and lists send them as metadata.
-- A [search](http.md#search-for-traces) under \`/api/v1\` also has response fields, because a stream can encounter a gap after it has sent its headers. [Statistics](http.md#statistics) describe their accuracy in fields of their own.
+- Releases up to 1.0.0 send neither \`Quorate-Gaps\` nor \`gaps\`. Their headers and fields are still sent, but do not distinguish all kinds. In a [search](http.md#search-for-traces) under \`/api/v1\`, \`Quorate-Partial\` omits expiry, timeouts and further pages.
+- [Statistics](http.md#statistics) also describe their accuracy in fields of their own. A count that may include resent spans lacks no data, so it has no gap.
+- Jaeger and Zipkin responses have no closing field. A gap that they encounter after the headers appears only as the warning or error described below.
+- Event streams never end, so their headers describe the time of the request.
+- Requests for the state of a single cluster, such as its status or alerts, report [other cells](cells.md) in \`Quorate-Skipped-Cells\` instead.
 - Clients rarely show headers, so Jaeger v1 adds a warning to the trace, Tempo v2 sets the status \`PARTIAL\`, and [MCP tools](tools.md) add a note.
 - Zipkin, Jaeger v3 and Jaeger gRPC cannot mark a trace as partial. A lookup either adds a warning to a span, or fails.
 - Commands such as \`quorate trace get\` print a warning, and exit with the code below.

@@ -27,7 +27,7 @@ test('claims that no call failed only if all calls were counted', () => {
   expect(claimsNone(map)).toBe(true);
   for (const candidate of [
     toEstimate(map),
-    { ...map, more: true },
+    { ...map, more: true as const },
     { ...map, summarisedFrom: 1 },
     { ...map, edges: [] },
   ])

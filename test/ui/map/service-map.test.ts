@@ -1,24 +1,21 @@
-/** A busy node may need several requests to build the complete service map. */
-import { expect, test } from 'vitest';
-import { fetchUntilComplete, type ServiceMap } from '../../../ui/views/map/service-map.ts';
+/** The quick map is shown first, and is replaced unless it is exact. */
+import { afterEach, expect, test, vi } from 'vitest';
+import { fetchServiceMap } from '../../../ui/views/map/service-map.ts';
 
-const complete: ServiceMap = { nodes: [], edges: [] };
-const partial: ServiceMap = { ...complete, more: true };
+afterEach(() => vi.unstubAllGlobals());
 
-async function fetchWithResponses(
-  ...responses: readonly ServiceMap[]
-): Promise<readonly [partialCount: number, last: ServiceMap]> {
-  const remaining = [...responses];
-  const partialMaps: ServiceMap[] = [];
-  const last = await fetchUntilComplete(
-    async () => remaining.shift() ?? partial,
-    (map) => void partialMaps.push(map),
-  );
-  return [partialMaps.length, last];
-}
-
-test('repeats the request until the map is complete, up to a limit', async () => {
-  expect(await fetchWithResponses(complete)).toEqual([0, complete]);
-  expect(await fetchWithResponses(partial, partial, complete)).toEqual([2, complete]);
-  expect(await fetchWithResponses()).toEqual([3, partial]);
+test.each([
+  [{}, true],
+  [{ sample: { spans: 9, of: 9 } }, true],
+  [{ sample: { spans: 1, of: 9 } }, false],
+  [{ more: true }, false],
+  [{ summarisedFrom: 1 }, false],
+  [{ edges: [{ about: true }] }, false],
+])('takes a quick map with %j as the result: %s', async (fields, isExact) => {
+  const quick = { nodes: [], edges: [], ...fields };
+  const exact = { nodes: [{ name: 'cart' }], edges: [] };
+  vi.stubGlobal('fetch', async (path: string) => Response.json(path.includes('timeout=max') ? exact : quick));
+  const shown: object[] = [];
+  shown.push(await fetchServiceMap({}, new AbortController(), (map) => shown.push(map)));
+  expect(shown).toEqual(isExact ? [quick] : [quick, exact]);
 });

@@ -41,12 +41,12 @@ const periods = [
 ] as const;
 
 test.each(periods)('counts only the incoming calls from %d s to %d s', async (from, to, seconds) => {
-  const { overall } = await fetchServiceRates('cart', createPeriod(from, to), signal);
+  const { overall } = await fetchServiceRates('cart', createPeriod(from, to), { signal });
   expect(sumValues(overall.calls)).toBe(seconds);
 });
 
 test.each(periods)('computes rates over the time with calls from %d s to %d s', async (from, to, seconds) => {
   const period = createPeriod(from, to);
-  expect(getCoveredMs((await fetchServiceRates('cart', period, signal)).rates)).toBe(1_000 * seconds);
-  expect((await fetchMap(period, {}, signal)).periodSeconds).toBe(seconds);
+  expect(getCoveredMs((await fetchServiceRates('cart', period, { signal })).rates)).toBe(1_000 * seconds);
+  expect((await fetchMap(period, {}, { signal })).periodSeconds).toBe(seconds);
 });

@@ -82,6 +82,10 @@ test('states whether the trace is complete', () => {
     severity: 'warn',
     text: 'Stale read from n3 at 14:25:01. Other nodes may have more spans.',
   });
+  expect(summarizeCompleteness(complete, { ...source, warnings: ['Cell b was skipped.'] }, true, 'utc')).toEqual({
+    severity: 'warn',
+    text: 'Cell b was skipped.',
+  });
   expect(summarizeCompleteness(complete, source, false, 'utc').text).toBe('1 span loaded so far.');
 });
 

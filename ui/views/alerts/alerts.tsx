@@ -6,6 +6,7 @@ import { minuteMs } from '../../../src/common/units.ts';
 import { capitalize, formatClock, formatInterval, pluralize } from '../../format.ts';
 import { formatUrl } from '../../router.ts';
 import { settings } from '../../settings.ts';
+import { sendRequest } from '../../api.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { useRequest } from '../../shared/use-request.ts';
@@ -44,7 +45,11 @@ function describeRules(rules: readonly AlertRuleStatus[], isComplete: boolean): 
 export function AlertsView() {
   const { value, error, retry } = useRequest(
     'alerts',
-    (signal) => fetchFromCells<AlertsResponse>('/api/v1/alerts', {}, { signal }),
+    (signal) =>
+      fetchFromCells('/api/v1/alerts', {}, async (path) => {
+        const response = await sendRequest(path, { signal });
+        return { headers: response.headers, body: (await response.json()) as AlertsResponse };
+      }),
     { pollIntervalMs },
   );
   const rules = (value?.responses ?? [])

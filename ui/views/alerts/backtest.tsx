@@ -9,35 +9,43 @@ import { drawLine } from '../../charts/draw-line.ts';
 import { type ChartCursor, type PlotArea, TimeChart } from '../../charts/time-chart.tsx';
 import { buildSignedAxis } from '../../charts/value-axis.ts';
 import { capitalize, formatClock, pluralize } from '../../format.ts';
+import { runLongQuery } from '../../long-query.ts';
 import { settings } from '../../settings.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { EmptyState } from '../../shared/layout.tsx';
 import { defaultPreset, periodOptions } from '../../shared/period.ts';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
-import { debounce, useRequest } from '../../shared/use-request.ts';
+import { QueryProgress } from '../../shared/query-progress.tsx';
+import { useLongQuery } from '../../shared/use-long-query.ts';
+import { debounce } from '../../shared/use-request.ts';
 import { formatMeasureTick, formatMeasureValue, tryParseMeasure } from '../explore/measure-format.ts';
 import { fetchFromCells } from './fetch-cells.ts';
 import { FiredTraces } from './fired-traces.tsx';
+import { parseThresholdLimit } from './rule-draft.ts';
 
 const typingPauseMs = 500;
 
 export function Backtest({ yaml, tenant, threshold }: Readonly<Record<'yaml' | 'tenant' | 'threshold', string>>) {
   const [preset, setPreset] = useState(defaultPreset);
-  const { value, error, retry } = useRequest(`${preset} ${yaml}`, async (signal) => {
-    await debounce(signal, typingPauseMs);
+  const request = useLongQuery(`${preset} ${yaml}`, async (control) => {
+    await debounce(control.signal, typingPauseMs);
     const headers = { 'content-type': 'application/json', [tenantHeader]: encodeURIComponent(tenant) };
-    const options = { method: 'POST', headers, body: JSON.stringify({ rules: yaml }), signal };
-    return fetchFromCells<AlertTestResponse>('/api/v1/alerts/test', { from: `now-${preset}` }, options);
+    const options = { method: 'POST', headers, body: JSON.stringify({ rules: yaml }) };
+    return fetchFromCells('/api/v1/alerts/test', { from: `now-${preset}` }, (path) =>
+      runLongQuery<AlertTestResponse>(path, control, options),
+    );
   });
+  const { value, error, retry } = request;
   return (
     <section class="backtest" aria-label="Backtest">
       <div class="rule-row">
         <h3>Backtest</h3>
         <SegmentedControl label="Backtest period" options={periodOptions} value={preset} onChange={setPreset} />
       </div>
+      <QueryProgress queries={[request]} />
       {error !== null ? (
         <ErrorMessage error={error} retry={retry} />
-      ) : value === null ? (
+      ) : value === null && !request.isCancelled ? (
         <EmptyState title="Testing the rule…" />
       ) : null}
       {value?.failures.map((message) => (
@@ -101,7 +109,8 @@ function ThresholdChart({ rule: { values, transitions }, threshold }: ResultProp
   // Skipped evaluations leave breaks in the line.
   const series = Array<number | null>(toStep(timesMs.at(-1) ?? 0) + 1).fill(null);
   for (const { timeMs, value } of values) series[toStep(timeMs)] = value;
-  const axis = buildSignedAxis(series, (value) => formatMeasureTick(value, unit), unit === 'count' ? 1 : 0);
+  const limit = parseThresholdLimit(threshold);
+  const axis = buildSignedAxis([...series, limit], (value) => formatMeasureTick(value, unit), unit === 'count' ? 1 : 0);
   const draw = (area: PlotArea): void => {
     const { ctx, height, stepWidth, colors } = area;
     ctx.fillStyle = colors.error;
@@ -112,6 +121,12 @@ function ThresholdChart({ rule: { values, transitions }, threshold }: ResultProp
       if (state === 'firing') ctx.fillRect(start * stepWidth, 0, Math.max(1, (end - start) * stepWidth), height);
     }
     ctx.globalAlpha = 1;
+    drawLine(
+      area,
+      series.map(() => limit),
+      axis,
+      { color: colors.error, isDashed: true },
+    );
     drawLine(area, series, axis, { color: colors.accent });
   };
   return (
@@ -124,6 +139,7 @@ function ThresholdChart({ rule: { values, transitions }, threshold }: ResultProp
       axis={axis.labels}
       legend={[
         { label: 'Value', color: 'var(--accent)', isLine: true },
+        ...(limit === null ? [] : [{ label: 'Threshold', color: 'var(--error)', isLine: true }]),
         { label: 'Firing', color: 'color-mix(in srgb, var(--error) 30%, transparent)' },
       ]}
       cursor={cursor}

@@ -1,5 +1,5 @@
 /** Rules are evaluated per cell, so a request through a gateway is repeated for each cell. */
-import { buildRequestPath, getErrorMessage, type QueryParameters, sendRequest } from '../../api.ts';
+import { buildRequestPath, getErrorMessage, type QueryParameters } from '../../api.ts';
 
 export interface CellResponses<Body> {
   /** `cellLabel` is null if there is only one cell. */
@@ -12,17 +12,16 @@ export interface CellResponses<Body> {
 export async function fetchFromCells<Body>(
   path: string,
   parameters: QueryParameters,
-  options: Parameters<typeof sendRequest>[1],
+  fetchPath: (path: string) => Promise<{ readonly body: Body; readonly headers: Headers }>,
 ): Promise<CellResponses<Body>> {
-  const send = (cell: string | null) => sendRequest(buildRequestPath(path, { ...parameters, cell }), options);
-  const first = await send(null);
-  const cells = first.headers.get('quorate-skipped-cells')?.split(', ') ?? [];
-  const body = (await first.json()) as Body;
+  const send = (cell: string | null) => fetchPath(buildRequestPath(path, { ...parameters, cell }));
+  const { headers, body } = await send(null);
+  const cells = headers.get('quorate-skipped-cells')?.split(', ') ?? [];
   const failures: string[] = [];
   const others = await Promise.all(
     cells.map(async (cell) => {
       try {
-        return [{ cellLabel: `Cell ${cell}`, body: (await (await send(cell)).json()) as Body }];
+        return [{ cellLabel: `Cell ${cell}`, body: (await send(cell)).body }];
       } catch (error) {
         failures.push(`Cell ${cell} is not included: ${getErrorMessage(error)}`);
         return [];

@@ -35,7 +35,9 @@ export function draftRule({ search: { q, over, upTo }, chart }: RuleSource, row?
   const bounds = [over && `>${Number(over) / 1e6}ms`, upTo && `<=${Number(upTo) / 1e6}ms`].join(' ').trim();
   // Without a span condition, a search selects root spans, and a chart selects all spans.
   const query = addSpanCondition(chart === undefined ? ensureSpanCondition(terms) : terms, bounds);
-  const words = `${terms.replaceAll('!{', ' without ').replaceAll(/[\w.]+[:=]/g, ' ')} ${chart?.result.query.sort ?? ''}`;
+  // A name that drops a negation would say the opposite of the rule.
+  const spelled = terms.replaceAll(/!\{|(?<![^\s({])-(?=[^\s\d])/g, ' without ').replaceAll(/[\w.]+![=~]/g, ' not ');
+  const words = `${spelled.replaceAll(/[\w.]+[:=]/g, ' ')} ${chart?.result.query.sort ?? ''}`;
   return {
     kind: chart === undefined ? 'trace' : 'threshold',
     name:
@@ -83,4 +85,23 @@ export function formatRuleYaml(draft: RuleDraft, tenant: string): string {
     draft.kind === 'threshold' ? formatLine('threshold', draft.threshold) : '',
     ...Object.entries(fields).map(([key, value]) => (value.trim() === '' ? '' : formatLine(key, value))),
   ].join('');
+}
+
+const unitFactors: Readonly<Record<string, number>> = {
+  '': 1,
+  '%': 0.01,
+  ns: 1,
+  us: 1e3,
+  µs: 1e3,
+  ms: 1e6,
+  s: 1e9,
+  m: 60e9,
+  h: 3_600e9,
+};
+
+/** Returns the limit of a threshold such as `p99 > 2s`, in the unit of its measure. Returns null if it is not that simple. */
+export function parseThresholdLimit(threshold: string): number | null {
+  const [, number, unit = ''] = /[<>]=?\s*(-?[\d.]+(?:e[+-]?\d+)?)\s*([%a-zµ]*)\s*$/.exec(threshold) ?? [];
+  const limit = Number(number) * (unitFactors[unit] ?? NaN);
+  return Number.isFinite(limit) ? limit : null;
 }

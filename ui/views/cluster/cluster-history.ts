@@ -2,38 +2,12 @@
  * Derives leadership intervals, connectivity intervals and an event list from the last ten minutes of cluster history.
  */
 import { formatDuration } from '../../format.ts';
+import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 
 /** Response of `GET /api/v1/cluster/history` (docs/http.md). */
-export interface ClusterHistoryResponse {
-  readonly sinceMs: number;
-  readonly toMs: number;
-  readonly stepMs: number;
-  /** The number of spans committed in each step. */
-  readonly spans: readonly number[];
-  readonly leaders: readonly LeaderChange[];
-  readonly changes: readonly ClusterChange[];
-}
+export type ClusterHistoryResponse = ApiResponse<'getClusterHistory'>;
 
-export interface LeaderChange {
-  readonly atMs: number;
-  readonly term: number;
-  readonly leader: string;
-  /** The previous leader, or null if there was none. */
-  readonly before: string | null;
-  /** How long there was no leader before this one. */
-  readonly gapMs: number | null;
-  /** The reason for a leadership transfer, or null for an ordinary election. */
-  readonly why: 'asked' | 'stopping' | 'slow disk' | 'low space' | null;
-}
-
-export interface ClusterChange {
-  readonly atMs: number;
-  /** The kind of change. `from` and `to` are the old and the new state. */
-  readonly about: 'connection' | 'member' | 'space' | 'clock' | 'mode';
-  readonly node: string;
-  readonly from: string | null;
-  readonly to: string | null;
-}
+export type ClusterChange = ClusterHistoryResponse['changes'][number];
 
 /** Formats a latency with no more digits than are useful here: `1.9 ms`, `412 ms`, `1.24 s`. */
 export const formatMs = (ms: number): string =>

@@ -159,6 +159,7 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
     ...(droppedRecords === null ? [] : [droppedRecords]),
     ...(clockAlarm === null ? [] : [clockAlarm]),
     ...(cluster.policy?.conflicts ?? []).map(({ message }) => `${message}.`),
+    ...(cluster.disagreements ?? []).map(({ message }) => `${capitalize(message)}.`),
     ...(ready || notReadyReason === null || isBriefElection ? [] : [`${capitalize(notReadyReason)}.`]),
   ];
 }
@@ -190,7 +191,6 @@ export function describeRole(member: ClusterMember, cluster: ClusterInfo): RoleB
   if (learner)
     return { label: replacedId === null || replacedId === id ? 'Learner' : `Replacing ${replacedId}`, tone: '' };
   if (recovering === true) return { label: 'Recovering', tone: 'warn' };
-  if (role === 'candidate') return { label: 'Candidate', tone: 'warn' };
   return ready || cluster.leader === null ? { label: 'Follower', tone: '' } : { label: 'Not ready', tone: 'warn' };
 }
 

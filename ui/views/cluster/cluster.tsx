@@ -13,6 +13,7 @@ import { Card, PageHeader } from '../../shared/layout.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
+import { BackupList } from './backup-list.tsx';
 import { NodeDownBanner } from './node-down-banner.tsx';
 import { MemberList } from './member-list.tsx';
 import { formatMs, listClusterEvents, type ClusterHistoryResponse } from './cluster-history.ts';
@@ -96,6 +97,7 @@ export function ClusterView() {
       </div>
     );
   const { status } = snapshot;
+  const { backups = [] } = status;
   const { zone } = settings.value;
   const formatTimestamp = (ms: number): string =>
     formatTime(ms, zone, { date: snapshot.atMs - ms > dayMs, fraction: false });
@@ -156,6 +158,7 @@ export function ClusterView() {
           <EventList history={snapshot.history} status={status} formatTimestamp={formatTimestamp} />
         )}
         <FailureSimulator status={status} simulatedDown={simulatedDown} onToggle={toggleSimulatedFailure} />
+        {backups.length === 0 ? null : <BackupList backups={backups} formatTimestamp={formatTimestamp} />}
       </div>
     </div>
   );

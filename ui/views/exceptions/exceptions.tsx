@@ -13,7 +13,8 @@ import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
-import { useRequest } from '../../shared/use-request.ts';
+import { QueryProgress } from '../../shared/query-progress.tsx';
+import { useLongQuery } from '../../shared/use-long-query.ts';
 import { settings } from '../../settings.ts';
 import { buildExceptionsLink, buildServicesLink, buildServiceLink } from '../services/service-link.ts';
 import { getSortProps, SortHeader } from '../services/sort-header.tsx';
@@ -41,11 +42,15 @@ export function ExceptionsView() {
   const { service = null, find: searchText = '' } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
   const sortProps = getSortProps(comparators, 'count');
-  const { value, error, retry } = useRequest(
+  const request = useLongQuery<ExceptionReport & { readonly service: string | null }>(
     JSON.stringify([service, period.key]),
-    async (signal) => ({ service, ...(await fetchExceptions(service, period, signal)) }),
+    async (control, onPartial) => ({
+      service,
+      ...(await fetchExceptions(service, period, control, (report) => onPartial({ service, ...report }))),
+    }),
     { keepsPrevious: true, isIncomplete: ({ groups }) => groups.length === 0 && period.last !== null },
   );
+  const { value, error, retry } = request;
   const rows = filterExceptions(value?.groups ?? [], searchText).toSorted(comparators[sortProps.order]);
   useSearchBox({
     label: 'Find an exception, or paste a trace ID',
@@ -77,7 +82,8 @@ export function ExceptionsView() {
         {value === null ? null : <MostFrequentException report={value} />}
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {value === null && error !== null ? null : (
+      <QueryProgress queries={[request]} />
+      {value === null && (error !== null || request.isCancelled) ? null : (
         <Card title="Exceptions" isFlush actions={allServicesButton}>
           {value === null ? (
             <EmptyState title="Counting exceptions…" />
@@ -115,7 +121,7 @@ export function ExceptionsView() {
           )}
         </Card>
       )}
-      {value === null || (value.groups.length === 0 && !value.isPartial) ? null : (
+      {value === null || request.isPartial || (value.groups.length === 0 && !value.isPartial) ? null : (
         <p class="footnote">
           Each span is counted once, under its first exception. First seen and last seen refer to this time range, and
           are accurate to {formatDuration(value.stepMs * 1e6)}.

@@ -2,9 +2,9 @@
  * Counts the exceptions recorded on spans, by service and type. Uses TraceQL, which can group by several attributes of
  * the same event.
  */
-import { parseGapHeaders } from '../../../src/common/gap-encoding.ts';
 import { isPermanentGap } from '../../../src/common/gaps.ts';
-import { buildRequestPath, sendRequest, type QueryParameters } from '../../api.ts';
+import { buildRequestPath, type QueryParameters } from '../../api.ts';
+import { type QueryControl, runLongQuery } from '../../long-query.ts';
 import { formatAttributeCondition, formatQueryValue } from '../../search-box/query-syntax.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
 
@@ -16,6 +16,8 @@ interface MetricSeries {
 }
 export interface MetricsResponse {
   readonly series: readonly MetricSeries[];
+  /** Stands for the header `Quorate-More` at the end of a stream. */
+  readonly more?: true;
 }
 
 export interface ExceptionGroup {
@@ -60,23 +62,34 @@ const minStepMs = 15_000;
 export async function fetchExceptions(
   service: string | null,
   period: ViewPeriod,
-  signal: AbortSignal,
+  control: QueryControl,
+  onPartial?: (report: ExceptionReport) => void,
 ): Promise<ExceptionReport> {
   const queries = buildMetricsQueries(service);
   const { from, to } = period.getParameters();
   const timeRange: QueryParameters = period.last === null ? { start: from, end: to } : { since: period.last };
   const stepMs = Math.max(minStepMs, Math.ceil(period.durationMs / stepCount / 1_000) * 1_000);
-  const fetchMetric = async (route: string, parameters: QueryParameters) => {
+  const fetchMetric = async (
+    route: string,
+    parameters: QueryParameters,
+    onSeries?: (body: MetricsResponse) => void,
+  ) => {
     const path = buildRequestPath(`/tempo/api/metrics/${route}`, { ...parameters, ...timeRange });
-    const response = await sendRequest(path, { signal });
-    const { series } = (await response.json()) as MetricsResponse;
-    const gaps = parseGapHeaders(response.headers);
+    const response = await runLongQuery<MetricsResponse>(path, control, { onPartial: onSeries });
+    const { series, more = response.headers.has('quorate-more') } = response.body;
+    // The page's banner reports gone cells.
+    const gaps = response.gaps.filter(({ kind }) => kind !== 'cell-gone');
     // All queries lack the same expired spans, so expiry does not affect the choice between them.
-    const isComplete = gaps.every(isPermanentGap) && !response.headers.has('quorate-more');
+    const isComplete = gaps.every(isPermanentGap) && !more;
     return { series, isComplete, hasExpired: gaps.some(isPermanentGap) };
   };
+  const showCounts = (partial: MetricsResponse): void => {
+    const groups = groupExceptions(partial, { series: [] }, stepMs, null);
+    if (groups.length > 0)
+      onPartial?.({ groups, stepMs, isPartial: true, hasAllMessages: false, periodLabel: period.label });
+  };
   const [counts, messages] = await Promise.all([
-    fetchMetric('query_range', { q: queries.counts, exemplars: '0', step: `${stepMs / 1_000}s` }),
+    fetchMetric('query_range', { q: queries.counts, exemplars: '0', step: `${stepMs / 1_000}s` }, showCounts),
     fetchMetric('query', { q: queries.messages }),
   ]);
   // The steps of a range query extend beyond the period, so the totals come from an instant query if possible.

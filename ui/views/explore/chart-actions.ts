@@ -6,11 +6,19 @@ import { formatTime } from '../../format.ts';
 import { navigate, pushParameters } from '../../router.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
-import { buildRowLink, isStepUnsearched, toTimeParameters, toTimeRange, type TraceSelection } from './explore-rows.ts';
+import {
+  buildRowLink,
+  getStepBoundMs,
+  isStepUnsearched,
+  toTimeParameters,
+  toTimeRange,
+  type TraceSelection,
+} from './explore-rows.ts';
 import type { ExploreResult } from './fetch-result.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
 
-const zoomTo = (range: AxisRange): void => pushParameters({ ...toTimeParameters(range), last: null, step: null });
+const zoomTo = (range: AxisRange): void =>
+  pushParameters({ ...toTimeParameters(range), last: null, range: null, step: null });
 
 export const zoomIn = (result: ExploreResult, steps: AxisRange): void => zoomTo(toTimeRange(result, steps));
 
@@ -29,7 +37,8 @@ export function openTraces(result: ExploreResult, row: AggregateRow, selection: 
 
 export const getTimeChartProps = (result: ExploreResult) => ({
   fromMs: result.response.fromMs,
-  stepMs: result.stepMs,
+  // Calendar steps vary in length, so the axis uses their mean.
+  stepMs: (getStepBoundMs(result, result.stepCount) - result.response.fromMs) / result.stepCount,
   steps: result.stepCount,
   unsearched: result.response.notSearched,
   onSelect: (steps: AxisRange) => zoomIn(result, steps),
@@ -37,15 +46,15 @@ export const getTimeChartProps = (result: ExploreResult) => ({
 
 /** Whether the time range starts or ends within the step. */
 export const isPartialStep = (result: ExploreResult, step: number): boolean =>
-  getRangeLength(toTimeRange(result, { from: step, to: step + 1 })) < result.stepMs;
+  getStepBoundMs(result, step) < result.range.from || getStepBoundMs(result, step + 1) > result.range.to;
 
 export function describeSteps(result: ExploreResult, steps: AxisRange): string {
   const { from, to } = toTimeRange(result, steps);
   const format = (ms: number): string =>
-    formatTime(ms, settings.value.zone, { date: getServerTimeMs() - from > dayMs, fraction: false }).replace(
-      /:00$/,
-      '',
-    );
+    formatTime(ms, settings.value.zone, {
+      date: getServerTimeMs() - from > dayMs || result.stepMs >= dayMs,
+      fraction: false,
+    }).replace(/:00$/, '');
   const text = `${format(from)} to ${format(to)}`;
   if (isStepUnsearched(result.response, steps.from)) return `${text} (not fully searched)`;
   return isPartialStep(result, steps.from) ? `${text} (partial step)` : text;

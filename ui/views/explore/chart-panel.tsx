@@ -1,5 +1,6 @@
 /** The charts of an Explore result, with their options and legend. */
 import type { Signal } from '@preact/signals';
+import { getNominalStepMs, parseCalendarStep } from '../../../src/common/calendar.ts';
 import { durationOperand } from '../../../src/common/measures.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { currentLocation, pushParameters } from '../../router.ts';
@@ -42,8 +43,11 @@ export function ChartPanel({ attributes, ...chartProps }: ChartPanelProps) {
   const { measures, heatmap } = result.response;
   const query = parseExploreQuery(currentLocation.value);
   const { chart = exploreDefaults.chart } = currentLocation.value.parameters;
-  const steps = ['1s', '10s', '1m', '5m', '15m', '1h', '6h', '1d'].filter((step) => {
-    const count = result.period.durationMs / (parseDurationMs(step) ?? 1);
+  const steps = ['1s', '10s', '1m', '5m', '15m', '1h', '6h', '1d', '1w', '1mo'].filter((step) => {
+    const calendarStep = parseCalendarStep(step);
+    const count =
+      result.period.durationMs /
+      (calendarStep === null ? (parseDurationMs(step) ?? 1) : getNominalStepMs(calendarStep));
     return count >= 2 && count <= maxOfferedSteps;
   });
   const operands = [durationOperand, ...attributes.filter(({ isNumeric }) => isNumeric).map(({ key }) => key)];
@@ -107,6 +111,7 @@ export function ChartPanel({ attributes, ...chartProps }: ChartPanelProps) {
         <p class="footnote">
           {omittedLabels.length === 0 ? '' : `Not drawn: ${omittedLabels.join(', ')}. `}Drag to zoom in. Click a point
           to open its traces.
+          {result.response.timeZone === undefined ? '' : ` Times are in ${result.response.timeZone}.`}
         </p>
       </footer>
     </section>

@@ -34,11 +34,11 @@ export const toPeriodChanges = (q: string, nowMs = getServerTimeMs()): Parameter
     : { last: null, from: null, to: null, ...toPeriodParameters(q, null, null, nowMs) };
 
 /** Returns either `last`, or `from` and `to`. See `getPeriod`. */
-function toPeriodParameters(
+export function toPeriodParameters(
   q: string,
   from: string | null,
   to: string | null,
-  nowMs: number,
+  nowMs = getServerTimeMs(),
 ): Readonly<Record<string, string>> {
   const last = parseLastCondition(q);
   if (from === null && to === null && (last === null || Object.hasOwn(periodPresets, last)))

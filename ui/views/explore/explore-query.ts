@@ -19,6 +19,8 @@ export interface ExploreQuery {
   /** The operand of the heatmap, or null if another chart is selected. */
   readonly heatmap: string | null;
   readonly compare: 'previous' | 'week' | null;
+  /** Set to estimate distinct counts, which needs less memory. */
+  readonly estimate?: 'true';
 }
 
 export const exploreDefaults = { measure: 'count', chart: 'line', limit: '10', step: 'auto', compare: 'none' } as const;
@@ -50,6 +52,7 @@ export function parseExploreQuery({ parameters }: UiLocation): ExploreQuery {
     step,
     heatmap: chart === 'heatmap' ? (heatmap ?? findNumericOperand(measures)) : null,
     compare: compare === 'previous' || compare === 'week' ? compare : null,
+    ...(parameters['estimate'] === 'true' && { estimate: 'true' }),
   };
 }
 

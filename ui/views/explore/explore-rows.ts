@@ -1,11 +1,17 @@
 /** The rows of an Explore result, each of which is also a series in the charts, and the links to their traces. */
-import type { AggregateGroup, AggregateResponse, AggregateRow } from '../../../src/common/aggregate-response.ts';
+import {
+  type AggregateGroup,
+  type AggregateResponse,
+  type AggregateRow,
+  getStepStartMs,
+} from '../../../src/common/aggregate-response.ts';
+import { getPeriodStartMs, parseCalendarStep } from '../../../src/common/calendar.ts';
 import type { AxisRange } from '../../charts/range.ts';
 import { getSeriesColor, getServiceColor } from '../../colors.ts';
 import { pluralize, toNs } from '../../format.ts';
 import { formatUrl, type ParameterChanges, withParameters } from '../../router.ts';
 import { addSpanCondition } from '../../search-box/narrow-query.ts';
-import type { ExploreResult } from './fetch-result.ts';
+import { type ExploreResult, formatStep } from './fetch-result.ts';
 
 export interface ExploreRow {
   readonly id: string;
@@ -74,9 +80,9 @@ export function buildExploreRows({ query, response, comparison }: ExploreResult,
   return rows;
 }
 
-export function isStepUnsearched({ fromMs, stepMs, notSearched }: AggregateResponse, step: number): boolean {
-  const [startMs, endMs] = [fromMs + step * (stepMs ?? 0), fromMs + (step + 1) * (stepMs ?? 0)];
-  return notSearched.some((range) => range.fromMs < endMs && range.toMs > startMs);
+export function isStepUnsearched(response: AggregateResponse, step: number): boolean {
+  const [startMs, endMs] = [getStepStartMs(response, step), getStepStartMs(response, step + 1)];
+  return response.notSearched.some((range) => range.fromMs < endMs && range.toMs > startMs);
 }
 
 /** Returns the values to plot. A zero in time that was not searched is unknown, and becomes null. */
@@ -88,10 +94,19 @@ export function getPlottedValues(response: AggregateResponse, row: AggregateRow,
   });
 }
 
+/** Returns the start of a step, or for the step after the last one, the end of that. */
+export function getStepBoundMs(result: ExploreResult, step: number): number {
+  const { fromMs, stepStartsMs, timeZone } = result.response;
+  const calendarStep = parseCalendarStep(formatStep(result));
+  return timeZone === undefined || calendarStep === null
+    ? fromMs + step * result.stepMs
+    : (stepStartsMs?.[step] ?? getPeriodStartMs(timeZone, calendarStep.unit, fromMs, step * calendarStep.count));
+}
+
 /** Returns the time, in ms, that was requested within a half-open range of steps. */
-export const toTimeRange = ({ response, stepMs, range }: ExploreResult, steps: AxisRange): AxisRange => ({
-  from: Math.max(range.from, response.fromMs + steps.from * stepMs),
-  to: Math.min(range.to, response.fromMs + steps.to * stepMs),
+export const toTimeRange = (result: ExploreResult, steps: AxisRange): AxisRange => ({
+  from: Math.max(result.range.from, getStepBoundMs(result, steps.from)),
+  to: Math.min(result.range.to, getStepBoundMs(result, steps.to)),
 });
 
 export const toTimeParameters = ({ from, to }: AxisRange): ParameterChanges => ({ from: toNs(from), to: toNs(to) });
@@ -120,7 +135,7 @@ export function buildRowLink(
 
 /** Returns the condition for the spans that have a grouping key or an operand. */
 export const buildPresenceCondition = (key: string): string =>
-  /^(?:service|operation|version|to|quorate\.(?:tenant|writer))$/.test(key) ? `${key}:*` : `${key}=*`;
+  /^(?:service|operation|version|to|model|tool|quorate\.(?:tenant|writer))$/.test(key) ? `${key}:*` : `${key}=*`;
 
 export const getSwatchColor = ({ color, kind }: ExploreRow): string =>
   color ?? (kind === 'unset' ? 'var(--bar)' : 'var(--faint)');

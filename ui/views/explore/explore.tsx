@@ -4,12 +4,16 @@ import { useSignal } from '@preact/signals';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { ApiError } from '../../api.ts';
 import { type ChartCursor, toStepRange } from '../../charts/time-chart.tsx';
-import { currentLocation, navigate, replaceLocation } from '../../router.ts';
+import { currentLocation, navigate, pushParameters, replaceLocation } from '../../router.ts';
+import { DownloadStatus } from '../../shared/download.tsx';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { buildTracesLink, copyPeriodLink, getPeriod } from '../../shared/period.ts';
+import { QueryProgress } from '../../shared/query-progress.tsx';
+import { useLongQuery } from '../../shared/use-long-query.ts';
 import { useRequest } from '../../shared/use-request.ts';
+import { settings } from '../../settings.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { QueryErrorMessage } from '../traces/query-error.tsx';
 import { openTraces, zoomIn } from './chart-actions.ts';
@@ -20,6 +24,7 @@ import { type ExploreResult, fetchExploreResult } from './fetch-result.ts';
 import { QueryBuilder } from './query-builder.tsx';
 import { describeResult, ResultFootnotes, ResultSummary, ResultWarnings } from './result-notes.tsx';
 import { ResultTable } from './result-table.tsx';
+import { SavedChartsMenu } from './saved-charts.tsx';
 import { fetchKnownAttributes, type KnownAttribute } from './term-suggestions.ts';
 
 export function GroupsRedirect() {
@@ -30,15 +35,16 @@ export function GroupsRedirect() {
 export function ExploreView() {
   const query = parseExploreQuery(currentLocation.value);
   const period = getPeriod(currentLocation.value);
-  const request = useRequest<ExploreResult>(
-    JSON.stringify([query, period.key]),
-    (signal, onPartial) => fetchExploreResult(query, period, signal, onPartial),
+  const request = useLongQuery<ExploreResult>(
+    JSON.stringify([query, period.key, settings.value.zone]),
+    (control, onPartial) => fetchExploreResult(query, getPeriod(currentLocation.peek()), control, onPartial),
     { keepsPrevious: true, isIncomplete: ({ response }) => response.total.spans === 0 && period.last !== null },
   );
   const { value: result, error, isLoading, retry } = request;
   const attributes =
     useRequest(period.key, (signal) => fetchKnownAttributes(period, signal), { keepsPrevious: true }).value ?? [];
   useShortcuts({ resume: retry });
+  const isFillingIn = request.isPartial && !request.isStale && request.progress !== null;
   const isSyntaxError = error instanceof ApiError && error.position !== null;
   return (
     <div class="page">
@@ -46,6 +52,7 @@ export function ExploreView() {
         title={result === null ? 'Explore' : describeResult(result)}
         actions={
           <>
+            <SavedChartsMenu />
             <PeriodButtons />
             <button class="icon" aria-label="Refresh" title="Refresh (r)" onClick={retry}>
               <svg width="14" height="14" fill="none" stroke="currentColor" stroke-width="1.4" aria-hidden="true">
@@ -57,19 +64,25 @@ export function ExploreView() {
       >
         {result === null ? <p class="quiet">Chart any measure by any attribute.</p> : <ResultSummary {...result} />}
       </PageHeader>
+      <DownloadStatus />
       <QueryBuilder query={query} attributes={attributes} />
+      {error === null ? <QueryProgress queries={[request]} /> : null}
       {error !== null ? (
         isSyntaxError ? (
           <QueryErrorMessage query={query.q} error={error} />
         ) : (
-          <ErrorMessage error={error} retry={retry} />
+          <ErrorMessage error={error} retry={retry}>
+            {error instanceof ApiError && error.canEstimate ? (
+              <button onClick={() => pushParameters({ estimate: 'true' })}>Show an estimate</button>
+            ) : null}
+          </ErrorMessage>
         )
       ) : result === null ? (
         <Card>
-          <EmptyState title="Running the query…" />
+          <EmptyState title={request.isCancelled ? 'No result' : 'Running the query…'} />
         </Card>
       ) : (
-        <div class="explore-result" aria-busy={isLoading}>
+        <div class="explore-result" aria-busy={isLoading && !isFillingIn}>
           <ResultWarnings {...result} />
           <ResultView result={result} attributes={attributes} />
         </div>

@@ -1,17 +1,19 @@
 /** Runs an Explore query, and then the same query over the comparison period. */
 import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
+import { parseCalendarStep } from '../../../src/common/calendar.ts';
+import { fromWallMs, toWallMs } from '../../../src/common/time-zone.ts';
 import { dayMs, hourMs, minuteMs } from '../../../src/common/units.ts';
-import { buildRequestPath, getErrorMessage, type QueryParameters, sendRequest } from '../../api.ts';
+import { buildRequestPath, getErrorMessage, type QueryParameters } from '../../api.ts';
 import type { AxisRange } from '../../charts/range.ts';
 import { formatInterval, toNs } from '../../format.ts';
-import type { ViewPeriod } from '../../shared/period.ts';
-import { toInclusiveEnd } from '../traces/search-period.ts';
+import { type MarkedBody, type QueryControl, runLongQuery } from '../../long-query.ts';
+import { getZoneName, type ViewPeriod } from '../../shared/period.ts';
 import type { ExploreQuery } from './explore-query.ts';
 
 export interface ExploreResult {
   readonly query: ExploreQuery;
   readonly period: ViewPeriod;
-  readonly response: AggregateResponse;
+  readonly response: MarkedBody<AggregateResponse>;
   /** The requested time, in ms. The first and the last step can extend beyond it. */
   readonly range: AxisRange;
   readonly stepMs: number;
@@ -24,15 +26,37 @@ export interface ExploreResult {
 /** The top groups may have ranked lower in the comparison period, so more are requested. */
 const minComparedGroups = 100;
 
+export const formatListParameters = ({ by, measures }: ExploreQuery): string =>
+  new URLSearchParams([...by.map((key) => ['by', key]), ...measures.map((name) => ['measure', name])]).toString();
+
+/** Returns the `step` parameter that gives the steps of a result, also if the node has chosen them. */
+export function formatStep({ query, stepMs }: ExploreResult): string {
+  if (query.step === 'auto' && stepMs % dayMs === 0) return `${stepMs / dayMs}d`;
+  return parseCalendarStep(query.step) === null ? `${stepMs / 1_000}s` : query.step;
+}
+
 async function fetchAggregate(
-  { q, over, upTo, by, measures, sort, order, limit, step, heatmap }: ExploreQuery,
+  query: ExploreQuery,
   overrides: QueryParameters,
-  signal: AbortSignal,
+  control: QueryControl,
+  onPartial?: (response: AggregateResponse) => void,
 ): Promise<AggregateResponse> {
-  const parameters = { q, over, upTo, sort, order, limit, step, heatmap, ...overrides };
-  const lists = new URLSearchParams([...by.map((key) => ['by', key]), ...measures.map((name) => ['measure', name])]);
-  const path = `${buildRequestPath('/api/v1/aggregate', parameters)}&${lists.toString()}`;
-  return (await (await sendRequest(path, { signal })).json()) as AggregateResponse;
+  const { q, over, upTo, sort, order, limit, step, heatmap, estimate } = query;
+  const parameters = {
+    q,
+    over,
+    upTo,
+    sort,
+    order,
+    limit,
+    step,
+    heatmap,
+    estimate,
+    timeZone: getZoneName(),
+    ...overrides,
+  };
+  const path = `${buildRequestPath('/api/v1/aggregate', parameters)}&${formatListParameters(query)}`;
+  return (await runLongQuery<AggregateResponse>(path, control, { onPartial })).body;
 }
 
 /** A preset is resolved by the node's clock, and starts on a whole minute or hour (see `toAlignedRelativeTime`). */
@@ -42,34 +66,47 @@ function getRange({ endMs, durationMs }: ViewPeriod, { fromMs, toMs }: Aggregate
   return { from: Math.max(fromMs, Math.floor((toMs - durationMs) / unitMs) * unitMs), to: toMs };
 }
 
-const toRangeParameters = ({ from, to }: AxisRange, offsetMs = 0): QueryParameters => ({
-  from: toNs(from - offsetMs),
-  to: toInclusiveEnd(toNs(to - offsetMs)),
-});
-
 export async function fetchExploreResult(
   query: ExploreQuery,
   period: ViewPeriod,
-  signal: AbortSignal,
+  control: QueryControl,
   onPartial: (result: ExploreResult) => void,
 ): Promise<ExploreResult> {
   const { endMs, durationMs } = period;
-  const time = endMs === null ? period.getParameters() : toRangeParameters({ from: endMs - durationMs, to: endMs });
+  const time = endMs === null ? period.getParameters() : { from: toNs(endMs - durationMs), to: toNs(endMs) };
   // The node's default for 15 minutes leaves too few spans in each step for stable rates and percentiles.
   const step = query.step === 'auto' && period.last === '15m' ? '30s' : query.step;
-  const response = await fetchAggregate(query, { ...time, step }, signal);
-  const [range, stepMs] = [getRange(period, response), response.stepMs ?? durationMs];
-  const result = { query, period, response, range, stepMs, stepCount: response.total.series?.[0]?.length ?? 1 };
+  const toResult = (response: AggregateResponse): ExploreResult => ({
+    query,
+    period,
+    response,
+    range: getRange(period, response),
+    stepMs: response.stepMs ?? durationMs,
+    stepCount: response.total.series?.[0]?.length ?? 1,
+  });
+  const result = toResult(
+    await fetchAggregate(query, { ...time, step }, control, (partial) =>
+      onPartial(toResult({ ...partial, isComplete: false })),
+    ),
+  );
   if (query.compare === null) return result;
   onPartial(result);
+  const { range, stepMs } = result;
   // The node aligns the first step to this unit, so any other offset would shift the steps against each other.
-  const unitMs = [hourMs, minuteMs].find((ms) => stepMs % ms === 0) ?? 1_000;
-  const offsetMs = query.compare === 'week' ? 7 * dayMs : Math.ceil(durationMs / unitMs) * unitMs;
+  const [comparedStep, timeZone] = [formatStep(result), getZoneName()];
+  const calendarUnit = parseCalendarStep(comparedStep)?.unit;
+  const unitMs =
+    calendarUnit === 'w' ? 7 * dayMs : ([dayMs, hourMs, minuteMs].find((ms) => stepMs % ms === 0) ?? 1_000);
+  // A change of clocks can add an hour to a range of days.
+  const lengthMs = calendarUnit === undefined ? durationMs : Math.max(1, durationMs - hourMs);
+  const offsetMs = query.compare === 'week' ? 7 * dayMs : Math.ceil(lengthMs / unitMs) * unitMs;
+  const shift = (ms: number): string =>
+    toNs(calendarUnit === undefined ? ms - offsetMs : fromWallMs(timeZone, toWallMs(timeZone, ms) - offsetMs));
   const limit = Math.max(Number(query.limit), minComparedGroups);
-  const overrides = { ...toRangeParameters(range, offsetMs), step: `${stepMs / 1_000}s`, limit, heatmap: null };
+  const overrides = { from: shift(range.from), to: shift(range.to), step: comparedStep, limit, heatmap: null };
   try {
     const label = `${formatInterval(offsetMs)} earlier`;
-    return { ...result, comparison: { label, response: await fetchAggregate(query, overrides, signal) } };
+    return { ...result, comparison: { label, response: await fetchAggregate(query, overrides, control) } };
   } catch (error) {
     return { ...result, comparisonError: getErrorMessage(error) };
   }

@@ -20,6 +20,7 @@ import type { ExploreResult } from './fetch-result.ts';
 import {
   describeMeasure,
   formatMeasureTick,
+  formatMarkedValue,
   formatMeasureValue,
   isAdditive,
   isCumulative,
@@ -142,7 +143,7 @@ function formatStepValue({ result, measure, index }: MeasureChartProps, row: Exp
   const { response, comparison } = result;
   const value = row.current.series?.[index]?.[step] ?? null;
   if (!value && isStepUnsearched(response, step)) return 'unknown';
-  const text = `${measure.isApproximate && value !== null ? '~' : ''}${formatMeasureValue(value, measure.unit)}`;
+  const text = formatMarkedValue(value, measure);
   if (comparison === undefined || typeof row.previous === 'string' || isStepUnsearched(comparison.response, step))
     return text;
   const previous = row.previous.series?.[index]?.[step] ?? null;

@@ -1,6 +1,7 @@
 /** Names measures, and formats their values. */
-import type { MeasureValue } from '../../../src/common/aggregate-response.ts';
-import { type MeasureUnit, parseMeasure, type SpanMeasure } from '../../../src/common/measures.ts';
+import type { MeasureSummary, MeasureValue } from '../../../src/common/aggregate-response.ts';
+import { formatPlainNumber } from '../../../src/common/decimal.ts';
+import { isAmount, type MeasureUnit, parseMeasure, type SpanMeasure } from '../../../src/common/measures.ts';
 import { formatDuration } from '../../format.ts';
 import { formatPercent } from '../services/rates.ts';
 
@@ -18,6 +19,7 @@ const kindLabels = {
   rate: 'Spans per second',
   error_rate: 'Error rate',
   traces: 'Traces',
+  cost: 'Model cost (USD)',
   distinct: 'Distinct',
   sum: 'Sum of',
   avg: 'Average',
@@ -34,16 +36,23 @@ export function describeMeasure(name: string): string {
 }
 
 /** Whether the groups' values add up to the total, so that they can be stacked. */
-export const isAdditive = (name: string): boolean => /^(?:count|errors|rate|sum)\b/.test(name);
+export const isAdditive = (name: string): boolean => /^(?:count|errors|rate|sum|cost)\b/.test(name);
 
 /** Whether the value grows with the length of the time range. */
-export const isCumulative = (name: string): boolean => /^(?:count|errors|traces|distinct|sum)\b/.test(name);
+export const isCumulative = (name: string): boolean => /^(?:count|errors|traces|distinct|sum|cost)\b/.test(name);
 
 /** Integers keep all of their digits, including those beyond 2^53. */
 function formatNumber(value: number | string): string {
   const rounded =
     typeof value === 'string' ? value : Number(Math.abs(value) < 1 ? value.toPrecision(3) : value.toFixed(2));
   return String(rounded).replace(/\d+/, (digits) => digits.replaceAll(/\B(?=(?:\d{3})+$)/g, ','));
+}
+
+/** Shows all digits of an exact amount, and marks an approximate value. */
+export function formatMarkedValue(value: MeasureValue, { name, unit, isApproximate }: MeasureSummary): string {
+  if (value === null || isApproximate) return `${value === null ? '' : '~'}${formatMeasureValue(value, unit)}`;
+  const hasAllDigits = typeof value === 'number' && unit === 'number' && isAmount(name);
+  return formatMeasureValue(hasAllDigits ? formatPlainNumber(value) : value, unit);
 }
 
 export function formatMeasureValue(value: MeasureValue, unit: MeasureUnit): string {

@@ -42,7 +42,12 @@ export function ResultWarnings({ response, comparison, comparisonError }: Explor
   const overlap = describeGroupOverlap(response);
   return (
     <>
-      {response.isComplete ? null : renderWarning('This result is incomplete.', response.warnings)}
+      {response.isComplete || response.isPart === true
+        ? null
+        : renderWarning('This result is incomplete.', response.warnings)}
+      {response.isComplete && response.warnings.length > 0
+        ? renderWarning('Some values are uncertain.', response.warnings)
+        : null}
       {overlap === null ? null : <p class="notice quiet">{overlap}</p>}
       {earlier?.isComplete === false ? renderWarning('The comparison period is incomplete.', earlier.warnings) : null}
       {comparisonError === undefined ? null : renderWarning('The comparison failed.', [comparisonError])}
@@ -74,7 +79,7 @@ export function ResultFootnotes({ query, response: { by, measures, heatmap, tota
         return (
           <p key={key} class={isAbsent ? 'notice warn' : ''}>
             No usable value of <bdi>{key}</bdi> in {formatCount(count)} of {pluralize(total.spans, 'span')}.{' '}
-            {query.q.includes(condition) || (isAbsent && query.q === '') ? null : (
+            {query.q.includes(condition) || key.startsWith('root.') || (isAbsent && query.q === '') ? null : (
               <button class="bare" onClick={() => pushParameters(changes)}>
                 {isAbsent ? 'Search all spans for this attribute' : 'Exclude them'}
               </button>
@@ -83,6 +88,14 @@ export function ResultFootnotes({ query, response: { by, measures, heatmap, tota
         );
       })}
       {estimates.length === 0 ? null : <p>~ marks approximate values: {estimates.join(', ')}.</p>}
+      {query.estimate === undefined ? null : (
+        <p>
+          Distinct counts may be estimated.{' '}
+          <button class="bare" onClick={() => pushParameters({ estimate: null })}>
+            Count exactly
+          </button>
+        </p>
+      )}
     </div>
   );
 }

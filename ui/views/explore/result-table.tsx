@@ -1,28 +1,22 @@
 /** The table of an Explore result. Sorting by a measure runs the query again, because it changes the top groups. */
 import type { Signal } from '@preact/signals';
 import type { Ref } from 'preact';
-import { formatAggregateCsv } from '../../../src/common/aggregate-table.ts';
 import type { MeasureSummary } from '../../../src/common/aggregate-response.ts';
 import { formatCount } from '../../format.ts';
 import { currentLocation, pushParameters, replaceParameters } from '../../router.ts';
 import { Card } from '../../shared/layout.tsx';
-import { saveFile } from '../../shared/save-file.ts';
 import { SelectField } from '../../shared/select-field.tsx';
 import { exploreDefaults } from './explore-query.ts';
 import { buildRowLink, type ExploreRow, formatKeyValue, getSwatchColor } from './explore-rows.ts';
 import type { ExploreResult } from './fetch-result.ts';
-import { describeMeasure, formatChange, formatMeasureValue } from './measure-format.ts';
+import { describeMeasure, formatChange, formatMarkedValue, formatMeasureValue } from './measure-format.ts';
+import { downloadResult } from './result-download.ts';
 
 interface ResultTableProps {
   readonly result: ExploreResult;
   readonly rows: readonly ExploreRow[];
   readonly activeId: Signal<string | null>;
   readonly bodyRef: Ref<HTMLTableSectionElement>;
-}
-
-function downloadCsv({ response, range }: ExploreResult): void {
-  const name = `explore ${new Date(range.from).toISOString().slice(0, 19)}${response.isComplete ? '' : ' incomplete'}`;
-  saveFile(`${name}.csv`, 'text/csv', [formatAggregateCsv({ ...response, stepMs: null }, String)]);
 }
 
 export function ResultTable({ result, rows, activeId, bodyRef }: ResultTableProps) {
@@ -52,7 +46,12 @@ export function ResultTable({ result, rows, activeId, bodyRef }: ResultTableProp
           onChange={(count) => pushParameters({ limit: count === exploreDefaults.limit ? null : count })}
         />
       )}
-      <button onClick={() => downloadCsv(result)}>Download CSV</button>
+      <button title="The totals of all groups" onClick={() => void downloadResult(result, false)}>
+        Download CSV
+      </button>
+      <button title="All groups in each step, as CSV" onClick={() => void downloadResult(result, true)}>
+        Download time series
+      </button>
     </>
   );
   return (
@@ -151,7 +150,7 @@ function ValueCell(props: ValueCellProps) {
   const text =
     value === 0 && !result.response.isComplete
       ? `${formatMeasureValue(0, measure.unit)} so far`
-      : `${measure.isApproximate && value !== null ? '~' : ''}${formatMeasureValue(value, measure.unit)}`;
+      : formatMarkedValue(value, measure);
   const hasErrors = measure.name.startsWith('error') && Number(value) > 0;
   const href = hasErrors ? buildRowLink(result, row.current, { condition: 'error' }) : null;
   return (

@@ -54,7 +54,7 @@ export function suggestMeasures(attributes: readonly KnownAttribute[], typedText
   const numericKeys = attributes.filter(({ isNumeric }) => isNumeric).map(({ key }) => key);
   const functions = ['sum', 'avg', 'p50', 'p95', 'p99', 'max', 'min'];
   const names = [
-    ...['count', 'errors', 'error_rate', 'rate', 'traces'],
+    ...['count', 'errors', 'error_rate', 'rate', 'traces', 'cost'],
     ...['p50', 'p95', 'p99', 'avg', 'max'].map(normalizeMeasure),
     ...functions.flatMap((name) => numericKeys.map((key) => `${name}(${key})`)),
     ...['min', 'sum'].map(normalizeMeasure),

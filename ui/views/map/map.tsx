@@ -17,7 +17,8 @@ import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { Legend } from '../../shared/legend.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
-import { useRequest } from '../../shared/use-request.ts';
+import { QueryProgress } from '../../shared/query-progress.tsx';
+import { useLongQuery } from '../../shared/use-long-query.ts';
 import { NoSpans } from '../services/no-spans.tsx';
 import { buildServiceLink } from '../services/service-link.ts';
 import { getEdgeSeverity } from './edge-severity.ts';
@@ -26,13 +27,7 @@ import { EdgeTable } from './edge-table.tsx';
 import { findServices } from './find-service.ts';
 import { layOutMap, maxLabeledEdges, type PlacedEdge } from './layout.ts';
 import { MapHeadline, WorstEdge } from './map-headline.tsx';
-import {
-  countUnattributedCalls,
-  fetchMap,
-  getEdgeKey,
-  fetchUntilComplete,
-  type TimedServiceMap,
-} from './service-map.ts';
+import { countUnattributedCalls, fetchMap, getEdgeKey, type TimedServiceMap } from './service-map.ts';
 import { EdgeDescription, NodeName } from './edge-description.tsx';
 import { findBusiestService, selectSubgraph, type Subgraph } from './subgraph.ts';
 import { buildEdgeQuery } from './edge-query.ts';
@@ -52,19 +47,19 @@ export function MapView() {
   const { at: centerName, find: searchText = '' } = parameters;
   const hops = parseHops(parameters['hops']);
   const isNarrow = isNarrowScreen.value;
-  const fullMapRequest = useRequest<TimedServiceMap>(
+  const fullMapRequest = useLongQuery<TimedServiceMap>(
     period.key,
-    (abortSignal, onPartial) => fetchUntilComplete(() => fetchMap(period, {}, abortSignal), onPartial),
+    (control, onPartial) => fetchMap(period, {}, control, onPartial),
     { keepsPrevious: true, isIncomplete: ({ nodes }) => nodes.length === 0 && period.last !== null },
   );
   // Only a map too large for one response needs another request when the center changes.
   const isTruncated = fullMapRequest.value?.more === true && centerName !== undefined;
-  const neighborhoodRequest = useRequest<TimedServiceMap>(
+  const neighborhoodRequest = useLongQuery<TimedServiceMap>(
     isTruncated ? `${period.key} ${hops} ${centerName}` : null,
-    (abortSignal, onPartial) =>
-      fetchUntilComplete(() => fetchMap(period, { at: centerName, hops }, abortSignal), onPartial),
+    (control, onPartial) => fetchMap(period, { at: centerName, hops }, control, onPartial),
   );
-  const { value, error, retry } = isTruncated ? neighborhoodRequest : fullMapRequest;
+  const { value, error, retry, isCancelled } = isTruncated ? neighborhoodRequest : fullMapRequest;
+  const progress = <QueryProgress queries={[fullMapRequest, neighborhoodRequest]} />;
   const subgraph = useMemo(
     (): Subgraph | null => (value === null ? null : selectSubgraph(value, centerName ?? null, hops)),
     [value, centerName, hops],
@@ -165,7 +160,12 @@ export function MapView() {
     return (
       <div class="page">
         <PageHeader title="Service map" actions={<PeriodButtons />} />
-        {error === null ? <EmptyState title="Counting calls…" /> : <ErrorMessage error={error} retry={retry} />}
+        {progress}
+        {error === null ? (
+          <EmptyState title={isCancelled ? 'No result' : 'Counting calls…'} />
+        ) : (
+          <ErrorMessage error={error} retry={retry} />
+        )}
       </div>
     );
   return (
@@ -180,6 +180,7 @@ export function MapView() {
         )}
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
+      {progress}
       {subgraph.nodes.length === 0 ? (
         <NoSpans coverage={value} />
       ) : (

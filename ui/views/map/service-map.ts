@@ -1,23 +1,17 @@
 /** Fetches the call graph between services, for the map and its table. */
-import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
+import type { MapEdge } from '../../../src/common/api-types.ts';
 import { getJson, type QueryParameters } from '../../api.ts';
+import { getLongJson, type QueryControl } from '../../long-query.ts';
 import { getEffectivePeriod, type ViewPeriod } from '../../shared/period.ts';
 import { fetchRates } from '../services/fetch-rates.ts';
-import { getCoveredMs, isComplete, trimRates } from '../services/rates.ts';
+import { type CallRates, getCoveredMs, isComplete, trimRates } from '../services/rates.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
 import { formatCount, pluralize } from '../../format.ts';
+import type { ApiResponse, WithOptional } from '../../../src/api/v1/client-types.ts';
 
 /** Response of `GET /api/v1/map` (docs/http.md). */
-export interface ServiceMap {
-  readonly nodes: readonly MapNode[];
-  readonly edges: readonly MapEdge[];
-  /** Whether the map is incomplete. */
-  readonly more?: boolean;
-  /** The time in ms from which the counts are complete, or null if all of them are. */
-  readonly summarisedFrom?: number | null;
+export interface ServiceMap extends WithOptional<ApiResponse<'getServiceMap'>, 'sample' | 'firstMs'> {
   readonly hasExpired?: boolean;
-  /** How many spans were read to find the calls that only their parent spans identify. */
-  readonly sample?: { readonly spans: number; readonly of: number };
 }
 
 /** A sampled map can lack edges, even if those that it has are exact. */
@@ -27,8 +21,18 @@ export const isSampledMap = ({ sample }: ServiceMap): boolean => sample !== unde
 export const describeMapSample = ({ sample }: ServiceMap): string =>
   `a sample of ${formatCount(sample?.spans ?? 0)} of ${pluralize(sample?.of ?? 0, 'span')}`;
 
-export const fetchServiceMap = async (parameters: QueryParameters, signal: AbortSignal): Promise<ServiceMap> =>
-  dropApportionedErrors(await getJson<ServiceMap>('/api/v1/map', parameters, signal));
+/** Requests the quick map first. Unless that is exact, passes it to `onPartial`, and waits for the exact one. */
+export async function fetchServiceMap(
+  parameters: QueryParameters,
+  control: QueryControl,
+  onPartial: (map: ServiceMap) => void,
+): Promise<ServiceMap> {
+  const quickMap = await getJson<ServiceMap>('/api/v1/map', parameters, control.signal);
+  if (isComplete(quickMap) && !isSampledMap(quickMap) && quickMap.edges.every(({ about }) => about !== true))
+    return quickMap;
+  onPartial(dropApportionedErrors(quickMap));
+  return dropApportionedErrors(await getLongJson<ServiceMap>('/api/v1/map', parameters, control));
+}
 
 /**
  * If several services share an address, an estimate can divide that address's errors among them in proportion to their
@@ -53,25 +57,6 @@ export function countUnattributedCalls(map: ServiceMap, service: string): number
   return isExact ? (map.nodes.find(({ name }) => name === service)?.otherCalls ?? 0) : 0;
 }
 
-/** Further attempts are unlikely to complete the map. */
-const maxAttempts = 4;
-
-/**
- * Repeats the request while the map is incomplete. The node resolves addresses to services by reading traces, which a
- * busy node cannot finish in one request. The node caches resolved addresses, so each response is more complete.
- * `onPartial` receives each incomplete response.
- */
-export async function fetchUntilComplete<Result extends ServiceMap>(
-  load: () => Promise<Result>,
-  onPartial: (map: Result) => void,
-): Promise<Result> {
-  for (let attempt = 1; ; attempt += 1) {
-    const map = await load();
-    if (map.more !== true || attempt === maxAttempts) return map;
-    onPartial(map);
-  }
-}
-
 export interface TimedServiceMap extends ServiceMap {
   /** The time over which the calls arrived. */
   readonly periodSeconds: number;
@@ -86,16 +71,20 @@ export interface TimedServiceMap extends ServiceMap {
 export async function fetchMap(
   period: ViewPeriod,
   neighborhood: QueryParameters,
-  signal: AbortSignal,
+  control: QueryControl,
+  onPartial?: (map: TimedServiceMap) => void,
 ): Promise<TimedServiceMap> {
-  const [map, untrimmedRates] = await Promise.all([
-    fetchServiceMap({ ...period.getParameters(), ...neighborhood }, signal),
-    fetchRates('/api/v1/services', period.getParameters(), signal),
-  ]);
+  const rates = await fetchRates('/api/v1/services', period.getParameters(), control);
+  const parameters = { ...period.getParameters(), ...neighborhood };
+  const map = await fetchServiceMap(parameters, control, (quickMap) => onPartial?.(addPeriod(quickMap, rates, period)));
+  return addPeriod(map, rates, period);
+}
+
+function addPeriod(map: ServiceMap, untrimmedRates: CallRates, period: ViewPeriod): TimedServiceMap {
   const rates = trimRates(untrimmedRates, getServerTimeMs(), period);
   return {
     ...map,
-    hasExpired: untrimmedRates.hasExpired === true,
+    hasExpired: map.hasExpired === true || untrimmedRates.hasExpired === true,
     periodSeconds: (rates.firstMs === null ? period.durationMs : getCoveredMs(rates)) / 1_000,
     periodLabel: getEffectivePeriod(period, rates.firstMs).label,
   };

@@ -1,5 +1,6 @@
 /** Fetches call rates at a resolution that suits the time for which there is data. */
-import { getRangeJson, type QueryParameters } from '../../api.ts';
+import type { QueryParameters } from '../../api.ts';
+import { getLongJson, type QueryControl } from '../../long-query.ts';
 import { toNs } from '../../format.ts';
 import { type CallRates, findFirstActiveStep } from './rates.ts';
 import { minuteMs } from '../../../src/common/units.ts';
@@ -12,16 +13,17 @@ import { canBePathSegment } from '../../match-path.ts';
 export async function fetchRates(
   path: string,
   parameters: QueryParameters,
-  signal: AbortSignal,
+  control: QueryControl,
+  onPartial?: (rates: CallRates) => void,
 ): Promise<CallRates & { readonly parameters: QueryParameters }> {
-  const rates = await getRangeJson<CallRates>(path, parameters, signal);
+  const rates = await getLongJson<CallRates>(path, parameters, control, onPartial);
   const { fromMs, stepMs, series } = rates;
   const firstStep = findFirstActiveStep(rates);
   const stepCount = series[0]?.calls.length ?? 0;
   if (firstStep === null || firstStep < stepCount / 2 || stepMs === minuteMs) return { ...rates, parameters };
   const narrowed = { ...parameters, from: toNs(fromMs + firstStep * stepMs) };
   return {
-    ...(await getRangeJson<CallRates>(path, narrowed, signal)),
+    ...(await getLongJson<CallRates>(path, narrowed, control)),
     parameters: narrowed,
     ...(rates.hasExpired === true && { hasExpired: true }),
   };

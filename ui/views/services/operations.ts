@@ -1,5 +1,5 @@
 /** Call rates for a service as a whole and for each of its operations. */
-import { getJson } from '../../api.ts';
+import { getLongJson, type QueryControl } from '../../long-query.ts';
 import { toNs } from '../../format.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
 import { fetchRates, buildServiceRatesRequest } from './fetch-rates.ts';
@@ -25,9 +25,26 @@ export interface ServiceRates {
   readonly isCalled: boolean;
 }
 
-export async function fetchServiceRates(name: string, period: ViewPeriod, signal: AbortSignal): Promise<ServiceRates> {
+export async function fetchServiceRates(
+  name: string,
+  period: ViewPeriod,
+  control: QueryControl,
+  onPartial?: (rates: ServiceRates) => void,
+): Promise<ServiceRates> {
   const { path, service } = buildServiceRatesRequest(name);
-  const operationRates = await fetchRates(path, { ...period.getParameters(), service, by: 'call' }, signal);
+  const showOperations = (partial: CallRates): void => {
+    const incomingSeries = mergeSeries(
+      name,
+      partial.series.filter(({ kind = '' }) => isIncomingKind(kind)),
+    );
+    onPartial?.(buildServiceRates(name, period, partial, incomingSeries));
+  };
+  const operationRates = await fetchRates(
+    path,
+    { ...period.getParameters(), service, by: 'call' },
+    control,
+    showOperations,
+  );
   const { fromMs, stepMs, series } = operationRates;
   const stepCount = series[0]?.calls.length ?? 1;
   // Pin the steps of a relative period, in case a minute boundary passes between the two requests.
@@ -35,8 +52,17 @@ export async function fetchServiceRates(name: string, period: ViewPeriod, signal
     period.last === null
       ? operationRates.parameters
       : { from: toNs(fromMs), to: toNs(fromMs + stepCount * stepMs), step: stepMs };
-  const serviceRates = await getJson<CallRates>(path, { ...stepParameters, service, by: 'service' }, signal);
-  const [incomingSeries] = serviceRates.series;
+  const serviceRates = await getLongJson<CallRates>(path, { ...stepParameters, service, by: 'service' }, control);
+  return buildServiceRates(name, period, operationRates, serviceRates.series[0]);
+}
+
+function buildServiceRates(
+  name: string,
+  period: ViewPeriod,
+  operationRates: CallRates,
+  incomingSeries: RateSeries | undefined,
+): ServiceRates {
+  const { series } = operationRates;
   const isCalled = incomingSeries?.calls.some((count) => count > 0) === true;
   const combinedSeries = isCalled ? incomingSeries : mergeSeries(name, series);
   const { series: trimmedSeries, ...rates } = trimRates(
@@ -48,8 +74,10 @@ export async function fetchServiceRates(name: string, period: ViewPeriod, signal
   return { rates: { ...rates, series: operationSeries }, overall, isCalled };
 }
 
+const isIncomingKind = (kind: string): boolean => kind === 'server' || kind === 'consumer';
+
 const sections: readonly { readonly heading: string; readonly includesKind: (kind: string) => boolean }[] = [
-  { heading: 'Incoming calls', includesKind: (kind) => kind === 'server' || kind === 'consumer' },
+  { heading: 'Incoming calls', includesKind: isIncomingKind },
   { heading: 'Outgoing calls', includesKind: (kind) => kind === 'client' || kind === 'producer' },
   { heading: 'Internal spans', includesKind: () => true },
 ];

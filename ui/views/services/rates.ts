@@ -1,43 +1,24 @@
 /** Call counts, errors and durations of services and operations, from the node's statistics API (docs/http.md). */
-import { type DurationHistogram, mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
-import type { CountAccuracy } from '../../../src/common/api-types.ts';
+import { mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { pluralize, formatCount } from '../../format.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
+import type { ApiResponse, WithOptional } from '../../../src/api/v1/client-types.ts';
 
-export interface RateSeries {
-  readonly name: string;
-  /** The span kind. Set only for operations. */
-  readonly kind?: string;
-  /** The called address, unless the name already contains it. */
-  readonly to?: string;
-  /** One count per time step. */
-  readonly calls: readonly number[];
-  readonly errors: readonly number[];
-  /** One histogram per step: element k counts the calls with a duration in (2^(k-1), 2^k] ns. */
-  readonly durations: readonly (readonly number[])[];
-  /** A finer histogram per step, which includes the maximum. Null for a step without calls. */
-  readonly fineDurations: readonly (DurationHistogram | null)[];
-}
+export type RateSeries = Omit<ApiResponse<'listServices'>['series'][number], 'longestNs' | 'p50Ns' | 'p95Ns'>;
 
-export interface CallRates {
-  readonly fromMs: number;
-  readonly stepMs: number;
+export interface CallRates extends WithOptional<Omit<ApiResponse<'listServices'>, 'series'>, 'counted'> {
   readonly series: readonly RateSeries[];
-  /** The accuracy of the counts. Absent on nodes older than version 0.4.0. */
-  readonly counted?: CountAccuracy;
-  /** The time in ms from which the counts are complete, or null if all of them are. */
-  readonly summarisedFrom: number | null;
-  /** Whether some series are missing, because their names are too long or too numerous. */
-  readonly more?: boolean;
   /** From the response headers: whether part of the period is no longer stored. */
   readonly hasExpired?: boolean;
+  /** Set on an intermediate result of a long query. */
+  readonly isPart?: true;
 }
 
-export type Coverage = Partial<Pick<CallRates, 'summarisedFrom' | 'more' | 'hasExpired'>>;
+export type Coverage = Partial<Pick<CallRates, 'summarisedFrom' | 'more' | 'hasExpired' | 'isPart'>>;
 
 /** Whether a response covers every span in its period. Only then can a view state that something did not happen. */
 export const isComplete = (coverage: Coverage): boolean =>
-  coverage.summarisedFrom == null && coverage.more !== true && coverage.hasExpired !== true;
+  coverage.summarisedFrom == null && coverage.more !== true && coverage.hasExpired !== true && coverage.isPart !== true;
 
 export interface SeriesSummary extends RateSeries {
   /** Number of calls, and number of failed calls. */

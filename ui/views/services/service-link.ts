@@ -1,10 +1,10 @@
 /** Links between the pages about services. Each link keeps the current period. */
-import { formatUrl } from '../../router.ts';
-import { getPeriodParameters } from '../../shared/period.ts';
+import { currentLocation, formatUrl } from '../../router.ts';
+import { pickPeriodParameters } from '../../shared/period.ts';
 import { canBePathSegment } from '../../match-path.ts';
 
 const buildLink = (path: string, parameters: Readonly<Record<string, string>> = {}): string =>
-  formatUrl({ path, parameters: { ...getPeriodParameters(), ...parameters } });
+  formatUrl({ path, parameters: { ...pickPeriodParameters(currentLocation.value.parameters), ...parameters } });
 
 export const buildServicesLink = (): string => buildLink('/ui/services');
 

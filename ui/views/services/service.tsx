@@ -15,14 +15,21 @@ import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
-import { useRequest } from '../../shared/use-request.ts';
+import { QueryProgress } from '../../shared/query-progress.tsx';
+import { useLongQuery } from '../../shared/use-long-query.ts';
 import { settings } from '../../settings.ts';
 import { AccuracyNote } from './accuracy-note.tsx';
 import { type FailingVersion, findFailingVersion } from './failing-version.ts';
-import { fetchServiceMap, fetchUntilComplete, type ServiceMap } from '../map/service-map.ts';
+import { fetchServiceMap, type ServiceMap } from '../map/service-map.ts';
 import { RecentChanges, reportedChanges } from '../traces/recent-changes.tsx';
 import { Neighbors } from './neighbors.tsx';
-import { fetchServiceRates, toOperationParameters, findSelectedRow, buildOperationRows } from './operations.ts';
+import {
+  fetchServiceRates,
+  type ServiceRates,
+  toOperationParameters,
+  findSelectedRow,
+  buildOperationRows,
+} from './operations.ts';
 import { RateCharts } from './rate-charts.tsx';
 import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
@@ -57,25 +64,31 @@ export function ServiceView({ path }: ViewProps) {
   const period = getPeriod(currentLocation.value);
   const { order, onSort } = getSortProps(seriesComparators, 'calls');
   const pollOptions = { pollIntervalMs: period.last === null ? 0 : pollIntervalMs };
-  const { value, error, retry } = useRequest(period.key, (signal) => fetchServiceRates(name, period, signal), {
-    ...pollOptions,
-    keepsPrevious: true,
-    isIncomplete: ({ rates: latestRates }) => latestRates.series.length === 0 && period.last !== null,
-  });
+  const request = useLongQuery<ServiceRates>(
+    period.key,
+    (control, onPartial) => fetchServiceRates(name, period, control, onPartial),
+    {
+      ...pollOptions,
+      keepsPrevious: true,
+      isIncomplete: ({ rates: latestRates }) => latestRates.series.length === 0 && period.last !== null,
+    },
+  );
+  const { value, error, retry } = request;
   // The map and the versions are optional: their errors are not shown, and a later poll may succeed.
   const [hasMap, setHasMap] = useState(false);
-  const mapRequest = useRequest<ServiceMap>(
+  const mapRequest = useLongQuery<ServiceMap>(
     period.key,
-    (signal, onPartial) =>
-      fetchUntilComplete(() => fetchServiceMap({ ...period.getParameters(), at: name, hops: 1 }, signal), onPartial),
+    (control, onPartial) => fetchServiceMap({ ...period.getParameters(), at: name, hops: 1 }, control, onPartial),
     hasMap ? pollOptions : { pollIntervalMs: mapRetryMs },
   );
   useEffect(() => setHasMap(mapRequest.value !== null), [mapRequest.value]);
-  const { value: versionRates } = useRequest(
+  const versionsRequest = useLongQuery(
     period.key,
-    (signal) => fetchVersionRates(name, period.getParameters(), signal),
+    (control) => fetchVersionRates(name, period.getParameters(), control),
     pollOptions,
   );
+  const versionRates = versionsRequest.value;
+  const progress = <QueryProgress queries={[request, mapRequest, versionsRequest]} />;
   const cursor = useSignal<ChartCursor | null>(null);
   const tableRef = useRef<HTMLTableElement>(null);
 
@@ -153,6 +166,7 @@ export function ServiceView({ path }: ViewProps) {
           actions={<PeriodButtons />}
         />
         {error === null ? null : <ErrorMessage error={error} retry={retry} />}
+        {progress}
         <Card>
           {isComplete(rates) ? (
             <EmptyState title="No spans in this time range">
@@ -199,6 +213,7 @@ export function ServiceView({ path }: ViewProps) {
         </p>
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
+      {progress}
       <RecentChanges service={name} />
       {failingVersion === null || isAlreadyReported ? null : (
         <FailingVersionNotice service={name} {...failingVersion} />
@@ -309,7 +324,8 @@ function describeTraffic(
   isCalled: boolean,
 ): string {
   // Omitted operations do not affect the total of the incoming calls.
-  const isExact = isComplete(isCalled ? { ...rates, more: false } : rates);
+  const { more: _more, ...totalCoverage } = rates;
+  const isExact = isComplete(isCalled ? totalCoverage : rates);
   const traffic = `${isExact ? '' : 'at least '}${formatTraffic(total, perSecond, isCalled ? 'call' : 'span')}`;
   const clause = `${isCalled ? 'handled' : 'recorded'} ${traffic} ${periodLabel}`;
   if (failed === 0) return isExact ? `${clause}, with no errors.` : `${clause}.`;

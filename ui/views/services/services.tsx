@@ -10,10 +10,12 @@ import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
-import { useRequest } from '../../shared/use-request.ts';
+import { QueryProgress } from '../../shared/query-progress.tsx';
+import { useLongQuery } from '../../shared/use-long-query.ts';
 import { RecentChanges } from '../traces/recent-changes.tsx';
 import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
+  type CallRates,
   formatFailures,
   formatPercent,
   formatTraffic,
@@ -44,16 +46,18 @@ export function ServicesView() {
   const { find: searchText = '' } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
   const { order, onSort } = getSortProps(seriesComparators, 'calls');
-  const { value, error, retry } = useRequest(
+  const trim = (rates: CallRates): TrimmedRates => trimRates(rates, getServerTimeMs(), period);
+  const request = useLongQuery<TrimmedRates>(
     period.key,
-    async (abortSignal) =>
-      trimRates(await fetchRates('/api/v1/services', period.getParameters(), abortSignal), getServerTimeMs(), period),
+    async (control, onPartial) =>
+      trim(await fetchRates('/api/v1/services', period.getParameters(), control, (rates) => onPartial(trim(rates)))),
     {
       keepsPrevious: true,
       pollIntervalMs: period.last === null ? 0 : pollIntervalMs,
       isIncomplete: ({ series }) => series.length === 0 && period.last !== null,
     },
   );
+  const { value, error, retry } = request;
   const { summaries, periodLabel } = useMemo(
     () => ({
       summaries: value?.series.map((series) => summarizeSeries(series, getCoveredMs(value))) ?? [],
@@ -97,6 +101,7 @@ export function ServicesView() {
         {value === null || summaries.length === 0 ? null : <Findings summaries={summaries} rates={value} />}
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
+      <QueryProgress queries={[request]} />
       <RecentChanges />
       {value === null ? null : summaries.length === 0 ? (
         <NoSpans coverage={value} />
@@ -162,7 +167,7 @@ function Findings({
     () => ({
       failing: findMostFailing(summaries),
       // A slowdown is relative to the older calls, so all of them must have been counted.
-      slowdown: rates.summarisedFrom === null ? findLargestSlowdown(summaries) : null,
+      slowdown: rates.summarisedFrom === null && rates.isPart !== true ? findLargestSlowdown(summaries) : null,
     }),
     [summaries],
   );

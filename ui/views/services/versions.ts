@@ -1,13 +1,14 @@
 /** Detects deployments and rollbacks from changes in a service's `service.version`. */
-import { getJson, type QueryParameters } from '../../api.ts';
+import type { QueryParameters } from '../../api.ts';
+import { getLongJson, type QueryControl } from '../../long-query.ts';
 import type { ChartMark } from '../../charts/time-ticks.ts';
 import { truncateMiddle } from '../../format.ts';
 import { type CallRates, sumValues } from './rates.ts';
 import { buildServiceRatesRequest } from './fetch-rates.ts';
 
-export function fetchVersionRates(name: string, period: QueryParameters, signal: AbortSignal): Promise<CallRates> {
+export function fetchVersionRates(name: string, period: QueryParameters, control: QueryControl): Promise<CallRates> {
   const { path, service } = buildServiceRatesRequest(name);
-  return getJson(path, { ...period, service, by: 'version' }, signal);
+  return getLongJson<CallRates>(path, { ...period, service, by: 'version' }, control);
 }
 
 /** The times between which each version was running. `value` is the version. */

@@ -2,15 +2,10 @@
 import { signal } from '@preact/signals';
 import { ApiError, streamEvents } from '../../api.ts';
 import type { TraceOverview } from '../../../src/common/api-types.ts';
+import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 
 /** A message from `GET /api/v1/tail`. */
-export interface TailMessage {
-  readonly traces: readonly TraceOverview[];
-  /** Number of matching traces that sampling left out. */
-  readonly skipped: number;
-  /** Whether the node could not keep up. */
-  readonly truncated?: boolean;
-}
+export type TailMessage = ApiResponse<'tailTraces', 'events'>;
 
 /** A notice between traces, such as a lost connection. */
 export interface TailNote {
@@ -43,7 +38,7 @@ const isNote = (line: TailLine): line is TailNote => 'note' in line;
  */
 export function applyTailMessage(
   { lines, recentCounts }: TailState,
-  { traces, skipped: skippedCount, truncated = false }: TailMessage,
+  { traces, skipped: skippedCount, truncated }: TailMessage,
 ): TailState {
   const incomingById = new Map(traces.map((trace) => [trace.traceId, trace]));
   const updatedLines = lines.map((line) => {
@@ -57,7 +52,7 @@ export function applyTailMessage(
   return {
     lines: [...orderedTraces, ...updatedLines.slice(tracesAboveNote.length)].slice(0, maxLines),
     recentCounts: [...recentCounts, { shown: traces.length, skipped: skippedCount }].slice(-maxRecentMessages),
-    isTruncated: truncated,
+    isTruncated: truncated === true,
   };
 }
 

@@ -3,44 +3,19 @@
  * to report. In the API, `inside` fields describe the group and `outside` fields describe the baseline.
  */
 import { pluralize } from '../../format.ts';
+import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 
 /** The number of times that the median trace of the group, and of the baseline, calls an operation. */
-export interface RepeatedCallCounts {
-  readonly service: string;
-  readonly operation: string;
-  /** The called address, unless the operation name already contains it. */
-  readonly to?: string;
-  readonly inside: number;
-  readonly outside: number;
-}
+export type RepeatedCallCounts = NonNullable<Difference['calls']>;
 
 /** A condition or a repeated call, with the number of traces that have it in the group and in the baseline. */
-export interface Difference {
-  readonly condition: string | null;
-  readonly calls?: RepeatedCallCounts;
-  readonly inside: number;
-  readonly outside: number;
-  /** Other conditions that match the same traces. */
-  readonly also: readonly string[];
-  /** Queries for the traces that have a matching span (`only`), and for those that do not (`without`). */
-  readonly only: string | null;
-  readonly without: string | null;
-}
+export type Difference = Differences['differences'][number];
 
 /**
  * Response of `GET /api/v1/traces/differences` (docs/http.md). `inside` and `outside` are the numbers of traces in the
  * group and in the baseline.
  */
-export interface Differences {
-  /** A query for the traces inside the group. */
-  readonly query: string;
-  readonly inside: number;
-  readonly outside: number;
-  readonly differences: readonly Difference[];
-  /** Whether only a sample of the traces was compared. */
-  readonly sampled: boolean;
-  /** Set if the result is a sample only because the baseline reached its size limit. */
-  readonly baselineCapped?: boolean;
+export interface Differences extends ApiResponse<'compareTraces'> {
   /** From the response headers: whether part of the time range is no longer stored. */
   readonly hasExpired?: boolean;
 }

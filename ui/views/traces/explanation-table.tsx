@@ -1,14 +1,15 @@
 /** A table of everything that distinguishes a group of traces from the rest, overall and within each operation. */
 import './explanation.css';
 import type { GroupsResponse } from '../../../src/common/api-types.ts';
-import { hasSplitRecordsHeader } from '../../../src/common/gap-encoding.ts';
-import { splitRecordsMessage } from '../../../src/common/gaps.ts';
+import { hasGap, splitRecordsMessage } from '../../../src/common/gaps.ts';
 import { replaceParameters, navigate } from '../../router.ts';
-import { buildRequestPath, getJson, sendRequest } from '../../api.ts';
+import { buildRequestPath, getJson } from '../../api.ts';
+import { runLongQuery } from '../../long-query.ts';
 import { capitalize } from '../../format.ts';
 import { Card } from '../../shared/layout.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
-import { useRequest } from '../../shared/use-request.ts';
+import { QueryProgress } from '../../shared/query-progress.tsx';
+import { useLongQuery } from '../../shared/use-long-query.ts';
 import { buildGroupsLink, parseConditionKey } from '../explore/explore-link.ts';
 import { isSampleTooSmall, type Difference, type Differences, hasEnoughToCompare } from './differences.ts';
 import { type PerOperationResult, compareByOperation, describeEmptyComparison } from './per-operation-differences.ts';
@@ -23,7 +24,7 @@ export function ExplanationTable(props: Explanation & { readonly criteria: Searc
   const { comparison, parameters, group, groups, criteria } = props;
   const { from, to } = criteria;
   const { over = null, upTo = null } = group.parameters;
-  const { value, error, isLoading } = useRequest<PerOperationResult>('operations', (signal, onPartial) =>
+  const request = useLongQuery<PerOperationResult>('operations', (control, onPartial) =>
     compareByOperation(
       comparison,
       group.id,
@@ -32,7 +33,7 @@ export function ExplanationTable(props: Explanation & { readonly criteria: Searc
           getJson(
             '/api/v1/traces/differences',
             { ...parameters, q: setLastCondition(query, parseLastCondition(criteria.q)) },
-            signal,
+            control.signal,
           ),
         fetchOperations: async () => {
           const path = buildRequestPath('/api/v1/groups', {
@@ -43,21 +44,20 @@ export function ExplanationTable(props: Explanation & { readonly criteria: Searc
             over,
             upTo,
           });
-          const response = await sendRequest(path, { signal });
-          return {
-            ...((await response.json()) as GroupsResponse),
-            hasSplitRecords: hasSplitRecordsHeader(response.headers),
-          };
+          const { body, gaps } = await runLongQuery<GroupsResponse>(path, control);
+          return { ...body, hasSplitRecords: hasGap(gaps, 'split-records') };
         },
       },
       onPartial,
     ),
   );
+  const { value, error, isLoading } = request;
   const findings = value?.findings ?? [];
   const hasRows = comparison.differences.length + findings.length > 0;
   const describeStatus = (): string => {
     if (isLoading) return 'Comparing traces within each operation…';
-    if (error !== null || value === null) return 'Could not compare traces within each operation.';
+    if (error !== null || value === null || request.isCancelled)
+      return 'Could not compare traces within each operation.';
     if (hasRows)
       return `Counts are traces${comparison.sampled || value.isPartial ? ' in a sample' : ''}. Attributes that differ only because some traces have more spans are omitted.`;
     return describeEmptyComparison(comparison, value);
@@ -85,6 +85,7 @@ export function ExplanationTable(props: Explanation & { readonly criteria: Searc
             : noBaselineMessage}
         </p>
       )}
+      <QueryProgress queries={[request]} />
       <table class="table" hidden={!hasRows}>
         <thead>
           <tr>

@@ -15,7 +15,7 @@ import {
   toMs,
   toNs,
 } from '../../format.ts';
-import { defaultPreset, type PeriodPreset, periodPresets } from '../../shared/period.ts';
+import { defaultPreset, formatRange, type PeriodPreset, periodPresets } from '../../shared/period.ts';
 import { isRootOnlyQuery, parseLastCondition } from './search-period.ts';
 import { isCappedList, type SearchState, type SearchCriteria } from './search.ts';
 
@@ -98,7 +98,9 @@ export function buildTraceHeadline(input: HeadlineInput): string {
     if (!listCounts.isComplete) return `No traces found so far ${rangeDescription}.`;
     if (hasExpiredTime(input)) return `Traces ${rangeDescription} may have expired.`;
     // Without a time range, the list reaches further back than the chart.
-    return `No traces ${rangeDescription}.${search.traces.length > 0 ? ' Older traces are listed below.' : ''}`;
+    if (search.traces.length === 0) return `No traces ${rangeDescription}.`;
+    const isWholeList = search.trailer.next === null && search.trailer.truncated !== true;
+    return `${isWholeList ? '' : 'At least '}${pluralize(search.traces.length, 'older trace')}, none ${rangeDescription}.`;
   }
   const isExact = listCounts.isComplete && (criteria.includesArchive === true || !hasExpiredTime(input));
   const qualifier = isExact ? '' : search.trailer === null && !hasFailed ? 'So far, ' : 'At least ';
@@ -174,7 +176,7 @@ function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: TimeZone): 
   const [fromNs = null, endNs = null] = [from, to].map((time) => parseTimestampNs(time ?? ''));
   if (fromNs !== null && endNs !== null)
     // Display an end just before a minute boundary as that minute.
-    return `from ${formatClock(toMs(fromNs), zone)} to ${formatClock(toMs(endNs) + 1, zone)}`;
+    return formatRange(toMs(fromNs), toMs(endNs) + 1, zone);
   const lastCondition = parseLastCondition(q);
   if (from === null && to === null) {
     const preset = (lastCondition ?? defaultPreset) as PeriodPreset;

@@ -1,85 +1,107 @@
-/** Downloads the search results as CSV or JSON. */
+/** Downloads all results of a search: the listed traces or spans as CSV or JSON, or the matching spans as OTLP. */
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { formatCsv } from '../../../src/common/csv.ts';
-import { ApiError, streamJsonLines } from '../../api.ts';
+import { describeGaps, type Gap, isPermanentGap, mergeGaps } from '../../../src/common/gaps.ts';
+import { formatZonedIsoTime } from '../../../src/common/time-zone.ts';
+import { buildRequestPath } from '../../api.ts';
 import { toMs } from '../../format.ts';
-import { saveFile } from '../../shared/save-file.ts';
-import { showToast } from '../../shell/clipboard.ts';
-import {
-  parseColumns,
-  sortTraces,
-  isTraceLine,
-  buildSearchParameters,
-  type PageTrailer,
-  type SearchCriteria,
-} from './search.ts';
+import { runLongQuery } from '../../long-query.ts';
+import { download, type DownloadControl, type DownloadedFile, fetchExport } from '../../shared/download.tsx';
+import { getZoneName } from '../../shared/period.ts';
+import { parseLastCondition } from './search-period.ts';
+import { parseColumns, sortTraces, buildSearchParameters, type PageTrailer, type SearchCriteria } from './search.ts';
 import { type ListedSpan, rankSpans } from './span-list.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 
-/** The node's maximum page size, also used as the limit on spans. */
-export const maxDownloadRows = 1_000;
+/** The node's maximum for the traces of a page, and for the matching spans of a trace. */
+const maxPageSize = 1_000;
+const spanColumns = ['start', 'service', 'operation', 'duration_ms', 'failed', 'span_id', 'trace_id'];
 
 type FileFormat = 'csv' | 'json';
 
-export async function downloadList(criteria: SearchCriteria, format: FileFormat): Promise<void> {
-  const { order, isSpanList = false } = criteria;
-  const { traces, isIncomplete } = await fetchTraces(criteria);
-  const hasMore = traces.length >= maxDownloadRows;
-  const text = isSpanList
-    ? serializeSpans(rankSpans(traces, order, hasMore).slice(0, maxDownloadRows), format, criteria)
-    : serializeTraces(sortTraces(traces, order), format, criteria);
-  const mimeType = format === 'csv' ? 'text/csv' : 'application/json';
-  const baseName = `${isSpanList ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}`;
-  saveFile(`${baseName}${isIncomplete ? ' incomplete' : ''}.${format}`, mimeType, [text]);
-  if (isIncomplete) showToast('The download is incomplete: the search ended early or skipped archive files.');
+export function downloadList(criteria: SearchCriteria, format: FileFormat | 'otlp'): Promise<void> {
+  const { isSpanList = false, includesArchive = false } = criteria;
+  const name = `${isSpanList || format === 'otlp' ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}`;
+  // The export route is much faster than a search, but does not read the archive.
+  if (format === 'otlp' || (format === 'csv' && isSpanList && !includesArchive))
+    return download(name, format === 'csv' ? format : 'jsonl', (control) =>
+      fetchExport(buildExportPath(criteria, format), control),
+    );
+  return download(name, format, (control) => fetchList(criteria, format, control));
 }
 
-interface DownloadResult {
-  readonly traces: readonly RankedTrace[];
-  /** Whether results may be missing for a reason other than the row limit. */
-  readonly isIncomplete: boolean;
+function buildExportPath(criteria: SearchCriteria, format: 'csv' | 'otlp'): string {
+  const { q, from, over, upTo } = buildSearchParameters(criteria);
+  const path = buildRequestPath('/api/v1/export/spans', {
+    q,
+    from,
+    to: criteria.to,
+    over,
+    upTo,
+    format,
+    timeZone: getZoneName(),
+  });
+  const columns = format === 'csv' ? [...spanColumns, ...parseColumns(criteria)] : [];
+  return path + columns.map((name) => `&column=${encodeURIComponent(name)}`).join('');
 }
 
-/** For a list of spans, stops as soon as the top matching spans across all traces are known. */
-async function fetchTraces(criteria: SearchCriteria): Promise<DownloadResult> {
+/** Only the newest-first order has pages, so the file is sorted here. */
+async function fetchList(
+  criteria: SearchCriteria,
+  format: FileFormat,
+  control: DownloadControl,
+): Promise<DownloadedFile> {
+  const { isSpanList = false, order } = criteria;
+  const search = buildSearchParameters(criteria);
+  const parameters = { ...search, order: null, limit: maxPageSize, matching: isSpanList ? maxPageSize : null };
   const traces: RankedTrace[] = [];
-  // The `matching` parameter is the number of matching spans to return with each trace.
-  const matching = criteria.isSpanList === true ? maxDownloadRows : null;
-  const parameters = { ...buildSearchParameters(criteria), limit: maxDownloadRows, matching };
-  const controller = new AbortController();
-  let spanCount = 0;
-  for await (const line of streamJsonLines('/api/v1/traces', parameters, controller.signal)) {
-    if (!isTraceLine(line)) {
-      const { next, truncated = false, skippedFiles = [] } = line as PageTrailer;
-      const hasEndedEarly = truncated || (next !== null && traces.length < maxDownloadRows);
-      return { traces, isIncomplete: hasEndedEarly || skippedFiles.length > 0 };
-    }
-    traces.push(line);
-    spanCount += line.matching?.length ?? 0;
-    if (matching === null || spanCount < maxDownloadRows) continue;
-    if (rankSpans(traces, criteria.order, true).length < maxDownloadRows) continue;
-    controller.abort();
-    return { traces, isIncomplete: false };
+  let gaps: readonly Gap[] = [];
+  let trailer: PageTrailer | null = null;
+  while (trailer?.next !== null) {
+    const path: string = buildRequestPath('/api/v1/traces', { ...parameters, after: trailer?.next });
+    const page = await runLongQuery<PageTrailer & { traces?: readonly RankedTrace[] }>(path, {
+      signal: control.signal,
+    });
+    trailer = page.body;
+    traces.push(...(page.body.traces ?? []));
+    // A page that has timed out is continued by the next one.
+    const pageGaps = page.gaps.filter(({ kind }) => kind !== 'more-pages' && kind !== 'not-searched');
+    gaps = mergeGaps(gaps, pageGaps);
+    control.onProgress({ rows: traces.length, fraction: null });
   }
-  throw new ApiError('cut-off', 'The search was interrupted. Try again.');
+  const omissions = [
+    ...(trailer.truncated === true ? ['The search ended early.'] : []),
+    ...(isSpanList && traces.some(({ matches = 0, matching = [] }) => matches > matching.length)
+      ? ['Some traces have more matching spans than a search returns.']
+      : []),
+  ];
+  const isUnbounded = (search['from'] ?? parseLastCondition(criteria.q)) === null;
+  const text = isSpanList
+    ? serializeSpans(rankSpans(traces, order, false), format, criteria)
+    : serializeTraces(sortTraces(traces, order), format, criteria);
+  return {
+    parts: [text],
+    isComplete: omissions.length === 0 && gaps.every((gap) => isUnbounded && isPermanentGap(gap)),
+    warnings: [...omissions, ...describeGaps(gaps, 'time range')],
+  };
 }
 
 const serializeTraces = (traces: readonly RankedTrace[], format: FileFormat, criteria: SearchCriteria): string =>
-  format === 'csv' ? formatTracesCsv(traces, parseColumns(criteria)) : JSON.stringify(traces, null, 2);
+  format === 'csv' ? formatTracesCsv(traces, parseColumns(criteria), getZoneName()) : JSON.stringify(traces, null, 2);
 
 const serializeSpans = (spans: readonly ListedSpan[], format: FileFormat, criteria: SearchCriteria): string =>
   format === 'csv'
-    ? formatSpansCsv(spans, parseColumns(criteria))
+    ? formatSpansCsv(spans, parseColumns(criteria), getZoneName())
     : JSON.stringify(
         spans.map(({ trace: { traceId }, span }) => ({ traceId, ...span })),
         null,
         2,
       );
 
-export function formatTracesCsv(traces: readonly RankedTrace[], columns: readonly string[]): string {
+export function formatTracesCsv(traces: readonly RankedTrace[], columns: readonly string[], timeZone: string): string {
   const header = ['start', 'service', 'operation', 'duration_ms', 'spans', 'errors', 'trace_id', ...columns];
   const rows = traces.map((trace) => [
-    formatStartTime(trace),
+    formatZonedIsoTime(timeZone, toMs(trace.startNs)),
     trace.root?.service ?? '',
     trace.root?.name ?? '',
     getRootDurationNs(trace) / 1e6,
@@ -91,10 +113,10 @@ export function formatTracesCsv(traces: readonly RankedTrace[], columns: readonl
   return formatCsv([header, ...rows]);
 }
 
-export function formatSpansCsv(spans: readonly ListedSpan[], columns: readonly string[]): string {
-  const header = ['start', 'service', 'operation', 'duration_ms', 'failed', 'span_id', 'trace_id', ...columns];
+export function formatSpansCsv(spans: readonly ListedSpan[], columns: readonly string[], timeZone: string): string {
+  const header = [...spanColumns, ...columns];
   const rows = spans.map(({ trace: { traceId }, span }) => [
-    formatStartTime(span),
+    formatZonedIsoTime(timeZone, toMs(span.startNs)),
     span.service,
     span.name,
     Number(span.durationNs) / 1e6,
@@ -105,8 +127,6 @@ export function formatSpansCsv(spans: readonly ListedSpan[], columns: readonly s
   ]);
   return formatCsv([header, ...rows]);
 }
-
-const formatStartTime = ({ startNs }: Pick<RankedTrace, 'startNs'>): string => new Date(toMs(startNs)).toISOString();
 
 const getColumnValues = ({ columns: values }: Pick<RankedTrace, 'columns'>, columns: readonly string[]): string[] =>
   columns.map((name) => values?.[name]?.join(' ') ?? '');

@@ -1,15 +1,15 @@
 /** Menus for the trace list: columns, saved searches and downloads. */
-import { useState } from 'preact/hooks';
-import { replaceParameters, navigate, formatUrl, withParameters } from '../../router.ts';
+import { useEffect, useState } from 'preact/hooks';
+import { currentLocation, replaceParameters, navigate, formatUrl, withParameters } from '../../router.ts';
 import { fetchAttributeKeys } from '../../api.ts';
 import { removeSearch, saveNamedSearch, savedSearches } from '../../search-box/saved-searches.ts';
-import { formatCount } from '../../format.ts';
+import { DownloadStatus } from '../../shared/download.tsx';
 import { Menu, MenuItem } from '../../shared/menu.tsx';
+import { consumeFormInput, SavedItem } from '../../shared/saved-item.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { updateSettings } from '../../settings.ts';
-import { showToast } from '../../shell/clipboard.ts';
 import { CreateRuleButton } from '../alerts/create-rule-button.tsx';
-import { maxDownloadRows, downloadList } from './list-download.ts';
+import { downloadList } from './list-download.ts';
 import { parseColumns, type SearchCriteria } from './search.ts';
 import { teamSearches } from '../../team-settings.ts';
 
@@ -18,6 +18,9 @@ const builtInFields = ['version', 'to'];
 const maxColumns = 8;
 
 export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
+  // The columns of the settings apply to a link that has none. The address bar must then have them, to be shared.
+  const lacksColumns = criteria.columns !== '' && !('columns' in currentLocation.value.parameters);
+  useEffect(() => void (lacksColumns && replaceParameters({ columns: criteria.columns })));
   return (
     <>
       {criteria.q === '' ? null : (
@@ -29,18 +32,13 @@ export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
       <ColumnsMenu columns={parseColumns(criteria)} />
       <SavedSearchesMenu q={criteria.q} />
       <Menu label="Download">
-        {(['csv', 'json'] as const).map((format) => (
-          <MenuItem
-            key={format}
-            onSelect={() => void downloadList(criteria, format).catch((error: unknown) => showToast(String(error)))}
-          >
-            Download as {format.toUpperCase()}
-          </MenuItem>
-        ))}
-        <p class="quiet">
-          Up to {formatCount(maxDownloadRows)} {criteria.isSpanList === true ? 'spans' : 'traces'}
-        </p>
+        <MenuItem onSelect={() => void downloadList(criteria, 'csv')}>Download as CSV</MenuItem>
+        <MenuItem onSelect={() => void downloadList(criteria, 'json')}>Download as JSON</MenuItem>
+        {criteria.includesArchive === true ? null : (
+          <MenuItem onSelect={() => void downloadList(criteria, 'otlp')}>Download matching spans as OTLP</MenuItem>
+        )}
       </Menu>
+      <DownloadStatus />
     </>
   );
 }
@@ -52,22 +50,13 @@ export function buildStoryLink(criteria: Pick<SearchCriteria, 'q'> & Partial<Sea
   return formatUrl(withParameters({ path: '/ui/story', parameters: { q } }, { from, to, over, upTo, archive }));
 }
 
-/** Returns the value of the form's only input, and resets the form. */
-function consumeFormInput(event: Event): string {
-  event.preventDefault();
-  const form = event.currentTarget as HTMLFormElement;
-  const text = form.querySelector('input')?.value.trim() ?? '';
-  form.reset();
-  return text;
-}
-
 function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
   const [hasFocusedInput, setHasFocusedInput] = useState(false);
   const { value: storedKeys } = useRequest(hasFocusedInput ? 'keys' : null, fetchAttributeKeys);
   const setColumns = (names: readonly string[]): void => {
-    updateSettings({ columns: [...new Set(names)].slice(-maxColumns).join(',') });
-    // The user's choice overrides any columns from the link.
-    replaceParameters({ columns: null });
+    const text = [...new Set(names)].slice(-maxColumns).join(',');
+    updateSettings({ columns: text });
+    replaceParameters({ columns: text || null });
   };
   return (
     <Menu label="Columns">
@@ -121,30 +110,18 @@ function SavedSearchesMenu({ q }: { readonly q: string }) {
         </form>
       )}
       {teamSearches.value.map((shared, index) => (
-        <div key={index} class="saved-search">
-          <MenuItem onSelect={() => openSearch(shared.q)}>
-            <span class="truncate" title={shared.q}>
-              {shared.name}
-            </span>
-          </MenuItem>
-          <span class="badge">Team</span>
-        </div>
+        <SavedItem key={index} name={shared.name} title={shared.q} onOpen={() => openSearch(shared.q)} />
       ))}
       {savedSearches.value.map((saved) => (
-        <div key={saved.q} class="saved-search">
-          <MenuItem onSelect={() => openSearch(saved.q)}>
-            <span class="truncate" title={saved.q}>
-              {saved.name ?? <code>{saved.q}</code>}
-            </span>
-          </MenuItem>
-          <button
-            class="ghost icon"
-            aria-label={`Remove ${saved.name ?? saved.q}`}
-            onClick={() => removeSearch(saved.q)}
-          >
-            ✕
-          </button>
-        </div>
+        <SavedItem
+          key={saved.q}
+          name={saved.name ?? saved.q}
+          title={saved.q}
+          onOpen={() => openSearch(saved.q)}
+          onRemove={() => removeSearch(saved.q)}
+        >
+          {saved.name ?? <code>{saved.q}</code>}
+        </SavedItem>
       ))}
     </Menu>
   );

@@ -15,11 +15,10 @@ import { hasAlternatives } from '../../search-box/query-syntax.ts';
 import { lazy } from '../../shared/lazy.tsx';
 import { Card, PageHeader } from '../../shared/layout.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
-import { TimeRangePicker } from '../../shared/time-range-picker.tsx';
 import { periodOptions, periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
-import { buildTraceHeadline } from './headline.ts';
+import { buildTraceHeadline, type TraceCount } from './headline.ts';
 import { isRootOnlyQuery, parseLastCondition, getListPeriod, setLastCondition } from './search-period.ts';
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { getJson } from '../../api.ts';
@@ -31,10 +30,10 @@ import { getRootDurationNs } from './trace-duration.ts';
 import { type TraceGroup, isExplanationOpen, useExplanation, ExplanationSummary } from './explanation.tsx';
 import { getServerTimeMs } from '../../server-clock.ts';
 import { authError } from '../../token.ts';
-import { useTraceCount } from './use-trace-count.ts';
 import { getChartCoverage } from './chart-coverage.ts';
 
 const ExplanationTable = lazy(async () => (await import('./explanation-table.tsx')).ExplanationTable);
+const TimeRangePicker = lazy(async () => (await import('../../shared/time-range-picker.tsx')).TimeRangePicker);
 const ReleaseMarkers = lazy(async () => (await import('./release-markers.tsx')).ReleaseMarkers);
 
 /** Fewer steps would make the cells too wide. */
@@ -50,13 +49,14 @@ export interface OverviewProps {
   readonly isStale: boolean;
   readonly criteria: SearchCriteria;
   readonly search: SearchState | null;
-  /** Whether a request failed, so that missing data will not arrive. */
+  readonly traceCount: TraceCount | null;
+  /** Whether a request failed or was cancelled, so that missing data will not arrive. */
   readonly hasFailed: boolean;
   /** Shown between the headline and the chart. */
   readonly children?: ComponentChildren;
 }
 
-export function Overview({ histogram, isStale, criteria, search, hasFailed, children }: OverviewProps) {
+export function Overview({ histogram, isStale, criteria, search, traceCount, hasFailed, children }: OverviewProps) {
   const { q, from, to, isSpanList = false } = criteria;
   const durationRange = parseDurationRange(criteria);
   const durationLabel = formatDurationRange(durationRange);
@@ -89,7 +89,6 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
     : null;
   const { zone } = settings.value;
   const isHistogramFinal = !isStale && histogram?.isPart !== true;
-  const traceCount = useTraceCount(criteria, isHistogramFinal ? histogram : null, search);
   const expiredToMs = traceCount?.expiredToMs ?? 0;
   const coverage =
     displayedHistogram === null || !isHistogramFinal
@@ -149,6 +148,14 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
       />
     </>
   );
+  const isChartEmpty =
+    displayedHistogram !== null &&
+    dots.length === 0 &&
+    completeFromMs === null &&
+    isFullyCounted(displayedHistogram) &&
+    displayedHistogram.counts.every((count) => count === 0);
+  // An empty chart would suggest that the search has failed.
+  const hasOnlyOlderTraces = isChartEmpty && isUnbounded && durationLabel === '' && (search?.traces.length ?? 0) > 0;
   const filterButtons = (
     <>
       {from === null && to === null ? null : (
@@ -176,41 +183,39 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
     <>
       <PageHeader title={hasFailed && authError.value !== null ? 'Traces' : headline} actions={actions} />
       {children}
-      <Card title="Latency distribution" class="latency" actions={filterButtons}>
-        {displayedHistogram === null ||
-        (dots.length === 0 &&
-          completeFromMs === null &&
-          isFullyCounted(displayedHistogram) &&
-          displayedHistogram.counts.every((count) => count === 0)) ? (
-          <p class="no-chart quiet">{displayedHistogram === null ? null : 'No data in this time range'}</p>
-        ) : (
-          <div class={isStale ? 'outdated' : ''} inert={isStale}>
-            <Heatmap
-              histogram={hatchedHistogram ?? displayedHistogram}
-              dots={dots}
-              unit={!isSpanList && isRootOnlyQuery(q) ? 'trace' : 'span'}
-              label={`${headline} Heatmap by time and duration. Press Enter to open the newest trace in a cell, or Shift and an arrow key to select an area.`}
-              selectedRange={durationRange}
-              onOpen={openCell}
-              onSelect={selectArea}
-            >
-              {service === null ? null : (
-                <ReleaseMarkers
-                  service={service}
-                  fromMs={displayedHistogram.fromMs}
-                  toMs={displayedHistogram.fromMs + displayedHistogram.stepMs * displayedHistogram.counts.length}
-                />
-              )}
-            </Heatmap>
-          </div>
-        )}
-        {coverage === null || coverage.note === '' ? null : <p class="footnote">{coverage.note}</p>}
-        {explanation === null ? null : (
-          <div class="insight">
-            <ExplanationSummary {...explanation} />
-          </div>
-        )}
-      </Card>
+      {hasOnlyOlderTraces ? null : (
+        <Card title="Latency distribution" class="latency" actions={filterButtons}>
+          {displayedHistogram === null || isChartEmpty ? (
+            <p class="no-chart quiet">{displayedHistogram === null ? null : 'No data in this time range'}</p>
+          ) : (
+            <div class={isStale ? 'outdated' : ''} inert={isStale}>
+              <Heatmap
+                histogram={hatchedHistogram ?? displayedHistogram}
+                dots={dots}
+                unit={!isSpanList && isRootOnlyQuery(q) ? 'trace' : 'span'}
+                label={`${headline} Heatmap by time and duration. Press Enter to open the newest trace in a cell, or Shift and an arrow key to select an area.`}
+                selectedRange={durationRange}
+                onOpen={openCell}
+                onSelect={selectArea}
+              >
+                {service === null ? null : (
+                  <ReleaseMarkers
+                    service={service}
+                    fromMs={displayedHistogram.fromMs}
+                    toMs={displayedHistogram.fromMs + displayedHistogram.stepMs * displayedHistogram.counts.length}
+                  />
+                )}
+              </Heatmap>
+            </div>
+          )}
+          {coverage === null || coverage.note === '' ? null : <p class="footnote">{coverage.note}</p>}
+          {explanation === null ? null : (
+            <div class="insight">
+              <ExplanationSummary {...explanation} />
+            </div>
+          )}
+        </Card>
+      )}
       {!isExplanationOpen() ? null : explanation === null ? (
         <p class="quiet appears">Comparing attributes…</p>
       ) : (
@@ -221,8 +226,8 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
 }
 
 /** Whether the histogram counted every span. */
-const isFullyCounted = ({ sample, searchedTo, expired }: TraceHistogram): boolean =>
-  sample === undefined && searchedTo === null && expired !== true;
+const isFullyCounted = ({ sample, searchedTo, expired, isPart }: TraceHistogram): boolean =>
+  sample === undefined && searchedTo === null && expired !== true && isPart !== true;
 
 /** Plots the listed traces individually, because a sampled histogram can miss rare traces. */
 function buildDots(histogram: TraceHistogram, { traces }: SearchState): HeatmapDot[] {

@@ -19,7 +19,7 @@ const labelLineCount = 3;
 
 export function ReleaseMarkers({ service, fromMs, toMs }: ReleaseMarkersProps) {
   const { value } = useRequest(`${service} ${fromMs} ${toMs}`, (signal) =>
-    fetchVersionRates(service, { from: toNs(fromMs), to: toNs(toMs) }, signal),
+    fetchVersionRates(service, { from: toNs(fromMs), to: toNs(toMs) }, { signal }),
   );
   const marks = value === null ? [] : findDeployments(getVersionLifetimes(value), value.stepMs);
   if (marks.length === 0) return null;

@@ -45,26 +45,32 @@ interface QueryAndPeriod {
 const relativeDurationPattern = /^[1-9]\d{0,5}[smhdw]$/;
 
 /**
- * Converts an exclusive end time to an inclusive one. The API's `to` is inclusive, so a span on the boundary of two
- * ranges would otherwise be counted in both.
+ * Converts an exclusive end time to an inclusive one. The `to` of a trace list is inclusive, unlike that of the counts
+ * above it.
  */
-export const toInclusiveEnd = (to: string | null): string | null =>
+const toInclusiveEnd = (to: string | null): string | null =>
   to !== null && /^[1-9]\d*$/.test(to) ? String(BigInt(to) - 1n) : to;
 
 /**
- * Returns the search parameters for the result list. A condition such as `last:6h` becomes a `from` that is rounded to
+ * A condition such as `last:6h` becomes a `from` that is rounded to
  * a whole minute or hour, so that the list and the counts cover the same spans.
  */
-export function getListPeriod({ q, from, to }: QueryAndPeriod): QueryAndPeriod {
+function alignPeriod({ q, from, to }: QueryAndPeriod): QueryAndPeriod {
   const durationText = parseLastCondition(q);
   if (durationText === null || !relativeDurationPattern.test(durationText) || from !== null || to !== null)
-    return { q, from, to: toInclusiveEnd(to) };
+    return { q, from, to };
   return { q: setLastCondition(q, null), from: toAlignedRelativeTime(durationText), to };
 }
+
+/** Returns the parameters for a list of the traces in a period. */
+export const getListPeriod = (period: QueryAndPeriod): QueryAndPeriod => ({
+  ...alignPeriod(period),
+  to: toInclusiveEnd(period.to),
+});
 
 /** Returns the parameters for the chart, which defaults to the last hour. */
 export function getChartPeriod(parameters: QueryAndPeriod): QueryAndPeriod {
   const { q, from, to } = parameters;
   const isUnbounded = from === null && to === null && parseLastCondition(q) === null;
-  return isUnbounded ? { ...parameters, from: toAlignedRelativeTime(defaultPreset) } : getListPeriod(parameters);
+  return isUnbounded ? { ...parameters, from: toAlignedRelativeTime(defaultPreset) } : alignPeriod(parameters);
 }

@@ -5,29 +5,17 @@
 import { signal } from '@preact/signals';
 import { hasAgents } from '../../agent-detection.ts';
 import { ApiError, buildRequestPath, streamJsonLines, type QueryParameters } from '../../api.ts';
+import { type QueryControl, runLongQuery } from '../../long-query.ts';
+import type { ProgressReport } from '../../../src/common/query-progress.ts';
 import { recordSuccessfulSearch } from '../../search-box/saved-searches.ts';
 import { tokenVersion } from '../../token.ts';
 import { getChartPeriod, getListPeriod, ensureSpanCondition } from './search-period.ts';
 import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { getRootDurationNs } from './trace-duration.ts';
+import type { ApiResponse, WithOptional } from '../../../src/api/v1/client-types.ts';
 
 /** The last line of a search response (docs/http.md). */
-export interface PageTrailer {
-  /** The oldest time that the search has reached, in ns since the epoch. */
-  readonly searchedTo: string | null;
-  /** The cursor of the next page, or null on the last page. */
-  readonly next: string | null;
-  /** Whether the search timed out. */
-  readonly truncated?: boolean;
-  /** Whether older traces in the searched range have expired. */
-  readonly expired?: boolean;
-  /** Archive files that this page or an earlier one could not read. */
-  /** Refines `expired`: an archive file of the time range was lost. */
-  readonly lost?: boolean;
-  readonly skippedFiles?: readonly { readonly name: string }[];
-  /** Present if a regular expression was applied to only this many bytes of each value. */
-  readonly patternBytes?: number;
-}
+export type PageTrailer = WithOptional<Omit<ApiResponse<'searchTraces'>, 'traces'>, 'truncated'>;
 
 export type TraceOrder = 'newest' | 'oldest' | 'longest';
 
@@ -68,11 +56,15 @@ export interface SearchState {
   /** The trailer of the last complete page, or null before the first. */
   readonly trailer: PageTrailer | null;
   readonly isLoading: boolean;
+  /** Set while a page is loading as a long query. */
+  readonly progress?: ProgressReport | null;
   /** The error of the last page request, or null. */
   readonly error: unknown;
   /** When the current results were requested. `elapsedMs` is how long the last page took. */
   readonly requestedAtMs: number;
   readonly elapsedMs: number;
+  /** Like `requestedAtMs`, but a retry of the list keeps it, and so does not restart the chart's query. */
+  readonly chartRequestedAtMs?: number;
 }
 
 const pageSize = 50;
@@ -151,11 +143,30 @@ export function loadNextPage(): void {
   if (existingSearch?.isLoading === false && nextCursor !== null) void fetchPage(nextCursor);
 }
 
+/** A search that has timed out is continued as a long query, which can find rare matches with a join. */
+const isLongPage = ({ trailer }: SearchState): boolean => lastPageCursor !== null && trailer?.truncated === true;
+
+/** Keeps the earlier pages, from which the search can be continued again. */
+export function cancelLongPage(): void {
+  const search = currentSearch.peek();
+  if (search?.isLoading !== true || !isLongPage(search)) return;
+  controller.abort();
+  currentSearch.value = { ...search, isLoading: false, progress: null };
+}
+
+/** Yields the same lines as a streamed page. */
+async function* fetchLongPage(parameters: QueryParameters, control: QueryControl): AsyncGenerator<unknown, void> {
+  const path = buildRequestPath('/api/v1/traces', parameters);
+  const { traces = [], ...trailer } = (await runLongQuery<{ traces?: readonly RankedTrace[] }>(path, control)).body;
+  yield* traces;
+  yield trailer;
+}
+
 /** Requests the failed page again. */
-export const retrySearch = (): void => void fetchPage(lastPageCursor);
+export const retrySearch = (): void => void fetchPage(lastPageCursor, true);
 
 /** `cursor` identifies the page. A null cursor fetches the first page, which replaces all current results. */
-async function fetchPage(cursor: string | null): Promise<void> {
+async function fetchPage(cursor: string | null, isRetry = false): Promise<void> {
   controller.abort();
   controller = new AbortController();
   lastPageCursor = cursor;
@@ -167,7 +178,13 @@ async function fetchPage(cursor: string | null): Promise<void> {
     if (!abortSignal.aborted && latestSearch !== null) currentSearch.value = { ...latestSearch, ...changes };
   };
   const requestedAtMs = Date.now();
-  update({ isLoading: true, error: null, ...(existingSearch.trailer === null ? { requestedAtMs } : {}) });
+  const requestTimes = { requestedAtMs, ...(!isRetry && { chartRequestedAtMs: requestedAtMs }) };
+  update({
+    isLoading: true,
+    progress: null,
+    error: null,
+    ...(existingSearch.trailer === null ? requestTimes : {}),
+  });
   const isRefresh = cursor === null && existingSearch.traces.length > 0;
   // Request turn summaries only on clusters that have agents.
   const turns = hasAgents.peek() ? 'true' : null;
@@ -175,11 +192,11 @@ async function fetchPage(cursor: string | null): Promise<void> {
   let lastRenderMs = 0;
   try {
     let trailer: PageTrailer | null = null;
-    for await (const line of streamJsonLines(
-      '/api/v1/traces',
-      { ...buildSearchParameters(existingSearch.criteria), turns, after: cursor },
-      abortSignal,
-    )) {
+    const parameters = { ...buildSearchParameters(existingSearch.criteria), turns, after: cursor };
+    const lines = isLongPage(existingSearch)
+      ? fetchLongPage(parameters, { signal: abortSignal, onProgress: (_path, progress) => update({ progress }) })
+      : streamJsonLines('/api/v1/traces', parameters, abortSignal);
+    for await (const line of lines) {
       if (!isTraceLine(line)) {
         trailer = line as PageTrailer;
         break;
@@ -201,7 +218,7 @@ async function fetchPage(cursor: string | null): Promise<void> {
       trailer,
       isLoading: false,
       elapsedMs: Date.now() - requestedAtMs,
-      ...(hasNewResults ? { requestedAtMs } : {}),
+      ...(hasNewResults ? requestTimes : {}),
     });
   } catch (error) {
     update({ error, isLoading: false, traces: existingSearch.traces.length === 0 ? traces : existingSearch.traces });
@@ -219,7 +236,7 @@ export function buildSearchParameters(criteria: SearchCriteria): QueryParameters
   const options = { over, upTo, limit: pageSize, columns: columns || null, matching: matchingSpanLimit, archive };
   if (order === 'newest') return { ...getListPeriod(queryAndPeriod), ...options };
   // Other orders use the chart's period, rather than scanning all stored data.
-  return { ...getChartPeriod(queryAndPeriod), ...options, order };
+  return { ...getListPeriod(getChartPeriod(queryAndPeriod)), ...options, order };
 }
 
 /** Distinguishes traces from the trailer on the last line of a response. */

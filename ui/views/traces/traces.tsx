@@ -11,7 +11,8 @@ import {
   formatUrl,
   withCurrentTenant,
 } from '../../router.ts';
-import { ApiError, streamJsonLines } from '../../api.ts';
+import { ApiError } from '../../api.ts';
+import { getLongJson } from '../../long-query.ts';
 import { focusSearchBox, useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize, formatDuration, toNs } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
@@ -22,7 +23,6 @@ import { settings } from '../../settings.ts';
 import { copyToClipboard, showToast } from '../../shell/clipboard.ts';
 import { buildGroupsLink } from '../explore/explore-link.ts';
 import { createBarScale } from './bar-scale.ts';
-import { RecentChanges } from './recent-changes.tsx';
 import { getChartPeriod, parseLastCondition, setLastCondition } from './search-period.ts';
 import { ListHeader, getSelectedOrder, orderLabels } from './list-header.tsx';
 import { Overview } from './overview.tsx';
@@ -34,6 +34,7 @@ import { getRootDurationNs } from './trace-duration.ts';
 import { QueryErrorMessage } from './query-error.tsx';
 import { describeSearchCoverage } from './list-footer.ts';
 import {
+  cancelLongPage,
   parseColumns,
   getCountQuery,
   isStoreEmpty,
@@ -59,14 +60,19 @@ import {
   TraceRow,
 } from './trace-row.tsx';
 import type { TraceHistogram } from '../../charts/heatmap-grid.ts';
-import { type RequestState, useRequest } from '../../shared/use-request.ts';
-import { useSearch } from './use-search.ts';
+import { QueryProgress } from '../../shared/query-progress.tsx';
+import { type LongQueryState, useLongQuery } from '../../shared/use-long-query.ts';
+import { useSearch, useSearchPolling } from './use-search.ts';
+import { useTraceCount } from './use-trace-count.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
 
 /** Loaded lazily, because they are rarely shown. */
 const DidYouMean = lazy(async () => (await import('./did-you-mean.tsx')).DidYouMean);
 const ArchiveSearchButton = lazy(async () => (await import('./archive-search-button.tsx')).ArchiveSearchButton);
 const FirstRun = lazy(async () => (await import('../send/send.tsx')).FirstRun);
+
+/** Loaded lazily, because the list renders without it. */
+const RecentChanges = lazy(async () => (await import('./recent-changes.tsx')).RecentChanges);
 
 /** Up to two traces, marked for comparison. */
 const markedTraceIds = signal<readonly string[]>([]);
@@ -108,8 +114,10 @@ export function TracesView() {
       else pushParameters({ q: text || null, ...(parseLastCondition(text) === null ? {} : { from: null, to: null }) });
     },
   });
-  const chart = useHistogram(criteria, search?.requestedAtMs);
+  const chart = useHistogram(criteria, search?.chartRequestedAtMs);
   const { histogram } = chart;
+  const count = useTraceCount(criteria, chart.isStale || chart.isPartial ? null : histogram, search);
+  useSearchPolling(search, chart.isLoading || chart.isCancelled || count.progress !== null);
   const rows = useMemo((): readonly Row[] => {
     if (search === null) return [];
     if (isSpanList) return getListedSpans(search).map((listedSpan) => ({ trace: listedSpan.trace, listedSpan }));
@@ -183,6 +191,10 @@ export function TracesView() {
       </div>
     );
   if (search !== null && isStoreEmpty(search)) return <FirstRun />;
+  const retryFailed = (): void => {
+    retrySearch();
+    if (chart.error !== null) chart.retry();
+  };
   const previewedTrace = isPreviewOpen.value ? currentRow?.trace : undefined;
   return (
     <div class="page traces">
@@ -191,8 +203,10 @@ export function TracesView() {
         isStale={chart.isStale}
         criteria={criteria}
         search={search}
-        hasFailed={chart.error !== null || error !== null}
+        traceCount={count.value}
+        hasFailed={chart.error !== null || chart.isCancelled || (error !== null && chart.progress === null)}
       >
+        <QueryProgress queries={[chart, count]} />
         {isUnfiltered(criteria) ? <RecentChanges /> : null}
       </Overview>
       {chart.error === null || error !== null ? null : <ErrorMessage error={chart.error} retry={chart.retry} />}
@@ -241,7 +255,7 @@ export function TracesView() {
       </div>
       {error === null ? null : (
         <div class="in-sight">
-          <ErrorMessage error={error} retry={retrySearch} />
+          <ErrorMessage error={error} retry={retryFailed} />
         </div>
       )}
     </div>
@@ -250,7 +264,8 @@ export function TracesView() {
 
 function ListFooter({ search, rowCount }: { readonly search: SearchState | null; readonly rowCount: number }) {
   if (search === null) return null;
-  const { trailer, traces, isLoading, criteria } = search;
+  const { trailer, traces, isLoading, criteria, progress = null } = search;
+  if (progress !== null) return <QueryProgress queries={[{ progress, cancel: cancelLongPage, retry: loadNextPage }]} />;
   if (trailer === null || (isLoading && traces.length > 0)) return <p class="quiet appears">Searching…</p>;
   return (
     <p class={traces.length === 0 ? 'quiet no-results' : 'quiet'}>
@@ -352,7 +367,7 @@ interface HistogramResult {
   readonly histogram: TraceHistogram;
 }
 
-interface ChartState extends Omit<RequestState<HistogramResult>, 'value'> {
+interface ChartState extends LongQueryState<HistogramResult> {
   /** Null until the first result arrives. */
   readonly histogram: TraceHistogram | null;
   /** Whether the histogram belongs to the previous query. */
@@ -364,20 +379,17 @@ function useHistogram(criteria: SearchCriteria, requestedAtMs: number | undefine
   const { from, to } = criteria;
   const q = getCountQuery(criteria);
   const queryKey = JSON.stringify([q, from, to]);
-  const { value, ...state } = useRequest<HistogramResult>(
+  const state = useLongQuery<HistogramResult>(
     requestedAtMs === undefined ? null : `${queryKey} ${requestedAtMs}`,
-    async (abortSignal, onPartial) => {
-      let latestHistogram: TraceHistogram | null = null;
+    async (control, onPartial) => {
       const parameters = { ...getChartPeriod({ q, from, to }) };
-      for await (const line of streamJsonLines('/api/v1/traces/histogram', parameters, abortSignal)) {
-        latestHistogram = line as TraceHistogram;
-        if (latestHistogram.isPart === true) onPartial({ queryKey, histogram: latestHistogram });
-      }
-      if (latestHistogram === null || latestHistogram.isPart === true)
-        throw new ApiError('no-answer', 'The response was interrupted. Try again.');
-      return { queryKey, histogram: latestHistogram };
+      const histogram = await getLongJson<TraceHistogram>('/api/v1/traces/histogram', parameters, control, (partial) =>
+        onPartial({ queryKey, histogram: partial }),
+      );
+      return { queryKey, histogram };
     },
     { keepsPrevious: true },
   );
+  const { value } = state;
   return { ...state, histogram: value?.histogram ?? null, isStale: value !== null && value.queryKey !== queryKey };
 }

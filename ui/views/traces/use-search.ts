@@ -1,7 +1,14 @@
-/** A hook that runs the search of the traces view. */
+/** Hooks that run the search of the traces view. */
 import { useEffect, useLayoutEffect } from 'preact/hooks';
 import { getRetryDelayMs } from '../../shared/use-request.ts';
-import { ensureSearch, currentSearch, type SearchState, startSearch, type SearchCriteria } from './search.ts';
+import {
+  cancelLongPage,
+  ensureSearch,
+  currentSearch,
+  type SearchState,
+  startSearch,
+  type SearchCriteria,
+} from './search.ts';
 
 /** Returns null until the search for these criteria has started. */
 export function useSearch(criteria: SearchCriteria): SearchState | null {
@@ -9,14 +16,18 @@ export function useSearch(criteria: SearchCriteria): SearchState | null {
   const latestSearch = currentSearch.value;
   // A layout effect sends the request without waiting for the first paint. It also restarts a cleared search.
   useLayoutEffect(() => ensureSearch(criteria), [key, latestSearch === null]);
-  const search = latestSearch !== null && JSON.stringify(latestSearch.criteria) === key ? latestSearch : null;
-  const pollIntervalMs = search === null ? null : getSearchPollMs(search);
+  useEffect(() => cancelLongPage, []);
+  return latestSearch !== null && JSON.stringify(latestSearch.criteria) === key ? latestSearch : null;
+}
+
+/** Polling is paused during a count, because new results would restart it. */
+export function useSearchPolling(search: SearchState | null, isPaused: boolean): void {
   useEffect(() => {
-    if (pollIntervalMs === null) return undefined;
-    const timer = setInterval(() => document.hidden || startSearch(criteria), pollIntervalMs);
+    const pollIntervalMs = search === null || isPaused ? null : getSearchPollMs(search);
+    if (search === null || pollIntervalMs === null) return undefined;
+    const timer = setInterval(() => document.hidden || startSearch(search.criteria), pollIntervalMs);
     return () => clearInterval(timer);
-  }, [search]);
-  return search;
+  }, [search, isPaused]);
 }
 
 /**

@@ -2,7 +2,8 @@
 import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
 import { getJson } from '../../api.ts';
 import type { TraceHistogram } from '../../charts/heatmap-grid.ts';
-import { useRequest } from '../../shared/use-request.ts';
+import { getLongJson } from '../../long-query.ts';
+import { type LongQueryState, useLongQuery } from '../../shared/use-long-query.ts';
 import { countListedTraces, type TraceCount } from './headline.ts';
 import { getChartPeriod, isRootOnlyQuery } from './search-period.ts';
 import { getCountQuery, type SearchCriteria, type SearchState } from './search.ts';
@@ -13,12 +14,12 @@ function needsCount(criteria: SearchCriteria, histogram: TraceHistogram | null, 
   return !isRootOnlyQuery(criteria.q) || histogram.sample !== undefined;
 }
 
-/** Returns null if the count is unnecessary, pending or has failed. */
+/** The value is null if the count is unnecessary, pending or has failed. */
 export function useTraceCount(
   criteria: SearchCriteria,
   histogram: TraceHistogram | null,
   search: SearchState | null,
-): TraceCount | null {
+): LongQueryState<TraceCount> {
   const { from, to, over, upTo } = criteria;
   const isCounting = needsCount(criteria, histogram, search);
   // Only an aggregation reports which time has expired. Counting spans is the cheapest one.
@@ -30,17 +31,16 @@ export function useTraceCount(
     measure: isCounting ? 'traces' : 'count',
   };
   const key = isCounting || needsExpiry ? JSON.stringify([parameters, search?.requestedAtMs]) : null;
-  return useRequest(key, async (signal) => {
-    const { total, measures, isComplete, notSearched } = await getJson<AggregateResponse>(
-      '/api/v1/aggregate',
-      parameters,
-      signal,
-    );
+  return useLongQuery(key, async (control) => {
+    // The expired time is known without waiting for the count.
+    const { total, measures, isComplete, notSearched } = await (isCounting
+      ? getLongJson<AggregateResponse>('/api/v1/aggregate', parameters, control)
+      : getJson<AggregateResponse>('/api/v1/aggregate', parameters, control.signal));
     return {
       count: isCounting ? Number(total.values[0]) : 0,
       isComplete,
       isApproximate: measures[0]?.isApproximate === true,
       expiredToMs: Math.max(0, ...notSearched.filter(({ reason }) => reason === 'expired').map(({ toMs }) => toMs)),
     };
-  }).value;
+  });
 }

@@ -4,13 +4,15 @@ import { useSignal } from '@preact/signals';
 import { useRef, useState } from 'preact/hooks';
 import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
-import { getJson } from '../../api.ts';
+import { getLongJson } from '../../long-query.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { formatCompact, formatClock, formatCount, formatDollars, toMs } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card, EmptyState } from '../../shared/layout.tsx';
 import { getPeriod } from '../../shared/period.ts';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
+import { QueryProgress } from '../../shared/query-progress.tsx';
+import { useLongQuery } from '../../shared/use-long-query.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import {
@@ -48,8 +50,8 @@ interface ConversationListProps {
 function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps) {
   const period = getPeriod(currentLocation.value);
   const isFiltered = q !== '' || isFailed;
-  const usageRequest = useRequest('', (signal) =>
-    getJson<UsageResponse>('/api/v1/usage', { by: 'conversation', ...period.getParameters() }, signal),
+  const usageRequest = useLongQuery('', (control) =>
+    getLongJson<UsageResponse>('/api/v1/usage', { by: 'conversation', ...period.getParameters() }, control),
   );
   const usageRows = buildUsageRows(usageRequest.value?.usage ?? []);
   const [previousPage, setPreviousPage] = useState<LoadedConversations | null>(null);
@@ -95,6 +97,7 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
     <div class="page">
       <AgentsHeader kind="conversation" headline={describeResult()} />
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
+      <QueryProgress queries={[usageRequest]} />
       {value?.isIncomplete === true ? (
         <p class="notice warn">Older turns of some conversations were not loaded, so their failures may be missing.</p>
       ) : null}

@@ -8,14 +8,9 @@ import { streamJsonLines, type QueryParameters } from '../../api.ts';
 import { formatConversationCondition } from '../../trace/agents/story-link.ts';
 import { isTraceLine } from '../traces/search.ts';
 import { buildAgentsQuery } from './conversation-rows.ts';
+import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 
-export interface TracePage {
-  readonly traces: readonly RankedTrace[];
-  /** The cursor of the next page, or null on the last page. */
-  readonly next: string | null;
-  /** The oldest start time that the search reached, in nanoseconds, or null if it covered the whole period. */
-  readonly searchedTo: string | null;
-}
+export type TracePage = Pick<ApiResponse<'searchTraces'>, 'traces' | 'next' | 'searchedTo'>;
 
 /** For each conversation found on this or an earlier page, `traces` holds all its turns within the selected period. */
 export interface LoadedConversations extends TracePage {

@@ -3,13 +3,14 @@ import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
-import { getRangeJson } from '../../api.ts';
+import { getLongJson, type MarkedBody } from '../../long-query.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { formatClock, toMs } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card } from '../../shared/layout.tsx';
-import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
-import { useRequest } from '../../shared/use-request.ts';
+import { copyPeriodLink, getPeriod, buildTracesLink, type ViewPeriod } from '../../shared/period.ts';
+import { QueryProgress } from '../../shared/query-progress.tsx';
+import { useLongQuery } from '../../shared/use-long-query.ts';
 import { settings } from '../../settings.ts';
 import { AgentsHeader, useAgentsSearchBox } from './agents-header.tsx';
 import { type UsageGrouping, type UsageRow, buildUsageQuery, buildUsageRows, sumUsage } from './usage-rows.ts';
@@ -18,19 +19,30 @@ import { sortUsageRows, UsageTable } from './usage-table.tsx';
 import { UsageNotes, summarizeUsage } from './usage-summary.tsx';
 import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 
+interface UsageResult {
+  readonly q: string;
+  readonly kind: UsageGrouping;
+  readonly period: ViewPeriod;
+  readonly response: MarkedBody<UsageResponse>;
+}
+
 export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
   const { q = '', sort } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
-  const { value, error, retry } = useRequest(
+  const request = useLongQuery<UsageResult>(
     JSON.stringify([q, kind, period.key]),
-    async (signal) => ({
-      q,
-      kind,
-      period,
-      response: await getRangeJson<UsageResponse>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, signal),
-    }),
+    async (control, onPartial) => {
+      const toResult = (response: UsageResponse): UsageResult => ({ q, kind, period, response });
+      const parameters = { q, by: kind, ...period.getParameters() };
+      return toResult(
+        await getLongJson<UsageResponse>('/api/v1/usage', parameters, control, (partial) => {
+          if (partial.usage.length > 0) onPartial(toResult({ ...partial, searchedTo: null }));
+        }),
+      );
+    },
     { keepsPrevious: true },
   );
+  const { value, error, retry } = request;
   const rows = useMemo(
     () => (value === null ? [] : sortUsageRows(buildUsageRows(value.response.usage), value.kind, sort)),
     [value, sort],
@@ -60,16 +72,20 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
                 periodLabel,
                 isFiltered: value.q !== '',
                 isPartial:
+                  request.isPartial ||
                   value.response.more === true ||
                   value.response.hasExpired === true ||
                   (searchedTo !== null && rows.length === 0),
               })
             : error === null
-              ? 'Loading usage…'
+              ? request.isCancelled
+                ? 'Usage'
+                : 'Loading usage…'
               : 'Could not load usage.'
         }
       />
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
+      <QueryProgress queries={[request]} />
       {value === null || rows.length === 0 ? null : (
         <>
           <UsageCharts response={value.response} cursor={cursor} />

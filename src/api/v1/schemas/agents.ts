@@ -16,6 +16,7 @@ import {
   strings,
 } from './object.ts';
 import { traceSummary } from './traces.ts';
+import { gapFields } from './gap-fields.ts';
 
 const tokens = {
   read: [number, 'The number of input tokens, including cached ones.'],
@@ -107,6 +108,7 @@ export const turnPage = schemaFor<TurnsResponse>()(
     turns: [z.array(turn), 'One turn for each trace, oldest first.'],
     next: [string.nullable(), 'The `after` cursor of the next page, or null on the last one.'],
     truncated: [boolean, 'Whether traces may be missing, because the search timed out or reached its result limit.'],
+    gaps: gapFields.gaps,
     expired: [marker, 'Present if part of the time range has expired. The archive is not searched.'],
   }),
 );

@@ -16,7 +16,7 @@ const rowFields = {
     'The value of each measure over the whole time range, or null if there is nothing to measure. An integer beyond 2^53 is a decimal string.',
   ],
   series: [z.array(values).optional(), 'For each measure, its value in each step. Present only with `step`.'],
-  query: [string.nullable(), 'A query for exactly these spans, or null if it would be too long.'],
+  query: [string.nullable(), 'A query for these spans, or null if it would be too long or cannot be expressed.'],
 } as const;
 
 export const aggregateRow = object(rowFields);
@@ -24,15 +24,26 @@ export const aggregateRow = object(rowFields);
 export const aggregateResult = schemaFor<AggregateResponse>()(
   object({
     fromMs: [number, 'The start of the first step, or else of the time range, in milliseconds since the Unix epoch.'],
-    toMs: [number, 'The end of the time range, in milliseconds since the Unix epoch.'],
-    stepMs: [number.nullable(), 'The length of a step in milliseconds, or null if none was requested.'],
+    toMs: [number, 'The exclusive end of the time range, in milliseconds since the Unix epoch.'],
+    stepMs: [
+      number.nullable(),
+      'The length of a step in milliseconds, or null if none was requested. Calendar steps can be shorter or longer.',
+    ],
+    timeZone: [string.optional(), 'The time zone of the request. It is `UTC` for steps of months without one.'],
+    stepStartsMs: [
+      numbers.optional(),
+      'The start of each step, in milliseconds since the Unix epoch. Present with `timeZone` and `step`.',
+    ],
     by: [z.array(object({ name: [string, 'The field or attribute.'], missing })), 'The grouping keys.'],
     measures: [
       z.array(
         object({
           name: [string, 'The measure, such as `p99(duration)`.'],
           unit,
-          isApproximate: [boolean, 'Whether any of its values is an estimate, or may include resent spans.'],
+          isApproximate: [
+            boolean,
+            'Whether any of its values is an estimate, has lost digits, or is uncertain, for example because of resent spans.',
+          ],
           missing,
         }),
       ),
@@ -71,6 +82,6 @@ export const aggregateResult = schemaFor<AggregateResponse>()(
       ),
       'The parts of the time range in which some or all spans were not read.',
     ],
-    warnings: [strings, 'Why the result is incomplete, for display.'],
+    warnings: [strings, 'Why the result is incomplete or uncertain, for display.'],
   }),
 );

@@ -1,12 +1,13 @@
 /** The responses about the members, the leader and the health of a cluster, and about the server itself. */
 import { z } from 'zod';
+import { backupStatus } from './backups.ts';
 import { spaceLevels } from '../../../platform/disk-space.ts';
 import { modes } from '../../../raft/types.ts';
 import { transferReasons } from '../../../replication/transport/transport.ts';
 import type { StatusOptions } from '../../api-options.ts';
 import { optionalArchiveStatus } from './archive.ts';
 import { boolean, integer, number, numbers, object, schemaFor, string, strings } from './object.ts';
-import { conflictSettings, policySettings } from '../../../common/safety-policy.ts';
+import { conflictSettings, leaderSettings, policySettings, retentionSettings } from '../../../common/safety-policy.ts';
 
 type Cluster = StatusOptions['cluster'];
 
@@ -139,6 +140,40 @@ const policyStatus = object({
   ],
 });
 
+const retentionPolicy = object({
+  ageMs: [number.nullable(), 'The maximum age of spans in milliseconds, or null if they do not expire by age.'],
+  bytes: [number.nullable(), 'The maximum size of the log, or null if spans do not expire by size.'],
+  settings: [
+    z.array(
+      object({
+        name: [z.enum(retentionSettings), 'The setting.'],
+        version: [
+          integer,
+          'How often it has changed. `--confirm-policy-change NAME:VERSION` allows a node to shorten it.',
+        ],
+      }),
+    ),
+    'The settings that determine when data expires.',
+  ],
+});
+
+const disagreement = object({
+  setting: [z.enum([...retentionSettings, ...leaderSettings]), 'The name of the flag.'],
+  nodes: [
+    z.array(
+      object({
+        node: [string, 'The node ID.'],
+        value: [string.nullable(), 'A description of its value, or null if it has not reported one.'],
+      }),
+    ),
+    'The voters.',
+  ],
+  isPending: [boolean, "True if the change waits for the other voters, and false if the leader's value applies."],
+  inForce: [string.nullable(), 'The value that applies while the change is pending, if there is one.'],
+  confirmation: [string.nullable(), 'The value of `--confirm-policy-change` that applies a pending change, or null.'],
+  message: [string, 'The problem and its remedy.'],
+});
+
 export const clusterStatus = modeStatus.extend(
   object({
     id: [string, 'The ID of this node.'],
@@ -200,6 +235,15 @@ export const clusterStatus = modeStatus.extend(
       ),
       'The retention settings of this node, and what has expired.',
     ],
+    retentionPolicy: [
+      retentionPolicy.nullable(),
+      'The retention in force, or null until this node has joined a cluster.',
+    ],
+    disagreements: [
+      z.array(disagreement),
+      'The settings that affect the whole cluster, and on which the voters differ.',
+    ],
+    backups: [z.array(backupStatus).optional(), 'The backups that have reported. Releases before 1.1.0 omit it.'],
     packing: [
       schemaFor<NonNullable<Cluster['packingStatus']>>()(
         object({

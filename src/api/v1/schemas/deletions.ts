@@ -8,15 +8,24 @@ import type {
   DeletionResult,
   StoredTenants,
 } from '../../../common/api-types.ts';
+import { backupPurgeStatus } from './backups.ts';
 import { boolean, hexId, integer, nanoseconds, number, object, schemaFor, string, strings } from './object.ts';
 
 export const deletionGap = schemaFor<DeletionGap>()(
   object({
     reason: [string, 'A stable code, such as `node-down`. Clients must accept codes that they do not know.'],
-    mayRemainReadable: [boolean, 'Whether a match may remain readable in the cluster or its archive.'],
+    mayRemainReadable: [boolean, 'Whether a match may remain readable in the cluster, its archive or a known backup.'],
     names: [strings, 'The affected nodes, archive files, attributes or tenants.'],
     message: [string, 'The cause and the remedy. It never contains a value from the condition.'],
     cell: [string.optional(), 'On a gateway with several cells, the affected cell.'],
+    backup: [
+      object({
+        id: [string, 'The ID of the backup.'],
+        first: [integer, 'Its first log entry.'],
+        last: [integer, 'Its last log entry.'],
+      }).optional(),
+      'For `backup-not-searched`, the backup.',
+    ],
   }),
 );
 
@@ -93,6 +102,10 @@ export const deletion = schemaFor<Deletion>()(
     atMs: [number, 'Since when no read returns the traces, in milliseconds since the Unix epoch.'],
     nodes: [z.array(nodeProgress), 'The progress of the purge on the disk of each node.'],
     archive: [archiveProgress.nullable(), 'The progress in the archive, or null if the traces were never archived.'],
+    backups: [
+      z.array(backupPurgeStatus).optional(),
+      'The progress in each known backup. Releases before 1.1.0 omit it.',
+    ],
   }),
 );
 

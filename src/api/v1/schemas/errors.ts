@@ -16,11 +16,16 @@ const error = object({
   position: [integer.optional(), 'For an invalid query, the offset of the error.'],
   length: [integer.optional(), 'For an invalid query, the length of the invalid part.'],
   suggestion: [string.nullish(), 'For an invalid query, a corrected query, or null.'],
+  canEstimate: [boolean.optional(), 'For an aggregation with too many distinct values, true: use `estimate=true`.'],
   oldest: [string.optional(), 'For an expired event cursor, the oldest cursor that is still valid.'],
   skippedFiles: [z.array(fileFault).optional(), 'The archive files that could not be read.'],
   isStored: [boolean.optional(), 'For a rejected hold, false if no span of the trace is stored.'],
   isPlaced: [boolean.optional(), 'For a hold, true if it was placed but may not protect every span.'],
   deletedThrough: [integer.optional(), 'For a digest, the lowest `deletedThrough` that the node can serve.'],
+  isSnapshotStale: [
+    boolean.optional(),
+    'For a long query, true if deletions or retention kept invalidating its snapshot.',
+  ],
   isComputing: [
     boolean.optional(),
     'For a digest, true if the node is still computing it. Repeat the request immediately.',

@@ -14,6 +14,7 @@ import {
   string,
   strings,
 } from './object.ts';
+import { gapFields } from './gap-fields.ts';
 
 export const durationDistribution = schemaFor<DurationHistogram>()(
   object({
@@ -102,6 +103,7 @@ export const spanHistogram = object({
     z.union([blockSample, object({ traces: [number, 'The number of traces that were read.'] })]).optional(),
     'Present if the counts are based on a sample.',
   ],
+  ...gapFields,
   expired: [marker, 'Present on the last line of NDJSON if part of the time range has expired.'],
   isPart: [marker, 'Marks an intermediate result in NDJSON.'],
 });

@@ -10,5 +10,16 @@ export const teamSettings = schemaFor<TeamSettings>()(
       z.array(object({ name: [string, 'The name of the search.'], query: [string, 'The query.'] })),
       'The searches for all readers, followed by those of the selected tenants.',
     ],
+    charts: [
+      z
+        .array(
+          object({
+            name: [string, 'The name of the chart.'],
+            parameters: [string, 'The query string of `/ui/explore`.'],
+          }),
+        )
+        .optional(),
+      'The charts, in the same order. Absent if there are none.',
+    ],
   }),
 );

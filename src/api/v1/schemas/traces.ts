@@ -1,8 +1,8 @@
 /** The responses of searches and event streams. */
 import { z } from 'zod';
 import type { ArchiveScanEstimate, TraceOverview, RankedTrace } from '../../../common/api-types.ts';
-import { fileFault } from './archive.ts';
 import { boolean, hexId, integer, marker, nanoseconds, number, object, schemaFor, string, strings } from './object.ts';
+import { gapFields } from './gap-fields.ts';
 
 const columns = [z.record(string, strings).optional(), 'The values of each attribute in `columns`.'] as const;
 
@@ -78,9 +78,7 @@ export const searchEnd = object({
     'The `after` cursor of the next page, or null on the last one. An empty page can have one.',
   ],
   truncated: [boolean, 'Whether the search ran out of time.'],
-  expired: [marker, 'Present if retention has deleted a part of the time range.'],
-  lost: [marker, 'Present with `expired` if an archive file of the time range was lost.'],
-  skippedFiles: [z.array(fileFault).optional(), 'Unreadable archive files. If present, the result is incomplete.'],
+  ...gapFields,
   patternBytes: [
     integer.optional(),
     'Present if a node of version 1.0.0-rc.2 or older matched a pattern against only this many bytes of each value.',

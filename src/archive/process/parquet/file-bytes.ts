@@ -1,7 +1,7 @@
 /** Random access to a Parquet file, and to its row groups and column chunks, for reading it with `hyparquet`. */
 import { zstdDecompressSync } from 'node:zlib';
 import type { ColumnMetaData, FileMetaData } from 'hyparquet';
-import type { ObjectStore } from '../object-store/object-store.ts';
+import type { ObjectStore } from '../../../object-store/object-store.ts';
 
 export interface FileBytes {
   readonly byteLength: number;

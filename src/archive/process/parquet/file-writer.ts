@@ -9,6 +9,7 @@ import { encodeArrowStream } from './arrow-table.ts';
 import type { FileContentKind } from '../../file-name.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { LeafBuilder } from '../../proofs/trace-leaves.ts';
+import { privateFileMode } from '../../../platform/real/private-files.ts';
 import { encodeParquet } from './parquet.ts';
 import { needsProvenanceColumns } from './provenance-columns.ts';
 import {
@@ -49,6 +50,8 @@ export interface WrittenFile {
 }
 
 export interface WriteOptions extends RowGroupOptions {
+  /** The file's permissions. */
+  readonly mode: number;
   /** Whether to build a Merkle tree. */
   readonly proofs: boolean;
   /** Selects the schema. All rows must be of this kind. */
@@ -64,7 +67,7 @@ export interface WriteOptions extends RowGroupOptions {
 export async function writeParquetFile(
   path: string,
   spans: AsyncIterable<SpanBatch>,
-  { proofs = false, kind = 'spans', ...options }: Partial<WriteOptions> = {},
+  { proofs = false, kind = 'spans', mode = privateFileMode, ...options }: Partial<WriteOptions> = {},
 ): Promise<WrittenFile | null> {
   const groupLimits = { ...defaultGroupLimits, ...options };
   const groups = buildRowGroups(spans, groupLimits);
@@ -75,7 +78,7 @@ export async function writeParquetFile(
       yield nextGroup.value;
   }
   const write = (source: AsyncIterable<RowGroup>, hasProvenance: boolean): Promise<WrittenFile | null> =>
-    writeRowGroups(path, source, new TableBuilder(kind, hasProvenance, proofs ? new LeafBuilder() : null));
+    writeRowGroups(path, mode, source, new TableBuilder(kind, hasProvenance, proofs ? new LeafBuilder() : null));
   try {
     const written = await write(
       takeGroupsWhile((group) => !needsProvenanceColumns(group)),
@@ -97,6 +100,7 @@ export async function writeParquetFile(
 
 async function writeRowGroups(
   path: string,
+  mode: number,
   groups: AsyncIterable<RowGroup>,
   tableBuilder: TableBuilder,
 ): Promise<WrittenFile | null> {
@@ -104,7 +108,7 @@ async function writeRowGroups(
   let sizeBytes = 0;
   let file: FileHandle | null = null;
   try {
-    file = await open(path, 'wx');
+    file = await open(path, 'wx', mode);
     const append = async (chunk: Uint8Array): Promise<void> => {
       await file?.writeFile(chunk);
       for (const hash of [sha256, md5]) hash.update(chunk);

@@ -6,7 +6,7 @@ import { open } from 'node:fs/promises';
 import { type FileMetaData, parquetMetadataAsync } from 'hyparquet';
 import { MiB } from '../../../common/units.ts';
 import { withDiskErrors } from '../../../platform/real/system-error.ts';
-import { digestBlockSizeBytes } from '../object-store/block-digests.ts';
+import { digestBlockSizeBytes } from '../../../object-store/block-digests.ts';
 import { type ByteRange, type FileBytes, getChunkRange } from './file-bytes.ts';
 
 /** Ranges with a smaller gap are coalesced, because each read has high latency. */

@@ -18,8 +18,8 @@ import {
   listArchiveFileNames,
   readMarker,
   openObjectStore,
-} from '../../../archive/process/object-store/store-ownership.ts';
-import type { ObjectStore } from '../../../archive/process/object-store/object-store.ts';
+} from '../../../archive/process/store-ownership.ts';
+import type { ObjectStore } from '../../../object-store/object-store.ts';
 import { writeRangeFiles } from '../../../archive/process/range-writer.ts';
 import { hourMs, MiB } from '../../../common/units.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
@@ -27,10 +27,11 @@ import { asIndex, type Entry, type LogIndex } from '../../../raft/types.ts';
 import { readRecordCount } from '../../../store/blocks/block-format.ts';
 import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
-import { readSegment } from '../../../store/log/log-segment.ts';
+import { readLogStream } from '../../../store/log/log-stream.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { getBucketTlsOptions } from '../../client/credentials.ts';
 import { awaitReadBarrier } from '../../client/read-barrier.ts';
+import { resolveDestination } from '../../destination.ts';
 import { formatRowCounts } from './row-counts.ts';
 import { LogDownload } from '../../client/log-download.ts';
 
@@ -41,7 +42,7 @@ import { LogDownload } from '../../client/log-download.ts';
 const maxLogBytesPerFile = 128 * MiB;
 
 export async function archiveNewSpans(url: string, location: string): Promise<void> {
-  const store = openObjectStore(location, tmpdir(), { defaultTls: await getBucketTlsOptions() });
+  const store = openObjectStore(resolveDestination(location), tmpdir(), { defaultTls: await getBucketTlsOptions() });
   for (const signal of ['SIGINT', 'SIGTERM'])
     process.on(signal, () => {
       store.removeTempFilesSync();
@@ -82,7 +83,7 @@ export async function archiveNewSpans(url: string, location: string): Promise<vo
  * the archive belongs to another cluster or writer.
  */
 async function findResumeIndex(url: string, store: ObjectStore): Promise<LogIndex | null> {
-  const { base, entries } = await readSegment(new LogDownload(url, null).chunks);
+  const { base, entries } = await readLogStream(new LogDownload(url, null).chunks);
   // Start the iterator and stop it, or the request would stay open.
   for await (const _ of entries) break;
   const { lastArchivedIndex, incompleteKeys } = await surveyArchive(store);
@@ -138,7 +139,7 @@ interface ArchivedRange {
 /** Writes the files for one range of the entries that follow `afterIndex`. */
 async function archiveNextRange(url: string, store: ObjectStore, afterIndex: LogIndex | null): Promise<ArchivedRange> {
   const download = new LogDownload(url, afterIndex);
-  const { base, entries } = await readSegment(download.chunks);
+  const { base, entries } = await readLogStream(download.chunks);
   let lastIndex = base.position.index;
   /** The blocks with log records, buffered because the response can be read only once. */
   const recordEntries: Entry[] = [];

@@ -69,12 +69,14 @@ export function mergeArchiveStatus(
 
 /** Lists the archive settings of each node if they differ, and returns '' otherwise. `reports` is keyed by node ID. */
 export function describeArchiveSettingsMismatch(reports: ReadonlyMap<string, ClusterStatus>): string {
-  const descriptions = [...reports].flatMap(([id, { archive }]) =>
+  // The reports are in the order in which the nodes responded.
+  const sortedReports = [...reports].toSorted(([a], [b]) => a.localeCompare(b));
+  const descriptions = sortedReports.flatMap(([id, { archive }]) =>
     archive === undefined ? [] : [[id, formatArchiveSettings(archive)]],
   );
   return new Set(descriptions.map(([, text]) => text)).size < 2
     ? ''
-    : `\n--archive differs between nodes: ${descriptions.map((text) => text.join(' ')).join('; ')} (the leader's value applies; set the same value on all nodes)`;
+    : `\n--archive differs between nodes: ${descriptions.map((text) => text.join(' ')).join('; ')} (set the same values on all nodes)`;
 }
 
 function formatArchiveSettings(archive: ArchiveStatus | null): string {

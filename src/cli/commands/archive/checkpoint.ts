@@ -6,15 +6,12 @@ import { connectionSettings } from '../../../config/client-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
+import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
 const notFoundMessage =
   'no archive file has proofs yet: start all nodes with --archive and --archive-proofs, and wait for the next file';
 
-interface CheckpointResponse {
-  /** A gateway returns one line per cell. */
-  readonly checkpoint: string;
-  readonly cellsWithoutProofs?: readonly string[];
-}
+type CheckpointResponse = ApiResponse<'getCheckpoint'>;
 
 export const checkpointCommand = defineCommand({
   command: 'checkpoint',

@@ -6,11 +6,9 @@ import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
 import { formatUnreplicated } from './unreplicated.ts';
+import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
-interface MembershipResponse {
-  readonly voters: readonly string[];
-  readonly learners: readonly string[];
-}
+type MembershipResponse = ApiResponse<'addMember'>;
 
 const membersPath = '/api/v1/cluster/members';
 

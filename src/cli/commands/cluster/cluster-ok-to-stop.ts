@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { okToStopSettings } from '../../../config/cluster-command-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
+import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
 const pollIntervalMs = 500;
 
@@ -24,7 +25,7 @@ export const clusterOkToStop = defineCommand({
     const deadlineMs = performance.now() + waitMs;
     let lastReason = '';
     for (;;) {
-      const { id, okToStop, reason, forMs: gracePeriodMs } = await requestOkToStop(url, {});
+      const { id, okToStop, reason = '', forMs: gracePeriodMs } = await requestOkToStop(url, {});
       if (okToStop) {
         process.stdout.write(`${id} may stop within ${formatGracePeriod(gracePeriodMs)}: ${reason}\n`);
         return;
@@ -39,15 +40,7 @@ export const clusterOkToStop = defineCommand({
   },
 });
 
-interface OkToStopResponse {
-  readonly id: string;
-  readonly okToStop: boolean;
-  readonly reason: string;
-  /** How long the permission to stop remains valid. */
-  readonly forMs: number;
-  /** With `all`, the nodes that were notified. */
-  readonly nodes?: readonly string[];
-}
+type OkToStopResponse = ApiResponse<'requestStopPermit'>;
 
 const requestOkToStop = async (url: string, body: object): Promise<OkToStopResponse> =>
   (await fetchJson(url, '/api/v1/cluster/ok-to-stop', { body })) as OkToStopResponse;

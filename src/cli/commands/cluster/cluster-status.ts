@@ -1,5 +1,6 @@
 /** `quorate cluster status`: shows the nodes, the leader, and each node's replication progress and health. */
-import { formatTransferProgress } from '../../../common/format.ts';
+import { formatIsoTime, formatTransferProgress } from '../../../common/format.ts';
+import type { RetentionLimits } from '../../../common/limits.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { formatDurationFlag, formatStorageSize } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
@@ -15,6 +16,8 @@ import { isBacklogReported } from '../../../replication/transport/transport.ts';
 import { defineCommand } from '../../command.ts';
 import { ApiRequestError, reportSkippedCells } from '../../client/fetch-json.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
+import { formatBackupName, listBackupRemarks } from '../../../common/backup-status.ts';
+import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatTable } from '../../output/table.ts';
 import { formatPacking } from './packing-status.ts';
 import { formatUnreplicated } from './unreplicated.ts';
@@ -138,12 +141,24 @@ function renderUnreplicated({ mode, members, unsettled: undrainedIds = [] }: Clu
   return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
 }
 
-function renderPolicy({ policy }: ClusterStatus): string {
+function renderBackups({ backups = [] }: ClusterStatus): string {
+  const lines = backups.map((backup) => {
+    const { id, destination, first, last, endMs, atMs } = backup;
+    const name = destination === undefined ? id : `${id} in ${formatBackupName(backup)}`;
+    const range = `entries ${first} to ${last}, last written at ${formatIsoTime(endMs)}, reported at ${formatIsoTime(atMs)}`;
+    return sanitizeForTerminal(`backup ${name}: ${[range, ...listBackupRemarks(backup)].join('; ')}`);
+  });
+  return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
+}
+
+function renderPolicy({ policy, retentionPolicy, disagreements = [] }: ClusterStatus): string {
   const { settings = [], conflicts = [] } = policy ?? {};
-  const names = settings.map(({ name, version }) => formatConfirmation(name, version));
+  const recordedRetention = retentionPolicy?.settings.filter(({ version }) => version > 0) ?? [];
+  const names = [...settings, ...recordedRetention].map(({ name, version }) => formatConfirmation(name, version));
   const lines = [
     ...(names.length === 0 ? [] : [`safety policy: ${names.join(', ')}`]),
     ...conflicts.map(({ message }) => `policy alarm: ${message}`),
+    ...disagreements.map(({ message }) => message),
   ];
   return lines.map((line) => `\n\n${line}`).join('');
 }
@@ -183,7 +198,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
   const droppedRecords = describeDroppedRecords(status.members);
   const droppedSection = droppedRecords === null ? '' : `\n\n${droppedRecords}`;
-  const details = `${unreplicated}${droppedSection}${formatVersions(status.members)}${renderPolicy(status)}${retention}${archiveSection}${transferSection}${joinRequestLines.join('')}`;
+  const details = `${unreplicated}${droppedSection}${formatVersions(status.members)}${renderPolicy(status)}${retention}${archiveSection}${renderBackups(status)}${transferSection}${joinRequestLines.join('')}`;
   return `${headline}, ${reportedBy}${jointSuffix}\n\n${table}\n\n${health}${packingSection}${details}`;
 }
 
@@ -228,9 +243,12 @@ function formatFreeSpace({ freeBytes, totalBytes, level }: Required<ClusterStatu
  * @param reports the status of each node that responded, by node ID
  */
 function renderRetention(queriedId: string, reports: ReadonlyMap<string, ClusterStatus>): string {
-  const descriptions = [...reports].flatMap(([id, { retention }]) =>
-    retention === undefined ? [] : [{ id, text: formatRetention(retention) }],
-  );
+  const inForce = reports.get(queriedId)?.retentionPolicy;
+  // A node of an older release applies its own flags when it is the leader.
+  const descriptions = [...reports].flatMap(([id, { retention, retentionPolicy }]) => {
+    const applied = retentionPolicy === undefined ? retention : (inForce ?? retentionPolicy);
+    return applied == null ? [] : [{ id, text: formatRetention(applied) }];
+  });
   const [firstDescription] = descriptions;
   const areAllEqual = descriptions.every(({ text }) => text === firstDescription?.text);
   const queriedRetention = reports.get(queriedId)?.retention;
@@ -256,7 +274,7 @@ function renderAlertRules(reports: ReadonlyMap<string, ClusterStatus>): string {
 
 const unlimitedRetention = 'unlimited';
 
-function formatRetention({ ageMs, bytes }: RetentionStatus): string {
+function formatRetention({ ageMs, bytes }: RetentionLimits): string {
   const parts = [
     ...(ageMs === null ? [] : [formatDurationFlag(ageMs)]),
     ...(bytes === null ? [] : [formatStorageSize(bytes)]),

@@ -2,6 +2,7 @@
 import { transferSettings } from '../../../config/cluster-command-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
+import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
 export const clusterTransfer = defineCommand({
   command: 'transfer',
@@ -18,7 +19,4 @@ export const clusterTransfer = defineCommand({
   },
 });
 
-interface LeaderResponse {
-  readonly leader: string;
-  readonly term: number;
-}
+type LeaderResponse = ApiResponse<'transferLeadership'>;

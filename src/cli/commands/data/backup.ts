@@ -1,26 +1,25 @@
 /**
  * `quorate backup`: incrementally copies the committed log of a running node to a directory or a bucket. `quorate backup
- * verify` checks a backup without a node.
+ * verify` checks a backup without a node, and `quorate backup forget` tells the cluster that one no longer exists.
  */
-import { formatBytes, pluralize } from '../../../common/format.ts';
+import { formatBytes, formatIsoTime, pluralize } from '../../../common/format.ts';
+import { formatBackupName } from '../../../common/backup-status.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
 import { backupSettings } from '../../../config/data-command-flags.ts';
 import { ConfigError, InvalidValue } from '../../../config/settings.ts';
-import { CorruptionError } from '../../../store/storage-errors.ts';
-import { toTraceSet } from '../../../store/tombstone-set.ts';
-import { BackupRun } from '../../backup/backup-run.ts';
-import {
-  BackupChangedError,
-  type BackupReader,
-  type BackupStore,
-  formatNewBackupHint,
-} from '../../backup/backup-store.ts';
-import { openBackup, readBackup } from '../../backup/open-backup.ts';
+import { formatGap, listLossyGaps } from '../../backup/backup-gaps.ts';
+import { keepOverriddenMessage } from '../../backup/backup-prune.ts';
+import { BackupRun, type BackupRunOptions } from '../../backup/backup-run.ts';
+import { BackupWriter } from '../../backup/backup-writer.ts';
+import { fetchBackups, forgetBackup } from '../../backup/cluster-state.ts';
+import { openBackupStore, readBackup } from '../../backup/open-backup.ts';
 import { BackupProgress } from '../../backup/progress.ts';
+import { verifyBackup } from '../../backup/verify-backup.ts';
 import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
-import { CommandError, defineCommand } from '../../command.ts';
-import { checkBackupFile } from '../../offline/backup-file.ts';
+import { CommandError, defineCommand, printWarning } from '../../command.ts';
+import { resolveDestination } from '../../destination.ts';
+import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
-const formatTime = (ms: number): string => new Date(ms).toISOString();
 const printLine = (text: string): void => void process.stdout.write(`${text}\n`);
 
 const backupVerify = defineCommand({
@@ -35,42 +34,87 @@ const backupVerify = defineCommand({
   },
 });
 
+const backupForget = defineCommand({
+  command: 'forget <backup>',
+  describe: 'Make the cluster forget a backup that no longer exists',
+  args: { backup: 'ID or destination of the backup, as shown by `quorate cluster status`' },
+  settings: connectionSettings,
+  run: async ({ url }, argv) => {
+    warnIfTenantIsSelected('backup');
+    const name = String(argv['backup']);
+    const spellings = [name, backupSettings.to.parse(name)];
+    const backups = await fetchBackups(url);
+    const matches = backups.filter(({ id, destination }) => id === name || spellings.includes(destination ?? ''));
+    const [match] = matches;
+    const formatList = (items: typeof backups): string =>
+      sanitizeForTerminal(items.map((backup) => `${backup.id} (${formatBackupName(backup)})`).join(', '));
+    if (match === undefined)
+      throw new CommandError(
+        `the cluster knows no backup ${JSON.stringify(name)}: it knows ${formatList(backups) || 'none'}`,
+      );
+    if (matches.length > 1)
+      throw new CommandError(
+        `several backups match: specify one of ${formatList(matches)} by its ${match.id === name ? 'destination' : 'ID'}`,
+      );
+    await forgetBackup(url, match);
+    printLine(
+      `The cluster no longer tracks ${formatList(matches)}. No files were removed, and another run of \`quorate backup\` would report the backup again.`,
+    );
+  },
+});
+
 export const backupCommand = defineCommand({
   command: 'backup',
   describe: 'Back up a running cluster, or verify a backup',
-  subcommands: [backupVerify],
+  subcommands: [backupVerify, backupForget],
   settings: backupSettings,
   examples: {
     '$0 backup --to /backup/quorate': 'Add the new data to a backup, and exit',
     '$0 backup --to s3://backups/quorate --every 1m --keep 35d': 'Back up continuously',
   },
-  run: async ({ url, to: location, every: intervalMs, keep: keepMs, metrics: metricsAddress }) => {
+  run: async ({
+    url,
+    to: location,
+    every: intervalMs,
+    keep: keepMs,
+    metrics: metricsAddress,
+    'prune-unexpired': prunesUnexpired,
+    'accept-loss': acceptLoss,
+  }) => {
+    if (acceptLoss && intervalMs !== null)
+      throw new ConfigError('--accept-loss would hide future damage with --every. Run it once, without --every.');
     warnIfTenantIsSelected('backup');
     // A run can be interrupted at any point. Exiting explicitly removes its lock and its temporary files.
     for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(intervalMs === null ? 130 : 0));
-    const backup = await openBackup(location);
-    if (intervalMs === null) return backUpOnce(backup, url, keepMs);
+    const backup = new BackupWriter(await openBackupStore(resolveDestination(location)));
+    if (intervalMs === null) return backUpOnce(backup, { url, keepMs, prunesUnexpired, acceptLoss });
     const { backUpContinuously } = await import('../../backup/continuous-backup.ts');
-    return backUpContinuously(backup, { url, keepMs, intervalMs, metricsAddress });
+    return backUpContinuously(backup, { url, keepMs, prunesUnexpired, intervalMs, metricsAddress });
   },
 });
 
-async function backUpOnce(backup: BackupStore, url: string, keepMs: number | null): Promise<void> {
-  const progress = new BackupProgress();
-  const run = new BackupRun(backup, { url, keepMs, onProgress: progress.show });
+async function backUpOnce(backup: BackupWriter, options: Omit<BackupRunOptions, 'onProgress'>): Promise<void> {
+  const [{ url }, progress] = [options, new BackupProgress()];
+  const run = new BackupRun(backup, { ...options, onProgress: progress.show });
   try {
     await run.run().finally(() => progress.stop());
     if (run.isJournalMissing)
       printLine(
         'This node runs Quorate 0.6.0 or earlier, so the backup may be missing legal holds and the list of archived files. Upgrade the node and back up again.',
       );
-    const files = backup.listFiles();
-    const range = `entries ${files[0]?.first} to ${files.at(-1)?.last}`;
-    if (files.length === 0) printLine(`${url} has nothing to back up yet.`);
-    else if (run.endTimeMs === null) printLine(`${url} has no new entries. ${backup.location} contains ${range}.`);
+    const [{ range }, { hasNewData, addedBytes }] = [backup.catalog, run.copier];
+    const entries = `entries ${range?.first} to ${range?.last}`;
+    if (range === null) printLine(`${url} has nothing to back up yet.`);
+    else if (!hasNewData) printLine(`${url} has no new entries. ${backup.location} contains ${entries}.`);
     else
       printLine(
-        `Added and verified ${formatBytes(run.addedBytes)}. ${backup.location} now contains ${range}, last written at ${formatTime(run.endTimeMs)}.`,
+        `Added and verified ${formatBytes(addedBytes)}. ${backup.location} now contains ${entries}, last written at ${formatIsoTime(range.endTimeMs)}.`,
+      );
+    const gaps = listLossyGaps(backup.state);
+    const newestGap = gaps.at(-1);
+    if (newestGap !== undefined)
+      printLine(
+        `It has ${pluralize(gaps.length, 'gap')}${gaps.length === 1 ? '' : '. In the newest'}: ${formatGap(newestGap)}.`,
       );
   } finally {
     if (run.rewrittenFileCount > 0)
@@ -79,46 +123,9 @@ async function backUpOnce(backup: BackupStore, url: string, keepMs: number | nul
       );
   }
   if (run.prunedFileCount > 0) printLine(`Pruned ${pluralize(run.prunedFileCount, 'file')} older than --keep.`);
-  if (run.mode === 'ap')
+  if (run.isKeepOverridden) printWarning(keepOverriddenMessage);
+  if (run.copier.mode === 'ap')
     printLine(
       'In ap mode, spans that have not been replicated yet are not backed up. The next backup will include them.',
     );
-}
-
-/** Prints the findings, and returns whether the backup is intact. */
-async function verifyBackup(backup: BackupReader, progress: BackupProgress): Promise<boolean> {
-  const [files, noTraces] = [backup.listFiles(), toTraceSet([])];
-  let [bytes, endTimeMs, corruptFileCount, findingCount] = [0, 0, 0, 0];
-  const report = (error: unknown, remark = ''): void => {
-    const isFinding = error instanceof CorruptionError || error instanceof CommandError;
-    if (!isFinding || error instanceof BackupChangedError) throw error;
-    findingCount += 1;
-    progress.clear();
-    printLine(error.message + remark);
-  };
-  // The lists come first, because a running backup replaces them often.
-  await backup.readDeletions().catch(report);
-  await backup.readJournal().catch(report);
-  for (const [index, file] of files.entries()) {
-    progress.show(`verified ${index} of ${files.length} files, ${formatBytes(bytes)}`);
-    try {
-      const checkedFile = await checkBackupFile(file, files[index - 1] ?? null);
-      bytes += checkedFile.bytes;
-      ({ endTimeMs } = checkedFile);
-    } catch (error) {
-      report(error);
-      corruptFileCount += 1;
-    }
-    await backup.mayContain(file, noTraces).catch((error: unknown) => report(error, '; a restore does not need it'));
-  }
-  progress.stop();
-  if (corruptFileCount > 0)
-    printLine(
-      `${corruptFileCount} of ${pluralize(files.length, 'file')} ${corruptFileCount === 1 ? 'is' : 'are'} corrupt. If the cluster is still running, ${formatNewBackupHint(backup.location)}.`,
-    );
-  else if (findingCount === 0)
-    printLine(
-      `The backup is intact: entries ${files[0]?.first} to ${files.at(-1)?.last}, last written at ${formatTime(endTimeMs)}, ${pluralize(files.length, 'file')}, ${formatBytes(bytes)}.`,
-    );
-  return findingCount === 0;
 }

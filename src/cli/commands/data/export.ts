@@ -9,7 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pluralize } from '../../../common/format.ts';
 import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../common/tenants.ts';
 import { exportSettings } from '../../../config/data-command-flags.ts';
-import { exportLocalLog, type LocalExport } from '../../offline/export-local-log.ts';
+import { exportLocalLog, type LocalExport } from '../../../recovery/export-local-log.ts';
 import type { Signal } from '../../../otlp/constants.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';

@@ -1,6 +1,6 @@
 /** Formats the messages of `quorate recover` and `quorate restore` about the state that the new cluster inherits. */
 import { pluralize } from '../../../common/format.ts';
-import { type InheritedArchive, listInheritedFiles } from '../../offline/inherited-archive.ts';
+import { type InheritedArchive, listInheritedFiles } from '../../../recovery/inherited-archive.ts';
 
 /** Returns no lines if there are neither deletions nor an archive. */
 export function describePreservedState(archive: InheritedArchive | null, deletionCount: number): readonly string[] {

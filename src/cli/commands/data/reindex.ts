@@ -4,7 +4,7 @@
  */
 import { reindexSettings } from '../../../config/data-command-flags.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
-import { reindexDirectory } from '../../offline/reindex-directory.ts';
+import { reindexDirectory } from '../../../recovery/reindex-directory.ts';
 import { defineCommand } from '../../command.ts';
 import { assertDataDirectory } from '../../../platform/real/directory-copy.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';

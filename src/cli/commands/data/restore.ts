@@ -1,7 +1,7 @@
 /** `quorate restore`: creates the data directory for the first node of a new cluster from a backup. */
 import { readFile } from 'node:fs/promises';
 import { restoreSettings } from '../../../config/data-command-flags.ts';
-import { restoreBackup } from '../../offline/restore-backup.ts';
+import { restoreBackup } from '../../../recovery/restore-backup.ts';
 import { withNewDirectory } from '../../../platform/real/new-directory.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { ignoreNotFound } from '../../../platform/real/system-error.ts';
@@ -9,8 +9,9 @@ import { isSameLineage } from '../../../raft/cluster-id.ts';
 import { asNodeId } from '../../../raft/types.ts';
 import { decodeDeletions, type DeletionList, mergeDeletionLists } from '../../../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../../../store/log/tombstone-record.ts';
+import { describeBackup } from '../../backup/backup-report.ts';
 import { readBackup } from '../../backup/open-backup.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { defineCommand, CommandError, printWarning } from '../../command.ts';
 import { describePreservedState, takeOverInstructions } from './inherited-state.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatNextSteps } from './recover.ts';
@@ -22,17 +23,18 @@ export const restoreCommand = defineCommand({
   run: async ({ from: location, data: dataDir, id, until, deletions: deletionsPath, 'accept-loss': acceptLoss }) => {
     const providedDeletions = deletionsPath === null ? null : await readExportedDeletions(deletionsPath);
     const { deletionLists, ...restoreResult } = await readBackup(location, async (backup, progress) => {
-      const lists = [await backup.readDeletions(providedDeletions !== null), providedDeletions].filter(
-        (list) => list !== null,
-      );
+      const storedDeletions = await backup.readDeletions(providedDeletions !== null);
+      const lists = [storedDeletions, providedDeletions].filter((list) => list !== null);
       const journal = await backup.readJournal(acceptLoss);
-      const files = backup.listFiles().map((file, index, { length }) => ({
+      const [{ listsThrough, copiedAtMs }, listProblems] = [backup.state, new Set(backup.problems)];
+      const files = (await backup.listFiles()).map((file, index, { length }) => ({
         ...file,
         read: () => {
           progress.show(`reading file ${index + 1} of ${length}`);
           return file.read();
         },
       }));
+      for (const problem of backup.problems.difference(listProblems)) printWarning(problem);
       const result = await withNewDirectory(dataDir, async (path) =>
         restoreBackup({
           platform: await openRealPlatform({ dataDir: path }),
@@ -42,6 +44,9 @@ export const restoreCommand = defineCommand({
           deletions: mergeDeletionLists(lists),
           providedDeletions,
           journal,
+          listsThrough: listProblems.size === 0 ? listsThrough : 0,
+          copiedAtMs,
+          source: await describeBackup(backup, storedDeletions, mergeDeletionLists(lists)),
           acceptLoss,
           onProgress: (index, last) => progress.show(`restored entry ${index} of ${last}`),
         }),

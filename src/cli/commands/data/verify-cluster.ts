@@ -8,17 +8,9 @@ import { fetchClusterStatus, fetchMemberStatus, WrongNodeError } from '../../cli
 import { CommandError } from '../../command.ts';
 import { ApiRequestError, fetchJson, hasErrorCode } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
+import type { ApiResponse, WithOptional } from '../../../api/v1/client-types.ts';
 
-interface NodeDigest {
-  /** The log index up to which the node's log is trimmed. */
-  readonly begins: number;
-  readonly logHash: string;
-  readonly indexDigest: string;
-  /** The digest of the rollups, as `FORMAT_VERSION-DIGEST`. Null or absent if the node has none. */
-  readonly rowsDigest?: string | null;
-  /** The number of references from traces to blocks in the trace index. */
-  readonly references: number;
-}
+type NodeDigest = WithOptional<Omit<ApiResponse<'getDigest'>, 'index'>, 'rowsDigest'>;
 interface NodeComparison {
   readonly id: string;
   readonly digest: NodeDigest | null;

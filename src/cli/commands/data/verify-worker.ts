@@ -5,7 +5,7 @@
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import type { LogIndex } from '../../../raft/types.ts';
 import type { Finding } from '../../../store/finding.ts';
-import { type VerifiedDirectory, verifyDirectory } from '../../offline/verify-directory.ts';
+import { type VerifiedDirectory, verifyDirectory } from '../../../recovery/verify-directory.ts';
 
 export type WorkerMessage =
   | { readonly kind: 'finding'; readonly finding: Finding }

@@ -13,7 +13,7 @@ import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { checkLevelFiles, measureLevelStore } from '../../../platform/real/level-files.ts';
 import { localStoreNames } from '../../../replication/ap/local-log.ts';
 import type { Finding } from '../../../store/finding.ts';
-import type { VerifiedDirectory } from '../../offline/verify-directory.ts';
+import type { VerifiedDirectory } from '../../../recovery/verify-directory.ts';
 import { fetchResponse, reportSkippedCells } from '../../client/fetch-json.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';

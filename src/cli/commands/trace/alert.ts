@@ -8,7 +8,8 @@ import { alertListSettings, alertTestSettings } from '../../../config/alert-comm
 import { describeFileError } from '../../../config/settings.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import { type AlertRule, getRuleKey, type RuleIdentity } from '../../../service/alerts/alert-rule.ts';
-import { clientTimeoutMs, type FetchOptions, fetchResponse, parseJsonBody } from '../../client/fetch-json.ts';
+import { clientTimeoutMs, fetchResponse, parseJsonBody } from '../../client/fetch-json.ts';
+import { fetchLongQuery } from '../../client/long-query.ts';
 import { CommandError, defineCommand } from '../../command.ts';
 import { formatLocalTime } from '../../output/local-time.ts';
 import { formatTable } from '../../output/table.ts';
@@ -20,14 +21,11 @@ const formatName = (rule: RuleIdentity): string => (rule.tenant === defaultTenan
 const formatTime = (timeMs: number): string => formatLocalTime(timeMs).slice(0, -4);
 
 /** Prints a response, and then fails if it came from a gateway with further cells. */
-async function printResponse<Body>(
-  { url, json }: { readonly url: string; readonly json: boolean | null },
-  path: string,
+function printResponse<Body>(
+  { json }: { readonly json: boolean | null },
+  { body, headers }: { readonly body: Body; readonly headers: Headers },
   render: (body: Body) => readonly string[],
-  options?: FetchOptions,
-): Promise<Body> {
-  const response = await fetchResponse(url, path, options);
-  const body = parseJsonBody(url, new TextDecoder().decode(response.body)) as Body;
+): void {
   process.stdout.write(
     json
       ? formatJsonLine(body)
@@ -35,8 +33,8 @@ async function printResponse<Body>(
           .map((line) => `${sanitizeForTerminal(line)}\n`)
           .join(''),
   );
-  const skippedCells = response.headers.get('quorate-skipped-cells');
-  if (skippedCells === null) return body;
+  const skippedCells = headers.get('quorate-skipped-cells');
+  if (skippedCells === null) return;
   throw new CommandError(
     `the result covers only the first cell, not ${sanitizeForTerminal(skippedCells)}: set --url to a node of each cell`,
   );
@@ -46,7 +44,11 @@ export const alertList = defineCommand({
   command: 'list',
   describe: 'List the alert rules, with their state and open traces',
   settings: alertListSettings,
-  run: async (settings) => void (await printResponse(settings, '/api/v1/alerts', renderRules)),
+  run: async (settings) => {
+    const { headers, body: bytes } = await fetchResponse(settings.url, '/api/v1/alerts');
+    const body = parseJsonBody(settings.url, new TextDecoder().decode(bytes)) as AlertsResponse;
+    printResponse(settings, { headers, body }, renderRules);
+  },
 });
 
 function renderRules({ rules }: AlertsResponse): string[] {
@@ -94,11 +96,12 @@ export const alertTest = defineCommand({
       }),
     ];
     const query = new URLSearchParams({ ...(from && { from }), ...(to && { to }) });
-    const response = await printResponse(settings, `/api/v1/alerts/test?${String(query)}`, render, {
+    const response = await fetchLongQuery<AlertTestResponse>(settings.url, `/api/v1/alerts/test?${String(query)}`, {
       body: { rules: content },
       idleTimeoutMs: clientTimeoutMs + limits.alertTestMs,
     });
-    const incompleteCount = response.rules.filter(({ skipped }) => skipped.length > 0).length;
+    printResponse(settings, response, render);
+    const incompleteCount = response.body.rules.filter(({ skipped }) => skipped.length > 0).length;
     if (incompleteCount > 0) throw new CommandError(`the test is incomplete for ${pluralize(incompleteCount, 'rule')}`);
   },
 });

@@ -1,4 +1,5 @@
 /** `quorate deletions`: shows who deleted what, and which disks still hold the data. */
+import { formatBackupName } from '../../../common/backup-status.ts';
 import { pluralize } from '../../../common/format.ts';
 import { deletionsSettings } from '../../../config/trace-command-flags.ts';
 import type { ArchivePurgeStatus, NodePurgeStatus, Deletion } from '../../../common/api-types.ts';
@@ -11,7 +12,7 @@ import { sanitizeForTerminal, formatJsonLine } from '../../output/terminal-text.
 
 /** Lists the copies that operators must delete themselves. */
 const uncoveredCopiesNote =
-  'Not covered: backups (run `quorate backup` again for each), earlier --audit log entries, and copies held by NATS, webhook receivers or users.';
+  'Not covered: backups that are not listed (run `quorate backup` again for each), earlier --audit log entries, and copies held by NATS, webhook receivers or users.';
 const otherCellsNote =
   'This status does not cover other cells, which number their deletions separately. Run `quorate deletions` to check all cells.';
 
@@ -70,19 +71,26 @@ function formatDeletionList(deletions: readonly Deletion[]): string {
   );
 }
 
-/** Lists the nodes, and the archive, that still hold the traces. */
-function formatUnpurgedLocations({ nodes, archive }: Deletion): string {
+/** Lists the nodes, the archive and the backups that still hold the traces. */
+function formatUnpurgedLocations({ nodes, archive, backups }: Deletion): string {
   const unpurgedLocations = nodes.filter(({ state }) => state !== 'clean').map(({ id }) => id);
   if (archive?.sinceMs === null) unpurgedLocations.push('archive');
-  return unpurgedLocations.length === 0 ? 'nowhere (backups are not tracked)' : unpurgedLocations.join(', ');
+  for (const backup of backups ?? [])
+    if (!backup.isPurged) unpurgedLocations.push(`backup ${sanitizeForTerminal(formatBackupName(backup))}`);
+  if (unpurgedLocations.length > 0) return unpurgedLocations.join(', ');
+  return (backups ?? []).length === 0 ? 'nowhere (no backup is tracked)' : 'nowhere';
 }
 
 function formatDeletion(deletion: Deletion): string {
-  const { traces, spans, by, ticket, atMs, nodes, archive, cell } = deletion;
+  const { traces, spans, by, ticket, atMs, nodes, archive, backups = [], cell } = deletion;
   const cellSuffix = cell === undefined ? '' : ` in cell ${sanitizeForTerminal(cell)}`;
   const attribution = `${by === null ? '' : ` by ${sanitizeForTerminal(by)}`} on ${formatLocalTime(atMs).slice(0, 16)}${ticket === null ? '' : ` (${sanitizeForTerminal(ticket)})`}`;
   const locations = groupByPurgeState(nodes);
   if (archive !== null) locations.push(['archive', formatArchivePurge(archive)]);
+  for (const backup of backups) {
+    const state = backup.isPurged ? 'purged' : 'waiting for `quorate backup` to purge it';
+    locations.push(['backup', `${sanitizeForTerminal(formatBackupName(backup))}: ${state}`]);
+  }
   const width = Math.max(0, ...locations.map(([name]) => name.length));
   return [
     `${formatTraceCount(traces, spans)}${formatInTenantPhrase(deletion)}, deleted${attribution} and no longer readable${cellSuffix}.`,

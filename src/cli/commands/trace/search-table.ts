@@ -8,6 +8,7 @@ import { nsPerMs } from '../../../common/units.ts';
 import { formatLocalDate, formatLocalTime, formatShortTime } from '../../output/local-time.ts';
 import { renderSparkline, downsample, sumNumbers } from '../../output/sparkline.ts';
 import { sanitizeForTerminal, getDisplayWidth, truncateToWidth, createColorizer } from '../../output/terminal-text.ts';
+import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
 export interface SearchTableOptions {
   readonly width: number;
@@ -106,14 +107,7 @@ export class SearchTable {
 }
 
 /** The response of `GET /api/v1/traces/histogram`. */
-export interface Histogram {
-  readonly fromMs: number;
-  readonly stepMs: number;
-  readonly counts: readonly number[];
-  readonly errors: readonly number[];
-  /** Spans that started before this time, in nanoseconds, were not counted. Null if the whole range was counted. */
-  readonly searchedTo: string | null;
-}
+export type Histogram = Pick<ApiResponse<'getSpanHistogram'>, 'fromMs' | 'stepMs' | 'counts' | 'errors' | 'searchedTo'>;
 
 const maxHistogramColumns = 60;
 

@@ -2,13 +2,7 @@
 import { servicesSettings } from '../../../config/trace-command-flags.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
 import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
-import {
-  type DurationHistogram,
-  fromPowerOfTwoBuckets,
-  mergeDurations,
-  computeQuantileNs,
-} from '../../../common/duration-histogram.ts';
-import type { CountAccuracy } from '../../../common/api-types.ts';
+import { fromPowerOfTwoBuckets, mergeDurations, computeQuantileNs } from '../../../common/duration-histogram.ts';
 import { canBePathParameter } from '../../../common/path-parameters.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchStatistics } from '../../client/fetch-statistics.ts';
@@ -25,30 +19,19 @@ import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
 import { formatErrorRate, incompleteCountsHint } from './trace-groups.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
+import type { ApiResponse, WithOptional } from '../../../api/v1/client-types.ts';
 
-/** The response of `GET /api/v1/services` and `/api/v1/services/NAME/red`. */
-interface RedMetricsResponse {
-  readonly stepMs: number;
+/** The response of `GET /api/v1/services` and `/api/v1/services/NAME/red`. Nodes before 0.4.0 omit some fields. */
+interface RedMetricsResponse extends WithOptional<
+  Omit<ApiResponse<'listServices'>, 'series'>,
+  'counted' | 'summarisedFrom'
+> {
   readonly series: readonly Series[];
-  /** Set if there are more names than the node tracks. */
-  readonly more?: true;
-  /** How accurate the counts are. Nodes older than 0.4.0 omit this field and the next. */
-  readonly counted?: CountAccuracy;
-  /** Spans that started before this time, in Unix milliseconds, are not counted yet. */
-  readonly summarisedFrom?: number | null;
 }
-interface Series {
-  readonly name: string;
-  /** The span kind, if the series is an operation. */
-  readonly kind?: string;
-  /** One count per time step. */
-  readonly calls: readonly number[];
-  readonly errors: readonly number[];
-  /** One histogram per time step. Bucket k counts durations in (2^(k-1), 2^k] ns, and bucket 0 those up to 1 ns. */
-  readonly durations: readonly (readonly number[])[];
-  /** Like `durations`, with finer buckets. Nodes older than 0.4.0 omit it. */
-  readonly fineDurations?: readonly (DurationHistogram | null)[];
-}
+type Series = WithOptional<
+  ApiResponse<'listServices'>['series'][number],
+  'fineDurations' | 'longestNs' | 'p50Ns' | 'p95Ns'
+>;
 
 /** The width of a row, excluding the name and the sparkline. */
 const statisticsWidth = 48;
@@ -67,17 +50,20 @@ export const servicesCommand = defineCommand({
       from: new Date(nowMs - lookbackMs).toISOString(),
       to: new Date(nowMs).toISOString(),
     });
+    const { body, isPartial } = await fetchStatistics<RedMetricsResponse>(url, buildRequestPath(name, parameters));
     const {
       stepMs,
       series,
       more: hasMoreNames,
       counted: countAccuracy = 'all',
       summarisedFrom: countedFromMs = null,
-    } = (await fetchStatistics(url, buildRequestPath(name, parameters))) as RedMetricsResponse;
+    } = body;
     const rows = series.map((item) => summarizeSeries(item, lookbackMs)).toSorted((a, b) => b.calls - a.calls);
     if (json) {
       const rowsKey = name === null ? 'services' : 'operations';
       await printAll([formatJsonLine({ lastMs: lookbackMs, stepMs, [rowsKey]: rows, more: hasMoreNames })]);
+    } else if (rows.length === 0 && isPartial && hasMoreNames !== true) {
+      await printAll(['No calls were found among the spans that were read.\n']);
     } else if (rows.length === 0) {
       const subject = name === null ? 'No service' : `No operation of ${sanitizeForTerminal(name)}`;
       const period = `in the last ${formatDurationFlag(lookbackMs)}`;

@@ -2,18 +2,22 @@
 import type { AggregateResponse } from '../../../common/aggregate-response.ts';
 import { formatAggregateCsv, formatAggregateRows, listAggregateNotes } from '../../../common/aggregate-table.ts';
 import { pluralize } from '../../../common/format.ts';
-import { parseGapHeaders } from '../../../common/gap-encoding.ts';
+import { formatWallTime, formatZonedIsoTime } from '../../../common/time-zone.ts';
+import { dayMs } from '../../../common/units.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
+import { ConfigError } from '../../../config/settings.ts';
 import { aggregateSettings } from '../../../config/trace-command-flags.ts';
-import { fetchResponse, parseJsonBody } from '../../client/fetch-json.ts';
+import { ApiRequestError } from '../../client/fetch-json.ts';
+import { fetchLongQuery } from '../../client/long-query.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { CommandError, defineCommand, getArgumentValues } from '../../command.ts';
 import { isFailureGap } from '../../output/gap-report.ts';
-import { formatLocalTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
 import { formatJsonLine, sanitizeForTerminal } from '../../output/terminal-text.ts';
+import { saveExport } from './export-file.ts';
 import { reportQueryError } from './query-error.ts';
+import { describeReportRange, type ReportRange, resolveReportRange, toBoundMs } from './report-range.ts';
 
 export const traceAggregate = defineCommand({
   command: 'aggregate [query..]',
@@ -22,50 +26,71 @@ export const traceAggregate = defineCommand({
   settings: aggregateSettings,
   examples: {
     "$0 trace aggregate service:payment --measure 'sum(payment.cents)' --by payment.currency": 'Revenue by currency',
+    "$0 trace aggregate --measure 'sum(payment.cents)' --range last-month --step 1d":
+      'Revenue of each day of last month',
     '$0 trace aggregate service:payment --measure p99 --by version --step 10m': 'The p99 of each version over time',
     '$0 trace aggregate service:payment --measure errors,count --by customer.id': 'The customers with the most errors',
+    "$0 trace aggregate --measure 'sum(payment.cents)' --by customer.id --all --output customers.csv":
+      'Revenue of every customer',
   },
   run: (settings, argv) => {
     const query = getArgumentValues(argv, 'query').join(' ');
-    return printAggregate(query, settings).catch((error: unknown) => reportQueryError(query, error));
+    return printAggregate(query, settings).catch((error: unknown) => {
+      if (error instanceof ApiRequestError && error.details.canEstimate === true)
+        throw new CommandError(error.message.replace('estimate=true', '--estimate'));
+      reportQueryError(query, error);
+    });
   },
 });
 
-const formatTime = (ms: number): string => formatLocalTime(ms).slice(0, -'.000'.length);
-
 async function printAggregate(q: string, settings: ResolvedSettings<typeof aggregateSettings>): Promise<void> {
-  const { url, measure, by, sort, order, limit, step, from, to, consistency } = settings;
-  const query = new URLSearchParams(
-    formatQueryString({ q, sort, order, limit: String(limit), step, from, to, consistency }),
-  );
+  const { url, measure, by, sort, order, limit, step, consistency } = settings;
+  const range = resolveReportRange(settings);
+  const { timeZone } = range;
+  const query = new URLSearchParams(formatQueryString({ q, sort, order, step, ...range, consistency }));
   for (const text of measure) query.append('measure', text);
   for (const key of by ?? []) query.append('by', key);
-  const { body, headers } = await fetchResponse(url, `/api/v1/aggregate?${query.toString()}`);
-  const response = parseJsonBody(url, Buffer.from(body).toString()) as AggregateResponse;
-  const notes = listAggregateNotes(response, formatTime).map((note) => `${sanitizeForTerminal(note)}\n`);
+  if (settings.estimate) query.set('estimate', 'true');
+  if (settings.all) {
+    if (settings.json || settings.format === 'json') throw new ConfigError('--all exports CSV: omit it to get JSON');
+    const [{ output, bom }, path] = [settings, `/api/v1/export/groups?${query.toString()}`];
+    return saveExport({ url, path, output, bom, rangeText: describeReportRange(range), rowName: 'row' });
+  }
+  query.set('limit', String(limit));
+  const { body: response, gaps } = await fetchLongQuery<AggregateResponse>(
+    url,
+    `/api/v1/aggregate?${query.toString()}`,
+  );
+  const hasFixedSteps = response.timeZone === undefined && (response.stepMs ?? 0) >= dayMs;
+  const notes = [
+    ...listAggregateNotes(response, (ms) => formatWallTime(timeZone, ms)),
+    ...(hasFixedSteps ? ['The steps are not calendar days, because the server runs an older version.'] : []),
+  ].map((note) => `${sanitizeForTerminal(note)}\n`);
   const format = settings.json ? 'json' : settings.format;
-  if (format === 'table') await printAll([renderTable(response), ...notes]);
+  if (format === 'table') await printAll([renderTable(response, range), ...notes]);
   else {
-    await printAll([format === 'json' ? formatJsonLine(response) : renderCsv(response)]);
+    await printAll([format === 'json' ? formatJsonLine(response) : renderCsv(response, timeZone)]);
     // Written to stderr, because programs parse stdout.
     process.stderr.write(notes.join(''));
   }
-  if (parseGapHeaders(headers).some(isFailureGap)) throw new CommandError('the result is incomplete');
+  if (gaps.some(isFailureGap)) throw new CommandError('the result is incomplete');
 }
 
-function renderTable(response: AggregateResponse): string {
+function renderTable(response: AggregateResponse, { timeZone, from }: ReportRange): string {
+  const formatTime = (ms: number): string => formatWallTime(timeZone, ms);
   const [header = [], ...rows] = formatAggregateRows(response, formatTime).map((row) =>
     row.map((cell) => sanitizeForTerminal(cell)),
   );
   const { total, fromMs, toMs, stepMs } = response;
   // The first step can start before the time range.
-  const range = stepMs === null ? `from ${formatTime(fromMs)} to` : 'up to';
-  return `${formatTable(header, rows)}\n\nMeasured ${pluralize(total.spans, 'span')} ${range} ${formatTime(toMs)}.\n`;
+  const startMs = stepMs === null ? fromMs : from === null ? null : Math.max(fromMs, toBoundMs(from));
+  const range = startMs === null ? 'up to' : `from ${formatTime(startMs)} to`;
+  return `${formatTable(header, rows)}\n\nMeasured ${pluralize(total.spans, 'span')} ${range} ${formatTime(toMs)} (${timeZone}).\n`;
 }
 
 /** A file receives the values unchanged, but a terminal must not interpret their control characters. */
-function renderCsv(response: AggregateResponse): string {
-  const csv = formatAggregateCsv(response, (ms) => new Date(ms).toISOString());
+function renderCsv(response: AggregateResponse, timeZone: string): string {
+  const csv = formatAggregateCsv(response, (ms) => formatZonedIsoTime(timeZone, ms));
   return process.stdout.isTTY
     ? csv
         .split('\r\n')

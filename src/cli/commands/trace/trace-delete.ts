@@ -14,6 +14,9 @@ import { limits } from '../../../common/limits.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError } from '../../command.ts';
+import { fetchBackups } from '../../backup/cluster-state.ts';
+import { formatBackupName } from '../../../common/backup-status.ts';
+import type { TenantMatches } from './backup-matches.ts';
 import { formatInTenantPhrase, formatTraceCount } from './deletions.ts';
 import {
   createTruncatedResponseError,
@@ -42,7 +45,8 @@ const idleTimeoutMs = clientTimeoutMs + limits.archiveSearchMs;
 const examples = `Examples:
   quorate trace delete 4bf92f3577b34da6a3ce929d0e0e4736          delete one trace immediately
   quorate trace delete --where user.id=4711 --ticket DSR-812     preview the matches, then confirm
-  quorate trace delete --where user.id=4711 --all-tenants        search every tenant`;
+  quorate trace delete --where user.id=4711 --all-tenants        search every tenant
+  quorate trace delete --where user.id=4711 --backup /backup     search a backup too`;
 
 export const traceDelete = defineCommand({
   command: 'delete [trace-id]',
@@ -125,26 +129,21 @@ async function deleteById(traceId: string, settings: DeleteSettings): Promise<vo
   requireCompleteDeletion(gaps);
 }
 
-interface TenantMatches {
-  readonly tenant: string | null;
-  readonly preview: DeletionPreview;
-  readonly traceIds: TraceIdList;
-}
-
 async function deleteWhere(condition: string, settings: DeleteSettings): Promise<void> {
   const scope = await resolveScope(settings);
-  const searches: TenantMatches[] = [];
+  const [clusterSearches, startMs] = [[] as TenantMatches[], Date.now()];
   for (const tenant of scope.tenants) {
     const traceIds = new TraceIdList();
     const preview = await findMatches(condition, tenant, settings, traceIds).catch((error: unknown) =>
       reportQueryError(condition, error),
     );
     if (preview === undefined) return;
-    searches.push({ tenant, preview, traceIds });
+    clusterSearches.push({ tenant, preview, traceIds });
   }
+  const { searches, gaps: searchGaps } = await searchBackups(clusterSearches, condition, settings, startMs);
   const searchedTenants = searches.flatMap(({ preview }) => preview.tenants ?? []);
   if (searchedTenants.length > 0) process.stdout.write(`Searched ${formatTenants(searchedTenants)}.\n`);
-  const gaps = [...scope.gaps, ...searches.flatMap(({ preview }) => getReportedGaps(preview))];
+  const gaps = [...scope.gaps, ...(await addBackupNames(settings.url, searchGaps))];
   const matches = searches.filter(({ preview }) => preview.traces > 0 || preview.unfinished !== undefined);
   if (!(await confirmMatches(matches, gaps, settings.confirm))) {
     requireCompleteDeletion(gaps, 'nothing was deleted, and ');
@@ -163,6 +162,40 @@ async function deleteWhere(condition: string, settings: DeleteSettings): Promise
   });
   printGaps(gaps.filter((gap) => !printedMessages.has(formatGap(gap))));
   requireCompleteDeletion(gaps);
+}
+
+const createSearchBody = (condition: string, { from, to }: DeleteSettings): object => ({
+  where: condition,
+  ...(from === null ? {} : { from }),
+  ...(to === null ? {} : { to }),
+});
+
+async function searchBackups(
+  searches: readonly TenantMatches[],
+  condition: string,
+  settings: DeleteSettings,
+  startMs: number,
+) {
+  const { url, backup: locations, 'redact-key-file': keyPath, 'all-tenants': allTenants } = settings;
+  if (locations === null) return { searches, gaps: searches.flatMap(({ preview }) => getReportedGaps(preview)) };
+  // Loaded on demand, because it includes the query engine.
+  const { addBackupMatches } = await import('./backup-matches.ts');
+  const body = createSearchBody(condition, settings);
+  const result = await addBackupMatches(searches, { url, locations, body, startMs, keyPath, allTenants });
+  process.stdout.write(`Searched the cluster and ${locations.join(', ')}.\n`);
+  return result;
+}
+
+/** A gap names a backup only by its ID. An unrestricted administrator can look up its destination. */
+async function addBackupNames(url: string, gaps: readonly DeletionGap[]): Promise<readonly DeletionGap[]> {
+  if (gaps.every(({ backup }) => backup === undefined)) return gaps;
+  const backups = await fetchBackups(url).catch(() => []);
+  return gaps.map((gap) => {
+    const backup = backups.find(({ id, first }) => id === gap.backup?.id && first === gap.backup.first);
+    return backup === undefined
+      ? gap
+      : { ...gap, message: `${gap.message} Its location is ${formatBackupName(backup)}.` };
+  });
 }
 
 /** Prints the matches, and returns whether to delete them. If not, the last line states that nothing was deleted. */
@@ -198,11 +231,11 @@ async function confirmMatches(
 async function findMatches(
   condition: string,
   tenant: string | null,
-  { url, from, to }: DeleteSettings,
+  settings: DeleteSettings,
   traceIds: TraceIdList,
 ): Promise<DeletionPreview> {
   const bar = new ProgressBar();
-  const body = { where: condition, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) };
+  const [{ url }, body] = [settings, createSearchBody(condition, settings)];
   try {
     for await (const line of fetchLines(url, `${deletionsPath}/found`, createRequestOptions(tenant, body))) {
       const chunk = line as DeletionPreviewChunk | DeletionPreview;
@@ -288,6 +321,6 @@ function requireCompleteDeletion(gaps: readonly DeletionGap[], messagePrefix = '
   const reasons = new Set(gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason));
   if (reasons.size > 0)
     throw new CommandError(
-      `${messagePrefix}matching spans may remain readable in the cluster or its archive (${sanitizeForTerminal([...reasons].join(', '))})`,
+      `${messagePrefix}matching spans may remain readable in the cluster or its archive${reasons.has('backup-not-searched') ? ', or in a backup' : ''} (${sanitizeForTerminal([...reasons].join(', '))})`,
     );
 }

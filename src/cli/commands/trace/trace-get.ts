@@ -16,7 +16,7 @@ import { formatQueryString } from '../../client/trace-pages.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { fetchTrace } from '../../client/fetch-trace.ts';
-import { formatGapWarning, isFailureGap } from '../../output/gap-report.ts';
+import { formatGapWarning, isFailureGap, omitCellGaps } from '../../output/gap-report.ts';
 import { printAll } from '../../output/print.ts';
 import { sanitizeForTerminal, shouldUseColor } from '../../output/terminal-text.ts';
 import { renderTrace } from './trace-tree.ts';
@@ -51,8 +51,7 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
   });
   const replicationWarning = formatGapWarning(selectGaps(gaps, 'unreplicated'), 'trace');
   if (replicationWarning !== null) process.stderr.write(`${replicationWarning}\n`);
-  // The HTTP client has already reported unreachable cells.
-  const storageGaps = gaps.filter(({ kind }) => kind !== 'unreplicated' && kind !== 'cell-unreachable');
+  const storageGaps = omitCellGaps(gaps).filter(({ kind }) => kind !== 'unreplicated');
   const incompleteWarning = formatGapWarning(storageGaps, 'trace');
   if (gaps.some(isFailureGap)) process.exitCode = 1;
   if (format !== 'tree') {

@@ -39,7 +39,7 @@ export async function showGroups(
   // The server returns the groups with the most calls, so any other order needs as many as it allows.
   const requestedLimit = String(sort === 'calls' ? Math.min(maxGroups, Math.max(defaultGroupLimit, limit)) : maxGroups);
   const path = `/api/v1/groups${formatQueryString({ ...parameters, by: groupKey, limit: requestedLimit })}`;
-  const response = (await fetchStatistics(url, path)) as GroupsResponse;
+  const { body: response, isPartial } = await fetchStatistics<GroupsResponse>(url, path);
   const { groups, others: overflowGroup, without: unsetGroup } = response;
   const shownGroups = groups.toSorted(groupOrders[sort]).slice(0, limit);
   if (sort !== 'calls' && overflowGroup !== null)
@@ -64,7 +64,11 @@ export async function showGroups(
   const fromMs = Math.max(response.fromMs, response.summarisedFrom ?? 0);
   const sinceText = `since ${formatShortTime(fromMs)}`;
   if (rows.length === 0) {
-    await printAll([`No span matches ${sinceText}. Try a wider time range, for example last:1d.\n`]);
+    await printAll([
+      isPartial
+        ? 'No span matches among those that were read.\n'
+        : `No span matches ${sinceText}. Try a wider time range, for example last:1d.\n`,
+    ]);
     return;
   }
   const header = [

@@ -1,6 +1,6 @@
 /** `quorate trace prove`: prints a proof with which an auditor can verify an archived trace offline. */
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
-import { describeFaults, type FileFault } from '../../../common/archive-faults.ts';
+import { describeFaults } from '../../../common/archive-faults.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
@@ -9,20 +9,9 @@ import { printAll } from '../../output/print.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatRowCounts } from '../archive/row-counts.ts';
 import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
+import type { ApiResponse, WithOptional } from '../../../api/v1/client-types.ts';
 
-interface ProofResponse {
-  readonly proof: string | null;
-  /** The number of spans of the trace that the proof does not cover. */
-  readonly unproven: number;
-  /** Like `unproven`, for OTLP log records. */
-  readonly unprovenRecords?: number;
-  /** When the uncovered spans can be proven, or null if they never can. */
-  readonly provableFromMs: number | null;
-  /** Archive files that could not be read, and may contain more spans. */
-  readonly skippedFiles?: readonly FileFault[];
-  /** Reported only by a gateway with `--cells`. */
-  readonly cells?: readonly { readonly cell: string; readonly unproven: number; readonly unprovenRecords?: number }[];
-}
+type ProofResponse = WithOptional<ApiResponse<'proveTrace'>, 'unprovenRecords' | 'skippedFiles'>;
 
 export const traceProve = defineCommand({
   command: 'prove <trace-id>',

@@ -5,7 +5,7 @@ import { hasGap, listFaults } from '../../../common/gaps.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
 import { searchSettings } from '../../../config/trace-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
-import { formatGapWarning, isFailureGap } from '../../output/gap-report.ts';
+import { formatGapWarning, isFailureGap, omitCellGaps } from '../../output/gap-report.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
@@ -64,10 +64,7 @@ export const traceSearch = defineCommand({
     if (settings.sort !== 'calls') throw new ConfigError('--sort requires --by, for example --by service');
     const pager = new TracePager(settings.url, parameters);
     const bar = new ProgressBar();
-    process.once('SIGINT', () => {
-      bar.clear();
-      process.kill(process.pid, 'SIGINT');
-    });
+    bar.clearOnInterrupt();
     try {
       if (archive) await printArchiveScanEstimate(settings.url, parameters);
       await (settings.json ? printJson(pager, settings, bar) : browseResults(pager, { settings, parameters, bar }));
@@ -75,7 +72,7 @@ export const traceSearch = defineCommand({
       bar.clear();
       reportQueryError(query, error);
     }
-    const failure = formatGapWarning(pager.gaps.filter(isFailureGap), 'time range');
+    const failure = formatGapWarning(omitCellGaps(pager.gaps).filter(isFailureGap), 'time range');
     if (failure !== null) throw new CommandError(`the result is incomplete. ${failure}`);
   },
 });
@@ -112,7 +109,12 @@ async function printJson(pager: TracePager, { limit }: SearchSettings, bar: Prog
   };
   if (!(await printAll(generateLines()))) return;
   // Written to stderr, because programs parse stdout.
-  if (pager.hasMore || pager.patternBytes !== null || pager.hasSkippedArchive || hasGap(pager.gaps, 'lost'))
+  if (
+    pager.hasMore ||
+    pager.patternBytes !== null ||
+    pager.hasSkippedArchive ||
+    hasGap(pager.gaps, 'lost', 'unreplicated')
+  )
     process.stderr.write(`${describeCoverage(pager)}${pager.hasMore ? moreHint : ''}\n`);
 }
 

@@ -7,20 +7,14 @@ import { printAll } from '../../output/print.ts';
 import { reportQueryError, defaultTableWidth } from './query-error.ts';
 import { SearchTable } from './search-table.ts';
 import { formatJsonLine, shouldUseColor } from '../../output/terminal-text.ts';
-import type { TraceOverview } from '../../../common/api-types.ts';
+import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
 const examples = `Examples:
   quorate trace tail                             every trace
   quorate trace tail service:payment error       traces with a failed span in this service`;
 
 /** A message of `GET /api/v1/tail`. */
-interface TailMessage {
-  readonly traces: readonly TraceOverview[];
-  /** The number of matching traces that the message omits. */
-  readonly skipped: number;
-  /** Set if the node fell behind, and skipped an unknown number of traces. */
-  readonly truncated?: true;
-}
+type TailMessage = ApiResponse<'tailTraces', 'events'>;
 
 export const traceTail = defineCommand({
   command: 'tail [query..]',

@@ -110,9 +110,9 @@ test('a condition matches the earlier entry of a repeated map key, for every typ
   const path = join(directory, 'file.parquet');
   await writeParquetFile(path, toSpanBatches([buildBlock(request)]));
 
-  const cases = ['span', 'nested', 'event', 'link', 'resource'].flatMap((key) =>
-    [...Object.keys(valuesByText), 'nobody', '99999'].map((text) => ({ key, text })),
-  );
+  const cases = ['span', 'nested', 'event', 'link', 'resource']
+    .flatMap((key) => [key, `${key}.to`])
+    .flatMap((key) => [...Object.keys(valuesByText), 'nobody', '99999'].map((text) => ({ key, text })));
   const predicates = cases.map(({ key, text }) =>
     buildSpanSql({ kind: 'attribute', key, test: { kind: 'equals', text, isString: false } }, allTime),
   );

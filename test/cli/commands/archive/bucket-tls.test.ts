@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream';
 import { createServer } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../../../api/test-node.ts';
-import { createBucketEnvironment, MockBucket } from '../../../archive/process/object-store/mock-bucket.ts';
+import { createBucketEnvironment, MockBucket } from '../../../object-store/mock-bucket.ts';
 import { TestAuthority } from '../../../support/certificates.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { runCli } from '../../run-quorate.ts';

@@ -1,11 +1,11 @@
 /** `quorate backup` purges deleted traces from a backup, even if that backup is corrupt or cannot be extended. */
 import { once } from 'node:events';
 import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { createServer, get } from 'node:http';
+import { createServer, type IncomingMessage, request as sendRequest, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { parseBackupFileName } from '../../../../src/cli/offline/backup-file.ts';
+import { parseBackupFileName } from '../../../../src/recovery/backup-file.ts';
 import { decodeDeletions, encodeDeletions } from '../../../../src/store/log/deletion-list.ts';
 import { TestNode } from '../../../api/test-node.ts';
 import { deepTest } from '../../../support/depth.ts';
@@ -40,6 +40,20 @@ function copyOldBackup(name: string): string {
   return join(directory, name);
 }
 
+/** Passes a request on to the node. `inspect` may change the headers of the response. */
+function forward(
+  request: IncomingMessage,
+  response: ServerResponse,
+  { path = request.url, inspect }: { path?: string; inspect?: (upstream: IncomingMessage) => void } = {},
+): void {
+  const { method, headers } = request;
+  const upstreamRequest = sendRequest(node.url + (path ?? ''), { method, headers }, (upstream) => {
+    inspect?.(upstream);
+    upstream.pipe(response.writeHead(upstream.statusCode ?? 500, upstream.headers));
+  });
+  request.pipe(upstreamRequest);
+}
+
 function corruptFile(path: string): void {
   const bytes = readFileSync(path);
   bytes[bytes.length - 1] = (bytes.at(-1) ?? 0) ^ 1;
@@ -60,23 +74,23 @@ beforeAll(async () => {
 });
 afterAll(async () => node.stop());
 
-test('a corrupt file does not prevent purging the others', async () => {
+test('a corrupt file with a deleted trace is copied again without it', async () => {
   const backup = copyOldBackup('damaged');
-  const [first = ''] = readdirSync(backup).toSorted();
-  corruptFile(join(backup, first));
-  const { code, stderr } = await backUp(backup);
-  expect(await findStoredKeywords(backup, [deletedKeyword])).toEqual([]);
-  expect([code, stderr]).toEqual([1, expect.stringContaining(`${first} is corrupt`)]);
-  expect(stderr).toContain('corrupt files may still contain them');
+  const [, second = ''] = readdirSync(backup).toSorted();
+  corruptFile(join(backup, second));
+  expect(await backUp(backup)).toMatchObject({ code: 0, stderr: expect.stringContaining(`${second} is corrupt`) });
+  expect(await findStoredKeywords(backup, [deletedKeyword, keptKeyword])).toEqual([keptKeyword]);
+  expect((await runCli(['backup', 'verify', backup])).code).toBe(0);
 });
 
 deepTest('detects a corrupt deletion list before a restore needs it', async () => {
   const backup = copyOldBackup('list');
   expect((await backUp(backup)).code).toBe(0);
   corruptFile(join(backup, 'deletions'));
-  const advice = expect.stringMatching(/deletions is corrupt.*delete the file/);
+  const advice = expect.stringMatching(/deletions is corrupt.*to recreate it/);
   expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 1, stdout: advice });
-  expect(await backUp(backup)).toMatchObject({ code: 1, stderr: advice });
+  expect((await backUp(backup)).code).toBe(0);
+  expect((await runCli(['backup', 'verify', backup])).code).toBe(0);
 });
 
 deepTest('names the flag if the deletion list cannot be written', async () => {
@@ -106,25 +120,36 @@ test("a restore warns about another cluster's deletion list, and does not report
   expect(stdout).not.toContain('up to 2099');
 });
 
-test('purges the trace even if the backup cannot be extended because the deletion has expired from the log', async () => {
+test('purges the trace even if the deletion has expired from the log', async () => {
   await sendTrace(node, '3'.repeat(32), 'later');
   const { appliedIndex } = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as { appliedIndex: number };
   await node.stopAndKeepData();
   await trimLog(data, appliedIndex);
   node = await TestNode.start({}, data);
   const backup = copyOldBackup('behind');
+  const until = String(parseBackupFileName(readdirSync(backup).toSorted()[1] ?? '')?.last);
   const { code, stderr } = await backUp(backup);
-  expect([code, stderr]).toEqual([1, expect.stringContaining('that follow have expired')]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('expired before they were copied')]);
   expect(await findStoredKeywords(backup, [deletedKeyword, keptKeyword])).toEqual([keptKeyword]);
 
   const restored = join(directory, 'restored');
-  expect((await runCli(['restore', '--from', backup, '--data', restored])).code).toBe(0);
+  expect((await runCli(['restore', '--from', backup, '--data', restored, '--until', until])).code).toBe(0);
   const restoredNode = await TestNode.start({}, restored);
   onTestFinished(async () => restoredNode.stop());
   await sendTrace(restoredNode, deletedId, deletedKeyword);
   const getLookupStatus = async (id: string): Promise<number> =>
     (await fetch(`${restoredNode.url}/api/v1/traces/${id}`)).status;
   expect([await getLookupStatus(deletedId), await getLookupStatus(keptId)]).toEqual([404, 200]);
+});
+
+test('a corrupt file that cannot be copied again keeps the deletion incomplete', async () => {
+  const backup = copyOldBackup('beyond repair');
+  const [, second = ''] = readdirSync(backup).toSorted();
+  corruptFile(join(backup, second));
+  const { code, stderr } = await backUp(backup);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('may still contain deleted traces')]);
+  expect((await runCli(['backup', '--url', node.url, '--to', backup, '--accept-loss'])).code).toBe(0);
+  expect(readdirSync(backup)).not.toContain(second);
 });
 
 test('a cluster whose log has diverged from the backup after a restore still purges its deleted traces from it', async () => {
@@ -146,11 +171,9 @@ test('a cluster whose log has diverged from the backup after a restore still pur
 
 test('backs up a node whose release does not support deletions', async () => {
   const proxy = createServer((request, response) => {
-    // An older node treats this route like any other unknown route.
-    const path = request.url?.startsWith('/api/v1/deletions/traces') === true ? '/api/v1/unknown' : request.url;
-    get(node.url + (path ?? ''), { headers: request.headers }, (upstream) =>
-      upstream.pipe(response.writeHead(upstream.statusCode ?? 500, upstream.headers)),
-    );
+    // An older node treats these routes like any other unknown route.
+    const isNew = /^\/api\/v1\/(?:deletions\/traces|backups|log\/markers)/.test(request.url ?? '');
+    forward(request, response, isNew ? { path: '/api/v1/unknown' } : {});
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void proxy.close());
@@ -161,16 +184,14 @@ test('backs up a node whose release does not support deletions', async () => {
 test.each(['backup', 'archive write'])('%s fails if the node had no leader before the copy', async (command) => {
   // The node regains its leader only once its log has been requested, so the copy may be stale.
   let hasLeader = false;
-  const proxy = createServer(({ url: path = '', headers }, response) => {
+  const proxy = createServer((request, response) => {
+    const { url: path = '' } = request;
     hasLeader ||= path.startsWith('/api/v1/log');
     if (!hasLeader && path.includes('linearizable'))
       response
         .writeHead(503, { 'content-type': 'application/json' })
         .end(JSON.stringify({ error: { code: 'unavailable', message: 'no leader' } }));
-    else
-      get(node.url + path, { headers }, (upstream) =>
-        upstream.pipe(response.writeHead(upstream.statusCode ?? 500, upstream.headers)),
-      );
+    else forward(request, response);
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void proxy.close());
@@ -186,13 +207,13 @@ test.each(['backup', 'archive write'])('%s fails if the node had no leader befor
 test('a backup fails if the node returns none of its new entries, because they expired during the request', async () => {
   // The proxy raises the reported commit index, so the node appears to have entries that it does not return.
   let expiredEntryCount = 0;
-  const proxy = createServer(({ url: path = '', headers }, response) => {
-    get(node.url + path, { headers }, (upstream) => {
-      if (path.startsWith('/api/v1/log'))
-        upstream.headers['quorate-commit-index'] =
-          `${Number(upstream.headers['quorate-commit-index']) + expiredEntryCount}`;
-      upstream.pipe(response.writeHead(upstream.statusCode ?? 500, upstream.headers));
-    });
+  const proxy = createServer((request, response) => {
+    const { url: path = '' } = request;
+    const inspect = ({ headers }: IncomingMessage): void => {
+      if (path.startsWith('/api/v1/log?'))
+        headers['quorate-commit-index'] = `${Number(headers['quorate-commit-index']) + expiredEntryCount}`;
+    };
+    forward(request, response, { inspect });
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void proxy.close());

@@ -46,7 +46,14 @@ async function waitForReplication({ url }: TestNode): Promise<void> {
 }
 
 /** Returns the last log index in the backup. Its files are named `FIRST-LAST.HASH.log`, with 12-digit indexes. */
-const getLastBackupIndex = (): number => Number(readdirSync(backup).toSorted().at(-1)?.slice(13, 25));
+const getLastBackupIndex = (): number =>
+  Number(
+    readdirSync(backup)
+      .filter((name) => name.endsWith('.log'))
+      .toSorted()
+      .at(-1)
+      ?.slice(13, 25),
+  );
 
 async function startRestored(name: string, ...until: readonly string[]): Promise<TestNode> {
   const data = join(directory, name);

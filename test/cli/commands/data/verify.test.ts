@@ -15,8 +15,8 @@ import { bucketKey, verifyRecord, addRecordChecksum } from '../../../../src/stor
 import { entryKey } from '../../../../src/store/log/log-keys.ts';
 import { decodePostings, encodePostings } from '../../../../src/store/index/postings.ts';
 import type { KeyValueStore } from '../../../../src/platform/key-value.ts';
-import { reindexDirectory } from '../../../../src/cli/offline/reindex-directory.ts';
-import { verifyDirectory } from '../../../../src/cli/offline/verify-directory.ts';
+import { reindexDirectory } from '../../../../src/recovery/reindex-directory.ts';
+import { verifyDirectory } from '../../../../src/recovery/verify-directory.ts';
 import { TestNode } from '../../../api/test-node.ts';
 import { applyDamage, type FileDamage } from '../../../platform/damage/file-damage.ts';
 import { createSmallExport } from '../../../support/otlp-workload.ts';

@@ -194,7 +194,7 @@ describe('quorate deletions', () => {
 n1, n2   purged at 2026-11-25 13:53
 n3       down: the data is still on disk
 archive  9 files, purged at 2026-11-25 13:54
-Not covered: backups (run \`quorate backup\` again for each), earlier --audit log entries, and copies held by NATS, webhook receivers or users.
+Not covered: backups that are not listed (run \`quorate backup\` again for each), earlier --audit log entries, and copies held by NATS, webhook receivers or users.
 `);
   });
 });

@@ -25,6 +25,7 @@ const createTrace = (number: number, overrides: object = {}): object => ({
 });
 /** The last line of a search response that covered the whole time range. */
 const finalTrailer = { searchedTo: null, next: null, truncated: false };
+const progressLine = { isPart: true, progress: { fraction: 0.4, remainingMs: 9_000 } };
 
 type Responder = (response: ServerResponse) => void;
 /** Responds with NDJSON, with a separate write for each line. */
@@ -117,7 +118,11 @@ describe('quorate trace search', () => {
     ]);
     const { stdout } = await search(url, '--limit', '3', '--from', '2026-11-25 13:00', 'error');
     const basePath = '/api/v1/traces?q=error&from=2026-11-25T13:00:00.000Z';
-    expect(requests).toEqual([`${basePath}&limit=3`, `${basePath}&limit=2&after=a`, `${basePath}&limit=2&after=b`]);
+    expect(requests).toEqual([
+      `${basePath}&limit=3`,
+      `${basePath}&limit=2&after=a&timeout=max`,
+      `${basePath}&limit=2&after=b&timeout=max`,
+    ]);
     expect(stdout).toMatch(
       /\n\n3 traces\. Searched back to 2026-11-25 13:52\. Use --all or a higher --limit to see more\.\n$/,
     );
@@ -144,6 +149,37 @@ describe('quorate trace search', () => {
       stdout: `${JSON.stringify(createTrace(1))}\n${JSON.stringify(createTrace(2, { root: null }))}\n`,
       stderr: '',
     });
+  });
+
+  it('--all repeats a page whose connection is lost, and prints each trace once', async () => {
+    const { url, requests } = await startMockNode([
+      respondWithLines(progressLine, { ...finalTrailer, traces: [createTrace(1)], next: 'a', gaps: ['more-pages'] }),
+      respondWithLines(createTrace(2)),
+      respondWithLines(progressLine, { ...finalTrailer, traces: [createTrace(2)] }),
+    ]);
+    expect(await search(url, '--json', '--all')).toEqual({
+      code: 0,
+      stdout: `${JSON.stringify(createTrace(1))}\n${JSON.stringify(createTrace(2))}\n`,
+      stderr: expect.stringMatching(/^Lost connection.*\n$/) as string,
+    });
+    expect(requests.slice(1)).toEqual(Array(2).fill('/api/v1/traces?limit=1000&after=a&timeout=max'));
+  });
+
+  it.runIf(process.platform === 'linux')('on a terminal, shows progress until Ctrl-C cancels the query', async () => {
+    const closed = Promise.withResolvers<void>();
+    const { url } = await startMockNode([
+      (response) => response.once('close', closed.resolve).write(`${JSON.stringify(progressLine)}\n`),
+    ]);
+    const env = { ...createCleanEnvironment(), QUORATE_URL: url };
+    const terminal = spawn('script', ['-qec', `exec '${quorateExecutable}' trace search --all`, '/dev/null'], { env });
+    let output = '';
+    terminal.stdout.setEncoding('utf8').on('data', (text: string) => {
+      output += text;
+      if (output.endsWith('40%  about 9 s left')) terminal.stdin.write('\u0003');
+    });
+    expect(await new Promise((resolve) => terminal.once('close', resolve))).toBe(130);
+    await closed.promise;
+    expect(output.endsWith('\r\u001B[K')).toBe(true);
   });
 
   deepTest('--json reports an incomplete search on stderr', async () => {
@@ -255,7 +291,7 @@ There is no term "eror". Did you mean error?
     const { url, requests } = await startMockNode([], { '/api/v1/groups': respond });
     const { code, stdout, stderr } = await search(url, 'service:loans', '--by', 'tenant.id', '--sort', 'median');
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
-    expect(requests).toEqual(['/api/v1/groups?q=service:loans&by=tenant.id&limit=1000']);
+    expect(requests).toEqual(['/api/v1/groups?q=service:loans&by=tenant.id&limit=1000&timeout=max']);
     expect(`\n${stdout}`).toBe(`
 TENANT.ID  CALLS  ERRORS      P50      P95  LONGEST  CALLS OVER TIME
 kes trel      80       -   243 ms   486 ms   729 ms   █
@@ -359,7 +395,7 @@ describe('quorate services', () => {
     const { url, requests } = await startMockNode([], { '/api/v1/services': respond });
     const { code, stdout } = await runCli(['services', '--url', url]);
     expect(code).toBe(0);
-    expect(requests[0]).toMatch(/^\/api\/v1\/services\?from=[\dT:.-]+Z&to=[\dT:.-]+Z$/);
+    expect(requests[0]).toMatch(/^\/api\/v1\/services\?from=[\dT:.-]+Z&to=[\dT:.-]+Z&timeout=max$/);
     expect(`\n${stdout}`).toBe(`
 SERVICE   CALLS/S  ERRORS      P50      P95      P99  CALLS OVER TIME
 checkout     11.0    1.0%  1.38 ms  2.23 ms  2.23 ms  ▁█

@@ -1,0 +1,42 @@
+/** Resolves `--from`, `--to` and `--range` in the user's time zone. The node needs no calendar for that. */
+import { resolveNamedRange } from '../../../common/calendar.ts';
+import { formatWallTime, getLocalTimeZone, isTimeZone } from '../../../common/time-zone.ts';
+import { nsPerMs } from '../../../common/units.ts';
+import type { ResolvedSettings } from '../../../config/command-flags.ts';
+import { parseTime } from '../../../config/flag-values.ts';
+import { ConfigError } from '../../../config/settings.ts';
+import type { reportRangeSettings } from '../../../config/trace-command-flags.ts';
+
+export interface ReportRange {
+  readonly timeZone: string;
+  /** In a form that the HTTP API accepts. Null if the user has set no such bound. */
+  readonly from: string | null;
+  readonly to: string | null;
+}
+
+/** Throws ConfigError. */
+export function resolveReportRange(settings: ResolvedSettings<typeof reportRangeSettings>): ReportRange {
+  const { range, from, to } = settings;
+  // `Intl` reports some zones under a former name, such as Asia/Calcutta.
+  const variable = process.env['TZ'] ?? '';
+  const timeZone =
+    settings['time-zone'] ?? (variable.includes('/') && isTimeZone(variable) ? variable : getLocalTimeZone());
+  // The flags have been validated.
+  const resolve = (text: string | null): string | null => text && (parseTime(text, timeZone) as string);
+  if (range === null) return { timeZone, from: resolve(from), to: resolve(to) };
+  if (from !== null || to !== null)
+    throw new ConfigError('--range cannot be combined with --from or --to: use one or the other');
+  const { fromMs, toMs } = resolveNamedRange(range, timeZone, Date.now());
+  return { timeZone, from: new Date(fromMs).toISOString(), to: new Date(toMs).toISOString() };
+}
+
+/** Converts a bound of a `ReportRange` to milliseconds since the Unix epoch. */
+export const toBoundMs = (bound: string): number =>
+  /^\d+$/.test(bound) ? Number(BigInt(bound) / nsPerMs) : Date.parse(bound);
+
+/** For example, `from 2026-11-01 00:00:00 to 2026-12-01 00:00:00 (Europe/Berlin)`. */
+export function describeReportRange({ timeZone, from, to }: ReportRange): string {
+  const format = (word: string, bound: string | null): string =>
+    bound === null ? '' : `${word} ${formatWallTime(timeZone, toBoundMs(bound))} `;
+  return `${format('from', from)}${format(from === null ? 'up to' : 'to', to)}(${timeZone})`;
+}

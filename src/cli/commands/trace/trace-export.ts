@@ -1,0 +1,45 @@
+/** `quorate trace export`: writes all matching spans as CSV or OTLP JSON lines. */
+import type { ResolvedSettings } from '../../../config/command-flags.ts';
+import { ConfigError } from '../../../config/settings.ts';
+import { traceExportSettings } from '../../../config/trace-command-flags.ts';
+import { formatQueryString } from '../../client/trace-pages.ts';
+import { defineCommand, getArgumentValues } from '../../command.ts';
+import { saveExport } from './export-file.ts';
+import { reportQueryError } from './query-error.ts';
+import { describeReportRange, resolveReportRange } from './report-range.ts';
+
+export const traceExport = defineCommand({
+  command: 'export [query..]',
+  describe: 'Export all matching spans as CSV or OTLP JSON lines',
+  args: { query: 'Search query; omit it to export all spans' },
+  settings: traceExportSettings,
+  examples: {
+    '$0 trace export payment.merchant=m0 --range last-month --columns start,order.id,payment.cents --output m0.csv':
+      "A spreadsheet of one merchant's payments",
+    '$0 trace export service:billing --range yesterday --format otlp --output billing.jsonl':
+      'The spans themselves, for `quorate import`',
+  },
+  run: (settings, argv) => {
+    const query = getArgumentValues(argv, 'query').join(' ');
+    return exportSpans(query, settings).catch((error: unknown) => reportQueryError(query, error));
+  },
+});
+
+async function exportSpans(q: string, settings: ResolvedSettings<typeof traceExportSettings>): Promise<void> {
+  const { url, columns, output, bom, consistency } = settings;
+  const format = settings.format ?? (/\.(?:nd)?jsonl?$/i.test(output ?? '') ? 'otlp' : 'csv');
+  if (format !== 'csv' && (columns !== null || bom))
+    throw new ConfigError(`${bom ? '--bom' : '--columns'} applies only to CSV: omit it, or use --format csv`);
+  const range = resolveReportRange(settings);
+  const query = new URLSearchParams(formatQueryString({ q, format, ...range, consistency }));
+  for (const column of columns ?? []) query.append('column', column);
+  const path = `/api/v1/export/spans?${query.toString()}`;
+  await saveExport({
+    url,
+    path,
+    output,
+    bom,
+    rangeText: describeReportRange(range),
+    rowName: format === 'csv' ? 'row' : 'span',
+  });
+}

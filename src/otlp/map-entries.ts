@@ -1,0 +1,51 @@
+/**
+ * Resolves a dotted name such as `payment.account` to the entry `account` of the map attribute `payment`. At each level,
+ * a key with the exact name takes precedence over the maps. Arrays add nothing to a path.
+ */
+import { decodeLatin1, readFields, readFieldValues } from './encoded-fields.ts';
+import { arrayTag, elementTag, keyTag, valueTag } from './span-tags.ts';
+
+/** `kvlist_value` of AnyValue. */
+export const mapTag = 0x32;
+/** Each of these names costs a column or a test. */
+const maxMapNames = 16;
+
+/** Returns the names of the attributes that could hold `name` as an entry: `a` and `a.b` for `a.b.c`. */
+export const listMapNames = (name: string): string[] =>
+  Array.from(name.matchAll(/(?<=.)\./gs).take(maxMapNames), ({ index }) => name.slice(0, index));
+
+/** Returns the entries of each map in an AnyValue message. */
+const listMaps = (anyValue: Uint8Array): Uint8Array[][] =>
+  readFields(anyValue).flatMap(({ tag, value }) => {
+    if (tag === arrayTag) return readFieldValues(value, elementTag).flatMap(listMaps);
+    return tag === mapTag ? [readFieldValues(value, elementTag)] : [];
+  });
+
+/** Counts the maps that are the values of KeyValue messages, or elements of those values. */
+export const countMaps = (keyValues: readonly Uint8Array[]): number =>
+  keyValues.flatMap((entry) => readFieldValues(entry, valueTag)).flatMap(listMaps).length;
+
+/** Returns the KeyValue messages that a name selects, among `keyValues` or inside their maps. */
+export const findNamedEntries = (
+  keyValues: readonly Uint8Array[],
+  name: Uint8Array,
+  repeats: 'all' | 'last',
+): Uint8Array[] => findEntries(keyValues, decodeLatin1(name), repeats);
+
+function findEntries(keyValues: readonly Uint8Array[], name: string, repeats: 'all' | 'last'): Uint8Array[] {
+  const all = keyValues.map((entry) => {
+    const key = decodeLatin1(readFieldValues(entry, keyTag).at(-1) ?? entry.subarray(0, 0));
+    return [key, entry] as const;
+  });
+  const entries = repeats === 'all' ? all : [...new Map(all)];
+  const exact = entries.filter(([key]) => key === name);
+  if (exact.length > 0) return exact.map(([, entry]) => entry);
+  const mapNames = listMapNames(name);
+  return entries
+    .filter(([key]) => mapNames.includes(key))
+    .flatMap(([key, entry]) =>
+      readFieldValues(entry, valueTag)
+        .flatMap(listMaps)
+        .flatMap((map) => findEntries(map, name.slice(key.length + 1), repeats)),
+    );
+}

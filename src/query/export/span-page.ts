@@ -1,0 +1,147 @@
+/**
+ * Reads one page of an export: the first matching spans after a cursor, by start time, trace ID and span ID. It selects
+ * them as an aggregation does, so both cover the same spans. A page needs no state besides its cursor.
+ */
+import { type Gap, mergeGaps } from '../../common/gaps.ts';
+import { limits } from '../../common/limits.ts';
+import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
+import type { SpanFields } from '../../otlp/span-fields.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { compareStrings } from '../aggregate/merge.ts';
+import { type MatchingSpanRequest, scanMatchingSpans } from '../join/scan-matching-spans.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
+import { scanSpans } from '../scan/span-scan.ts';
+import type { SpanVisitor } from '../scan/span-slice.ts';
+import type { SearchOptions } from '../search/search.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import { describeOmittedRecords } from './omitted-records.ts';
+
+export interface EncodedSpan {
+  /** Whole lines of text, or a protobuf field, in a buffer that no scan reuses. */
+  readonly content: Buffer;
+  readonly rows: number;
+  /** What a reader of these rows could misinterpret. */
+  readonly warnings?: readonly string[];
+}
+
+/** The form that spans have in an export, and what a scan must select for it. */
+export interface SpanEncoding extends Pick<MatchingSpanRequest, 'traces' | 'visitedRecords' | 'roots'> {
+  /** If set, a page has a warning if its traces have log records. */
+  readonly omitsRecords?: boolean;
+  /** `bytes` and `fields` are valid only during the call. */
+  readonly encode: (scope: BlockScope, bytes: Buffer, fields: SpanFields) => EncodedSpan;
+}
+
+export interface ExportedSpan extends EncodedSpan {
+  /** Sorts in the order of the export, and serves as a cursor. */
+  readonly key: string;
+}
+
+export interface SpanPageRequest {
+  readonly time: TimeRangeNs;
+  /** The key of the last span of the previous page. */
+  readonly after: string | null;
+  readonly encoding: SpanEncoding;
+}
+
+export interface SpanPage {
+  readonly spans: readonly ExportedSpan[];
+  /** Whether the time range has further spans. */
+  readonly hasMore: boolean;
+  /** The number of spans that have the IDs and the start time of the one before them. */
+  readonly copyCount: number;
+  readonly gaps: readonly Gap[];
+  readonly warnings: readonly string[];
+}
+
+const timeBytes = 8;
+/** The memory for one span, in addition to its content. */
+const spanOverheadBytes = 200;
+const measureBytes = ({ content }: ExportedSpan): number => content.length + spanOverheadBytes;
+
+export const getKeyStartNs = (key: string): bigint => Buffer.from(key, 'latin1').readBigUInt64BE();
+
+const listTraceIds = (spans: readonly ExportedSpan[]): Buffer =>
+  Buffer.from(spans.map(({ key }) => key.slice(timeBytes, timeBytes + traceIdBytes)).join(''), 'latin1');
+
+/** Works on nodes and gateways. Rejects as `scanMatchingSpans` does. */
+export async function readSpanPage(view: SearchOptions, request: SpanPageRequest): Promise<SpanPage> {
+  const { time, encoding } = request;
+  const { traces, visitedRecords, roots } = encoding;
+  const collector = new PageCollector(request);
+  const [condition, sink] = [getPrimarySpanCondition(traces), { addSpan: collector.add }];
+  // A gateway joins even a simple query, because only a join fetches the spans of cells.
+  const end =
+    view.remote === undefined && roots === undefined && hasOnlySpanConditions(traces)
+      ? { ...(await scanSpans({ condition, time, visitedRecords, isDistinct: true }, view, sink)), gaps: [] }
+      : await scanMatchingSpans({ traces, time, visitedRecords, roots }, view, sink);
+  const timeouts: Gap[] = end.searchedToNs === null ? [] : [{ kind: 'not-searched', reason: 'time' }];
+  const page = collector.finish(end.maxCopies > 0);
+  const omissions =
+    encoding.omitsRecords === true ? await describeOmittedRecords(view, listTraceIds(page.spans), time) : [];
+  return {
+    ...page,
+    warnings: [...page.warnings, ...omissions],
+    gaps: mergeGaps(view.findRangeGaps?.(time) ?? [], end.gaps, timeouts),
+  };
+}
+
+/** Keeps the spans with the lowest keys that fit in a page. Spans with equal keys stay together. */
+class PageCollector {
+  readonly #request: SpanPageRequest;
+  readonly #keyBuffer = Buffer.alloc(timeBytes + traceIdBytes + spanIdBytes);
+  #spans: ExportedSpan[] = [];
+  #bytes = 0;
+  /** Spans from this key on belong to later pages. */
+  #endKey: string | null = null;
+
+  constructor(request: SpanPageRequest) {
+    this.#request = request;
+  }
+
+  readonly add: SpanVisitor = (scope, bytes, fields) => {
+    const [{ time, after, encoding }, { startNs, traceIdOffset, spanIdOffset }] = [this.#request, fields];
+    if (startNs < time.fromNs || startNs > time.toNs) return;
+    this.#keyBuffer.writeBigUInt64BE(startNs);
+    bytes.copy(this.#keyBuffer, timeBytes, traceIdOffset, traceIdOffset + traceIdBytes);
+    bytes.copy(this.#keyBuffer, timeBytes + traceIdBytes, spanIdOffset, spanIdOffset + spanIdBytes);
+    const key = this.#keyBuffer.toString('latin1');
+    if ((after !== null && key <= after) || (this.#endKey !== null && key >= this.#endKey)) return;
+    const span = { key, ...encoding.encode(scope, bytes, fields) };
+    if (span.rows === 0) return;
+    this.#spans.push(span);
+    this.#bytes += measureBytes(span);
+    if (this.#bytes > 2 * limits.exportPageBytes) this.#truncate();
+  };
+
+  #truncate(): void {
+    this.#sort();
+    let bytes = 0;
+    for (const [position, span] of this.#spans.entries()) {
+      if (bytes >= limits.exportPageBytes && span.key !== this.#spans[position - 1]?.key) {
+        this.#endKey = span.key;
+        this.#spans.length = position;
+        break;
+      }
+      bytes += measureBytes(span);
+    }
+    // If copies of one span exceed a page, this keeps each further span from causing another sort.
+    this.#bytes = Math.min(bytes, 1.5 * limits.exportPageBytes);
+  }
+
+  #sort(): void {
+    this.#spans.sort((a, b) => compareStrings(a.key, b.key) || a.content.compare(b.content));
+  }
+
+  /** `mayHaveCopies` is set if the scan could not hide all resent spans. They are adjacent here. */
+  finish(mayHaveCopies: boolean): Omit<SpanPage, 'gaps'> {
+    this.#sort();
+    const spans = this.#spans.filter(({ key, content }, position, all) => {
+      const previous = all[position - 1];
+      return !mayHaveCopies || previous?.key !== key || !previous.content.equals(content);
+    });
+    const copyCount = spans.filter(({ key }, position) => key === spans[position - 1]?.key).length;
+    const warnings = [...new Set(spans.flatMap((span) => span.warnings ?? []))];
+    return { spans, hasMore: this.#endKey !== null, copyCount, warnings };
+  }
+}

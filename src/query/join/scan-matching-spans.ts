@@ -1,0 +1,110 @@
+/** Visits the spans that an aggregation measures if its query or its keys depend on other spans of their traces. */
+import { type Gap, mergeGaps } from '../../common/gaps.ts';
+import { nsPerMinute } from '../../common/units.ts';
+import { mergeProgress } from '../aggregate/merge.ts';
+import { TraceSpanFeeder } from '../aggregate/trace-span-feeder.ts';
+import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
+import type { ReadView } from '../read-view.ts';
+import { type ScanEnd, scanSpans, type SpanSelection, type SpanSink } from '../scan/span-scan.ts';
+import { allTime, intersectTimeRanges } from '../time-range.ts';
+import { visitRemoteSpans } from './remote-spans.ts';
+import type { RootValues } from './root-values.ts';
+import { type JoinEnd, type JoinRequest, type JoinVisitor, joinTraces } from './trace-join.ts';
+import type { TraceTable } from './trace-table.ts';
+
+export interface MatchingSpanRequest extends JoinRequest, Pick<SpanSelection, 'visitedRecords'> {
+  /** If present, it has the root of a trace whenever the sink receives one of its spans. */
+  readonly roots?: RootValues | undefined;
+  /** Also receives the matching traces that had to be read whole. */
+  readonly onTrace?: JoinVisitor['visitTrace'] | undefined;
+}
+
+/** Bounds the memory for the values of root spans. */
+const maxRootsPerBatch = 32_768;
+/** Roots are scanned for within this distance of the measured spans. A trace whose root is not found is read whole. */
+const rootMarginNs = 10n * nsPerMinute;
+
+/**
+ * Visits the distinct spans that meet the primary span condition, start in the time range, and belong to a matching
+ * trace. Works on nodes and gateways. Rejects as `joinTraces` does.
+ */
+export async function scanMatchingSpans(
+  request: MatchingSpanRequest,
+  view: ReadView,
+  sink: SpanSink,
+  isDone?: () => boolean,
+): Promise<JoinEnd & Pick<ScanEnd, 'maxCopies'>> {
+  const { traces, time, visitedRecords, roots, onTrace } = request;
+  const condition = getPrimarySpanCondition(traces);
+  const feeder = new TraceSpanFeeder(traces, time, sink);
+  const scans: Pick<ScanEnd, 'searchedToNs' | 'maxCopies'>[] = [];
+  let rootGaps: readonly Gap[] = [];
+
+  /** Resolves with the rows whose traces must be read whole instead. */
+  async function scanRows(table: TraceTable, rows: Uint32Array): Promise<Uint32Array> {
+    const source = view.remote?.join;
+    const selection = { condition, visitedRecords, time };
+    if (source !== undefined) return visitRemoteSpans({ ...selection, table, rows }, view, source, sink.addSpan);
+    const matches = {
+      time: intersectTimeRanges(time, table.getTimeRange(rows)),
+      traces: { mode: 'only', traceIds: await view.executor.run(table.selectIds(rows)) },
+    } as const;
+    scans.push(await scanSpans({ ...selection, ...matches, isDistinct: true }, view, sink, isDone));
+    return new Uint32Array(0);
+  }
+
+  async function scanRowsWithRoots(table: TraceTable, rows: Uint32Array, values: RootValues): Promise<Uint32Array> {
+    const sorted = await view.executor.run(table.sortNewestFirst(rows));
+    const returned: number[] = [];
+    for (let start = 0; start < sorted.length && isDone?.() !== true; start += maxRootsPerBatch) {
+      const batch = sorted.slice(start, start + maxRootsPerBatch);
+      const found = await findRoots(view, table, batch, values);
+      if (found === null) {
+        scans.push({ searchedToNs: intersectTimeRanges(time, table.getTimeRange(batch)).toNs, maxCopies: 0 });
+        break;
+      }
+      const skipped = found.size === 0 ? [] : await scanRows(table, Uint32Array.from(found));
+      for (const row of skipped) found.delete(row);
+      for (const row of batch) if (!found.has(row)) returned.push(row);
+    }
+    return Uint32Array.from(returned);
+  }
+
+  const end = await joinTraces(request, view, {
+    isDone,
+    *visitTrace(spans, traceId, gaps) {
+      if (roots !== undefined && !(yield* roots.useTrace(spans))) rootGaps = mergeGaps(rootGaps, gaps);
+      yield* feeder.add(spans);
+      yield* onTrace?.(spans, traceId, gaps) ?? [];
+    },
+    visitRows: (table, rows) => (roots === undefined ? scanRows(table, rows) : scanRowsWithRoots(table, rows, roots)),
+  });
+  return {
+    gaps: mergeGaps(end.gaps, rootGaps),
+    searchedToNs: mergeProgress([end, ...scans].map(({ searchedToNs }) => searchedToNs)),
+    maxCopies: scans.reduce((sum, { maxCopies }) => sum + maxCopies, 0),
+  };
+}
+
+/** Fills `roots`, and resolves with the rows whose root it has found. Resolves with null after a timeout. */
+async function findRoots(
+  view: ReadView,
+  table: TraceTable,
+  rows: Uint32Array,
+  roots: RootValues,
+): Promise<Set<number> | null> {
+  const selection = { condition: { kind: 'root' }, visitedRecords: roots.records } as const;
+  const [found, source] = [new Set(rows), view.remote?.join];
+  roots.clear();
+  if (source === undefined) {
+    const { fromNs, toNs } = table.getTimeRange(rows);
+    const time = intersectTimeRanges(allTime, { fromNs: fromNs - rootMarginNs, toNs: toNs + rootMarginNs });
+    const traces = { mode: 'only', traceIds: await view.executor.run(table.selectIds(rows)) } as const;
+    if ((await scanSpans({ ...selection, time, traces }, view, roots.addSpan)).searchedToNs !== null) return null;
+  } else {
+    const request = { ...selection, time: allTime, marginNs: rootMarginNs, table, rows: rows.slice() };
+    for (const row of await visitRemoteSpans(request, view, source, roots.addSpan)) found.delete(row);
+  }
+  for (const row of found) if (!roots.has(table.ids.getId(row))) found.delete(row);
+  return found;
+}

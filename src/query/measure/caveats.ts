@@ -1,0 +1,114 @@
+/**
+ * Caveats are the reasons why the true value of a measure cannot be known, although all matching spans were read. Tables
+ * collect them as strings, which workers send to the main thread and cells to gateways, so they are a wire format.
+ */
+import { formatMeasure, type SpanMeasure } from '../../common/measures.ts';
+import { listMapNames } from '../../otlp/map-entries.ts';
+import { readRedactionStamp } from '../../otlp/provenance.ts';
+import {
+  factKinds,
+  listCoveringRuleFacts,
+  listEffectFacts,
+  matchesStamp,
+} from '../../otlp/redaction/redaction-stamp.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { foreignRootWarning } from '../join/root-values.ts';
+import { formatGroupKey, getRootKey, type GroupKey, listKeyAttributes, parseGroupKey } from '../language/group-key.ts';
+
+export const caveats = {
+  differingCopies: 'differing-copies',
+  unpricedCalls: 'unpriced-calls',
+  /** A span would be in too many groups, or their keys would be too long. It is in none. */
+  oversizedSpans: 'oversized-spans',
+  /** A key was read from a root span in another tenant than that of the measured span. */
+  foreignRoots: 'foreign-roots',
+  /** A part of the table comes from release 1.0.0. */
+  oldCell: 'old-cell',
+} as const;
+
+/** The amounts of the operand are in an array of maps, which a key or the condition also reads. */
+export const toMapArrayCaveat = (operand: string): string => `map-array ${JSON.stringify(operand)}`;
+
+const keyFactPattern = new RegExp(`${factKinds.hashKey}[\\da-f]*`);
+const toHashPrefix = (key: GroupKey): string => `hash ${JSON.stringify(formatGroupKey(key))} `;
+
+/**
+ * Returns a function that describes how the spans of a scope store a key: in plain text, or hashed with a certain hash
+ * key. One such description is harmless. With two, equal values may look different.
+ */
+export function createHashDescriber(key: GroupKey, storedKey = key): (scope: BlockScope) => string {
+  const names = listKeyAttributes(storedKey).flatMap((name) => [name, ...listMapNames(name)]);
+  const isHashed = { facts: [...listCoveringRuleFacts('hashRule', names), ...listEffectFacts('hashedPart', names)] };
+  const [prefix, descriptions] = [toHashPrefix(key), new WeakMap<BlockScope, string>()];
+  return (scope) => {
+    let description = descriptions.get(scope);
+    if (description !== undefined) return description;
+    const stamp = readRedactionStamp(scope);
+    description = prefix + (matchesStamp(stamp, isHashed) ? (keyFactPattern.exec(stamp)?.[0] ?? 'unknown') : 'plain');
+    descriptions.set(scope, description);
+    return description;
+  };
+}
+
+export interface CaveatWarning {
+  readonly message: string;
+  readonly affects: (measure: SpanMeasure) => boolean;
+}
+
+/** `found` has the caveats of all tables of an aggregation. */
+export function explainCaveats(
+  found: ReadonlySet<string>,
+  { by = [], measures }: { readonly by?: readonly string[]; readonly measures: readonly SpanMeasure[] },
+): CaveatWarning[] {
+  const warnings: CaveatWarning[] = [];
+  if (found.has(caveats.differingCopies))
+    warnings.push({
+      message: 'Some spans may have been sent more than once with different contents. Each version is counted.',
+      affects: () => true,
+    });
+  if (found.has(caveats.unpricedCalls))
+    warnings.push({
+      message: 'The cost omits model calls that have no price or no token counts: check --prices.',
+      affects: ({ kind }) => kind === 'cost',
+    });
+  if (found.has(caveats.oversizedSpans))
+    warnings.push({
+      message: `Some spans have too many or too long values of ${by.join(', ')} to be grouped, and count only toward the other groups and the total.`,
+      affects: () => true,
+    });
+  if (found.has(caveats.foreignRoots))
+    warnings.push({
+      message: foreignRootWarning,
+      affects: (measure) =>
+        [...by, ...(measure.kind === 'distinct' ? [measure.operand] : [])].some(
+          (name) => getRootKey(parseGroupKey(name)) !== null,
+        ),
+    });
+  const operands = measures.flatMap((measure) => ('operand' in measure ? measure.operand : []));
+  for (const name of new Set([...by, ...operands])) {
+    const key = parseGroupKey(name);
+    const uses = (measure: SpanMeasure, kind = measure.kind): boolean =>
+      by.includes(name) || formatMeasure(measure) === `${kind}(${name})`;
+    if (
+      found
+        .values()
+        .filter((caveat) => caveat.startsWith(toHashPrefix(key)))
+        .toArray().length > 1
+    )
+      warnings.push({
+        message: `The hashing of ${name} changed within the time range, so one value can appear as several: use a range on one side of the change.`,
+        affects: (measure) => uses(measure, 'distinct'),
+      });
+    if (found.has(toMapArrayCaveat(name)))
+      warnings.push({
+        message: `Some values of ${name} are in an array of maps, so each counts under the keys and conditions of all its elements: send the elements as events or log records.`,
+        affects: (measure) => 'operand' in measure && measure.operand === name && measure.kind !== 'distinct',
+      });
+    if (found.has(caveats.oldCell) && ('provenance' in key || 'fallback' in key))
+      warnings.push({
+        message: `A cell runs an older version, which reads ${name} only as the name of an attribute: upgrade it.`,
+        affects: (measure) => uses(measure),
+      });
+  }
+  return warnings;
+}

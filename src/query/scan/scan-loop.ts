@@ -1,0 +1,177 @@
+/**
+ * The loop of every scan that must cover all its spans. It visits the newest data first, in waves: whole runs through
+ * their indexes, and all other blocks through their segments.
+ */
+import type { EntryRange } from '../../store/packs/pack-format.ts';
+import type { ReadView, ViewWindow } from '../read-view.ts';
+import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
+import { type CandidateBlock, findHighestBound, groupBlocks } from './candidate-blocks.ts';
+import type { RemainingEntries, RunGroup } from './run-scan.ts';
+
+type BlockGroup = readonly CandidateBlock[];
+
+/** `bytes` is the item's part of the progress. */
+type ScanItem = BoundedItem & { readonly bytes: number; readonly windows: readonly ViewWindow[] } & (
+    | { readonly kind: 'run'; readonly run: EntryRange }
+    /** Entries that have not been pruned by the summary of their window yet. */
+    | { readonly kind: 'window'; readonly includes: (index: number) => boolean }
+    | { readonly kind: 'blocks'; readonly blocks: BlockGroup }
+  );
+type ItemOf<Kind> = Extract<ScanItem, { readonly kind: Kind }>;
+
+export interface RunVisitor {
+  /** The number of runs that the next `visit` should get. */
+  readonly waveSize: number;
+  readonly accepts?: (run: EntryRange) => boolean;
+  readonly visit: (groups: readonly RunGroup[]) => Promise<readonly RemainingEntries[]>;
+}
+
+export interface ScanLoop<Window extends ViewWindow> {
+  readonly scan: { readonly waveSize: number; findCandidates(window: ViewWindow): Promise<CandidateBlock[]> };
+  readonly grouping: 'read' | 'convert';
+  readonly windows: readonly Window[];
+  /** Returns an upper bound on the relevant start times in a window, or null if it has none. */
+  readonly getBoundNs: (window: Window) => bigint | null;
+  /** Null if the scan cannot use run indexes. */
+  readonly runs: RunVisitor | null;
+  /** Visits a nonempty prefix of the groups, and resolves with its length. */
+  readonly visitWave: (groups: readonly BlockGroup[]) => Promise<number>;
+  /** Called between waves, with an upper bound on the start times of the remaining spans. */
+  readonly shouldStop: (boundNs: bigint) => boolean;
+  /** Receives the share of the windows' bytes that has been scanned. */
+  readonly onProgress?: (share: number) => Promise<void> | void;
+}
+
+export interface UnfinishedScan {
+  /** All spans that start after this time have been visited. */
+  readonly boundNs: bigint;
+  readonly windows: readonly ViewWindow[];
+  /** The share of the windows' bytes that has been scanned. */
+  readonly share: number;
+}
+
+/** Resolves with null unless it was stopped. A window's summary is read only if the scan needs its blocks. */
+export const runScanLoop = <Window extends ViewWindow>(loop: ScanLoop<Window>): Promise<UnfinishedScan | null> =>
+  new ScanLoopState(loop).run();
+
+/** Like `runScanLoop`, as one scan in the progress of a long query, which also offers partial results. */
+export async function runTrackedScanLoop<Window extends ViewWindow>(
+  loop: ScanLoop<Window>,
+  progress: ReadView['progress'],
+): Promise<UnfinishedScan | null> {
+  if (progress === undefined) return runScanLoop(loop);
+  const report = progress.beginScan();
+  const onProgress = (share: number): Promise<void> => {
+    report(share);
+    return progress.updatePartial();
+  };
+  const rest = await runScanLoop({ ...loop, onProgress });
+  report(1);
+  return rest;
+}
+
+const countCommonEntries = (a: EntryRange, b: EntryRange): number =>
+  Math.min(a.last, b.last) - Math.max(a.first, b.first) + 1;
+
+const estimateEntryBytes = ({ bytes, first, last }: ViewWindow): number => bytes / Math.max(1, last - first + 1);
+
+class ScanLoopState<Window extends ViewWindow> {
+  readonly #loop: ScanLoop<Window>;
+  readonly #queue = new BestFirstQueue<ScanItem>();
+  /** The groups of the next wave, which have left the queue. */
+  readonly #pending: ItemOf<'blocks'>[] = [];
+  readonly #boundsNs = new Map<ViewWindow, bigint>();
+  #totalBytes = 0;
+  #doneBytes = 0;
+
+  constructor(loop: ScanLoop<Window>) {
+    this.#loop = loop;
+    const runs = new Map<EntryRange, ItemOf<'run'>>();
+    for (const window of loop.windows) {
+      const boundNs = loop.getBoundNs(window);
+      if (boundNs === null) continue;
+      this.#boundsNs.set(window, boundNs);
+      this.#totalBytes += window.bytes;
+      const listed = loop.runs === null ? [] : (window.packs?.runs?.list(window.first, window.last) ?? []);
+      const windowRuns = listed.filter((run) => loop.runs?.accepts?.(run) !== false);
+      let otherCount = window.last - window.first + 1;
+      for (const run of windowRuns) {
+        const [item, count] = [runs.get(run), countCommonEntries(window, run)];
+        otherCount -= count;
+        runs.set(run, {
+          kind: 'run',
+          run,
+          tieBreaker: '',
+          boundNs: item !== undefined && item.boundNs > boundNs ? item.boundNs : boundNs,
+          bytes: (item?.bytes ?? 0) + count * estimateEntryBytes(window),
+          windows: [...(item?.windows ?? []), window],
+        });
+      }
+      const includes = (index: number): boolean => windowRuns.every(({ first, last }) => index < first || index > last);
+      if (otherCount > 0) this.#queueWindow(window, otherCount, includes);
+    }
+    for (const item of runs.values()) this.#queue.push(item);
+  }
+
+  #queueWindow(window: ViewWindow, entryCount: number, includes: (index: number) => boolean): number {
+    const [boundNs, bytes] = [this.#boundsNs.get(window) as bigint, entryCount * estimateEntryBytes(window)];
+    this.#queue.push({ kind: 'window', tieBreaker: '', boundNs, bytes, windows: [window], includes });
+    return bytes;
+  }
+
+  async run(): Promise<UnfinishedScan | null> {
+    const [{ scan, shouldStop, onProgress, visitWave }, queue, pending] = [this.#loop, this.#queue, this.#pending];
+    for (let plannedWindowCount = 0; pending.length > 0 || queue.first !== undefined;) {
+      const boundNs = findHighestBound([...pending.slice(0, 1), ...queue.items.slice(0, 1)]);
+      const share = this.#doneBytes / Math.max(1, this.#totalBytes);
+      if (shouldStop(boundNs)) {
+        const windows = [...new Set([...pending, ...queue.items].flatMap((item) => item.windows))];
+        return { boundNs, windows, share };
+      }
+      if (onProgress !== undefined) await onProgress(share);
+      // Windows without candidates must not hold up the groups that have been found.
+      const isWaveFull = Math.max(pending.length, plannedWindowCount) >= scan.waveSize || queue.first?.kind === 'run';
+      const item = pending.length > 0 && isWaveFull ? undefined : queue.pop();
+      if (item === undefined) {
+        plannedWindowCount = 0;
+        const count = await visitWave(pending.map(({ blocks }) => blocks));
+        for (const { bytes } of pending.splice(0, count)) this.#doneBytes += bytes;
+      } else if (item.kind === 'window') {
+        plannedWindowCount += 1;
+        await this.#expandWindow(item);
+      } else if (item.kind === 'run') await this.#visitRuns(item);
+      else pending.push(item);
+    }
+    return null;
+  }
+
+  async #expandWindow({ windows, includes, bytes }: ItemOf<'window'>): Promise<void> {
+    const { scan, grouping } = this.#loop;
+    const candidates = await scan.findCandidates(windows[0] as ViewWindow);
+    const groups = groupBlocks(
+      candidates.filter(({ index }) => includes(index)),
+      grouping,
+    );
+    if (groups.length === 0) this.#doneBytes += bytes;
+    for (const blocks of groups) {
+      const boundNs = findHighestBound(blocks);
+      this.#queue.push({ kind: 'blocks', tieBreaker: '', boundNs, bytes: bytes / groups.length, windows, blocks });
+    }
+  }
+
+  async #visitRuns(first: ItemOf<'run'>): Promise<void> {
+    const [queue, visitor, wave] = [this.#queue, this.#loop.runs as RunVisitor, [first]];
+    while (wave.length < visitor.waveSize && queue.first?.kind === 'run') wave.push(queue.pop() as ItemOf<'run'>);
+    for (const [position, remaining] of (await visitor.visit(wave)).entries()) {
+      const { run, windows, bytes } = wave[position] as ItemOf<'run'>;
+      this.#doneBytes += bytes;
+      if (remaining === null) continue;
+      for (const window of windows) {
+        const flags = remaining.subarray(Math.max(0, window.first - run.first), window.last + 1 - run.first);
+        const count = flags.reduce((sum, flag) => sum + flag, 0);
+        if (count > 0)
+          this.#doneBytes -= this.#queueWindow(window, count, (index) => remaining[index - run.first] === 1);
+      }
+    }
+  }
+}

@@ -1,0 +1,71 @@
+/** What a worker keeps between the tasks of a scan, and between scans. */
+import { BoundedCache } from '../../platform/bounded-cache.ts';
+import type { TaskContext } from '../../platform/compute.ts';
+import type { Arena } from '../../store/packs/arena.ts';
+import type { Pack } from '../../store/packs/pack.ts';
+import { ColumnCache } from '../../store/segments/column-cache.ts';
+import type { ScanColumnCache } from '../../store/segments/segment.ts';
+import {
+  combineSelectors,
+  compileScopeSelector,
+  compileSegmentSelector,
+  type SegmentSelector,
+} from '../filter/segment-selector.ts';
+import type { SlotVerdicts } from '../filter/slot-verdicts.ts';
+import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
+import { Visibility } from '../visibility.ts';
+import { toCacheKey } from './cache-key.ts';
+import { fromPortableCondition } from './portable-condition.ts';
+import type { ScanSpec } from './scan-protocol.ts';
+
+/** A scan that is evicted between two of its tasks is compiled again. */
+const maxCompiledScans = 8;
+// A search returns to a segment for each few of its blocks.
+const maxRememberedSegments = 32;
+const maxOpenPacks = 4;
+/** The share of a worker's cache for the results of runs. They are separate, so that columns cannot evict them. */
+const resultShare = 1 / 4;
+
+export class CompiledScan {
+  readonly select: SegmentSelector;
+  /** Null if the condition is inexact. */
+  readonly matcher: SpanMatcher | null;
+  readonly columns: ScanColumnCache;
+  readonly results: ScanColumnCache;
+  readonly recentVerdicts = new BoundedCache<number, SlotVerdicts>(maxRememberedSegments);
+  readonly usedRunColumns = new Set<string>();
+  /** Equal for scans that select the same spans, apart from their time range. Null if it cannot be computed. */
+  readonly selectionKey: string | null;
+
+  constructor(spec: ScanSpec, columns: ColumnCache, results: ColumnCache) {
+    const condition = fromPortableCondition(spec.condition);
+    const { allowsScope } = Visibility.fromPortable(spec.visibility);
+    this.select = combineSelectors([compileScopeSelector(allowsScope), compileSegmentSelector(condition)], 'and');
+    this.matcher = spec.condition.isExact ? compileSpanCondition(condition) : null;
+    this.columns = columns.beginScan();
+    this.results = results.beginScan();
+    this.selectionKey = spec.traces === undefined ? toCacheKey([spec.visibility, spec.condition]) : null;
+  }
+}
+
+/** Everything that scans leave on a worker. */
+export class ScanCaches {
+  columns: ColumnCache | null = null;
+  results: ColumnCache | null = null;
+  readonly scans = new BoundedCache<number, CompiledScan>(maxCompiledScans);
+  readonly packs = new BoundedCache<number, Pack>(maxOpenPacks);
+  readonly idleArenas: Arena[] = [];
+
+  /** With a capacity of 0, the result is not shared with any other task. */
+  static open({ caches }: Pick<TaskContext, 'caches'>, capacityBytes: number): ScanCaches {
+    const instance = capacityBytes > 0 ? caches.get(ScanCaches) : new ScanCaches();
+    instance.columns ??= new ColumnCache((1 - resultShare) * capacityBytes);
+    instance.results ??= new ColumnCache(resultShare * capacityBytes);
+    return instance;
+  }
+
+  compile(spec: ScanSpec): CompiledScan {
+    const create = (): CompiledScan => new CompiledScan(spec, this.columns as ColumnCache, this.results as ColumnCache);
+    return this.scans.getOrCreate(spec.id, create);
+  }
+}

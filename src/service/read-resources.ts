@@ -1,0 +1,62 @@
+/** The resources that the reads of all clients share on a node, and that keep reads from starving its other work. */
+import { limits } from '../common/limits.ts';
+import { Semaphore } from '../platform/semaphore.ts';
+import { CalleeResolver } from '../query/analysis/callee-resolver.ts';
+import { CallGraphSampler } from '../query/analysis/call-graph-sampler.ts';
+import { CallGraphScanner } from '../query/analysis/call-graph-scan.ts';
+import { MemoryBudget } from '../query/keys/memory-budget.ts';
+import { RebuiltWindowCache } from '../query/read-view.ts';
+import { QueryThrottle } from '../query/scan/throttle.ts';
+import type { RaftNode } from '../replication/raft-node.ts';
+import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
+import { LongQueryScheduler } from './long-query.ts';
+import { LocalDuplicateResolver } from './view-duplicates.ts';
+
+export class ReadResources {
+  /** Limits the disk reads of lookups and aggregations, which must not queue behind the disk reads of searches. */
+  readonly lookupReadSemaphore: DiskReadSemaphore;
+  readonly searchReadSemaphore: DiskReadSemaphore;
+  readonly searchSemaphore: Semaphore;
+  /** Limits archive searches separately, because each one runs DuckDB. */
+  readonly archiveSearchSemaphore: Semaphore;
+  readonly longQueries: LongQueryScheduler;
+  readonly throttle: QueryThrottle;
+  readonly memoryBudget: MemoryBudget;
+  /** For the log records that long queries have loaded. The search semaphore bounds those of other queries. */
+  readonly recordBudget = new MemoryBudget(2 * limits.joinedRecordBytesMax);
+  readonly callGraphScanner = new CallGraphScanner();
+  /** Returns the caches, which are discarded after each deletion. */
+  readonly getCaches: () => {
+    readonly calleeResolver: CalleeResolver;
+    readonly callGraphSampler: CallGraphSampler;
+    readonly rebuiltWindows: RebuiltWindowCache;
+    readonly localDuplicates: LocalDuplicateResolver;
+  };
+
+  constructor(node: RaftNode) {
+    const { platform, filteredLog } = node.context;
+    const { clock } = platform;
+    this.lookupReadSemaphore = new DiskReadSemaphore(clock, node.context.limits.concurrentLookupReadsMax);
+    this.searchReadSemaphore = new DiskReadSemaphore(clock, limits.concurrentSearchReadsMax);
+    this.searchSemaphore = new Semaphore({
+      clock,
+      permits: limits.searchesAtOnce,
+      reservedPermits: limits.reservedSearchesAtOnce,
+      timeoutMessage: 'too many searches are running on this node: retry later or try another node',
+    });
+    this.archiveSearchSemaphore = new Semaphore({
+      clock,
+      permits: 1,
+      timeoutMessage: 'another archive search is running on this node: retry later or try another node',
+    });
+    this.longQueries = new LongQueryScheduler(clock);
+    this.throttle = new QueryThrottle(platform);
+    this.memoryBudget = new MemoryBudget(node.context.limits.queryMemoryBytes);
+    this.getCaches = filteredLog.memoizeUntilDeletion(() => ({
+      calleeResolver: new CalleeResolver(clock),
+      callGraphSampler: new CallGraphSampler(),
+      rebuiltWindows: new RebuiltWindowCache(platform),
+      localDuplicates: new LocalDuplicateResolver(),
+    }));
+  }
+}

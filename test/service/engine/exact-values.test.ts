@@ -1,0 +1,370 @@
+/** The values of amounts and keys must be exact, and the same in open blocks, in packs and in the run index. */
+import { expect, test } from 'vitest';
+import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
+import { parseMeasure } from '../../../src/common/measures.ts';
+import { nsPerMinute } from '../../../src/common/units.ts';
+import { getPrimarySpanCondition } from '../../../src/query/language/query-rewrites.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { measureSpans } from '../../../src/service/measure-spans.ts';
+import { overrideLimit } from '../../api/query/aggregate-client.ts';
+import type { NaiveSpan } from '../../query/naive-search.ts';
+import { type PlainAttributes, type PlainValue, toAnyValue, toKeyValues } from '../../support/json-logs.ts';
+import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
+import { encodeJsonExport, EngineCluster, openNode, packingNode } from './engine-cluster.ts';
+import { NaiveStore } from './naive-store.ts';
+import { sumHundredths, toSumsByKey } from './naive-values.ts';
+import { createResource, createSpan, lastHour, listNumbers, toSpanId } from './plain-spans.ts';
+
+type Measure = (query: string, measures: readonly string[], ...by: string[]) => Promise<AggregateResponse>;
+/** A list has attributes that are repeated. */
+type Attributes = PlainAttributes | readonly PlainAttributes[];
+
+const encode = (attributes: Attributes): object[] => [attributes].flat().flatMap(toKeyValues);
+
+let spanCount = 0;
+const createPayment = (service: string, attributes: Attributes, ...events: Attributes[]): NaiveSpan => ({
+  ...createSpan((spanCount += 1)),
+  resource: createResource(service),
+  attributes: encode(attributes),
+  events: events.map((event) => ({ name: 'paid', attributes: encode(event) })),
+});
+
+const createRecord = (
+  { traceId, spanId, startTimeUnixNano }: NaiveSpan,
+  values: PlainAttributes,
+  body?: PlainValue,
+) => ({
+  ...{ traceId, spanId, timeUnixNano: startTimeUnixNano, eventName: 'sold', attributes: toKeyValues(values) },
+  ...(body !== undefined && { body: toAnyValue(body) }),
+});
+
+/** Returns a function that aggregates on two nodes, of which one has a run index, and requires equal results. */
+async function store(exports: readonly (readonly NaiveSpan[])[], ...logExports: readonly object[][]): Promise<Measure> {
+  const cluster = await EngineCluster.launch([openNode, packingNode]);
+  const [open, packed] = cluster.nodes;
+  for (const spans of exports) await cluster.send(open, spans);
+  for (const logRecords of logExports) {
+    const request = encodeJsonExport({ resourceLogs: [{ scopeLogs: [{ logRecords }] }] }, 'logs');
+    await cluster.scheduler.complete(open.runningStore.writeLogs?.(request, {}) as Promise<unknown>);
+  }
+  // These push the spans out of the newest packs, which belong to no run.
+  for (const n of listNumbers(20, 1e6)) await cluster.send(open, [createSpan(n, {}, -100)]);
+  await cluster.settle();
+  await cluster.runUntilDone(() => packed.runningStore.cluster.runIndexTotals.pendingPackCount === 0);
+  expect(packed.runningStore.cluster.runIndexTotals.bytes).toBeGreaterThan(0);
+  return async (query, measures, ...by) => {
+    const request = {
+      traces: parseQuery(query).traces,
+      time: lastHour,
+      measures: measures.map(parseMeasure),
+      by,
+      limit: 99,
+    };
+    const results: AggregateResponse[] = [];
+    for (const { runningStore } of [open, packed])
+      results.push((await cluster.scheduler.complete(measureSpans(runningStore, 'stale', request))).result);
+    expect(results[1], `${query}: ${measures.join()} by ${by.join()}`).toEqual(results[0]);
+    return results[0] as AggregateResponse;
+  };
+}
+
+const toTable = ({ groups }: AggregateResponse): object =>
+  Object.fromEntries(groups.map(({ key, values }) => [key.map(String).join(), values.length > 1 ? values : values[0]]));
+
+test('decimals are summed exactly, and a result that lost digits is marked', async () => {
+  const cases: Readonly<
+    Record<string, readonly [amounts: PlainValue[], sum: number | string, isApproximate: boolean]>
+  > = {
+    strings: [['19.99', '5.01', '0.10', '-25.10'], 0, false],
+    doubles: [[19.99, 5.01, 0.1, -25.1], 0, false],
+    scales: [['1.1', 2.2, 7, '1e-8', '0.12345678'], 10.42345679, false],
+    large: [
+      Array.from({ length: 20 }, (_, n) => (n < 11 ? '9999999999999.99' : '-9999999999999.99')),
+      19999999999999.98,
+      false,
+    ],
+    cancelling: [['1234567.000000000000000001', '-1234567'], 1e-18, false],
+    integers: [['9007199254740993', 2], '9007199254740995', false],
+    long: [['1234567.000000000000000001', '1'], 1234568, true],
+    rounded: [[0.1 + 0.2], 0.1 + 0.2, true],
+    odd: [['1e999', '1e-999', 'NaN', true, '2.5'], 2.5, true],
+  };
+  const measure = await store(
+    Object.entries(cases).map(([service, [amounts]]) => amounts.map((amount) => createPayment(service, { amount }))),
+  );
+  for (const [service, [, sum, isApproximate]] of Object.entries(cases)) {
+    const { total, measures } = await measure(`service:${service}`, ['sum(amount)']);
+    expect([service, total.values[0], measures[0]?.isApproximate]).toEqual([service, sum, isApproximate]);
+  }
+  expect(await measure('service:long', ['max(amount)'])).toMatchObject({ measures: [{ isApproximate: true }] });
+  // With so few rows, the groups are ranked in their packed form.
+  overrideLimit('aggregateRowsMax', 10);
+  expect(toTable(await measure('service:scales or service:strings', ['sum(amount)'], 'trace'))).toSatisfy(
+    (table: object) => Object.values(table).join() === '19.99,7,5.01,2.2,1.1,0.12345678,0.1,1e-8,-25.1',
+  );
+});
+
+test('a repeated attribute has its last value, but a condition sees every value', async () => {
+  const overriding = createPayment('', { zone: 'us', cents: 5 });
+  const measure = await store([
+    [
+      createPayment('span', [
+        { cents: 1_000, zone: 'eu' },
+        { cents: 900, zone: 'us' },
+      ]),
+    ],
+    [
+      createPayment(
+        'event',
+        {},
+        [
+          { cents: 1_000, zone: 'eu' },
+          { cents: 900, zone: 'us' },
+        ],
+        { cents: 1, zone: 'ap' },
+      ),
+    ],
+    [{ ...overriding, resource: { attributes: encode({ 'service.name': 'resource', zone: 'eu', cents: 7 }) } }],
+  ]);
+  expect(toTable(await measure('', ['sum(cents)'], 'service'))).toEqual({ span: 900, event: 901, resource: 5 });
+  expect(toTable(await measure('', ['count'], 'zone'))).toEqual({ us: 3, ap: 1 });
+  expect((await measure('zone=eu', ['count', 'distinct(zone)'])).total.values).toEqual([3, 2]);
+});
+
+test('an amount has the keys and conditions of its own event or log record', async () => {
+  const [logged, tickets] = [createPayment('records', { currency: 'USD' }), createPayment('tickets', {})];
+  const sales = listNumbers(5).map((seat) => createRecord(tickets, { seat, cents: 2_500 }));
+  const measure = await store(
+    [
+      [createPayment('events', {}, { currency: 'EUR', cents: 100 }, { currency: 'JPY', cents: 90_000 }, { cents: 3 })],
+      [createPayment('own', { currency: 'USD', cents: 7 }, { currency: 'EUR' }), logged, tickets],
+    ],
+    [createRecord(logged, { currency: 'EUR', cents: 20 }), createRecord(logged, {}, { cents: 40 }), ...sales],
+    // A retry.
+    sales,
+  );
+  const sum = async (query: string) => (await measure(query, ['sum(cents)', 'count'])).total.values;
+  expect(toTable(await measure('-service:tickets', ['sum(cents)'], 'currency'))).toEqual({
+    EUR: 120,
+    JPY: 90_000,
+    USD: 47,
+    null: 3,
+  });
+  expect(await sum('currency=EUR')).toEqual([120, 3]);
+  expect(await sum('{currency=EUR} {root}')).toEqual([120, 3]);
+  expect(await sum('currency!=JPY')).toEqual([167, 2]);
+  expect(await sum('service:events cents<1000')).toEqual([103, 1]);
+  expect(await sum('service:tickets')).toEqual([12_500, 1]);
+  expect(await sum('seat>2')).toEqual([5_000, 1]);
+});
+
+test('the names of conditions work as keys, and each group has a query for its spans', async () => {
+  const call = { 'http.route': '/pay', 'gen_ai.request.model': 'opal-4', 'tool.name': 'refund', cents: 3 };
+  const span = createPayment('agent', call);
+  const measure = await store([[span, createPayment('cars', { model: 'coupe', error: 'maybe' })]]);
+  const values = {
+    ...{ model: 'opal-4', tool: 'refund', 'quorate.tenant': 'default', 'quorate.writer': '' },
+    ...{ 'span.http.route': '/pay', '.http.route': '/pay', 'resource.service.name': 'agent', serviceName: 'agent' },
+    ...{ spanName: 'pay', error: 'false', root: 'true', traceId: span.traceId, 'event.name': null, '"model"': null },
+  };
+  for (const [name, value] of Object.entries(values)) {
+    const [group] = (await measure('service:agent', ['sum(span.cents)'], name)).groups;
+    expect([name, group?.key, group?.values]).toEqual([name, [value], [3]]);
+    expect((await measure(group?.query ?? '', ['count'])).total.spans, name).toBe(1);
+  }
+  expect(toTable(await measure('service:cars', ['count'], 'model', 'error'))).toEqual({ 'coupe,maybe': 1 });
+});
+
+test('a dotted name reaches into a map, unless an attribute has that name', async () => {
+  const inResource = { attributes: encode({ 'service.name': 'resource', payment: { account: 'r', cents: 16 } }) };
+  const logged = createPayment('record', {});
+  const measure = await store(
+    [
+      [createPayment('map', { payment: { account: 'acct-4711', cents: 1, card: { brand: 'visa' } } })],
+      [createPayment('exact', { 'payment.account': 'x', payment: { account: 'acct-4711', cents: 2 } })],
+      [createPayment('event', {}, { payment: { account: 'e', cents: 4 } }, { payment: { account: 'f', cents: 8 } })],
+      [{ ...createPayment('', {}), resource: inResource }, logged],
+    ],
+    [createRecord(logged, { payment: { account: 'l', cents: 32 } })],
+  );
+  expect(toTable(await measure('', ['sum(payment.cents)'], 'payment.account'))).toEqual({
+    'acct-4711': 1,
+    x: 2,
+    e: 4,
+    f: 8,
+    r: 16,
+    l: 32,
+  });
+  const findServices = async (query: string) => Object.keys(toTable(await measure(query, ['count'], 'service')));
+  expect(await findServices('payment.account=acct-4711')).toEqual(['map']);
+  expect(await findServices('payment.card.brand=/^vis/')).toEqual(['map']);
+  expect(await findServices('payment.cents>7')).toEqual(['event', 'record', 'resource']);
+  expect((await measure('', ['sum(payment)'])).total.values).toEqual([null]);
+});
+
+test('amounts in an array of maps are marked if a key or condition reads the same array', async () => {
+  const pay = [
+    { cents: 1_000, cur: 'EUR' },
+    { cents: 20_000, cur: 'JPY' },
+  ];
+  const [logged, inBody] = [createPayment('record', {}), createPayment('body', {})];
+  const measure = await store(
+    [
+      [createPayment('span', { pay, fee: 1 }), createPayment('event', {}, { pay }), logged, inBody],
+      [createPayment('sparse', { pay: [{ cents: 1_000, cur: 'EUR' }, { cur: 'JPY' }] })],
+      [{ ...createPayment('', {}), resource: { attributes: encode({ 'service.name': 'resource', pay }) } }],
+      [
+        createPayment('clear', { pay: pay.slice(0, 1) }),
+        createPayment('clear', { pay: { cents: [1, 2], cur: 'EUR' } }),
+        createPayment('clear', { 'pay.cents': [1, 2], 'pay.cur': 'EUR' }),
+        createPayment('clear', {}, ...pay.map((item) => ({ pay: item }))),
+      ],
+    ],
+    [createRecord(logged, { pay }), createRecord(inBody, {}, { pay })],
+  );
+  const listMarks = async (query: string, ...by: string[]) => {
+    const { measures, warnings } = await measure(query, ['sum(pay.cents)', 'sum(fee)', 'count'], ...by);
+    return [...measures.map(({ isApproximate }) => isApproximate), warnings];
+  };
+  const marked = [true, false, false, [expect.stringMatching(/pay\.cents.*array of maps/)]];
+  for (const service of ['span', 'event', 'record', 'body', 'sparse', 'resource']) {
+    expect(await listMarks(`service:${service}`, 'pay.cur'), service).toEqual(marked);
+    for (const condition of ['pay.cur=EUR', 'pay.cur!=JPY', 'pay.cents<5000'])
+      expect(await listMarks(`service:${service} ${condition}`), `${service} ${condition}`).toEqual(marked);
+  }
+  expect(await listMarks('service:clear', 'pay.cur')).toEqual([false, false, false, []]);
+  expect(await listMarks('fee=1', 'service', 'fee')).toEqual([false, false, false, []]);
+});
+
+test('differing copies of a span mark the results that include one of them, and no others', async () => {
+  const [retried, updated, shared, resent] = ['retried', 'updated', 'shared', 'resent'].map((service) =>
+    createPayment(service, { cents: 500 }),
+  ) as [NaiveSpan, NaiveSpan, NaiveSpan, NaiveSpan];
+  const measure = await store([
+    [
+      retried,
+      { ...updated, endTimeUnixNano: updated.startTimeUnixNano ?? '0' },
+      shared,
+      resent,
+      createPayment('retried', { cents: 1 }),
+    ],
+    [{ ...retried, resource: { attributes: encode({ 'service.name': 'retried', collector: 'b' }) } }, resent],
+    // Zipkin gives the client and the server side of a call the same ID.
+    [
+      { ...updated, status: { code: 2 } },
+      { ...shared, kind: 2 },
+    ],
+  ]);
+  const isMarked = async (query: string): Promise<boolean> => {
+    const { measures, warnings, isComplete } = await measure(query, ['sum(cents)']);
+    expect([warnings.length > 0, isComplete]).toEqual([measures[0]?.isApproximate, true]);
+    return warnings.length > 0;
+  };
+  for (const query of ['service:retried', 'service:updated', 'service:updated -error', '{cents=500} {service:updated}'])
+    expect(await isMarked(query), query).toBe(true);
+  for (const query of ['service:shared', 'service:resent', 'service:retried cents=1'])
+    expect(await isMarked(query), query).toBe(false);
+});
+
+test.each([20, 300])('%i payments are grouped by an attribute of their root span', async (traceCount) => {
+  const traces = listNumbers(traceCount).map((n): NaiveSpan[] => {
+    const payment = { ...createPayment('pay', { cents: n, 'user.id': 'own' }), parentSpanId: toSpanId(1e7) };
+    // One root starts long before the time range, and one trace has none.
+    const startNs = BigInt(payment.startTimeUnixNano ?? 0) - (n === 1 ? 600n * nsPerMinute : 5n);
+    const root = {
+      ...createPayment('web', { 'user.id': `u${n % 2}` }),
+      traceId: payment.traceId,
+      startTimeUnixNano: String(startNs),
+    };
+    return n === 2 ? [payment] : [payment, root];
+  });
+  const measure = await store([traces.flat()]);
+  const half = traceCount / 2;
+  const result = await measure('service:pay', ['sum(cents)', 'count'], 'root.user.id');
+  expect(toTable(result)).toEqual({ u0: [half * (half - 1) - 2, half - 1], u1: [half * half, half], null: [2, 1] });
+  for (const { query, values } of result.groups)
+    expect((await measure(query ?? '', ['sum(cents)', 'count'])).total.values).toEqual(values);
+  expect(toTable(await measure('{service:pay} {user.id=u1}', ['distinct(root.user.id)'], 'root.service'))).toEqual({
+    web: 1,
+  });
+});
+
+test(`adding a measure or a key changes no other total (seed ${testSeed})`, async () => {
+  const [random, oracle] = [new SeededRandom(testSeed), new NaiveStore()];
+  const choices: Readonly<Record<string, readonly PlainValue[]>> = {
+    amount: [1, -7, 2_500, 2_500, '19.99', '-0.10', 0.3, 'free', [1.1, '2.2']],
+    currency: ['EUR', 'USD', 'JPY', ['EUR', 'USD']],
+    seat: ['a', 'b', 7],
+  };
+  const pickValues = (oneIn: number): PlainAttributes =>
+    Object.fromEntries(
+      Object.entries(choices).flatMap(([key, values]) =>
+        random.below(oneIn) === 0 ? [[key, random.pick(values)]] : [],
+      ),
+    );
+  const pickAttributes = (oneIn: number): Attributes => [pickValues(oneIn), pickValues(6)];
+  const records: object[] = [];
+  const exports = listNumbers(12).map((n) => {
+    const resource = { attributes: encode({ 'service.name': random.pick(['shop', 'till']), ...pickValues(5) }) };
+    return listNumbers(8).map(() => {
+      // Half of the exports have only plain spans, which stay in columns.
+      const [eventCount, recordCount] = n < 6 ? [0, 0] : [random.below(3), random.pick([0, 0, 3])];
+      const span = {
+        ...createPayment('', pickAttributes(3), ...listNumbers(eventCount).map(() => pickAttributes(2))),
+        resource,
+      };
+      oracle.addSpan(span, 'default', '');
+      for (const id of listNumbers(recordCount)) {
+        const record = createRecord(span, pickValues(2));
+        records.push(record);
+        oracle.addRecord(
+          { span, tenant: 'default', writers: new Set() },
+          { event: { attributes: record.attributes }, writer: '', id: String(id) },
+        );
+      }
+      return span;
+    });
+  });
+  const measure = await store(exports, records);
+  const queries = [
+    '',
+    'service:shop',
+    'currency=EUR',
+    'currency!=JPY',
+    '-seat=a',
+    'amount>1 or seat=7',
+    '{seat=*} {root}',
+  ];
+  const measures = [
+    'count',
+    'traces',
+    'sum(amount)',
+    'avg(amount)',
+    'max(amount)',
+    'p50(amount)',
+    'sum(seat)',
+    'distinct(seat)',
+    'cost',
+  ];
+  const keys = ['service', 'currency', 'seat', 'amount', 'event.name', 'root.currency', 'trace'];
+  for (const query of queries) {
+    const condition = getPrimarySpanCondition(parseQuery(query).traces);
+    const expected = sumHundredths(oracle.listVisible({ services: null }), {
+      amount: 'amount',
+      key: 'currency',
+      condition,
+    });
+    expect(toSumsByKey(await measure(query, ['sum(amount)'], 'currency')), query).toEqual(expected);
+    for (let round = 0; round < 3; round += 1) {
+      const [first, second, by] = [
+        random.pick(measures),
+        random.pick(measures),
+        [random.pick(keys), random.pick(keys)],
+      ];
+      const label = `${query}: ${first} beside ${second} by ${by.join()}`;
+      const { spans, values } = (await measure(query, [first])).total;
+      const { total } = await measure(query, [first, second], ...by.slice(0, round));
+      expect([total.spans, total.values[0]], label).toEqual([spans, values[0]]);
+    }
+  }
+});

@@ -1,0 +1,74 @@
+/** The oracle for the values of keys and amounts, as docs/explore.md defines them. */
+import type { SpanCondition } from '../../../src/query/language/query.ts';
+import { type AnyValue, matchesSpanCondition, type NaiveSpan } from '../../query/naive-search.ts';
+import { type JoinedSpan, matchesStoredSpan } from './naive-store.ts';
+
+type Owner = Pick<NaiveSpan['scope'], 'attributes'>;
+
+export const findValue = ({ attributes = [] }: Owner, name: string): AnyValue | undefined =>
+  attributes.findLast(({ key }) => key === name)?.value;
+
+export const listTexts = ({ arrayValue, ...scalar }: AnyValue): string[] =>
+  arrayValue === undefined ? Object.values(scalar).map(String) : (arrayValue.values ?? []).flatMap(listTexts);
+
+const listNestedOwners = ({ events = [], links = [] }: NaiveSpan): Owner[] => [...events, ...links];
+const findInherited = (span: NaiveSpan, name: string): AnyValue | undefined =>
+  findValue(span, name) ?? findValue(span.scope, name) ?? findValue(span.resource, name);
+
+/** Returns the values of a key: the last of the span, or else of its scope or resource, and the last of each event. */
+export function listKeyValues(span: NaiveSpan, name: string): string[] {
+  const values = [findInherited(span, name), ...listNestedOwners(span).map((owner) => findValue(owner, name))];
+  return [...new Set(values.flatMap((value = {}) => listTexts(value)))];
+}
+
+/** `owner` is null for an amount of the span itself. */
+function meetsCondition(stored: JoinedSpan, owner: Owner | null, condition: SpanCondition): boolean {
+  const [{ span }, meets] = [stored, (operand: SpanCondition): boolean => meetsCondition(stored, owner, operand)];
+  if (condition.kind === 'and') return condition.operands.every(meets);
+  if (condition.kind === 'or') return condition.operands.some(meets);
+  if (condition.kind === 'not') return !meets(condition.operands);
+  if (condition.kind !== 'attribute' || condition.key === null) return matchesStoredSpan(stored, condition);
+  if (owner !== null && findValue(owner, condition.key) !== undefined)
+    return matchesSpanCondition(
+      { traceId: '', attributes: owner.attributes ?? [], resource: {}, scope: {} },
+      condition,
+    );
+  const usesEvents = owner === null && findInherited(span, condition.key) === undefined;
+  return matchesSpanCondition(usesEvents ? span : { ...span, events: [], links: [] }, condition);
+}
+
+/** Sums an attribute in hundredths, by the values of a key. The total has the key undefined. */
+export function sumHundredths(
+  spans: readonly JoinedSpan[],
+  { amount, key, condition }: { readonly amount: string; readonly key: string; readonly condition: SpanCondition },
+): Map<string | null | undefined, bigint> {
+  const sums = new Map<string | null | undefined, bigint>();
+  for (const stored of spans) {
+    const { span } = stored;
+    const nested = listNestedOwners(span).filter((owner) => findValue(owner, amount) !== undefined);
+    for (const owner of findValue(span, amount) === undefined && nested.length > 0 ? nested : [null]) {
+      if (!meetsCondition(stored, owner, condition)) continue;
+      const keyValue = (owner && findValue(owner, key)) ?? findInherited(span, key);
+      const groups = keyValue === undefined ? (owner === null ? listKeyValues(span, key) : []) : listTexts(keyValue);
+      const texts = listTexts((owner === null ? findInherited(span, amount) : findValue(owner, amount)) ?? {});
+      for (const text of texts.filter((candidate) => /^-?[\d.]+$/.test(candidate)))
+        for (const group of [undefined, ...(groups.length === 0 ? [null] : new Set(groups))])
+          sums.set(group, (sums.get(group) ?? 0n) + toHundredths(text));
+    }
+  }
+  return sums;
+}
+
+function toHundredths(text: string): bigint {
+  const [whole = '', fraction = ''] = text.split('.');
+  return BigInt(whole + fraction.padEnd(2, '0'));
+}
+
+/** Returns the groups that have a value for the first measure, in the form of `sumHundredths`. */
+export function toSumsByKey(result: {
+  readonly groups: readonly { readonly key: readonly (string | null)[]; readonly values: readonly unknown[] }[];
+  readonly total: { readonly values: readonly unknown[] };
+}): Map<string | null | undefined, bigint> {
+  const rows = [...result.groups, { ...result.total, key: [] }].filter(({ values }) => values[0] !== null);
+  return new Map(rows.map(({ key, values }) => [key[0], toHundredths(String(values[0]))]));
+}

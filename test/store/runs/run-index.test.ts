@@ -1,0 +1,254 @@
+/** A run index gives the same answers as its packs, whatever the encoding of the spans. */
+import { expect, test } from 'vitest';
+import { kindTag, nameTag, SpanFields, statusTag } from '../../../src/otlp/span-fields.ts';
+import { runSync, synchronousExecutor } from '../../../src/platform/executor.ts';
+import { realCodec } from '../../../src/platform/real/codec.ts';
+import { runWaitingJob, type WaitingJob, waitFor } from '../../../src/platform/waiting-job.ts';
+import { readSegmentSteps } from '../../../src/query/scan/segment-steps.ts';
+import type { StepGrid } from '../../../src/query/scan/step-grid.ts';
+import { localizeGrid, undecidedStep } from '../../../src/query/scan/tick-steps.ts';
+import type { Entry } from '../../../src/raft/types.ts';
+import { Pack } from '../../../src/store/packs/pack.ts';
+import { buildRunIndex, verifyRunIndex } from '../../../src/store/runs/run-builder.ts';
+import { RunReader } from '../../../src/store/runs/run-reader.ts';
+import { defineClassColumn } from '../../../src/store/segments/class-column.ts';
+import * as columns from '../../../src/store/segments/columns.ts';
+import { ColumnUnavailableError, Segment, SegmentReader } from '../../../src/store/segments/segment.ts';
+import {
+  decodeDeltas,
+  decodeDurations,
+  encodeDeltas,
+  encodeDurations,
+  getTickStartNs,
+  toTick,
+} from '../../../src/store/segments/slot-encodings.ts';
+import { OtlpWorkload } from '../../support/otlp-workload.ts';
+import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
+import { encodeJsonExport } from '../../service/engine/engine-cluster.ts';
+import { toKeyValues } from '../../support/json-logs.ts';
+import { createRandomLog, LogBuilder, logStartMs, otherCodec, packEntries } from '../packs/pack-fixtures.ts';
+import { attributeKeys } from '../packs/unusual-exports.ts';
+import { collectValues } from '../segments/collect-values.ts';
+
+const noCache = { internScope: <Scope>(scope: Scope) => scope, get: () => undefined, add: () => false };
+const run = <Result>(job: WaitingJob<Result>): Promise<Result> => runWaitingJob(synchronousExecutor, job);
+
+class IndexedRun {
+  readonly records: Uint8Array[];
+  readonly chunks: Uint8Array[];
+  readonly packReaders: SegmentReader[];
+  readonly reader: RunReader;
+  readonly first: number;
+
+  constructor(entries: readonly Entry[], entriesPerPack = 2) {
+    const groups = Map.groupBy(entries, (_, position) => Math.floor(position / entriesPerPack));
+    this.records = Array.from(groups.values(), (group) => packEntries(group));
+    this.chunks = runSync(buildRunIndex(this.records, realCodec));
+    const packs = this.records.map((record) => new Pack(record, realCodec));
+    this.packReaders = packs.map(
+      (pack) =>
+        new SegmentReader(new Segment(pack, pack), {
+          columns: noCache,
+          openPack: () => waitFor(Promise.resolve(pack)),
+        }),
+    );
+    const range = { first: (packs[0] as Pack).first, last: (packs.at(-1) as Pack).last };
+    this.first = range.first;
+    this.reader = new RunReader(new Segment(range, range), {
+      codec: realCodec,
+      columns: noCache,
+      usedColumns: new Set(),
+      readChunks: async (numbers) => numbers.map((number) => this.chunks[number] as Uint8Array),
+    });
+  }
+
+  /** Describes every span that the index covers, in a canonical order. */
+  async describe(source: 'index' | 'packs', keys: readonly string[]): Promise<string[]> {
+    const uncovered = Array.from((await run(this.reader.readLayout())).uncoveredEntries, (entry) => this.first + entry);
+    const spans: [entry: number, description: string][] = [];
+    for (const reader of source === 'index' ? await run(this.reader.listParts()) : this.packReaders)
+      spans.push(...(await run(describeSlots(reader, keys))));
+    return spans
+      .filter(([entry]) => source === 'index' || !uncovered.includes(entry))
+      .map(String)
+      .toSorted();
+  }
+}
+
+function* describeSlots(reader: SegmentReader, keys: readonly string[]): WaitingJob<[number, string][]> {
+  const projection = { fieldTags: [nameTag, kindTag, statusTag], attributeKeys: keys, readsRoot: true };
+  const { codes, sizes, scopeNumbers, spans, offsets } = yield* reader.read(defineClassColumn(projection));
+  const [scopes, fields] = [yield* columns.readScopes(reader), new SpanFields()];
+  const classes = Array.from(scopeNumbers, (scope, spanClass) => {
+    fields.read(spans, offsets[spanClass] as number, offsets[spanClass + 1] as number);
+    const values: string[] = [];
+    for (const key of keys) collectValues(key, values).matchesSpan(spans, fields);
+    const name = spans.toString('latin1', fields.nameOffset, fields.nameOffset + fields.nameLength);
+    const scopeText = Object.values(scopes[scope] ?? {}).map((bytes) =>
+      Buffer.from(bytes as Uint8Array).toString('base64'),
+    );
+    return JSON.stringify([scopeText, name, fields.kind, fields.statusCode, fields.isRoot(spans), values]);
+  });
+  const slotsByClass = Map.groupBy(codes, (code) => code);
+  expect([...sizes]).toEqual(classes.map((_, spanClass) => slotsByClass.get(spanClass)?.length));
+  const { entries, timesMs } = yield* reader.read(columns.entryColumn);
+  const [{ ticks }, { durationsNs }] = [
+    yield* reader.read(columns.startTickColumn),
+    yield* reader.read(columns.durationColumn),
+  ];
+  const [{ ids }, { traces }] = [
+    yield* reader.read(columns.traceIdColumn),
+    yield* reader.read(columns.slotTraceColumn),
+  ];
+  return Array.from(codes, (code, slot) => {
+    const [entry, trace] = [entries[slot] as number, traces[slot] as number];
+    const traceId = Buffer.from(ids.subarray(16 * trace, 16 * trace + 16)).toString('hex');
+    return [
+      reader.segment.first + entry,
+      [classes[code], timesMs[entry], ticks[slot], durationsNs[slot], traceId].join(),
+    ];
+  });
+}
+
+const random = new SeededRandom(testSeed);
+const workload = new OtlpWorkload({ seed: 3, batches: 16, spansPerBatch: 512, startMs: logStartMs });
+const shopLog = new LogBuilder();
+for (let batch = 0; batch < 16; batch += 1) shopLog.appendBlock([workload.body(batch)]);
+const shop = new IndexedRun(shopLog.entries, 4);
+
+interface PlainSpan {
+  readonly service?: string;
+  readonly startNs?: number;
+  readonly values?: Record<string, string>;
+}
+
+function indexSpans(spans: readonly PlainSpan[]): IndexedRun {
+  const resourceSpans = spans.map(({ service = 'shop', startNs = 1e9, values = {} }, n) => {
+    const [traceId, spanId] = [String(1 + (n >> 2)).padStart(32, '0'), String(n + 1).padStart(16, '0')];
+    const times = { startTimeUnixNano: String(startNs), endTimeUnixNano: String(startNs + n) };
+    const span = { traceId, spanId, name: 'GET', ...times, attributes: toKeyValues(values) };
+    return { resource: { attributes: toKeyValues({ 'service.name': service }) }, scopeSpans: [{ spans: [span] }] };
+  });
+  return new IndexedRun(new LogBuilder().appendBlock([encodeJsonExport({ resourceSpans }, 'traces')]).entries);
+}
+
+test('the columns of unusual spans equal those of their packs, unless the index omits them', async () => {
+  let comparedCount = 0;
+  for (let round = 0; round < 40; round += 1) {
+    const indexed = new IndexedRun(createRandomLog(random, random.between(1, 5)));
+    for (const keys of [[], ...[...attributeKeys, 'event.name'].map((key) => [key, random.pick(attributeKeys)])]) {
+      const described = await indexed.describe('index', keys).catch((error: unknown) => {
+        if (keys.length > 0 && error instanceof ColumnUnavailableError) return null;
+        throw error;
+      });
+      if (described !== null) expect(described).toEqual(await indexed.describe('packs', keys));
+      if (keys.length > 0) comparedCount += described?.length ?? 0;
+    }
+  }
+  expect(comparedCount).toBeGreaterThan(100);
+});
+
+test('ordinary spans are all covered, in several parts, and the index is much smaller than its packs', async () => {
+  const keys = ['http.method', 'http.status', 'absent'];
+  const described = await shop.describe('index', keys);
+  expect(described).toEqual(await shop.describe('packs', keys));
+  expect(described).toHaveLength(16 * 512);
+  expect((await run(shop.reader.listParts())).length).toBeGreaterThan(1);
+  expect(Buffer.concat(shop.chunks).length / Buffer.concat(shop.records).length).toBeLessThan(0.6);
+});
+
+test('a small service keeps a column that is too large in a large one', async () => {
+  const indexed = indexSpans(
+    Array.from({ length: 2_000 }, (_, n) => ({
+      service: n % 20 === 0 ? 'small' : 'large',
+      values: { id: random.bytes(24).toString('base64') },
+    })),
+  );
+  const [small, large] = (await run(indexed.reader.listParts())) as [SegmentReader, SegmentReader];
+  const column = defineClassColumn({ attributeKeys: ['id'] });
+  expect((await run(small.read(column))).classCount).toBe(100);
+  await expect(run(large.read(column))).rejects.toThrow(ColumnUnavailableError);
+});
+
+test('many small services share a bounded number of parts', async () => {
+  const indexed = indexSpans(Array.from({ length: 2_000 }, (_, n) => ({ service: `service ${n}` })));
+  expect((await run(indexed.reader.listParts())).length).toBeLessThanOrEqual(97);
+  expect(await indexed.describe('index', [])).toEqual(await indexed.describe('packs', []));
+});
+
+test.each([
+  { keyCount: 1_000, isListed: true },
+  { keyCount: 1_100, isListed: false },
+])(
+  'with $keyCount attribute names, an unlisted one is known to be absent: $isListed',
+  async ({ keyCount, isListed }) => {
+    const indexed = indexSpans(Array.from({ length: keyCount }, (_, n) => ({ values: { [`key ${n}`]: '' } })));
+    const [part] = (await run(indexed.reader.listParts())) as [SegmentReader];
+    const read = run(part.read(defineClassColumn({ attributeKeys: ['absent'] })));
+    if (isListed) expect((await read).classCount).toBe(1);
+    else await expect(read).rejects.toThrow(ColumnUnavailableError);
+  },
+);
+
+test('spans near whole seconds get the same steps as from the pack, unless a boundary splits their second', async () => {
+  const timesNs = [5e9, 6e9, 7e9].flatMap((secondNs) => [-1, 0, 1, 2, 5e8].map((offsetNs) => secondNs + offsetNs));
+  const indexed = indexSpans(timesNs.map((startNs) => ({ startNs })));
+  const [part] = (await run(indexed.reader.listParts())) as [SegmentReader];
+  const { starts } = await run(indexed.reader.readLayout());
+  /** The duration of a span is its position in `timesNs`. */
+  const readSteps = async (reader: SegmentReader, grid: StepGrid, firstStep = 0): Promise<number[]> => {
+    const [steps, { durationsNs }] = [
+      await run(readSegmentSteps(grid, reader)),
+      await run(reader.read(columns.durationColumn)),
+    ];
+    const slotSteps = new Int32Array(timesNs.length).fill(steps === null ? -1 : 0);
+    steps?.write?.(slotSteps);
+    const toStep = (step: number): number => (step < 0 ? step : firstStep + (steps?.first ?? 0) + step);
+    return timesNs.map((_, n) => toStep(slotSteps[durationsNs.indexOf(n)] as number));
+  };
+  for (const originNs of [0n, 1n, 2n])
+    for (const stepNs of [250_000_000n, 1_000_000_000n, 1_500_000_000n])
+      for (const fromNs of [2, 4.5e9, ...timesNs.slice(0, 5)].map(BigInt))
+        for (const toNs of [8e9 - 1, ...timesNs.slice(-5)].map(BigInt)) {
+          const grid = { originNs, stepNs, count: 26, time: { fromNs, toNs } };
+          const local = localizeGrid(grid, starts);
+          const actual = await readSteps(part, local?.grid ?? grid, local?.firstStep);
+          const expected = await readSteps(indexed.packReaders[0] as SegmentReader, grid);
+          const isAligned = [originNs, fromNs, toNs + 1n].every((ns) => ns % 10n ** 9n <= 1n) && stepNs === 10n ** 9n;
+          expect(actual).toEqual(
+            expected.map((step, n) => (!isAligned && actual[n] === undecidedStep ? undecidedStep : step)),
+          );
+        }
+});
+
+test('a range that moves by whole steps has the same local grid, despite wrong clocks on both sides', async () => {
+  const hourNs = 3_600e9;
+  const indexed = indexSpans([1, 100, 100.01, 100.02, 200].map((hours) => ({ startNs: Math.round(hours * hourNs) })));
+  const { starts } = await run(indexed.reader.readLayout());
+  const [before, after] = [90, 91].map((hours) => {
+    const time = { fromNs: BigInt(hours * hourNs), toNs: BigInt((hours + 20) * hourNs - 1) };
+    return localizeGrid({ originNs: time.fromNs, stepNs: 60_000_000_000n, count: 1_200, time }, starts);
+  });
+  expect(after).toEqual({ grid: before?.grid, firstStep: 540 });
+});
+
+test('durations and start seconds of any magnitude survive their encodings', () => {
+  const timesNs = Array.from({ length: 64 }, (_, bits) => 2n ** BigInt(bits + 1) - 1n).flatMap((maxNs) => {
+    const timeNs = random.bytes(8).readBigUInt64LE() & maxNs;
+    return [maxNs, ...[1n, 1_000n, 1_000_000n, 1_000_000_000n].map((unitNs) => timeNs - (timeNs % unitNs))];
+  });
+  const durationsNs = Float64Array.from(timesNs, Number);
+  expect(decodeDurations(encodeDurations(durationsNs))).toEqual(durationsNs);
+  const ticks = Float64Array.from(timesNs, (timeNs) => toTick(Number(timeNs & 0xffff_ffffn), Number(timeNs >> 32n)));
+  expect(Array.from(decodeDeltas(encodeDeltas(ticks), new Float64Array(ticks.length)), getTickStartNs)).toEqual(
+    timesNs.map((timeNs) => (timeNs % 1_000_000_000n === 0n ? timeNs : timeNs - (timeNs % 1_000_000_000n) + 1n)),
+  );
+});
+
+test('verification accepts another compressor, and rejects a changed chunk or the index of other packs', () => {
+  const verify = (chunks: readonly Uint8Array[]): boolean => runSync(verifyRunIndex(shop.records, chunks, realCodec));
+  expect(verify(runSync(buildRunIndex(shop.records, otherCodec)))).toBe(true);
+  expect(verify(runSync(buildRunIndex(shop.records.slice(1), realCodec)))).toBe(false);
+  for (const [number, chunk] of shop.chunks.entries())
+    expect(verify(shop.chunks.with(number, chunk.toReversed().with(0, 1))), `chunk ${number}`).toBe(false);
+});

@@ -1,0 +1,74 @@
+/** Time ranges in titles and links, and the details that make a view readable. */
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { assignColorIndexes } from '../../ui/color-assignment.ts';
+import { parseLocation } from '../../ui/router.ts';
+import { defaultSettings, settings } from '../../ui/settings.ts';
+import { formatRange, getPeriod } from '../../ui/shared/period.ts';
+import { buildRouteLink, rememberPeriod } from '../../ui/shell/carried-period.ts';
+import { draftRule, parseThresholdLimit } from '../../ui/views/alerts/rule-draft.ts';
+
+beforeEach(() => void (settings.value = { ...defaultSettings, zone: 'utc' }));
+afterEach(() => {
+  settings.value = defaultSettings;
+  vi.restoreAllMocks();
+});
+
+test.each([
+  ['2027-01-01T19:00Z', '2027-01-02T19:00Z', 'from 2027-01-01 19:00 to 2027-01-02 19:00 (UTC)'],
+  ['2027-01-01T08:00Z', '2027-01-01T09:00Z', 'from 2027-01-01 08:00 to 09:00 (UTC)'],
+  ['2027-01-02T08:00Z', '2027-01-02T09:00Z', 'from 08:00 to 09:00 (UTC)'],
+])('the range from %s to %s is titled "%s"', (from, to, title) => {
+  expect(formatRange(Date.parse(from), Date.parse(to), 'utc', Date.parse('2027-01-02T20:00Z'))).toBe(title);
+});
+
+test('a named range is a calendar day, and names its zone', () => {
+  const { label, durationMs, endMs } = getPeriod(parseLocation('/ui/explore?range=yesterday'));
+  expect([label, durationMs, Number(endMs) % durationMs]).toEqual(['yesterday (UTC)', 86_400_000, 0]);
+});
+
+const [search, statistics] = [
+  { path: '/ui/', period: 'search' },
+  { path: '/ui/map', period: 'statistics' },
+] as const;
+const bounds = 'from=1700000000000000000&to=1700000060000000000';
+
+test.each([
+  [search, '?q=error+last:6h', '/ui/?q=last:6h', '/ui/map?last=6h'],
+  [search, `?q=error&${bounds}`, `/ui/?${bounds}`, `/ui/map?${bounds}`],
+  [statistics, '?last=7d&at=shop', '/ui/?q=last:7d', '/ui/map?last=7d'],
+  [statistics, '?range=last-month', expect.stringMatching(/^\/ui\/\?from=\d+&to=\d+$/), '/ui/map?range=last-month'],
+  [statistics, '', '/ui/', '/ui/map'],
+])('the range of %j at %s survives a page without one', (route, query, searchLink, statisticsLink) => {
+  rememberPeriod(route, parseLocation(route.path + query));
+  rememberPeriod({}, parseLocation('/ui/trace/a?from=5'));
+  expect([search, statistics, { path: '/ui/tail' }].map(buildRouteLink)).toEqual([
+    searchLink,
+    statisticsLink,
+    '/ui/tail',
+  ]);
+});
+
+test('services of older data get colors of their own, and change no other', () => {
+  const active = assignColorIndexes(['shop', 'cart']);
+  const indexes = assignColorIndexes(['till', 'billing', 'shop'], active);
+  expect(new Set(indexes.values()).size).toBe(4);
+  expect([...indexes].slice(0, 2)).toEqual([...active]);
+});
+
+test.each([
+  ['service:pay -error', 'PayWithoutError'],
+  ['-service:pay error', 'WithoutPayError'],
+  ['currency!=EUR', 'NotEUR'],
+  ['service:pay-api', 'PayApi'],
+])('the rule for %s is named %s', (q, name) => {
+  expect(draftRule({ search: { q, over: null, upTo: null } }).name).toBe(name);
+});
+
+test.each([
+  ['sum(cents) < -1500', -1_500],
+  ['p99 >= 1.5s', 1.5e9],
+  ['error_rate > 5%', 0.05],
+  ['count >', null],
+])('the line of the threshold %s is at %s', (threshold, limit) => {
+  expect(parseThresholdLimit(threshold)).toBe(limit);
+});
