@@ -4,13 +4,35 @@ export const alertRuleStates = ['waiting', 'ok', 'pending', 'firing'] as const;
 
 export const alertTransitionStates = ['firing', 'resolved', 'expired', 'gap'] as const;
 
-/** A change in the state of one alert. It never contains span content. */
+export const alertCloseReasons = ['recovered', 'expired', 'deleted', 'no-data', 'rule-changed'] as const;
+
+export type AlertCloseReason = (typeof alertCloseReasons)[number];
+
+/** Their values reach receivers and outlive deletions, so no other key is allowed. */
+export const alertGroupKeys = ['service', 'version', 'model'] as const;
+
+export type AlertGroupKey = (typeof alertGroupKeys)[number];
+
+/** The values of a rule's `by` keys. A key that the spans lack is absent. */
+export type AlertGroup = Readonly<Partial<Record<AlertGroupKey, string>>>;
+
+/** A change in the state of one alert. It contains no span content other than its group. */
 export interface AlertTransition {
   readonly alert: string;
   readonly tenant: string;
   /** `gap`: retention removed spans before the rule had evaluated them. */
   readonly state: (typeof alertTransitionStates)[number];
   readonly timeMs: number;
+  /** Why the alert closed. Only for `resolved` and `expired`, and absent in the events of 1.0.0. */
+  readonly reason?: AlertCloseReason;
+  /** Only for a rule with `by`. */
+  readonly group?: AlertGroup;
+  /** How many alerts of the overflow this closes at once, because retention has removed their trace IDs. */
+  readonly count?: number;
+  /** The rule's annotations that have templates, expanded for this alert. */
+  readonly annotations?: Readonly<Record<string, string>>;
+  /** `value` with its unit, for display. */
+  readonly formattedValue?: string;
   /** Absent for threshold rules and gaps. */
   readonly traceId?: string;
   /** The measure of a threshold rule. Absent if the window has too few spans. */
@@ -28,7 +50,27 @@ export interface OpenAlertTrace extends Pick<AlertTransition, 'unconfirmed' | 'u
   readonly firedAtMs: number;
 }
 
-export interface AlertRuleStatus {
+/** What a rule has examined. */
+export interface AlertCoverage {
+  /** The triggers of a trace rule since it was loaded, or the matching spans or model calls in a threshold's window. */
+  readonly examined: number;
+  /** When the rule last examined any. Null if it never has. */
+  readonly lastSeenAtMs: number | null;
+  /** How many of them had no value that the rule could read. For a trace rule, the traces that could not be read. */
+  readonly unreadable: number;
+  /** The spans that arrived too late for all their windows, since the rule was loaded. 0 for a trace rule. */
+  readonly late: number;
+}
+
+export interface AlertGroupStatus {
+  readonly group: AlertGroup;
+  readonly state: 'pending' | 'firing';
+  readonly sinceMs: number;
+  readonly value: number | null;
+  readonly formattedValue: string | null;
+}
+
+export interface AlertRuleStatus extends AlertCoverage {
   readonly alert: string;
   readonly tenant: string;
   readonly kind: 'trace' | 'threshold';
@@ -49,6 +91,10 @@ export interface AlertRuleStatus {
   readonly openTraces: readonly OpenAlertTrace[];
   /** Whether more traces have fired than `openTraces` can hold. */
   readonly hasOverflow: boolean;
+  /** How many open alerts `openTraces` omits. */
+  readonly overflowCount: number;
+  /** Why the rule may be unable to fire, as sentences. */
+  readonly warnings: readonly string[];
   /** Null for a trace rule. */
   readonly threshold: {
     /** For example `error_rate > 5%`. */
@@ -59,14 +105,28 @@ export interface AlertRuleStatus {
     readonly value: number | null;
     /** The same value with its unit, for display. */
     readonly formattedValue: string | null;
+    /** With any keys, `value` is null, and `groups` lists those that exceed the threshold. */
+    readonly by: readonly AlertGroupKey[];
+    readonly groups: readonly AlertGroupStatus[];
   } | null;
+}
+
+export interface AlertDeliveryFailure {
+  /** Such as `--alert-webhook`. Never the URL, which may hold a secret. */
+  readonly target: string;
+  /** The reason, including the start of the receiver's response. */
+  readonly error: string;
+  readonly sinceMs: number;
 }
 
 export interface AlertsResponse {
   readonly rules: readonly AlertRuleStatus[];
+  /** The receivers to which the leader's latest delivery failed. */
+  readonly deliveryFailures: readonly AlertDeliveryFailure[];
 }
 
-export interface AlertBacktest extends Pick<AlertRuleStatus, 'alert' | 'tenant' | 'kind'> {
+/** The coverage is that of the whole time range. */
+export interface AlertBacktest extends Pick<AlertRuleStatus, 'alert' | 'tenant' | 'kind' | 'warnings'>, AlertCoverage {
   /** How often the rule would have fired, including firings that `transitions` omits. */
   readonly fired: number;
   /** Oldest first, and at most 1,000. For a trace rule, only the firings. */

@@ -19,7 +19,7 @@ export async function alertRoutes(
   const serve = createRouter(server, clock);
   serve(routes.listAlerts, async ({ principal }, reply) => {
     void reply.header('quorate-node', store.id);
-    return { rules: store.alerts.list(principal) };
+    return { rules: store.alerts.list(principal), deliveryFailures: store.alerts.deliveryFailures };
   });
   serve(routes.testAlerts, async ({ body, query, nowMs, principal }, reply) => {
     void reply.header('quorate-node', store.id);

@@ -163,6 +163,7 @@ function readRule(fields: Mapping, implicitTenant: string): AlertRule {
     windowMs: fields.read('window', parseWindowMs, '5m'),
     forMs: fields.read('for', parseDelayMs, '0s'),
     minCount: fields.read('min_count', (text) => parseCount(text, { min: 1, max: 1e9 }), '1'),
+    by: [],
   };
 }
 

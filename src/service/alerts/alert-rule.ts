@@ -1,4 +1,5 @@
 /** Alert rules in their parsed form (docs/alerts.md). src/api/alerts/rules-file.ts reads them from YAML. */
+import type { AlertGroupKey } from '../../common/alert-types.ts';
 import type { SpanMeasure } from '../../common/measures.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 
@@ -40,6 +41,8 @@ export interface ThresholdRule extends BaseRule, Threshold {
   readonly windowMs: number;
   readonly forMs: number;
   readonly minCount: number;
+  /** Each combination of their values has its own alert. */
+  readonly by: readonly AlertGroupKey[];
 }
 
 export type AlertRule = TraceRule | ThresholdRule;

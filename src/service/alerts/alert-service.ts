@@ -1,5 +1,10 @@
 /** The alert rules of one node: it runs the evaluator, reports the committed state, and serves backtests. */
-import type { AlertBacktest, AlertRuleStatus, AlertTestResponse } from '../../common/alert-types.ts';
+import type {
+  AlertBacktest,
+  AlertDeliveryFailure,
+  AlertRuleStatus,
+  AlertTestResponse,
+} from '../../common/alert-types.ts';
 import { describeGaps } from '../../common/gaps.ts';
 import type { ReadAccess } from '../../otlp/services.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
@@ -47,6 +52,7 @@ export class AlertService {
   readonly #deps: AlertServiceDeps;
   /** When each rule without a state was first listed. Its lag counts from then. */
   readonly #waitingSinceMs = new WeakMap<AlertRule, number>();
+  readonly #deliveryFailures = new Map<string, AlertDeliveryFailure>();
   #getRuleSet = (): RuleSet => noRules;
   #evaluator: AlertEvaluator | null = null;
   #decoded: { readonly snapshot: AlertSnapshot | undefined; readonly state: AlertState } | null = null;
@@ -90,6 +96,18 @@ export class AlertService {
     return this.#decoded.state;
   }
 
+  /** Records the outcome of this node's latest delivery to a target. Null means success, or that it no longer delivers. */
+  reportDelivery(target: string, error: string | null): void {
+    const sinceMs =
+      this.#deliveryFailures.get(target)?.sinceMs ?? Math.floor(this.#deps.node.context.platform.clock.nowMs());
+    if (error === null) this.#deliveryFailures.delete(target);
+    else this.#deliveryFailures.set(target, { target, error, sinceMs });
+  }
+
+  get deliveryFailures(): readonly AlertDeliveryFailure[] {
+    return [...this.#deliveryFailures.values()];
+  }
+
   /** Describes this node's rules for a client, or all of them if `access` is null. It needs no quorum. */
   list(access: ReadAccess | null): AlertRuleStatus[] {
     const visibility = access === null ? Visibility.all : Visibility.forClient(access);
@@ -125,6 +143,12 @@ export class AlertService {
       gapAtMs,
       openTraces,
       hasOverflow: isOpen(overflow),
+      overflowCount: 0,
+      examined: 0,
+      lastSeenAtMs: null,
+      unreadable: 0,
+      late: 0,
+      warnings: [],
       threshold:
         rule.kind === 'trace'
           ? null
@@ -134,6 +158,8 @@ export class AlertService {
               forMs: rule.forMs,
               value,
               formattedValue: value === null ? null : formatMeasuredValue(rule, value),
+              by: rule.by,
+              groups: [],
             },
     };
   }

@@ -1,6 +1,6 @@
 /** Trace rules on a simulated cluster, one scenario at a time. test/sim/alert-rules.test.ts adds random faults. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { listAlertmanagerAlerts } from '../../../src/api/alerts/alertmanager.ts';
+import { listAlertmanagerAlerts } from '../../../src/api/alerts/alertmanager-alerts.ts';
 import { planCarryOver } from '../../../src/recovery/compliance-state.ts';
 import { recoverDirectory } from '../../../src/recovery/recover-directory.ts';
 import { readRecoverySource } from '../../../src/recovery/recovery-source.ts';

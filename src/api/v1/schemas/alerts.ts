@@ -1,6 +1,8 @@
 /** The schemas of alert rules, backtests and alert events. */
 import { z } from 'zod';
 import {
+  alertCloseReasons,
+  alertGroupKeys,
   alertRuleStates,
   type AlertsResponse,
   type AlertTestResponse,
@@ -28,10 +30,29 @@ const value = [
   'The measure, in the unit of the aggregation API. Null if there are too few spans.',
 ] as const;
 
+const formattedValue = [string.nullable(), 'The value with its unit, for display.'] as const;
+const group = object({
+  service: [string.optional(), 'The service of the spans.'],
+  version: [string.optional(), 'The version of their service.'],
+  model: [string.optional(), 'The model that they called.'],
+});
+const coverage = {
+  examined: [integer, 'The triggers that a trace rule has evaluated, or the spans that a threshold rule measured.'],
+  lastSeenAtMs: [integer.nullable(), 'When the rule last examined any, in Unix milliseconds. Null if it never has.'],
+  unreadable: [integer, 'The examined spans without a usable value, or the traces that could not be read in full.'],
+  late: [integer, 'The spans that arrived after all their windows had been evaluated.'],
+  warnings: [strings, 'Why the rule may be unable to fire.'],
+} as const;
+
 const transition = object({
   ...identity,
   state: [z.enum(alertTransitionStates), 'The new state. `gap` means that some spans could not be evaluated.'],
   timeMs: [integer, 'When the state changed, in Unix milliseconds. For a trace that fires, its deadline.'],
+  reason: [z.enum(alertCloseReasons).optional(), 'Why the alert closed.'],
+  group: [group.optional(), 'For a rule with `by`, the values of its keys. A key that the spans lack is absent.'],
+  count: [integer.optional(), 'How many alerts this closes at once, because retention has removed their trace IDs.'],
+  annotations: [z.record(string, string).optional(), 'The annotations that have templates, expanded.'],
+  formattedValue: [string.optional(), 'The value with its unit, for display.'],
   traceId: [hexId.optional(), 'The trace, if the transition concerns one.'],
   value: [number.optional(), 'The measure of a threshold rule.'],
   unpricedCalls: [integer.optional(), 'The model calls that a cost omits because they have no price.'],
@@ -44,12 +65,22 @@ const openTrace = object({
   ...caveats,
 });
 
+const groupStatus = object({
+  group: [group, 'The values of the keys. A key that the spans lack is absent.'],
+  state: [z.enum(['pending', 'firing']), 'A group is `pending` during `for`.'],
+  sinceMs: [integer, 'When it started to fire or became pending, in Unix milliseconds.'],
+  value,
+  formattedValue,
+});
+
 const threshold = object({
   condition: [string, 'The `threshold` of the rule.'],
   windowMs: [integer, 'The length of the window.'],
   forMs: [integer, 'How long the condition must hold before the rule fires.'],
   value,
-  formattedValue: [string.nullable(), 'The value with its unit, for display.'],
+  formattedValue,
+  by: [z.array(z.enum(alertGroupKeys)), 'The keys by which the rule groups spans. With any, `value` is null.'],
+  groups: [z.array(groupStatus), 'The groups that exceed the threshold.'],
 });
 
 const ruleStatus = object({
@@ -64,17 +95,29 @@ const ruleStatus = object({
   gapAtMs: [integer.nullable(), 'When the rule last reported a gap, in Unix milliseconds.'],
   openTraces: [z.array(openTrace), 'The traces that have fired and still match.'],
   hasOverflow: [boolean, 'Whether more traces have fired than the rule can track.'],
+  overflowCount: [integer, 'How many open alerts `openTraces` omits.'],
+  ...coverage,
   threshold: [threshold.nullable(), 'Null for a trace rule.'],
 });
 
+const deliveryFailure = object({
+  target: [string, 'The flag that names the receiver.'],
+  error: [string, 'The reason, including the start of the response.'],
+  sinceMs: [integer, 'When deliveries began to fail, in Unix milliseconds.'],
+});
+
 export const alertList = schemaFor<AlertsResponse>()(
-  object({ rules: [z.array(ruleStatus), 'In the order of the file.'] }),
+  object({
+    rules: [z.array(ruleStatus), 'In the order of the file.'],
+    deliveryFailures: [z.array(deliveryFailure), 'The receivers to which the latest delivery failed.'],
+  }),
 );
 
 const backtest = object({
   ...identity,
   kind,
   fired: [integer, 'How often the rule would have fired.'],
+  ...coverage,
   transitions: [z.array(transition), 'The first 1,000 transitions. For a trace rule, only the firings.'],
   values: [
     z.array(object({ timeMs: [integer, 'The time of the evaluation, in Unix milliseconds.'], value })),
