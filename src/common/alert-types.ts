@@ -52,7 +52,7 @@ export interface OpenAlertTrace extends Pick<AlertTransition, 'unconfirmed' | 'u
 
 /** What a rule has examined. */
 export interface AlertCoverage {
-  /** The triggers of a trace rule since it was loaded, or the matching spans or model calls in a threshold's window. */
+  /** The triggers of a trace rule since it was loaded, or the matching spans in a threshold's window. */
   readonly examined: number;
   /** When the rule last examined any. Null if it never has. */
   readonly lastSeenAtMs: number | null;
@@ -125,7 +125,7 @@ export interface AlertsResponse {
   readonly deliveryFailures: readonly AlertDeliveryFailure[];
 }
 
-/** The coverage is that of the whole time range. */
+/** For a threshold, `examined` and `unreadable` describe the window with the most unreadable values, or the fullest. */
 export interface AlertBacktest extends Pick<AlertRuleStatus, 'alert' | 'tenant' | 'kind' | 'warnings'>, AlertCoverage {
   /** How often the rule would have fired, including firings that `transitions` omits. */
   readonly fired: number;

@@ -501,13 +501,17 @@ export const limits = {
   alertRulesMax: 100,
   /** Maximum number of traces that an alert rule tracks individually. One overflow alert represents the rest. */
   alertTracesMax: 100,
+  /** Maximum number of events whose alerts the overflows of all rules keep open. Those of older events expire. */
+  alertOverflowEventsMax: 5_000,
+  /** Maximum number of groups that a threshold rule with `by` evaluates. */
+  alertGroupsMax: 500,
   /** Maximum number of transitions in one alert event. Further ones follow in the next event. */
   alertTransitionsMax: 1_000,
   /** The interval at which the leader evaluates alert rules. */
   alertRoundMs: 5_000,
   /** How long alert rules wait after an outage, so that exporters can resend their spans. */
   alertGraceMs: 60_000,
-  /** How long a closed alert keeps its slot and is resent to Alertmanager. */
+  /** How long a closed alert is resent to Alertmanager. */
   alertClosedMs: 300_000,
   /** The time after which a backtest of alert rules stops and reports what it skipped. */
   alertTestMs: 20_000,
@@ -717,6 +721,8 @@ export const documentedLimits = [
 
   'alertRulesMax',
   'alertTracesMax',
+  'alertOverflowEventsMax',
+  'alertGroupsMax',
   'alertTransitionsMax',
   'alertTestMs',
 
@@ -735,6 +741,7 @@ export type Tuning = Pick<
   Limits,
   | 'alertClosedMs'
   | 'alertGraceMs'
+  | 'alertOverflowEventsMax'
   | 'alertRoundMs'
   | 'alertTracesMax'
   | 'alertTransitionsMax'

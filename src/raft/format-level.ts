@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 13 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 14 };
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -35,6 +35,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   11: '1.0.0',
   12: '1.1.0',
   13: '1.1.0',
+  14: '1.1.0',
 };
 
 /** The lowest level that supports `ap` mode. */
@@ -105,7 +106,7 @@ export const isBackupListEntry = ({ kind, payload }: Pick<Entry, 'kind' | 'paylo
  * The levels that add nothing to the log that the `backup` and `archive write` commands of 1.0.0 would misread or drop
  * (rule BK6 in docs/protocol.md). Those commands read up to level `announced`. Raise `newest` only after checking that.
  */
-export const copyCompatibleLevels = { announced: 11, newest: 13 } as const;
+export const copyCompatibleLevels = { announced: 11, newest: 14 } as const;
 
 /** The lowest level at which the log records the safety policy. */
 export const minFormatLevelForPolicy: number = entryKinds.policy.formatLevel;
@@ -116,12 +117,20 @@ export const minFormatLevelForRetentionPolicy = 13;
 /** The lowest level at which the leader evaluates alert rules. */
 export const minFormatLevelForAlerts: number = entryKinds.alert.formatLevel;
 
+/** The lowest level at which an `alert` entry may hold only the changes to the state. */
+export const minFormatLevelForAlertDeltas = 14;
+
+/** A delta is a JSON array, whereas a whole state is an object. */
+export const isAlertDelta = ({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): boolean =>
+  kind === 'alert' && payload[0] === 0x5b;
+
 /**
  * Returns the level that a node must support to accept the entry. For a `format-level` entry, this is the level that it
  * sets.
  */
 export function getRequiredFormatLevel({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): number {
   if (kind === 'format-level') return decodeFormatLevel(payload);
+  if (isAlertDelta({ kind, payload })) return minFormatLevelForAlertDeltas;
   return isBackupListEntry({ kind, payload }) ? minFormatLevelForBackupReports : entryKinds[kind].formatLevel;
 }
 

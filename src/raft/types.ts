@@ -260,6 +260,8 @@ export interface AlertSnapshot {
   readonly newest: EntryRef;
   /** JSON, which the layers below src/service/alerts treat as opaque. */
   readonly state: string;
+  /** If the latest entry is a delta: the latest one that has the whole state. */
+  readonly fullIndex?: LogIndex | undefined;
 }
 
 /** A backup, according to the latest report of `quorate backup` that was recorded. */

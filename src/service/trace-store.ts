@@ -219,7 +219,6 @@ export class TraceStore {
       resources: this.#resources,
       events,
       toReads: (views) => this.#toReadApi(views),
-      getReads: (tenant) => this.#createReadApi(Visibility.all.narrowToTenant(tenant)),
     });
     this.cluster = new ClusterAdmin(node, this.#ingest);
   }

@@ -1,10 +1,10 @@
-/** The committed alerts in the form that Alertmanager accepts. */
-import { hourMs } from '../../common/units.ts';
+/** The committed alerts in the form that Alertmanager accepts. They include those of removed rules until they close. */
 import type { AlertTransition } from '../../common/alert-types.ts';
+import { hourMs } from '../../common/units.ts';
 import { formatAlertLink } from '../../service/alerts/alert-event.ts';
-import type { AlertRule, RuleSet } from '../../service/alerts/alert-rule.ts';
-import { type AlertInterval, type AlertState, findRuleState } from '../../service/alerts/alert-state.ts';
-import { formatMeasuredValue } from '../../service/alerts/threshold-evaluation.ts';
+import type { RuleSet } from '../../service/alerts/alert-rule.ts';
+import { type AlertInterval, type AlertState, listSeries, type RuleState } from '../../service/alerts/alert-state.ts';
+import { expandAnnotations } from '../../service/alerts/annotation-templates.ts';
 
 /** Fields that are undefined are omitted from the JSON. */
 type Strings = Readonly<Record<string, string | undefined>>;
@@ -17,44 +17,54 @@ interface Instance extends AlertInterval, Pick<AlertTransition, 'traceId' | 'unc
 /** Long enough that an outage of Quorate does not look like a recovery. */
 const alertLifetimeMs = hourMs;
 
-function listInstances(rule: AlertRule, state: AlertState): readonly Instance[] {
-  if (rule.kind === 'trace') {
-    const { traces = [], overflow = null } = findRuleState(state, rule) ?? {};
+function listInstances(state: RuleState): readonly Instance[] {
+  if (state.kind === 'trace') {
+    const { traces, overflow } = state;
     return overflow === null ? traces : [...traces, { ...overflow, labels: { overflow: 'true' } }];
   }
-  const ruleState = findRuleState(state, rule);
-  if (ruleState?.alert == null) return [];
-  const { value, unpricedCalls } = ruleState.details;
-  const annotations = {
-    threshold: rule.condition,
-    value: value === undefined ? undefined : formatMeasuredValue(rule, value),
-    unpriced_calls: unpricedCalls?.toString(),
-  };
-  return [{ ...ruleState.alert, ...ruleState.details, annotations }];
+  return listSeries(state).flatMap(({ alert, details, group = {} }) => {
+    const annotations = {
+      threshold: state.condition,
+      value: details.formattedValue ?? details.value?.toString(),
+      unpriced_calls: details.unpricedCalls?.toString(),
+    };
+    return alert === null ? [] : { ...alert, ...details, labels: group, annotations };
+  });
 }
 
 // oxlint-disable-next-line no-restricted-globals -- It formats a time, and does not read the clock.
 const formatTime = (timeMs: number): string => new Date(timeMs).toISOString();
 
-export const listAlertmanagerAlerts = ({ url, rules }: RuleSet, state: AlertState, cluster: string, nowMs: number) =>
-  rules.flatMap((rule) =>
-    listInstances(rule, state).map(({ traceId, firedAtMs, closedAtMs, ...instance }) => ({
-      labels: {
-        ...rule.labels,
-        alertname: rule.alert,
-        tenant: rule.tenant,
-        cluster,
-        trace_id: traceId,
-        ...instance.labels,
-      },
-      annotations: {
-        ...instance.annotations,
-        unconfirmed: instance.unconfirmed?.toString(),
-        unreplicated: instance.unreplicated?.join(', '),
-        ...rule.annotations,
-      },
-      startsAt: formatTime(firedAtMs),
-      endsAt: formatTime(closedAtMs ?? Math.max(nowMs, firedAtMs) + alertLifetimeMs),
-      generatorURL: url === null ? undefined : formatAlertLink(url, rule.tenant, traceId),
-    })),
-  );
+export const listAlertmanagerAlerts = ({ url }: RuleSet, { rules }: AlertState, cluster: string, nowMs: number) =>
+  Object.values(rules).flatMap((state) => {
+    // A state that only 1.0.0 has written lacks its labels. The leader adds them in its first round.
+    if (state.fingerprint === '') return [];
+    const { alert, tenant, labels: currentLabels, annotations } = state.description;
+    const format = ({ traceId, firedAtMs, closedAtMs, reason, ...instance }: Instance, ruleLabels: Strings) => {
+      const labels = { ...ruleLabels, alertname: alert, tenant, cluster, trace_id: traceId, ...instance.labels };
+      return {
+        labels,
+        annotations: {
+          ...instance.annotations,
+          unconfirmed: instance.unconfirmed?.toString(),
+          unreplicated: instance.unreplicated?.join(', '),
+          ...annotations,
+          ...expandAnnotations(annotations, labels, instance.annotations?.['value']),
+          ...(closedAtMs !== undefined && { close_reason: reason }),
+        },
+        startsAt: formatTime(firedAtMs),
+        endsAt: formatTime(closedAtMs ?? Math.max(nowMs, firedAtMs) + alertLifetimeMs),
+        generatorURL: url === null ? undefined : formatAlertLink(url, tenant, traceId),
+      };
+    };
+    return listInstances(state).flatMap((instance) => [
+      ...state.formerLabels
+        .filter(({ untilMs }) => instance.firedAtMs <= untilMs)
+        .map(({ labels, untilMs }) =>
+          (instance.closedAtMs ?? Infinity) <= untilMs
+            ? format(instance, labels)
+            : format({ ...instance, closedAtMs: untilMs, reason: 'rule-changed' }, labels),
+        ),
+      format(instance, currentLabels),
+    ]);
+  });

@@ -21,7 +21,7 @@ import {
   type RuleSet,
   type Threshold,
 } from '../../service/alerts/alert-rule.ts';
-import { needsMinCount } from '../../service/alerts/threshold-evaluation.ts';
+import { needsMinCount } from '../../service/alerts/window-measurement.ts';
 import { isObject } from '../json/json-fields.ts';
 import { parseThreshold } from './parse-threshold.ts';
 

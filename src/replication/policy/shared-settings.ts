@@ -4,7 +4,7 @@
  */
 import { limits, type RetentionLimits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
-import type { LeaderSettings } from '../../common/safety-policy.ts';
+import type { LeaderSetting, LeaderSettings } from '../../common/safety-policy.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { getVoterSets, listVoters } from '../../raft/configuration.ts';
 import { type FormatRange, minFormatLevelForRetentionPolicy } from '../../raft/format-level.ts';
@@ -132,6 +132,16 @@ export class SharedSettings {
   get disagreements(): Disagreement[] {
     const { voters, inForce } = this.#evaluation;
     return listDisagreements(voters, inForce, this.#canRecord);
+  }
+
+  /** Whether every connected voter has reported this node's value. One that runs 1.0.0 reports none, so it has not. */
+  hasConnectedAgreement(setting: LeaderSetting): boolean {
+    const { self, peers, replica, getLeaderSettings } = this.#options;
+    return listVoters(replica.configuration.configuration).every((voter) => {
+      if (voter === self || peers.get(toNodeId(voter))?.connected !== true) return true;
+      const { leaderSettings } = this.#describeVoter(voter);
+      return leaderSettings !== null && (leaderSettings[setting] ?? null) === (getLeaderSettings()[setting] ?? null);
+    });
   }
 
   /** Called several times per second. */

@@ -21,6 +21,7 @@ import {
 import { type ArchiveRecord, encodeArchiveRecord } from '../../store/log/archive-record.ts';
 import { decodeTombstoneRecord, getDeletionFormatLevel } from '../../store/log/tombstone-record.ts';
 import { hashPayload } from '../../store/log/entry.ts';
+import { getFullStateIndex } from '../../store/log/alert-record.ts';
 import { getArchiveState, encodeMode, getTrimLimit, toStoredMetadata } from '../../store/log/log-metadata.ts';
 import { encodeTrim } from '../../store/log/trim-record.ts';
 import type { Applier } from './applier.ts';
@@ -67,9 +68,9 @@ export class ControlProposer {
     // Until the first `policy` entry, only the old base shows that the log has spans with unrecorded rules (rule SP4).
     const isUnrecorded = metadata.current.policy === undefined && this.#core.base.formatLevel < minFormatLevelForPolicy;
     if (isUnrecorded && base.formatLevel >= minFormatLevelForPolicy) return 'busy';
-    // The alert state can exceed a megabyte, so a base repeats it only if its entry leaves the log (rule AL1).
+    // The alert state can exceed a megabyte, so a base repeats it only if its last full copy leaves the log (rule AL1).
     const { alerts, ...withoutAlerts } = metadata.current;
-    const facts = toStoredMetadata((alerts?.newest.index ?? 0) > index ? withoutAlerts : metadata.current);
+    const facts = toStoredMetadata(getFullStateIndex(alerts) > index ? withoutAlerts : metadata.current);
     return this.#propose('trim', encodeTrim({ ...base, facts }));
   }
 

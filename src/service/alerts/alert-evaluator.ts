@@ -5,27 +5,22 @@
  * because a successor would repeat that work with the same result. A draft whose transitions were not committed is
  * discarded, so no cursor ever passes a transition that is not in the log.
  */
+import type { AlertDeliveryFailure, AlertTransition } from '../../common/alert-types.ts';
 import { QuorateError, toError } from '../../common/errors.ts';
-import { hourMs, minuteMs } from '../../common/units.ts';
+import { formatIsoTime } from '../../common/format.ts';
+import { hourMs, KiB, minuteMs } from '../../common/units.ts';
 import { Sleeper, waitUntil } from '../../platform/timers.ts';
-import { minFormatLevelForAlerts } from '../../raft/format-level.ts';
+import { minFormatLevelForAlertDeltas, minFormatLevelForAlerts } from '../../raft/format-level.ts';
 import type { ProposeResult } from '../../raft/options.ts';
-import { type Term, toNodeId } from '../../raft/types.ts';
+import { type AlertSnapshot, asIndex, type Term, toNodeId } from '../../raft/types.ts';
 import type { LogGroup } from '../../replication/log-group.ts';
-import { encodeAlertRecord } from '../../store/log/alert-record.ts';
+import { encodeAlertRecord, getFullStateIndex } from '../../store/log/alert-record.ts';
 import { createStoredEvent } from './alert-event.ts';
-import { AlertLog } from './alert-log.ts';
-import { runThresholdRules, runTraceRules, type ScheduledRound } from './alert-round.ts';
-import { getRuleKey, type RuleSet } from './alert-rule.ts';
-import {
-  type AlertState,
-  createThresholdState,
-  createTraceState,
-  decodeAlertState,
-  findRuleState,
-  summarizeState,
-} from './alert-state.ts';
-import type { ThresholdSource } from './threshold-evaluation.ts';
+import { runThresholdRules, runTraceRules, type ScheduledRound, type ThresholdSource } from './alert-round.ts';
+import type { RuleSet } from './alert-rule.ts';
+import { type AlertState, decodeAlertState, findRuleState, type RuleState, summarizeState } from './alert-state.ts';
+import { applyRuleEdits } from './rule-edits.ts';
+import { listOverflowBatches, rebuildOverflows } from './trace-alerts.ts';
 import type { CellCheck } from './trace-evaluation.ts';
 
 export interface AlertEvaluatorOptions extends ThresholdSource {
@@ -34,21 +29,28 @@ export interface AlertEvaluatorOptions extends ThresholdSource {
   readonly checkCells: CellCheck | null;
   /** Returns the last entry whose event this node has delivered, or null if it has no webhook. */
   readonly getDeliveredIndex: () => number | null;
+  readonly getDeliveryFailures: () => readonly AlertDeliveryFailure[];
 }
 
 interface Draft {
   readonly term: Term;
   readonly state: AlertState;
+  /** The transitions that the state implies, but that have not been proposed yet. */
+  readonly transitions: AlertTransition[];
+  readonly busyStates: Set<RuleState>;
+  readonly controller: AbortController;
   /** The `alert` entry from which the state derives, or 0. */
   index: number;
   committedSummary: string;
   /** On the monotonic clock. */
   committedAtMs: number;
+  fullStateAtMs: number;
 }
 
 export const checkpointIntervalMs = minuteMs;
-/** Protects the state of a rule from a leader whose file is out of date. */
-const removedRuleMs = hourMs;
+/** A restored log can start after the last full state, and then has no state until the next one. */
+const fullStateIntervalMs = hourMs;
+const minDeltaStateBytes = 4 * KiB;
 const pollsPerRound = 20;
 const commitPollMs = 5;
 const maxReportAgeMs = 1_000;
@@ -57,6 +59,7 @@ export class AlertEvaluator {
   readonly #options: AlertEvaluatorOptions;
   readonly #sleeper: Sleeper;
   readonly #task: Promise<void>;
+  readonly #background = new Set<Promise<unknown>>();
   #draft: Draft | null = null;
   #evaluatedRuleSet: RuleSet | null = null;
   /** Where new rules start: the end of the log shortly before they took effect. */
@@ -86,7 +89,15 @@ export class AlertEvaluator {
   async close(): Promise<void> {
     this.#isStopped = true;
     this.#sleeper.wake();
+    this.#discardDraft();
     await this.#task;
+    this.#discardDraft();
+    await Promise.allSettled(this.#background);
+  }
+
+  #discardDraft(): void {
+    this.#draft?.controller.abort(new QuorateError('unavailable', 'the evaluation was canceled'));
+    this.#draft = null;
   }
 
   get #isRunning(): boolean {
@@ -100,7 +111,7 @@ export class AlertEvaluator {
       try {
         if (node.group !== null) await this.#poll(node.group);
       } catch (error) {
-        this.#draft = null;
+        this.#discardDraft();
         if (this.#isRunning)
           logger.warn({ error: toError(error).message }, 'alert evaluation failed and will be retried');
       }
@@ -113,7 +124,7 @@ export class AlertEvaluator {
     const { clock } = platform;
     const { role, formatLevel, last } = group.replica.status;
     const { stalledMs } = group;
-    if (role !== 'leader') this.#draft = null;
+    if (role !== 'leader') this.#discardDraft();
     if (stalledMs !== null) {
       this.#hadOutage ||= stalledMs > limits.leaderlessMs;
       return;
@@ -144,13 +155,25 @@ export class AlertEvaluator {
       nowMs: Math.floor(group.expiry.computeEntryTimeMs(log.lastTimeMs)),
       clock: platform.clock,
       limits,
-      transitions: [],
+      transitions: draft.transitions,
       caveats: this.#findCaveats(group),
       checkCells,
-      isCanceled: () => !this.#isLeader(group, draft),
+      signal: draft.controller.signal,
+      isCanceled: () => this.#draft !== draft || !this.#isLeader(group, draft),
+      busyStates: draft.busyStates,
+      background: this.#background,
+      isAgreed: group.settings.hasConnectedAgreement('alert-rules'),
+      clockError:
+        log.lastTimeMs - group.expiry.computeEntryTimeMs(0) > limits.clockToleranceMs
+          ? `a wrong clock has advanced the log to ${formatIsoTime(log.lastTimeMs)}, so no deadline passes until then: see the clock alarm`
+          : null,
     };
     this.#reconcile(round, ruleSet, group);
-    const rules = platform.clock.monotonicMs() < this.#graceEndMs ? [] : ruleSet.rules;
+    if (platform.clock.monotonicMs() < this.#graceEndMs) {
+      await this.#commit(group, draft, ruleSet);
+      return false;
+    }
+    const { rules } = ruleSet;
     const traceRules = rules.filter((rule) => rule.kind === 'trace');
     const lastForeignIndex = this.#findLastForeignIndex(group);
     const hasTriggers = traceRules.some(
@@ -159,42 +182,49 @@ export class AlertEvaluator {
     // Deadlines pass in log time, which stands still while the cluster is idle.
     if (hasTriggers && round.nowMs - log.lastTimeMs > limits.alertRoundMs / pollsPerRound)
       await this.#append(group, draft, () => group.replica.controlProposer.proposeNoop());
-    const hasTraceWork =
-      traceRules.length > 0 &&
-      (await AlertLog.use(
-        views,
-        (alertLog) => runTraceRules(round, traceRules, alertLog),
-        views.resources.throttle.alertRules,
-      ));
-    if (round.transitions.length > 0) await this.#commit(group, draft, round, ruleSet);
+    const hasTraceWork = await runTraceRules(round, traceRules, views);
+    if (round.transitions.length > 0) await this.#commit(group, draft, ruleSet);
     const thresholdRules = rules.filter((rule) => rule.kind === 'threshold');
     const hasThresholdWork = await runThresholdRules(round, thresholdRules, this.#options);
-    await this.#commit(group, draft, round, ruleSet);
+    await this.#commit(group, draft, ruleSet);
     return hasTraceWork || hasThresholdWork;
   }
 
   async #loadDraft({ replica, metadata }: LogGroup): Promise<Draft> {
     const { term } = replica.status;
     if (this.#draft?.term === term) return this.#draft;
+    this.#discardDraft();
     await replica.linearize();
     const { alerts } = metadata.current;
     const state = decodeAlertState(alerts);
     const index = alerts?.newest.index ?? 0;
-    return (this.#draft = { term, state, index, committedSummary: summarizeState(state), committedAtMs: -Infinity });
+    const { filteredLog, platform, limits } = this.#options.views.node.context;
+    const committedSummary = summarizeState(state);
+    if (state.index !== index)
+      await rebuildOverflows(state, async (eventIndex) =>
+        eventIndex <= replica.base.position.index
+          ? null
+          : filteredLog.read(asIndex(eventIndex), platform.clock.monotonicMs() + limits.readDeadlineMs),
+      );
+    return (this.#draft = {
+      term,
+      state,
+      transitions: [],
+      busyStates: new Set(),
+      controller: new AbortController(),
+      index,
+      committedSummary,
+      committedAtMs: -Infinity,
+      fullStateAtMs: -Infinity,
+    });
   }
 
-  /** Adds new rules to the state, retires removed ones, and records the progress of the webhook. */
-  #reconcile({ state, nowMs }: ScheduledRound, { rules }: RuleSet, { replica }: LogGroup): void {
+  /** Applies the edits of the rules file, and records the progress of delivery. */
+  #reconcile({ state, nowMs, limits, busyStates }: ScheduledRound, { rules }: RuleSet, { replica }: LogGroup): void {
     const startIndex = Math.max(replica.base.position.index, Math.min(this.#startIndex, replica.status.applied));
-    for (const rule of rules)
-      state.rules[getRuleKey(rule)] =
-        findRuleState(state, rule) ??
-        (rule.kind === 'trace' ? createTraceState(startIndex, nowMs) : createThresholdState(nowMs));
-    const keys = new Set(rules.map(getRuleKey));
-    for (const [key, ruleState] of Object.entries(state.rules)) {
-      ruleState.removedAtMs = keys.has(key) ? null : (ruleState.removedAtMs ?? nowMs);
-      if (nowMs - (ruleState.removedAtMs ?? nowMs) >= removedRuleMs) delete state.rules[key];
-    }
+    applyRuleEdits(state, rules, { nowMs, keepFromMs: nowMs - limits.alertClosedMs, startIndex, busyStates });
+    const failures = this.#options.getDeliveryFailures();
+    state.deliveryFailures = failures.length === 0 ? undefined : failures;
     const deliveredIndex = this.#options.getDeliveredIndex();
     if (deliveredIndex !== null)
       state.deliveredIndex = Math.max(deliveredIndex, state.deliveredIndex ?? state.lastEventIndex);
@@ -213,20 +243,36 @@ export class AlertEvaluator {
     return unreplicated.length === 0 ? {} : { unreplicated };
   }
 
-  /** Commits the draft together with the round's transitions, unless it holds only recent progress. */
-  async #commit(group: LogGroup, draft: Draft, round: ScheduledRound, ruleSet: RuleSet): Promise<void> {
-    const { state } = draft;
-    const transitions = round.transitions.splice(0);
-    const isCheckpointDue =
-      ruleSet.rules.length > 0 && round.clock.monotonicMs() - draft.committedAtMs >= checkpointIntervalMs;
+  /** Commits the draft together with its transitions, unless it holds only recent progress. */
+  async #commit(group: LogGroup, draft: Draft, ruleSet: RuleSet): Promise<void> {
+    const { state, transitions } = draft;
+    const nowMs = this.#options.views.node.context.platform.clock.monotonicMs();
+    const isCheckpointDue = ruleSet.rules.length > 0 && nowMs - draft.committedAtMs >= checkpointIntervalMs;
     if (transitions.length === 0 && !isCheckpointDue && summarizeState(state) === draft.committedSummary) return;
-    const event = transitions.length === 0 ? null : createStoredEvent(transitions, ruleSet, state.lastEventIndex);
+    // Busy rules keep changing the draft, so everything that the entry holds is taken in one step.
     draft.index = await this.#append(group, draft, (index) => {
+      const event = transitions.length === 0 ? null : createStoredEvent(transitions.splice(0), ruleSet, state);
       if (event !== null) state.lastEventIndex = index;
-      return group.replica.controlProposer.proposeAlert(encodeAlertRecord(state, event), draft.index);
+      for (const batch of listOverflowBatches(state).flat()) batch.index ||= index;
+      state.index = index;
+      const previous = this.#findDeltaBase(group, draft, nowMs);
+      if (previous === undefined) draft.fullStateAtMs = nowMs;
+      draft.committedSummary = summarizeState(state);
+      draft.committedAtMs = nowMs;
+      return group.replica.controlProposer.proposeAlert(encodeAlertRecord(state, event, previous), draft.index);
     });
-    draft.committedSummary = summarizeState(state);
-    draft.committedAtMs = round.clock.monotonicMs();
+  }
+
+  /** Returns undefined if the next entry must have the whole state. */
+  #findDeltaBase({ replica, metadata }: LogGroup, draft: Draft, nowMs: number): AlertSnapshot | undefined {
+    const { alerts } = metadata.current;
+    const isDelta =
+      replica.status.formatLevel >= minFormatLevelForAlertDeltas &&
+      (alerts?.state.length ?? 0) >= minDeltaStateBytes &&
+      nowMs - draft.fullStateAtMs < fullStateIntervalMs &&
+      // Otherwise every trim would repeat the state.
+      getFullStateIndex(alerts) > replica.base.position.index;
+    return isDelta ? alerts : undefined;
   }
 
   /** Resolves with the entry's index once it is applied. Rejects if the outcome is unknown. */

@@ -11,6 +11,8 @@ import { parseJson } from '../../store/record.ts';
 import type { TombstoneSet } from '../../store/tombstone-set.ts';
 import type { BlockEvent, EventIdentity } from '../block-event.ts';
 import { getRuleKey, type RuleDescription, type RuleSet } from './alert-rule.ts';
+import { type AlertState, describeRule } from './alert-state.ts';
+import { expandAnnotations } from './annotation-templates.ts';
 
 interface StoredAlertEvent {
   /** The previous entry that has an event, or 0. The webhook follows this chain instead of reading every block. */
@@ -21,19 +23,21 @@ interface StoredAlertEvent {
 }
 
 const maxTextLines = 10;
+const maxSummaryLength = 200;
 
 function selectRules(rules: readonly RuleDescription[], transitions: readonly AlertTransition[]): RuleDescription[] {
   const keys = new Set(transitions.map(getRuleKey));
-  return rules
-    .filter((rule) => keys.has(getRuleKey(rule)))
-    .map(({ alert, tenant, labels, annotations }) => ({ alert, tenant, labels, annotations }));
+  return rules.filter((rule) => keys.delete(getRuleKey(rule))).map(describeRule);
 }
 
-export const createStoredEvent = (
+export function createStoredEvent(
   transitions: readonly AlertTransition[],
   { url, rules }: RuleSet,
-  previousIndex: number,
-): StoredAlertEvent => ({ previousIndex, url, rules: selectRules(rules, transitions), transitions });
+  state: AlertState,
+): StoredAlertEvent {
+  const descriptions = [...rules, ...Object.values(state.rules).map(({ description }) => description)];
+  return { previousIndex: state.lastEventIndex, url, rules: selectRules(descriptions, transitions), transitions };
+}
 
 /** Returns null if the entry has no transitions. */
 export function decodeStoredEvent(entry: Entry): StoredAlertEvent | null {
@@ -45,10 +49,26 @@ export function decodeStoredEvent(entry: Entry): StoredAlertEvent | null {
 export const formatAlertLink = (url: string, tenant: string, traceId?: string): string =>
   `${url}/ui/${traceId === undefined ? 'alerts' : `trace/${traceId}`}${tenant === defaultTenant ? '' : `?tenant=${tenant}`}`;
 
-function formatTransition(transition: AlertTransition, url: string | null): string {
-  const { alert, tenant, state, traceId, unconfirmed, unreplicated } = transition;
+function formatTransition(transition: AlertTransition, url: string | null, summary: string | undefined): string {
+  const {
+    alert,
+    tenant,
+    state,
+    reason,
+    group = {},
+    count,
+    formattedValue,
+    traceId,
+    unconfirmed,
+    unreplicated,
+  } = transition;
   return [
     `[${state}] ${tenant === defaultTenant ? alert : getRuleKey(transition)}`,
+    ...Object.entries(group).map(([key, value]) => `${key}=${value}`),
+    formattedValue && `at ${formattedValue}`,
+    count && `for ${count} traces`,
+    reason === state ? undefined : reason && `(${reason})`,
+    summary && `- ${summary.slice(0, maxSummaryLength).toWellFormed()}`,
     url === null ? traceId : formatAlertLink(url, tenant, traceId),
     unconfirmed && '(unconfirmed)',
     unreplicated && `(${unreplicated.join(', ')} may have unreplicated spans)`,
@@ -57,7 +77,7 @@ function formatTransition(transition: AlertTransition, url: string | null): stri
     .join(' ');
 }
 
-/** Returns null if no transition is visible. Those of deleted traces are not. */
+/** Returns null if no transition is visible. Of a deleted trace, only the closing is, since a receiver may await it. */
 export function createAlertEvent(
   entry: Entry,
   visibility: Visibility,
@@ -66,9 +86,9 @@ export function createAlertEvent(
 ): BlockEvent | null {
   const stored = visibility.includesAllServices ? decodeStoredEvent(entry) : null;
   if (stored === null) return null;
-  const isVisible = ({ tenant, traceId }: AlertTransition): boolean =>
+  const isVisible = ({ tenant, traceId, reason }: AlertTransition): boolean =>
     visibility.allowsTenant(tenant) &&
-    (traceId === undefined || tombstones?.has(Buffer.from(traceId, 'hex'), 0, tenant) !== true);
+    (traceId === undefined || reason !== undefined || tombstones?.has(Buffer.from(traceId, 'hex'), 0, tenant) !== true);
   // Offsets count hidden transitions too, so that a deletion does not shift them.
   const eventEnd = 1 + stored.transitions.findLastIndex(isVisible);
   const split = (maxBytes: number, start: number, end = eventEnd): BlockEvent[] => {
@@ -85,10 +105,21 @@ export function createAlertEvent(
 
 function formatEvent(
   entry: Entry,
-  { url, rules, transitions }: StoredAlertEvent,
+  { url, rules, transitions: stored }: StoredAlertEvent,
   { id, source }: EventIdentity,
 ): BlockEvent {
-  const lines = transitions.slice(0, maxTextLines).map((transition) => formatTransition(transition, url));
+  const rulesByKey = new Map(rules.map((rule) => [getRuleKey(rule), rule]));
+  const transitions = stored.map((transition): AlertTransition => {
+    const { alert, tenant, traceId, group, formattedValue } = transition;
+    const { labels = {}, annotations: templates = {} } = rulesByKey.get(getRuleKey(transition)) ?? {};
+    const values = { ...labels, alertname: alert, tenant, trace_id: traceId, ...group };
+    const annotations = expandAnnotations(templates, values, formattedValue);
+    return Object.keys(annotations).length === 0 ? transition : { ...transition, annotations };
+  });
+  const lines = transitions.slice(0, maxTextLines).map((transition) => {
+    const { summary } = { ...rulesByKey.get(getRuleKey(transition))?.annotations, ...transition.annotations };
+    return formatTransition(transition, url, transition.state === 'firing' ? summary : undefined);
+  });
   if (transitions.length > maxTextLines) lines.push(`and ${transitions.length - maxTextLines} more`);
   const event = {
     specversion: '1.0',

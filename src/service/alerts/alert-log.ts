@@ -1,5 +1,5 @@
 /**
- * The Raft log as trace rules read it: one pinned prefix, addressed by entry time. All rules of a round share an
+ * The Raft log as alert rules read it: one pinned prefix, addressed by entry time. All rules of a round share an
  * instance, and with it the blocks that they decompress.
  */
 import { QuorateError } from '../../common/errors.ts';
@@ -9,7 +9,7 @@ import type { BlockAddress, ReadView, ScanWindow } from '../../query/read-view.t
 import { OpenBlockCache } from '../../query/scan/block-cache.ts';
 import { estimateBlockBytes } from '../../query/scan/candidate-blocks.ts';
 import { allTime } from '../../query/time-range.ts';
-import { asIndex, type LogIndex } from '../../raft/types.ts';
+import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import type { OpenView, ReadViewFactory } from '../read-views.ts';
@@ -64,6 +64,12 @@ export class AlertLog {
   /** Throws `unavailable` if entries after `afterIndex` have expired. */
   requireRetained(afterIndex: number): void {
     if (afterIndex < this.baseIndex) throw new QuorateError('unavailable', 'part of the log expired during evaluation');
+  }
+
+  /** Resolves with null if the entry has expired. */
+  async readEntry(index: number): Promise<Entry | null> {
+    if (index <= this.baseIndex) return null;
+    return this.#node.context.filteredLog.read(asIndex(index), this.view.deadlineMs, this.#limiter);
   }
 
   async readTimeMs(index: number): Promise<number> {

@@ -1,6 +1,7 @@
 /** Alert rules in their parsed form (docs/alerts.md). src/api/alerts/rules-file.ts reads them from YAML. */
 import type { AlertGroupKey } from '../../common/alert-types.ts';
 import type { SpanMeasure } from '../../common/measures.ts';
+import { minuteMs } from '../../common/units.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 
 export interface RuleIdentity {
@@ -60,3 +61,15 @@ export const getRuleKey = ({ tenant, alert }: RuleIdentity): string => `${tenant
 
 export const listTraceConjuncts = (traces: TraceCondition): readonly TraceCondition[] =>
   traces.kind === 'and' ? traces.operands.flatMap(listTraceConjuncts) : [traces];
+
+const evaluationsPerWindow = 12;
+const maxIntervalMinutes = 5;
+
+export const getEvaluationIntervalMs = ({ windowMs }: ThresholdRule): number =>
+  minuteMs * Math.min(maxIntervalMinutes, Math.max(1, Math.floor(windowMs / evaluationsPerWindow / minuteMs)));
+
+/** Returns the end of the latest window that is due. Windows are aligned, so a backtest evaluates the same ones. */
+export function findWindowEndMs(rule: ThresholdRule, nowMs: number): number {
+  const intervalMs = getEvaluationIntervalMs(rule);
+  return Math.floor((nowMs - rule.afterMs) / intervalMs) * intervalMs;
+}

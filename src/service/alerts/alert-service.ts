@@ -19,15 +19,15 @@ import type { QueryControl } from '../long-query.ts';
 import { AlertEvaluator, type AlertEvaluatorOptions, checkpointIntervalMs } from './alert-evaluator.ts';
 import { AlertOutbox } from './alert-outbox.ts';
 import type { AlertRule, RuleSet } from './alert-rule.ts';
-import { type AlertState, decodeAlertState, findRuleState, isOpen } from './alert-state.ts';
+import type { ThresholdSource } from './alert-round.ts';
+import { type AlertState, decodeAlertState, findRuleState } from './alert-state.ts';
 import { type BacktestOptions, backtestRule } from './backtest.ts';
-import { formatMeasuredValue, type ThresholdSource } from './threshold-evaluation.ts';
+import { describeRuleStatus } from './rule-status.ts';
 
-interface AlertServiceDeps extends Pick<ThresholdSource, 'getReads'> {
+interface AlertServiceDeps extends Pick<ThresholdSource, 'toReads'> {
   readonly node: RaftNode;
   readonly resources: ReadResources;
   readonly events: EventFeed;
-  readonly toReads: (views: ReadViewFactory) => ReturnType<ThresholdSource['getReads']>;
 }
 
 export interface AlertingOptions extends Pick<AlertEvaluatorOptions, 'getRuleSet' | 'estimateCost' | 'checkCells'> {
@@ -64,11 +64,12 @@ export class AlertService {
 
   /** From now on, this node evaluates the rules whenever it is the leader. */
   start(options: AlertingOptions): void {
-    const { node, resources, getReads } = this.#deps;
+    const { node, resources, toReads } = this.#deps;
     this.#getRuleSet = options.getRuleSet;
     this.#evaluator = new AlertEvaluator({
       ...options,
-      getReads,
+      toReads,
+      getDeliveryFailures: () => [...this.#deliveryFailures.values()],
       views: new ReadViewFactory(node, resources, Visibility.all),
       getDeliveredIndex: () => (options.hasWebhook ? this.outbox.deliveredIndex : null),
     });
@@ -104,8 +105,10 @@ export class AlertService {
     else this.#deliveryFailures.set(target, { target, error, sinceMs });
   }
 
+  /** Only the leader delivers, so other nodes report what it has committed. */
   get deliveryFailures(): readonly AlertDeliveryFailure[] {
-    return [...this.#deliveryFailures.values()];
+    const isLeader = this.#deps.node.group?.replica.status.role === 'leader';
+    return isLeader ? [...this.#deliveryFailures.values()] : (this.state.deliveryFailures ?? []);
   }
 
   /** Describes this node's rules for a client, or all of them if `access` is null. It needs no quorum. */
@@ -117,51 +120,12 @@ export class AlertService {
   }
 
   #describe(rule: AlertRule): AlertRuleStatus {
-    const { alert, tenant, kind, query, afterMs, labels, annotations } = rule;
-    const state = findRuleState(this.state, rule);
-    const { traces = [], overflow = null, gapAtMs = null } = state?.kind === 'trace' ? state : {};
-    const { alert: thresholdAlert = null, exceededSinceMs = null, details } = state?.kind === 'threshold' ? state : {};
     const { filteredLog } = this.#deps.node.context;
-    const openTraces = traces.filter(
-      (trace) => isOpen(trace) && !filteredLog.listDeletingTenants(Buffer.from(trace.traceId, 'hex')).includes(tenant),
-    );
-    const firedAtMs = [...openTraces, overflow, thresholdAlert].find(isOpen)?.firedAtMs ?? null;
-    const hasResult = state?.kind === 'threshold' ? state.windowEndMs > 0 : state?.evaluatedAtMs != null;
-    const value = details?.value ?? null;
-    return {
-      alert,
-      tenant,
-      kind,
-      query,
-      afterMs,
-      labels,
-      annotations,
-      state: firedAtMs !== null ? 'firing' : exceededSinceMs !== null ? 'pending' : hasResult ? 'ok' : 'waiting',
-      sinceMs: firedAtMs ?? exceededSinceMs,
+    return describeRuleStatus(rule, findRuleState(this.state, rule), {
       lagMs: this.computeLagMs(rule),
-      error: state?.error ?? null,
-      gapAtMs,
-      openTraces,
-      hasOverflow: isOpen(overflow),
-      overflowCount: 0,
-      examined: 0,
-      lastSeenAtMs: null,
-      unreadable: 0,
-      late: 0,
-      warnings: [],
-      threshold:
-        rule.kind === 'trace'
-          ? null
-          : {
-              condition: rule.condition,
-              windowMs: rule.windowMs,
-              forMs: rule.forMs,
-              value,
-              formattedValue: value === null ? null : formatMeasuredValue(rule, value),
-              by: rule.by,
-              groups: [],
-            },
-    };
+      coverage: findRuleState(this.#evaluator?.draftState ?? this.state, rule)?.coverage,
+      isDeleted: (traceId) => filteredLog.listDeletingTenants(Buffer.from(traceId, 'hex')).includes(rule.tenant),
+    });
   }
 
   /** A follower knows only the last checkpoint, so it notices a stalled evaluation a minute later than the leader. */
@@ -197,7 +161,6 @@ export class AlertService {
     const toMs = Math.min(request.toMs, nowMs);
     const endMs = query?.deadlineMs ?? clock.monotonicMs() + node.context.limits.alertTestMs;
     const { gaps } = await views.withContext(request.consistency, async () => ({}));
-    const getReads: ThresholdSource['getReads'] = (tenant) => toReads(views.narrowToTenant(tenant));
     for (const gap of gaps) request.onGap?.(gap);
     const results: AlertBacktest[] = [];
     const onProgress = (fraction: number): void =>
@@ -209,7 +172,7 @@ export class AlertService {
         query?.throwIfAborted();
         return isCanceled?.() === true ? 0 : stopAtMs - clock.monotonicMs();
       };
-      const result = await backtestRule(rule, { ...request, views, getReads, toMs, nowMs, getRemainingMs, onProgress });
+      const result = await backtestRule(rule, { ...request, views, toReads, toMs, nowMs, getRemainingMs, onProgress });
       results.push({ ...result, skipped: [...result.skipped, ...describeGaps(gaps, 'time range')] });
     }
     return { fromMs, toMs, rules: results };

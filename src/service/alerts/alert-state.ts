@@ -1,10 +1,19 @@
 /**
  * The replicated state of the alert rules (rule AL1 in docs/protocol.md). Property names are serialized keys, and times
- * are log times. The state has trace IDs and measured values, but neither span content nor query text.
+ * are log times. The state has trace IDs, groups and measured values, but no other span content and no query text.
+ *
+ * During a rolling upgrade, a leader that runs 1.0.0 can take over. It keeps the properties that it does not know.
  */
-import type { AlertTransition, OpenAlertTrace } from '../../common/alert-types.ts';
+import type {
+  AlertCloseReason,
+  AlertCoverage,
+  AlertDeliveryFailure,
+  AlertGroup,
+  AlertTransition,
+  OpenAlertTrace,
+} from '../../common/alert-types.ts';
 import type { AlertSnapshot } from '../../raft/types.ts';
-import { type AlertRule, getRuleKey } from './alert-rule.ts';
+import { type AlertRule, getRuleKey, type RuleDescription } from './alert-rule.ts';
 
 /** A position in the sequence of a rule's triggers. */
 export interface TriggerCursor {
@@ -18,12 +27,26 @@ export interface TriggerCursor {
 export interface AlertInterval {
   readonly firedAtMs: number;
   closedAtMs?: number;
+  reason?: AlertCloseReason;
+  /** The rule has been edited, and the alert has not been evaluated since. */
+  isEdited?: true;
 }
 
 export type TrackedTrace = AlertInterval & OpenAlertTrace;
 
-/** The range of triggers that fired while all slots were in use. */
-interface Overflow extends AlertInterval {
+/** The alerts of the overflow that fired in one event. Only that event has their trace IDs. */
+export interface OverflowBatch extends Pick<AlertInterval, 'firedAtMs' | 'isEdited'> {
+  /** The event's entry, or 0 until it has been proposed. */
+  index: number;
+  /** In hex. Bit n is set while the alert that the event's transition n opened is open. */
+  open: string;
+}
+
+/** The alerts that fired while all slots were in use. */
+export interface Overflow extends AlertInterval {
+  /** Oldest first. */
+  batches: OverflowBatch[];
+  /** The range of their triggers. Only 1.0.0 reads it. */
   readonly cursor: TriggerCursor;
   lastIndex: number;
 }
@@ -36,45 +59,96 @@ interface BaseRuleState {
   error: string | null;
   /** When a leader first ran without this rule. */
   removedAtMs: number | null;
+  coverage: { -readonly [Key in keyof AlertCoverage]: AlertCoverage[Key] };
+  /** Lets the alerts of a removed rule be delivered and closed. */
+  description: RuleDescription;
+  /** A short hash of the keys that decide whether the rule fires. Empty if 1.0.0 created the state. */
+  fingerprint: string;
+  /** Labels identify an alert in Alertmanager, so the alerts with a replaced set must be ended there. */
+  formerLabels: { readonly labels: RuleDescription['labels']; readonly untilMs: number }[];
 }
 
 export interface TraceRuleState extends BaseRuleState {
   readonly kind: 'trace';
-  /** Triggers up to this entry precede the rule. */
-  readonly startIndex: number;
+  /** Triggers up to this entry precede the rule, or its latest edit. */
+  startIndex: number;
   readonly cursor: TriggerCursor;
   traces: TrackedTrace[];
   overflow: Overflow | null;
   gapAtMs: number | null;
+  /** The key of the rule that has taken over the position of this removed one. */
+  successor?: string;
 }
 
-export interface ThresholdRuleState extends BaseRuleState {
-  readonly kind: 'threshold';
-  /** The end of the last window that was evaluated successfully, or 0. */
-  windowEndMs: number;
-  details: Pick<AlertTransition, 'value' | 'unpricedCalls' | 'unreplicated'>;
+/** The alert of a threshold rule, or of one of its groups. */
+export interface ThresholdSeries {
+  details: Pick<AlertTransition, 'value' | 'formattedValue' | 'unpricedCalls' | 'unreplicated'>;
   exceededSinceMs: number | null;
   alert: AlertInterval | null;
+}
+
+export interface GroupSeries extends ThresholdSeries {
+  readonly group: AlertGroup;
+  /** Since when the windows have had no span of the group. */
+  absentSinceMs?: number;
+}
+
+export interface ThresholdRuleState extends BaseRuleState, ThresholdSeries {
+  readonly kind: 'threshold';
+  /** The end of the last window that was evaluated, or 0. */
+  windowEndMs: number;
+  /** Keyed by the rule's `by` and the group's values. */
+  readonly groups: Record<string, GroupSeries>;
+  condition: string;
 }
 
 export type RuleState = TraceRuleState | ThresholdRuleState;
 
 export interface AlertState {
-  /** Keyed by `getRuleKey`. */
+  /** Keyed by `getRuleKey`. After a change of kind, the former state has that key followed by a newline. */
   readonly rules: Record<string, RuleState>;
   /** The latest entry that has an event, or 0. */
   lastEventIndex: number;
   /** The webhook has received all events up to this entry. Null until a leader has a webhook. */
   deliveredIndex: number | null;
+  deliveryFailures?: readonly AlertDeliveryFailure[] | undefined;
+  /** The entry that has this state. Any other value shows that 1.0.0 wrote it. */
+  index?: number;
 }
 
 export const isOpen = (alert: AlertInterval | null): boolean => alert !== null && alert.closedAtMs === undefined;
 
-/** Returns a copy that the caller may modify. */
-export const decodeAlertState = (snapshot: AlertSnapshot | undefined): AlertState =>
-  snapshot === undefined
-    ? { rules: {}, lastEventIndex: 0, deliveredIndex: null }
-    : (JSON.parse(snapshot.state) as AlertState);
+export function closeAlert(alert: AlertInterval, timeMs: number, reason: AlertCloseReason): void {
+  alert.closedAtMs = Math.max(timeMs, alert.firedAtMs);
+  alert.reason = reason;
+  delete alert.isEdited;
+}
+
+export const listSeries = (state: ThresholdRuleState): (ThresholdSeries & { readonly group?: AlertGroup })[] => [
+  state,
+  ...Object.values(state.groups),
+];
+
+/** Includes the closed alerts that are still kept. */
+export const listAlerts = (state: RuleState): AlertInterval[] =>
+  (state.kind === 'trace' ? [...state.traces, state.overflow] : listSeries(state).map(({ alert }) => alert)).filter(
+    (alert) => alert !== null,
+  );
+
+/** Returns a copy that the caller may modify. Properties that 1.0.0 did not write get their initial values. */
+export function decodeAlertState(snapshot: AlertSnapshot | undefined): AlertState {
+  if (snapshot === undefined) return { rules: {}, lastEventIndex: 0, deliveredIndex: null };
+  const state = JSON.parse(snapshot.state) as AlertState;
+  for (const [key, stored] of Object.entries(state.rules)) {
+    const slash = key.indexOf('/');
+    const description = { alert: key.slice(slash + 1), tenant: key.slice(0, slash), labels: {}, annotations: {} };
+    const initial =
+      stored.kind === 'trace' ? createTraceState(description, 0, 0) : createThresholdState(description, 0);
+    if (stored.kind === 'trace' && stored.overflow !== null) stored.overflow.batches ??= [];
+    state.rules[key] = Object.assign(initial, stored);
+  }
+  return state;
+}
 
 /** Returns null if the rule is new, or has changed its kind. */
 export function findRuleState<Rule extends AlertRule>({ rules }: AlertState, rule: Rule) {
@@ -82,16 +156,27 @@ export function findRuleState<Rule extends AlertRule>({ rules }: AlertState, rul
   return state?.kind === rule.kind ? (state as Extract<RuleState, { kind: Rule['kind'] }>) : null;
 }
 
-const createBaseState = (nowMs: number): BaseRuleState => ({
+export const describeRule = ({ alert, tenant, labels, annotations }: RuleDescription): RuleDescription => ({
+  alert,
+  tenant,
+  labels,
+  annotations,
+});
+
+const createBaseState = (rule: RuleDescription, nowMs: number): BaseRuleState => ({
   evaluatedAtMs: null,
   caughtUpAtMs: nowMs,
   error: null,
   removedAtMs: null,
+  coverage: { examined: 0, lastSeenAtMs: null, unreadable: 0, late: 0 },
+  description: describeRule(rule),
+  fingerprint: '',
+  formerLabels: [],
 });
 
-export const createTraceState = (startIndex: number, nowMs: number): TraceRuleState => ({
+export const createTraceState = (rule: RuleDescription, startIndex: number, nowMs: number): TraceRuleState => ({
   kind: 'trace',
-  ...createBaseState(nowMs),
+  ...createBaseState(rule, nowMs),
   startIndex,
   cursor: { index: startIndex, batch: null },
   traces: [],
@@ -99,18 +184,23 @@ export const createTraceState = (startIndex: number, nowMs: number): TraceRuleSt
   gapAtMs: null,
 });
 
-export const createThresholdState = (nowMs: number): ThresholdRuleState => ({
+export const createThresholdState = (rule: RuleDescription, nowMs: number): ThresholdRuleState => ({
   kind: 'threshold',
-  ...createBaseState(nowMs),
+  ...createBaseState(rule, nowMs),
   windowEndMs: 0,
   details: {},
   exceededSinceMs: null,
   alert: null,
+  groups: {},
+  condition: '',
 });
+
+const progressKeys = new Set(['cursor', 'caughtUpAtMs', 'examined']);
+const presenceKeys = new Set(['evaluatedAtMs', 'error', 'lastSeenAtMs']);
 
 /** Serializes the state without the progress that a new leader can recompute. Any other change is committed at once. */
 export const summarizeState = (state: AlertState): string =>
   JSON.stringify(state, (key, value: unknown) => {
-    if (key === 'evaluatedAtMs' || key === 'error') return value !== null;
-    return key === 'cursor' || key === 'caughtUpAtMs' ? undefined : value;
+    if (presenceKeys.has(key)) return value !== null;
+    return progressKeys.has(key) ? undefined : value;
   });

@@ -3,19 +3,26 @@ import type { AlertBacktest, AlertTransition } from '../../common/alert-types.ts
 import { formatLongDuration, pluralize } from '../../common/format.ts';
 import type { Gap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
+import { nsPerMs } from '../../common/units.ts';
 import { sleep } from '../../platform/timers.ts';
-import type { TimeRangeMs } from '../../query/time-range.ts';
+import { scanSpans } from '../../query/scan/span-scan.ts';
+import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
+import type { ReadViewFactory } from '../read-views.ts';
 import { AlertLog } from './alert-log.ts';
-import { describeFailure } from './alert-round.ts';
-import type { AlertRule, ThresholdRule, TraceRule } from './alert-rule.ts';
-import { createThresholdState, type TriggerCursor } from './alert-state.ts';
+import { describeFailure, type ThresholdSource } from './alert-round.ts';
 import {
-  evaluateThreshold,
+  type AlertRule,
   findWindowEndMs,
   getEvaluationIntervalMs,
-  type ThresholdSource,
-} from './threshold-evaluation.ts';
+  type ThresholdRule,
+  type TraceRule,
+} from './alert-rule.ts';
+import { createThresholdState, isOpen, type RuleState, type TriggerCursor } from './alert-state.ts';
+import { getMeasuredSpans, isLongerThan, MissedSpans } from './missed-spans.ts';
+import { listCoverageWarnings } from './rule-status.ts';
+import { applyMeasurement } from './threshold-evaluation.ts';
 import { hasBatchThrough, TriggerReader, type TriggerVisit } from './trigger-reader.ts';
+import { measureWindow } from './window-measurement.ts';
 
 export interface BacktestOptions extends ThresholdSource, TimeRangeMs {
   readonly nowMs: number;
@@ -29,6 +36,7 @@ interface Findings {
   readonly transitions: AlertTransition[];
   readonly values: AlertBacktest['values'][number][];
   readonly skipped: [Gap, message: string][];
+  readonly coverage: RuleState['coverage'];
 }
 
 const timeoutGap: Gap = { kind: 'not-searched', reason: 'time' };
@@ -40,8 +48,10 @@ const evaluationsPerYield = 8;
 
 export async function backtestRule(rule: AlertRule, options: BacktestOptions): Promise<AlertBacktest> {
   const { alert, tenant, kind } = rule;
-  const findings: Findings = { transitions: [], values: [], skipped: [] };
-  if (!options.views.visibility.allowsTenant(tenant))
+  const coverage = { examined: 0, lastSeenAtMs: null, unreadable: 0, late: 0 };
+  const findings: Findings = { transitions: [], values: [], skipped: [], coverage };
+  const isVisible = options.views.visibility.allowsTenant(tenant);
+  if (!isVisible)
     findings.skipped.push([
       omissionGap,
       `the request does not cover tenant ${tenant}: select it with --tenant or X-Scope-OrgID`,
@@ -57,12 +67,9 @@ export async function backtestRule(rule: AlertRule, options: BacktestOptions): P
     tenant,
     kind,
     fired,
-    examined: 0,
-    lastSeenAtMs: null,
-    unreadable: 0,
-    late: 0,
-    warnings: [],
-    ...findings,
+    ...coverage,
+    warnings: isVisible ? listCoverageWarnings(rule, coverage) : [],
+    values: findings.values,
     skipped,
     transitions: transitions.slice(0, limits.alertTransitionsMax),
   };
@@ -78,7 +85,7 @@ async function backtestTraces(
   rule: TraceRule,
   log: AlertLog,
   { fromMs, toMs, nowMs, getRemainingMs, onProgress }: BacktestOptions,
-  { transitions, skipped }: Findings,
+  { transitions, skipped, coverage }: Findings,
 ): Promise<void> {
   const { alert, tenant } = rule;
   const startIndex = await log.findIndexBefore(fromMs);
@@ -89,9 +96,9 @@ async function backtestTraces(
       { kind: 'expired' },
       `the first ${formatLength(expiredMs)} of the time range has expired from the log`,
     ]);
-  let incompleteCount = 0;
+  const incompleteIds = new Set<string>();
   const visit: TriggerVisit['visit'] = (traceId, verdict) => {
-    if (verdict === 'incomplete') incompleteCount += 1;
+    if (verdict === 'incomplete') coverage.unreadable = incompleteIds.add(traceId).size;
     else transitions.push({ alert, tenant, state: 'firing', timeMs: verdict.deadlineMs, traceId });
     return true;
   };
@@ -99,25 +106,41 @@ async function backtestTraces(
   const cursor: TriggerCursor = { index: startIndex, batch: null };
   while (hasBatchThrough(cursor, lastIndex) && getRemainingMs() > 0) {
     onProgress((cursor.index - startIndex) / (lastIndex - startIndex));
-    await reader.visitBatch(cursor, { startIndex, lastIndex, budgetMs: getRemainingMs(), visit });
+    await reader.visitBatch(cursor, { startIndex, lastIndex, budgetMs: getRemainingMs(), coverage, visit });
   }
   if (cursor.index < lastIndex)
     skipped.push([timeoutGap, describeTimeout(toMs - (await log.readTimeMs(cursor.index + 1)))]);
-  if (incompleteCount > 0)
-    skipped.push([omissionGap, `${pluralize(incompleteCount, 'trace')} could not be read in full`]);
+  if (incompleteIds.size > 0)
+    skipped.push([omissionGap, `${pluralize(incompleteIds.size, 'trace')} could not be read in full`]);
 }
 
+/**
+ * Counts long spans as the live evaluation does. It also counts the late spans that had ended when their window was due,
+ * so that a rule can be tried on imported spans. The warnings give their number.
+ */
 async function backtestThreshold(
   rule: ThresholdRule,
   options: BacktestOptions,
-  { transitions, values, skipped }: Findings,
+  { transitions, values, skipped, coverage }: Findings,
 ): Promise<void> {
-  const { fromMs, toMs, getRemainingMs, views } = options;
-  const state = createThresholdState(fromMs);
+  const { fromMs, toMs, nowMs, getRemainingMs, estimateCost } = options;
+  const views = options.views.narrowToTenant(rule.tenant);
+  const [state, missed, reads] = [createThresholdState(rule, fromMs), new MissedSpans(rule), options.toReads(views)];
   const intervalMs = getEvaluationIntervalMs(rule);
   const failures: string[] = [];
   const lastEndMs = findWindowEndMs(rule, toMs);
   const firstEndMs = Math.max(intervalMs, Math.min(lastEndMs, findWindowEndMs(rule, fromMs - 1) + intervalMs));
+  if (firstEndMs > lastEndMs) return;
+  const starts = { fromMs: Math.max(0, firstEndMs - rule.windowMs), toMs: lastEndMs };
+  const arrivals = { fromMs: starts.fromMs, toMs: nowMs + 1 };
+  let unfinishedEnds = new Set<number>();
+  try {
+    coverage.late = await AlertLog.use(views, (log) => missed.advance(log, arrivals, 0, starts));
+    unfinishedEnds = await findUnfinishedWindows(rule, views, starts);
+  } catch (error) {
+    skipped.push([omissionGap, `long and late spans could not be read: ${describeFailure(error)}`]);
+  }
+  const sink = { transitions, caveats: {}, isFull: () => false };
   for (let endMs = firstEndMs; endMs <= lastEndMs; endMs += intervalMs) {
     const timeMs = endMs + rule.afterMs;
     options.onProgress((endMs - firstEndMs) / (lastEndMs + intervalMs - firstEndMs));
@@ -129,13 +152,48 @@ async function backtestThreshold(
     if ((values.length + failures.length) % evaluationsPerYield === 0)
       await sleep(views.node.context.platform.clock, 0);
     try {
-      const transition = await evaluateThreshold(rule, state, endMs, options);
-      if (transition !== null) transitions.push(transition);
-      values.push({ timeMs, value: state.details.value ?? null });
+      const window = { fromMs: Math.max(0, endMs - rule.windowMs), toMs: endMs };
+      const omitsUnfinished = unfinishedEnds.has(endMs);
+      const measurement = await measureWindow(rule, {
+        ...window,
+        reads,
+        estimateCost,
+        moved: missed.moved,
+        omitsUnfinished,
+      });
+      const result = applyMeasurement(rule, state, endMs, measurement, sink);
+      for (const series of Object.values(state.groups)) if (!isOpen(series.alert)) series.alert = null;
+      // Windows overlap, so one stands for the range: that with the most unreadable values, or else the fullest.
+      const { examined, unreadable } = measurement;
+      if ((unreadable - coverage.unreadable || examined - coverage.examined) > 0)
+        Object.assign(coverage, { examined, unreadable });
+      coverage.lastSeenAtMs = state.coverage.lastSeenAtMs;
+      if (result !== 'full' && result.error !== null) failures.push(result.error);
+      else values.push({ timeMs, value: state.details.value ?? null });
     } catch (error) {
       failures.push(describeFailure(error));
     }
   }
   if (failures.length > 0)
     skipped.push([omissionGap, `${pluralize(failures.length, 'evaluation')} failed: ${failures.at(-1)}`]);
+}
+
+/** Returns the ends of the windows in which a span started that was still running when the window was due. */
+async function findUnfinishedWindows(
+  rule: ThresholdRule,
+  views: ReadViewFactory,
+  starts: TimeRangeMs,
+): Promise<Set<number>> {
+  const [intervalMs, ends] = [getEvaluationIntervalMs(rule), new Set<number>()];
+  const condition = { kind: 'and', operands: [getMeasuredSpans(rule), isLongerThan(rule.afterMs)] } as const;
+  const { searchedToNs } = await views.withView('stale', { kind: 'search' }, (view) =>
+    scanSpans({ condition, time: toTimeRangeNs(starts) }, view, (_, __, { startNs, endNs }) => {
+      const startMs = Number(startNs / nsPerMs);
+      const lastMs = Math.min(starts.toMs, startMs + rule.windowMs, Number(endNs / nsPerMs) - rule.afterMs);
+      for (let endMs = startMs - (startMs % intervalMs) + intervalMs; endMs <= lastMs; endMs += intervalMs)
+        ends.add(endMs);
+    }),
+  );
+  if (searchedToNs !== null) throw new Error('the search timed out');
+  return ends;
 }

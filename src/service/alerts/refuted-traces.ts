@@ -3,21 +3,17 @@
  * the traces that may fire. The join follows the log, because a span counts only if it arrived by the deadline.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
-import type { SpanCondition } from '../../query/language/query.ts';
-import { toRecordCondition } from '../../query/language/record-condition.ts';
 import type { ReadView } from '../../query/read-view.ts';
 import { SpanScan } from '../../query/scan/span-scan.ts';
 import { allTime } from '../../query/time-range.ts';
 import type { AlertLog } from './alert-log.ts';
 import type { TraceRule } from './alert-rule.ts';
+import { isStableCondition } from './trace-verdicts.ts';
 
 /** Bounds the memory. A trace whose expected span is further from its trigger is read instead. */
 const lookaheadBatches = 8;
 /** Fewer triggers in a batch are read faster than the batch is scanned. */
 const minJoinedTriggers = 16;
-
-const hasNegation = (condition: SpanCondition): boolean =>
-  condition.kind === 'not' || ('operands' in condition && [condition.operands].flat().some(hasNegation));
 
 export class RefutedTraces {
   readonly #log: AlertLog;
@@ -29,8 +25,7 @@ export class RefutedTraces {
   constructor(log: AlertLog, view: ReadView, { traces, afterMs }: TraceRule) {
     const operands = (traces.kind === 'and' ? traces.operands : [traces])
       .flatMap((group) => (group.kind === 'none' ? [group.spans] : []))
-      // A later log record must not be able to undo the match.
-      .filter((spans) => !hasNegation(spans) || toRecordCondition(spans, { includesNegated: true }) === null);
+      .filter(isStableCondition);
     this.#log = log;
     this.#afterMs = afterMs;
     this.#scan =

@@ -1,129 +1,121 @@
+/** Applies the measurement of a window to the alerts of a threshold rule. Live evaluation and backtests share this. */
+import type { AlertCloseReason, AlertGroup, AlertTransition } from '../../common/alert-types.ts';
+import { limits } from '../../common/limits.ts';
+import { dayMs } from '../../common/units.ts';
+import type { ThresholdRule } from './alert-rule.ts';
+import { closeAlert, isOpen, listSeries, type ThresholdRuleState, type ThresholdSeries } from './alert-state.ts';
+import type { Reading, WindowMeasurement } from './window-measurement.ts';
+
+export interface TransitionSink {
+  readonly transitions: AlertTransition[];
+  /** Added to each alert that fires. */
+  readonly caveats: Pick<AlertTransition, 'unreplicated'>;
+  readonly isFull: () => boolean;
+}
+
+type Series = ThresholdSeries & { readonly group?: AlertGroup };
+
+/** A group that has had no spans for this long is taken to be retired, so that `count < 1` stops firing for it. */
+const absentGroupMs = dayMs;
+
+const getGroupPrefix = ({ by }: ThresholdRule): string => `${by.toSorted().join()} `;
+
+const toGroupId = (rule: ThresholdRule, group: AlertGroup): string =>
+  getGroupPrefix(rule) + JSON.stringify(rule.by.toSorted().map((key) => group[key] ?? null));
+
+function emit(
+  { description: { alert, tenant } }: ThresholdRuleState,
+  { group, details }: Series,
+  fields: Pick<AlertTransition, 'state' | 'timeMs' | 'reason'>,
+  sink: TransitionSink,
+): void {
+  sink.transitions.push({ alert, tenant, ...fields, ...(group && { group }), ...details });
+}
+
+/** Ends an alert or a pending one. Returns false if the sink is full. */
+function closeSeries(
+  state: ThresholdRuleState,
+  series: Series,
+  timeMs: number,
+  reason: AlertCloseReason,
+  sink: TransitionSink,
+): boolean {
+  if (series.alert !== null && isOpen(series.alert)) {
+    if (sink.isFull()) return false;
+    closeAlert(series.alert, timeMs, reason);
+    emit(state, series, { state: reason === 'expired' ? 'expired' : 'resolved', reason, timeMs }, sink);
+  }
+  series.exceededSinceMs = null;
+  return true;
+}
+
+export function closeRemovedThresholdRule(state: ThresholdRuleState, nowMs: number, sink: TransitionSink): void {
+  for (const series of listSeries(state)) closeSeries(state, series, nowMs, 'rule-changed', sink);
+}
+
 /**
- * Evaluates threshold rules with the code behind the aggregation and usage APIs. An uncertain measurement is an error,
- * and never changes an alert's state (rule AL3 in docs/protocol.md).
+ * Returns the error to report if an outcome is unknown, or `full` if the sink has no room for all transitions. The
+ * window can then be applied again.
  */
-import type { AlertTransition } from '../../common/alert-types.ts';
-import { QuorateError } from '../../common/errors.ts';
-import { formatCountAccuracy, formatDollars, formatDuration, pluralize } from '../../common/format.ts';
-import { describeGaps, type Gap } from '../../common/gaps.ts';
-import { getMeasureUnit, type SpanMeasure } from '../../common/measures.ts';
-import { minuteMs } from '../../common/units.ts';
-import { allCalls, toCallSelection } from '../../query/analysis/agent-usage.ts';
-import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
-import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
-import { measureSpans } from '../measure-spans.ts';
-import type { ReadViewFactory } from '../read-views.ts';
-import type { SearchService } from '../searches.ts';
-import type { Threshold, ThresholdRule } from './alert-rule.ts';
-import { isOpen, type ThresholdRuleState } from './alert-state.ts';
-
-/** The caller has waited for consistency, so these reads are stale reads. */
-export interface ThresholdSource {
-  readonly getReads: (tenant: string) => Parameters<typeof measureSpans>[0] & { readonly searches: SearchService };
-  readonly estimateCost: CallCostEstimator;
-  readonly views: ReadViewFactory;
-}
-
-interface Measurement extends Pick<AlertTransition, 'value' | 'unpricedCalls'> {
-  readonly isExceeded: boolean;
-}
-
-const evaluationsPerWindow = 12;
-
-export const getEvaluationIntervalMs = ({ windowMs }: ThresholdRule): number =>
-  minuteMs * Math.max(1, Math.floor(windowMs / evaluationsPerWindow / minuteMs));
-
-/** Returns the end of the latest window that is due. Windows are aligned, so a backtest evaluates the same ones. */
-export function findWindowEndMs(rule: ThresholdRule, nowMs: number): number {
-  const intervalMs = getEvaluationIntervalMs(rule);
-  return Math.floor((nowMs - rule.afterMs) / intervalMs) * intervalMs;
-}
-
-/** Whether the measure is undefined for an empty window, and unreliable for a nearly empty one. */
-export const needsMinCount = ({ kind }: Threshold['measure']): boolean =>
-  ['error_rate', 'avg', 'min', 'max', 'percentile'].includes(kind);
-
-/** Evaluates one window and updates `state`. Returns the transition, if any. Rejects without changing anything. */
-export async function evaluateThreshold(
+export function applyMeasurement(
   rule: ThresholdRule,
   state: ThresholdRuleState,
   windowEndMs: number,
-  source: ThresholdSource & { readonly caveats?: Pick<AlertTransition, 'unreplicated'> },
-): Promise<AlertTransition | null> {
-  const { alert, tenant, measure } = rule;
-  const window = { fromMs: Math.max(0, windowEndMs - rule.windowMs), toMs: windowEndMs };
-  const { isExceeded, ...details } = await (measure.kind === 'cost'
-    ? measureCost(rule, window, source)
-    : measureWindow(rule, measure, window, source));
-  const timeMs = windowEndMs + rule.afterMs;
-  state.windowEndMs = windowEndMs;
-  state.details = { ...details, ...source.caveats };
-  state.exceededSinceMs = isExceeded ? (state.exceededSinceMs ?? timeMs) : null;
-  if (state.alert !== null && isOpen(state.alert)) {
-    if (isExceeded) return null;
-    state.alert.closedAtMs = Math.max(timeMs, state.alert.firedAtMs);
-  } else if (timeMs - (state.exceededSinceMs ?? Infinity) >= rule.forMs) state.alert = { firedAtMs: timeMs };
-  else return null;
-  return { alert, tenant, state: isExceeded ? 'firing' : 'resolved', timeMs, ...state.details };
-}
-
-const exceeds = (value: number | bigint, { operator, bound }: Threshold): boolean =>
-  ({ '<': value < bound, '<=': value <= bound, '>': value > bound, '>=': value >= bound })[operator];
-
-const createIncompleteError = (reasons: readonly string[]): QuorateError =>
-  new QuorateError('unavailable', `the window could not be measured exactly. ${reasons.join(' ')}`);
-
-async function measureWindow(
-  rule: ThresholdRule,
-  measure: SpanMeasure,
-  window: TimeRangeMs,
-  { getReads }: ThresholdSource,
-): Promise<Measurement> {
-  const request = { traces: rule.traces, time: toTimeRangeNs(window), measures: [measure] };
-  const { result } = await measureSpans(getReads(rule.tenant), 'stale', request);
-  if (!result.isComplete) throw createIncompleteError(result.warnings);
-  const { total, counted } = result;
-  const [rawValue = null] = total.values;
-  const value = typeof rawValue === 'string' ? BigInt(rawValue) : (rawValue ?? 0);
-  if (counted !== 'all') {
-    // Some spans may be duplicates. Only a count has known bounds then.
-    const divisor = measure.kind === 'rate' ? rule.windowMs / 1_000 : 1;
-    const isDecided =
-      (measure.kind === 'count' || measure.kind === 'rate') &&
-      'atLeast' in counted &&
-      exceeds(counted.atLeast / divisor, rule) === exceeds(counted.atMost / divisor, rule);
-    if (!isDecided) throw createIncompleteError([`The count is ${formatCountAccuracy(counted)}.`]);
+  { readings, absent, examined, unreadable, doubts }: WindowMeasurement,
+  sink: TransitionSink,
+): { readonly error: string | null } | 'full' {
+  const [timeMs, isGrouped, { groups, coverage }] = [windowEndMs + rule.afterMs, rule.by.length > 0, state];
+  const outcomes: Reading['outcome'][] = isGrouped ? [absent.outcome] : [];
+  const apply = (series: Series, { outcome, details }: Reading): boolean => {
+    outcomes.push(outcome);
+    if (outcome === 'unknown') return true;
+    if (sink.isFull()) return false;
+    const [{ alert }, isExceeded] = [series, outcome === 'exceeded'];
+    const isFiring = isExceeded && !isOpen(alert) && timeMs - (series.exceededSinceMs ?? timeMs) >= rule.forMs;
+    // If the value of each group were stored for each window, the log would grow with the number of open alerts.
+    if (!isGrouped || isFiring || isExceeded !== (series.exceededSinceMs !== null))
+      series.details = { ...details, ...sink.caveats };
+    if (!isExceeded) {
+      const reason = alert?.isEdited === true ? 'rule-changed' : outcome === 'no-data' ? outcome : 'recovered';
+      return closeSeries(state, series, timeMs, reason, sink);
+    }
+    series.exceededSinceMs ??= timeMs;
+    if (alert !== null) delete alert.isEdited;
+    if (isFiring) series.alert = { firedAtMs: timeMs };
+    if (isFiring) emit(state, series, { state: 'firing', timeMs }, sink);
+    return true;
+  };
+  if (isGrouped && !closeSeries(state, state, timeMs, 'rule-changed', sink)) return 'full';
+  if (isGrouped) state.details = {};
+  const presentIds = new Set<string>();
+  let groupCount = Object.keys(groups).length;
+  for (const reading of readings) {
+    const [{ group }, id] = [reading, toGroupId(rule, reading.group)];
+    presentIds.add(id);
+    // A group that is within the threshold is stored only if its absence would fire.
+    const isNew =
+      isGrouped && groups[id] === undefined && [reading, absent].some(({ outcome }) => outcome === 'exceeded');
+    // Closed and absent groups can remain beside the present ones.
+    if (isNew && (groupCount += 1) <= 2 * limits.alertGroupsMax)
+      groups[id] = { group, details: {}, exceededSinceMs: null, alert: null };
+    const series = isGrouped ? groups[id] : state;
+    if (series === undefined) outcomes.push(isNew ? 'unknown' : reading.outcome);
+    else if (!apply(series, reading)) return 'full';
   }
-  const measuredCount = total.spans - (result.measures[0]?.missing ?? 0);
-  if (needsMinCount(measure) && measuredCount < rule.minCount) return { isExceeded: false };
-  return { value: Number(value), isExceeded: exceeds(value, rule) };
-}
-
-async function measureCost(
-  rule: ThresholdRule,
-  window: TimeRangeMs,
-  { getReads, estimateCost, views }: ThresholdSource,
-): Promise<Measurement> {
-  const steps = { fromMs: window.fromMs, stepMs: rule.windowMs, count: 1, time: toTimeRangeNs(window) };
-  const request = { calls: toCallSelection(rule.traces) ?? allCalls, steps, by: 'model', estimateCost } as const;
-  const { usage, overTime, searchedToNs, gaps } = await getReads(rule.tenant).searches.aggregateUsage(request, 'stale');
-  const allGaps: Gap[] = [...gaps];
-  if (searchedToNs !== null) allGaps.push({ kind: 'not-searched', reason: 'time' });
-  if ((views.node.context.log.base?.timeMs ?? 0) > window.fromMs) allGaps.push({ kind: 'expired' });
-  if (allGaps.length > 0) throw createIncompleteError(describeGaps(allGaps, 'time range'));
-  const unpricedCalls = usage.reduce((sum, { unpriced }) => sum + unpriced.calls, 0);
-  if (unpricedCalls > 0 && usage.every(({ cost }) => cost === null))
-    throw createIncompleteError([
-      `It has ${pluralize(unpricedCalls, 'model call')}, and none has a price: check --prices.`,
-    ]);
-  const [value = 0] = overTime.cost;
-  return { value, unpricedCalls, isExceeded: exceeds(value, rule) };
-}
-
-export function formatMeasuredValue({ measure }: Threshold, value: number): string {
-  if (measure.kind === 'cost') return formatDollars(value);
-  const unit = getMeasureUnit(measure);
-  if (unit === 'nanoseconds') return formatDuration(BigInt(Math.round(value)));
-  if (unit === 'ratio') return `${Number((100 * value).toPrecision(3))}%`;
-  return `${Number.isInteger(value) ? value : Number(value.toPrecision(6))}${unit === 'per-second' ? '/s' : ''}`;
+  for (const [id, series] of Object.entries(groups)) {
+    const isCurrent = isGrouped && id.startsWith(getGroupPrefix(rule));
+    if (presentIds.has(id)) delete series.absentSinceMs;
+    else if (absent.outcome !== 'unknown') series.absentSinceMs ??= timeMs;
+    const isRetired = !isCurrent || timeMs - (series.absentSinceMs ?? timeMs) >= absentGroupMs;
+    const isApplied = isRetired
+      ? closeSeries(state, series, timeMs, isCurrent ? 'expired' : 'rule-changed', sink)
+      : presentIds.has(id) || apply(series, absent);
+    if (!isApplied) return 'full';
+    const isWatched = !isRetired && (absent.outcome === 'exceeded' || absent.outcome === 'unknown');
+    if (series.alert === null && series.exceededSinceMs === null && !isWatched) delete groups[id];
+  }
+  Object.assign(coverage, { examined, unreadable }, examined > 0 && { lastSeenAtMs: timeMs });
+  if (!outcomes.includes('unknown')) return { error: null };
+  const reasons = groupCount > 2 * limits.alertGroupsMax ? [...doubts, 'It has too many new groups.'] : doubts;
+  return { error: `the window could not be measured exactly. ${reasons.join(' ')}` };
 }

@@ -83,12 +83,12 @@ export const isAtOrBefore = (a: LocalPosition, b: LocalPosition): boolean =>
   a.start < b.start || (a.start === b.start && a.number <= b.number);
 
 /** Returns the metadata that `entry` contributes, if any. */
-function readEntryMetadata(entry: Entry): LogMetadata | undefined {
+function readEntryMetadata(entry: Entry, previous: LogMetadata): LogMetadata | undefined {
   const { kind, payload, index } = entry;
   if (kind === 'archive') return { ...emptyMetadata, archive: toArchiveState(entry) };
   if (kind === 'erase') return { ...emptyMetadata, erased: toTombstoneState(entry) };
   if (kind === 'policy') return { ...emptyMetadata, policy: toPolicyState(entry) };
-  if (kind === 'alert') return { ...emptyMetadata, alerts: toAlertSnapshot(entry) };
+  if (kind === 'alert') return { ...emptyMetadata, alerts: toAlertSnapshot(entry, previous.alerts) };
   if (isBackupListEntry(entry)) return { ...emptyMetadata, backups: toBackupList(entry) };
   if (kind === 'mode') return { ...emptyMetadata, modeEpoch: decodeMode(payload) };
   const block = kind === 'block' ? readLocalBlockId(payload) : null;
@@ -113,7 +113,7 @@ export class LogMetadataTracker {
 
   /** Records that this node has applied `entry`. */
   apply(entry: Entry): void {
-    const entryMetadata = readEntryMetadata(entry);
+    const entryMetadata = readEntryMetadata(entry, this.#currentMetadata);
     this.#currentMetadata = mergeMetadata(this.#currentMetadata, entryMetadata);
     // Record the entry's own position, because the current metadata may already have a newer one.
     if (entryMetadata !== undefined) this.#recordLocalBlocks(entryMetadata);

@@ -37,7 +37,7 @@ const group = object({
   model: [string.optional(), 'The model that they called.'],
 });
 const coverage = {
-  examined: [integer, 'The triggers that a trace rule has evaluated, or the spans that a threshold rule measured.'],
+  examined: [integer, 'The triggers that a trace rule has evaluated, or the spans in one window of a threshold.'],
   lastSeenAtMs: [integer.nullable(), 'When the rule last examined any, in Unix milliseconds. Null if it never has.'],
   unreadable: [integer, 'The examined spans without a usable value, or the traces that could not be read in full.'],
   late: [integer, 'The spans that arrived after all their windows had been evaluated.'],

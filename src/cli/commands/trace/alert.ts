@@ -87,7 +87,7 @@ export const alertTest = defineCommand({
   run: async (settings, argv) => {
     const { from, to } = settings;
     const { content, rules } = await readRules(String(argv['file']));
-    const { formatMeasuredValue } = await import('../../../service/alerts/threshold-evaluation.ts');
+    const { formatMeasuredValue } = await import('../../../service/alerts/window-measurement.ts');
     const render = (response: AlertTestResponse): string[] => [
       `Tested ${pluralize(rules.length, 'rule')} from ${formatTime(response.fromMs)} to ${formatTime(response.toMs)}.`,
       ...response.rules.flatMap((result, index) => {

@@ -1,0 +1,255 @@
+/**
+ * Measures one window of a threshold rule with the code behind the aggregation API, and decides for each group whether
+ * it exceeds the threshold. An uncertain value decides only if all its possible values agree (rule AL3 in
+ * docs/protocol.md).
+ */
+import type { AggregateResponse, AggregateRow, MeasureValue } from '../../common/aggregate-response.ts';
+import type { AlertGroup, AlertTransition } from '../../common/alert-types.ts';
+import { formatCount, formatCountAccuracy, formatDollars, formatDuration, pluralize } from '../../common/format.ts';
+import { mergeGaps } from '../../common/gaps.ts';
+import { limits } from '../../common/limits.ts';
+import { formatMeasure, getMeasureUnit, isAmount, type SpanMeasure } from '../../common/measures.ts';
+import { nsPerMs } from '../../common/units.ts';
+import { allCalls, toCallSelection } from '../../query/analysis/agent-usage.ts';
+import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
+import { hasOnlySpanConditions, narrowQuery } from '../../query/language/query-rewrites.ts';
+import { everySpan, type SpanCondition, type SpanPredicate, type TraceCondition } from '../../query/language/query.ts';
+import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
+import type { MeasureReads } from '../measure-passes.ts';
+import { measureSpans } from '../measure-spans.ts';
+import type { SearchService } from '../searches.ts';
+import { listTraceConjuncts, type Threshold, type ThresholdRule } from './alert-rule.ts';
+import { isLongerThan, type MovedSpan, toSpanKey } from './missed-spans.ts';
+
+/** The caller has waited for consistency, so these reads are stale reads. */
+export type ThresholdReads = MeasureReads & { readonly searches: SearchService };
+
+export interface WindowRequest extends TimeRangeMs {
+  readonly reads: ThresholdReads;
+  readonly estimateCost: CallCostEstimator;
+  readonly moved: ReadonlyMap<string, MovedSpan>;
+  /** Omits the spans that were still running when the window was due. Only a backtest can see those. */
+  readonly omitsUnfinished?: boolean;
+}
+
+export interface Reading {
+  readonly details: Pick<AlertTransition, 'value' | 'formattedValue' | 'unpricedCalls'>;
+  /** `no-data`: too few spans have a value. */
+  readonly outcome: 'exceeded' | 'within' | 'no-data' | 'unknown';
+}
+
+export interface WindowMeasurement {
+  /** Without `by`, there is one reading, whose group is empty. */
+  readonly readings: readonly (Reading & { readonly group: AlertGroup })[];
+  /** The reading of a group that has no spans. */
+  readonly absent: Reading;
+  readonly examined: number;
+  readonly unreadable: number;
+  /** Why an outcome may be `unknown`. */
+  readonly doubts: readonly string[];
+}
+
+type Value = number | bigint;
+
+/** Whether the measure is undefined for an empty window, and unreliable for a nearly empty one. */
+export const needsMinCount = ({ kind }: Threshold['measure']): boolean =>
+  ['error_rate', 'avg', 'min', 'max', 'percentile'].includes(kind);
+
+/** Whether further spans can only raise the measure. */
+const isIncreasing = ({ kind }: SpanMeasure): boolean =>
+  ['count', 'errors', 'rate', 'traces', 'distinct', 'max', 'cost'].includes(kind);
+
+const exceeds = (value: Value, { operator, bound }: Threshold): boolean =>
+  ({ '<': value < bound, '<=': value <= bound, '>': value > bound, '>=': value >= bound })[operator];
+
+const toValue = (value: MeasureValue = null): Value => (typeof value === 'string' ? BigInt(value) : (value ?? 0));
+
+export async function measureWindow(rule: ThresholdRule, request: WindowRequest): Promise<WindowMeasurement> {
+  const { measure, by } = rule;
+  const reads = includeLongSpans(rule, request);
+  const query = { traces: rule.traces, time: toTimeRangeNs(request), estimateCost: request.estimateCost, by };
+  const run = async (measures: readonly SpanMeasure[]): Promise<AggregateResponse> => {
+    const order = rule.operator.startsWith('<') ? 'asc' : 'desc';
+    return (await measureSpans(reads, 'stale', { ...query, measures, order, limit: limits.alertGroupsMax })).result;
+  };
+  let result = await run([measure]);
+  // The extremes bound what a duplicate can add, and the percentiles how far duplicates can shift one.
+  if (result.counted !== 'all' && ['sum', 'avg', 'percentile'].includes(measure.kind) && 'operand' in measure)
+    result = await run([measure, ...listBoundingMeasures(measure, result)]);
+  const { counted, warnings, isComplete, groupCount, total } = result;
+  const unpricedCalls = measure.kind === 'cost' ? await countUnpricedCalls(rule, request, result) : undefined;
+  const unreadable = unpricedCalls ?? result.measures[0]?.missing ?? 0;
+  const hasDoubtfulValues = isComplete && warnings.length > Number(Boolean(unpricedCalls));
+  const hasAllGroups = groupCount <= limits.alertGroupsMax && (by.length === 0 || result.others === null);
+  const read = (row: AggregateRow): Reading => {
+    const [value, isNull] = [toValue(row.values[0]), (row.values[0] ?? null) === null];
+    const details = { value: Number(value), formattedValue: formatMeasuredValue(rule, value) };
+    if (measure.kind === 'cost' && isNull && Boolean(unpricedCalls) && row.spans > 0)
+      return { details: {}, outcome: 'unknown' };
+    // The aggregation does not tell which groups have the spans without a value.
+    const measuredCount = isNull && 'operand' in measure ? 0 : row.spans - (by.length === 0 ? unreadable : 0);
+    const hasTooFew = needsMinCount(measure) && measuredCount < rule.minCount;
+    if (hasTooFew) return { details: {}, outcome: isComplete ? 'no-data' : 'unknown' };
+    const [low, high] = findBounds(rule, result, row).map((bound) => exceeds(bound, rule));
+    // Differing copies of a span, or a changed hash key, can only have inflated an increasing measure.
+    const mayHideAlert = hasDoubtfulValues && !(isIncreasing(measure) && rule.operator.startsWith('>'));
+    const isUnread = 'operand' in measure && row.spans > 0 && (measuredCount === 0 || unreadable === total.spans);
+    const outcome =
+      low !== high || (!low && mayHideAlert) ? 'unknown' : low ? 'exceeded' : isUnread ? 'no-data' : 'within';
+    return { details: { ...details, ...(unpricedCalls !== undefined && { unpricedCalls }) }, outcome };
+  };
+  const toGroup = (key: readonly (string | null)[]): AlertGroup =>
+    Object.fromEntries(by.flatMap((name, position) => (key[position] ? [[name, key[position]]] : [])));
+  const isUnpriced = Boolean(unpricedCalls) && [total, ...result.groups].some(({ values }) => values[0] === null);
+  return {
+    readings: (by.length === 0 ? [{ ...total, key: [] }] : result.groups).map((row) => ({
+      group: toGroup(row.key),
+      ...read(row),
+    })),
+    absent: hasAllGroups ? read({ spans: 0, values: [], query: null }) : { details: {}, outcome: 'unknown' },
+    examined: total.spans,
+    unreadable,
+    doubts: [
+      ...(isUnpriced ? [`It has ${pluralize(unreadable, 'model call')} without a price: check --prices.`] : warnings),
+      ...(counted === 'all' ? [] : [`The count is ${formatCountAccuracy(counted)}.`]),
+      ...(hasAllGroups
+        ? []
+        : [`Only ${formatCount(result.groups.length)} groups were evaluated: narrow the query, or use fewer keys.`]),
+    ],
+  };
+}
+
+function countDuplicates({ counted }: AggregateResponse): number {
+  if (counted === 'all') return 0;
+  return 'atLeast' in counted ? counted.atMost - counted.atLeast : Infinity;
+}
+
+function listBoundingMeasures(measure: SpanMeasure & { operand: string }, result: AggregateResponse): SpanMeasure[] {
+  const { operand } = measure;
+  const [min, max] = [{ kind: 'min', operand } as const, { kind: 'max', operand } as const];
+  if (measure.kind !== 'percentile') return [min, max];
+  const smallestCount = Math.min(...[result.total, ...result.groups].map(({ spans }) => spans));
+  const measuredCount = Math.max(1, smallestCount - (result.measures[0]?.missing ?? 0));
+  const shift = (100 * countDuplicates(result)) / measuredCount;
+  const [low, high] = [measure.percent - shift, measure.percent + shift];
+  return [low <= 0 ? min : { ...measure, percent: low }, high >= 100 ? max : { ...measure, percent: high }];
+}
+
+/** Returns the lowest and highest value that the measure can have without duplicates, and with the unread spans. */
+function findBounds(rule: ThresholdRule, result: AggregateResponse, { spans, values }: AggregateRow): [Value, Value] {
+  const [{ measure }, exact] = [rule, toValue(values[0])];
+  const [value, copies] = [Number(exact), Math.min(spans, countDuplicates(result))];
+  const [lowest = -Infinity, highest = Infinity] = values.slice(1).map((bound) => Number(toValue(bound)));
+  const withoutCopies = (): [Value, Value] => {
+    if (copies === 0) return [exact, exact];
+    const rest = Math.max(1, spans - copies - (result.measures[0]?.missing ?? 0));
+    switch (measure.kind) {
+      case 'count':
+      case 'errors':
+        return [Math.max(0, value - copies), value];
+      case 'rate':
+        return [(value * (spans - copies)) / spans, value];
+      case 'error_rate':
+        return [Math.max(0, (value * spans - copies) / rest), Math.min(1, (value * spans) / rest)];
+      case 'sum':
+        return [value - copies * Math.max(0, highest), value - copies * Math.min(0, lowest)];
+      case 'avg':
+        return [
+          Math.max(lowest, value - (copies * (highest - value)) / rest),
+          Math.min(highest, value + (copies * (value - lowest)) / rest),
+        ];
+      case 'percentile':
+        return [lowest, highest];
+      // Copies change no extreme and no distinct count, and a cost is computed from deduplicated traces.
+      default:
+        return [exact, exact];
+    }
+  };
+  const [low, high] = withoutCopies();
+  if (result.isComplete) return [low, high];
+  // With other groups in the query, an unread span could also remove a trace from the result.
+  if (!hasOnlySpanConditions(rule.traces)) return [-Infinity, Infinity];
+  return [isIncreasing(measure) ? low : -Infinity, measure.kind === 'min' ? high : Infinity];
+}
+
+async function countUnpricedCalls(
+  rule: ThresholdRule,
+  { reads, estimateCost, ...window }: WindowRequest,
+  { warnings }: AggregateResponse,
+): Promise<number> {
+  if (warnings.length === 0) return 0;
+  const steps = { fromMs: window.fromMs, stepMs: rule.windowMs, count: 1, time: toTimeRangeNs(window) };
+  const request = { calls: toCallSelection(rule.traces) ?? allCalls, steps, by: 'model', estimateCost } as const;
+  const { usage } = await reads.searches.aggregateUsage(request, 'stale');
+  return usage.reduce((sum, { unpriced }) => sum + unpriced.calls, 0);
+}
+
+/** Returns reads that add a second table to the window's, for the spans whose start time does not decide alone. */
+function includeLongSpans(rule: ThresholdRule, request: WindowRequest): MeasureReads {
+  const { reads, fromMs, toMs, omitsUnfinished = false } = request;
+  const moved = new Map([...request.moved].filter(([, { timeMs }]) => timeMs >= fromMs && timeMs < toMs));
+  if (moved.size === 0 && !omitsUnfinished) return reads;
+  const [{ fromNs }, dueNs] = [toTimeRangeNs(request), BigInt(toMs + rule.afterMs) * nsPerMs];
+  const isLong = isLongerThan(rule.afterMs);
+  const narrow = (condition: SpanCondition): TraceCondition => {
+    const calls = rule.measure.kind === 'cost' ? toCallSelection(rule.traces) : null;
+    if (calls?.traces == null) return narrowQuery(rule.traces, condition);
+    const spans = { kind: 'and', operands: [calls.condition, condition] } as const;
+    return { kind: 'and', operands: [{ kind: 'some', spans }, ...listTraceConjuncts(calls.traces)] };
+  };
+  const select = (operands: SpanCondition, passes: SpanPredicate) => narrow({ kind: 'predicate', operands, passes });
+  const parts = [];
+  if (omitsUnfinished)
+    parts.push({ traces: select(isLong, (_, __, { endNs }) => endNs <= dueNs), time: toTimeRangeNs(request) });
+  if (moved.size > 0) {
+    const startMs = moved.values().reduce((earliestMs, span) => Math.min(earliestMs, span.startMs), fromMs);
+    const minDurationMs = moved.values().reduce((ms, span) => Math.min(ms, span.timeMs - span.startMs - 1), Infinity);
+    parts.push({
+      traces: select(minDurationMs > 0 ? isLongerThan(minDurationMs) : everySpan, (_, bytes, fields) =>
+        moved.has(toSpanKey(bytes, fields)),
+      ),
+      time: { fromNs: BigInt(startMs) * nsPerMs, toNs: fromNs - 1n },
+    });
+  }
+  const { statistics, executor } = reads;
+  const traces = omitsUnfinished ? narrow({ kind: 'not', operands: isLong }) : rule.traces;
+  const otherParts = parts.filter(({ time }) => time.fromNs <= time.toNs);
+  const tabulateSpans: typeof statistics.tabulateSpans = async (consistency, query) => {
+    let sum = await statistics.tabulateSpans(consistency, { ...query, traces });
+    const { table } = sum.result;
+    try {
+      for (const part of otherParts) {
+        const { result, gaps } = await statistics.tabulateSpans(consistency, { ...query, ...part });
+        const merge = function* (): Generator<void, void, void> {
+          yield* table.merge(yield* result.table.encode());
+        };
+        await executor.run(merge()).finally(() => result.table.release());
+        const maxDuplicates = sum.result.maxDuplicates + result.maxDuplicates;
+        const completeFromMs = result.completeFromMs > 0 ? toMs : sum.result.completeFromMs;
+        // A moved span is in the log even if the time of its start has expired.
+        const relevantGaps = gaps.filter(({ kind }) => kind !== 'expired');
+        sum = {
+          ...sum,
+          gaps: mergeGaps(sum.gaps, relevantGaps),
+          result: { ...sum.result, maxDuplicates, completeFromMs },
+        };
+      }
+      return sum;
+    } catch (error) {
+      table.release();
+      throw error;
+    }
+  };
+  return { statistics: { tabulateSpans }, executor, progress: reads.progress };
+}
+
+export function formatMeasuredValue({ measure }: Threshold, value: Value): string {
+  const [unit, number] = [getMeasureUnit(measure), Number(value)];
+  if (measure.kind === 'cost') return formatDollars(number);
+  if (unit === 'nanoseconds') return formatDuration(BigInt(Math.round(number)));
+  if (unit === 'ratio') return `${Number((100 * number).toPrecision(3))}%`;
+  if (Number.isInteger(number) || isAmount(formatMeasure(measure)))
+    return `${value}${unit === 'per-second' ? '/s' : ''}`;
+  const rounded = Number(Math.abs(number) >= 10_000 ? number.toFixed(2) : number.toPrecision(6));
+  return `${rounded}${unit === 'per-second' ? '/s' : ''}`;
+}
