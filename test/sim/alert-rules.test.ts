@@ -6,6 +6,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { AlertTransition } from '../../src/common/alert-types.ts';
 import { ControlProposer } from '../../src/replication/replica/control-proposer.ts';
+import { decodeStoredEvent } from '../../src/service/alerts/alert-event.ts';
 import { readLogStream } from '../../src/store/log/log-stream.ts';
 import { createBackup } from '../recovery/simulated-recovery.ts';
 import { AlertCluster, encodeRecord, encodeSpans, toTraceId } from '../service/alerts/alert-cluster.ts';
@@ -129,10 +130,12 @@ async function simulateRules(seed: number, steps: number): Promise<void> {
   expect(listFirings(transitions), 'the firings differ from the model').toEqual(firings);
   for (const { runningStore } of cluster.nodes)
     expect(await cluster.readTransitions(runningStore)).toEqual(transitions);
-  for (const [key, history] of Map.groupBy(transitions, formatKey))
-    expect(history.map(({ state }) => state).join(), key).toMatch(
-      matching.includes(key) ? /^firing$/ : /^firing(,resolved)?$/,
-    );
+  // The events omit the firings of deleted traces, but the log has them.
+  const stored = (await cluster.readEntries()).flatMap((entry) =>
+    entry.kind === 'alert' ? (decodeStoredEvent(entry)?.transitions ?? []) : [],
+  );
+  for (const [key, history] of Map.groupBy(stored, formatKey))
+    expect(history.map(({ state }) => state).join(), key).toBe(matching.includes(key) ? 'firing' : 'firing,resolved');
   for (const { alert, tenant, openTraces, hasOverflow } of cluster.store.alerts.list(null)) {
     const expected = matching.filter((key) => key.startsWith(`${alert} ${tenant} `));
     expect(expected).toEqual(expect.arrayContaining(openTraces.map(({ traceId }) => `${alert} ${tenant} ${traceId}`)));

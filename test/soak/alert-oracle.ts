@@ -1,7 +1,7 @@
 /**
  * The alert rules of a soak run, and the transitions that they must produce, once each and in order.
  *
- * Two things can cut a trace's transitions short. Its deletion hides the remaining ones. And because evaluation waits a
+ * Two things can cut a trace's transitions short. Its deletion closes its alert, and hides the firing. And because evaluation waits a
  * minute after each loss of quorum, retention can overtake a rule, which must then report a gap.
  */
 import type { AlertTransition } from '../../src/common/alert-types.ts';
@@ -22,8 +22,6 @@ interface TraceRule {
   readonly definition: { alert: string; tenant: Tenant; query: string; expire_after?: string };
   readonly shouldFire: (trace: TraceRef) => boolean;
   readonly closingState: 'resolved' | 'expired';
-  /** Whether more traces fire than the rule can track. An untracked trace gets no closing transition. */
-  readonly hasOverflow?: true;
 }
 
 const afterMs = 5_000;
@@ -50,7 +48,6 @@ const traceRules: readonly TraceRule[] = [
     definition: { alert: 'AllOrders', tenant: 'staging', query: 'service:shipping' },
     shouldFire: () => true,
     closingState: 'expired',
-    hasOverflow: true,
   },
 ];
 
@@ -74,6 +71,8 @@ interface RuleProgress extends TraceRule {
   /** The numbers of the traces that a gap may have kept from firing. */
   readonly skipped: Set<number>;
   lastFiringMs: number;
+  /** The alerts of the overflow that closed after retention had removed their trace IDs. */
+  unnamedClosings: number;
 }
 
 export class AlertOracle {
@@ -83,6 +82,7 @@ export class AlertOracle {
     states: new Map(),
     skipped: new Set(),
     lastFiringMs: 0,
+    unnamedClosings: 0,
   }));
   readonly #thresholdTransitions: AlertTransition[] = [];
 
@@ -104,12 +104,15 @@ export class AlertOracle {
 
   /** Describes a transition that has yet to happen, or returns null if there is none. */
   findMissingTransition(): string | null {
-    for (const rule of this.#rules)
+    for (const rule of this.#rules) {
+      let excusedCount = rule.unnamedClosings;
       for (const trace of this.#listExpectedTraces(rule)) {
         const state = rule.states.get(trace.number);
-        if (state === undefined ? !rule.skipped.has(trace.number) : state === 'open' && rule.hasOverflow !== true)
+        if (state === 'open' && (excusedCount -= 1) >= 0) continue;
+        if (state === undefined ? !rule.skipped.has(trace.number) : state === 'open')
           return `${rule.definition.alert} has no ${state === undefined ? 'firing' : rule.closingState} transition for ${this.#oracle.formatTrace(trace)}`;
       }
+    }
     return null;
   }
 
@@ -130,8 +133,13 @@ export class AlertOracle {
   }
 
   /** Returns whether the transition is expected. Spans that were sent after `expiryMs` cannot have expired. */
-  #recordTrace(rule: RuleProgress, { state, tenant, traceId, timeMs }: AlertTransition, expiryMs: number): boolean {
+  #recordTrace(rule: RuleProgress, transition: AlertTransition, expiryMs: number): boolean {
+    const { state, reason, count, tenant, traceId, timeMs } = transition;
     const getSentMs = (trace: TraceRef): number => this.#oracle.workload.getRoundTimeMs(getRound(trace));
+    if (count !== undefined) {
+      rule.unnamedClosings += count;
+      return state === 'expired';
+    }
     if (traceId === undefined) {
       // A gap does not excuse the traces that the rule had passed long before.
       for (const trace of this.#listExpectedTraces(rule))
@@ -151,6 +159,8 @@ export class AlertOracle {
       rule.lastFiringMs = timeMs;
       return previousState === undefined && rule.shouldFire(trace);
     }
+    if (previousState === undefined || reason === 'deleted')
+      return previousState !== 'closed' && this.#oracle.has(trace, 'deleting');
     if (previousState !== 'open') return false;
     if (state === 'resolved') return rule.closingState === 'resolved';
     return mayHaveExpired || rule.definition.expire_after !== undefined;

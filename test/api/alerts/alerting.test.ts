@@ -79,7 +79,9 @@ test('delivers an alert without span content, and closes it when its trace is de
     expect(await runCli(['trace', 'delete', traceId, '--url', node.url])).toMatchObject({ code: 0 });
     expect(await listOpenTraces(node.url)).toEqual([]);
     await expect.poll(() => Date.parse(getLastAlerts()[0]?.endsAt ?? '') <= Date.now()).toBe(true);
-    expect(await readEvents(node.url)).not.toContain(traceId);
+    const closing = { data: { transitions: [{ state: 'resolved', reason: 'deleted', traceId }] } };
+    expect(JSON.parse(await readEvents(node.url))).toMatchObject([closing]);
+    await expect.poll(() => JSON.parse(webhook.requests.at(-1)?.body ?? '') as unknown).toMatchObject(closing);
     await expect
       .poll(() => getJson(`${node.url}/api/v1/deletions`))
       .toMatchObject({ deletions: [{ nodes: [{ state: 'clean' }] }] });
@@ -155,8 +157,8 @@ test('threshold values equal those of the aggregation and usage APIs', async () 
   await sendSpans(url, spans);
   const range = { from: `${toNs(fromMs)}`, to: `${toNs(toMs)}` };
   const evaluate = async (threshold: string) => {
-    const rules = JSON.stringify({ rules: [{ alert: 'A', threshold, after: '0s' }] });
-    const response = await postJson(`${url}/api/v1/alerts/test?from=${toMs}&to=${toMs + 1}`, { rules });
+    const rules = JSON.stringify({ rules: [{ alert: 'A', threshold, after: '1s' }] });
+    const response = await postJson(`${url}/api/v1/alerts/test?from=${toMs + 1_000}&to=${toMs + 1_001}`, { rules });
     return ((await response.json()) as AlertTestResponse).rules[0]?.transitions;
   };
   for (const measure of 'count errors rate error_rate traces distinct(cents) sum(cents) avg(cents) min(cents) max(cents) p50 p99'.split(

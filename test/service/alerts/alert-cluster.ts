@@ -1,9 +1,13 @@
 /** A simulated cluster with alert rules, whose rounds are ten times as frequent as in production. */
+import { listAlertmanagerAlerts } from '../../../src/api/alerts/alertmanager-alerts.ts';
 import { parseRulesFile } from '../../../src/api/alerts/rules-file.ts';
 import type { AlertRuleStatus, AlertTransition } from '../../../src/common/alert-types.ts';
+import type { Entry } from '../../../src/raft/types.ts';
 import type { RuleSet } from '../../../src/service/alerts/alert-rule.ts';
 import type { ExportSource } from '../../../src/service/ingest.ts';
 import type { TraceStore } from '../../../src/service/trace-store.ts';
+import { readLogStream } from '../../../src/store/log/log-stream.ts';
+import { createBackup } from '../../recovery/simulated-recovery.ts';
 import { epochMs } from '../../sim/platform/clock.ts';
 import { bytesField, fixed64Field, messageField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
@@ -17,19 +21,22 @@ interface ItemOptions {
   /** Also determines the span ID, which is its first eight bytes. */
   readonly name?: string;
   readonly startMs?: number;
+  readonly durationMs?: number;
+  readonly values?: Readonly<Record<string, string | number>>;
 }
 
 /** Encodes one span for each trace. */
 export function encodeSpans(
   service: string,
   traces: readonly number[],
-  { name = service, startMs = epochMs }: ItemOptions = {},
+  { name = service, startMs = epochMs, durationMs = 1, values = {} }: ItemOptions = {},
 ): Uint8Array {
   const fields = [
     bytesField(2, Buffer.alloc(8, name)),
     bytesField(5, name),
     fixed64Field(7, BigInt(Math.floor(startMs)) * 1_000_000n),
-    fixed64Field(8, BigInt(Math.floor(startMs) + 1) * 1_000_000n),
+    fixed64Field(8, BigInt(Math.floor(startMs) + durationMs) * 1_000_000n),
+    ...Object.entries(values).map(([key, value]) => encodeAttribute(9, key, value)),
   ];
   const spans = traces.map((trace) =>
     messageField(2, [bytesField(1, Buffer.from(toTraceId(trace), 'hex')), ...fields]),
@@ -126,6 +133,38 @@ export class AlertCluster extends StoreCluster {
     return (await this.readTransitions()).map(({ state, traceId }) =>
       traceId === undefined ? state : `${state} ${Number.parseInt(traceId, 16)}`,
     );
+  }
+
+  /** Returns the transitions in the form `NoLedger resolved 3 recovered`. */
+  async readReasons(): Promise<string[]> {
+    return (await this.readTransitions()).map(({ alert, state, traceId, group, count, reason }) =>
+      [alert, state, traceId && Number.parseInt(traceId, 16), group?.service, count, reason].filter(Boolean).join(' '),
+    );
+  }
+
+  /** Returns what Alertmanager would receive. */
+  listNotifications() {
+    const { alerts, events } = this.store;
+    return listAlertmanagerAlerts(alerts.ruleSet, alerts.state, '', events.logTimeMs).map(
+      ({ labels, annotations, endsAt }) => ({ labels, annotations, isOpen: Date.parse(endsAt) > events.logTimeMs }),
+    );
+  }
+
+  async deleteTrace(trace: number): Promise<void> {
+    const request = {
+      tenant: 'default',
+      traceIds: Buffer.from(toTraceId(trace), 'hex'),
+      spans: 0,
+      ticket: null,
+      by: null,
+    };
+    await this.scheduler.complete(this.store.deletions.deleteTraces(request));
+  }
+
+  /** Returns the entries of the leader's log. */
+  async readEntries(): Promise<Entry[]> {
+    const { entries } = await readLogStream((await createBackup(this, this.leader as ClusterNode)).read());
+    return Array.fromAsync(entries);
   }
 
   async backtest(fromMs = 0, tenants = ['default']) {

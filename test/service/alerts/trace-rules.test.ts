@@ -1,6 +1,5 @@
 /** Trace rules on a simulated cluster, one scenario at a time. test/sim/alert-rules.test.ts adds random faults. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { listAlertmanagerAlerts } from '../../../src/api/alerts/alertmanager-alerts.ts';
 import { planCarryOver } from '../../../src/recovery/compliance-state.ts';
 import { recoverDirectory } from '../../../src/recovery/recover-directory.ts';
 import { readRecoverySource } from '../../../src/recovery/recovery-source.ts';
@@ -30,11 +29,10 @@ async function pay(cluster: AlertCluster, ...traces: number[]): Promise<void> {
   await cluster.runFor(3_000);
 }
 
-const listNotifications = ({ store: { alerts, events } }: AlertCluster): string[] =>
-  listAlertmanagerAlerts(alerts.ruleSet, alerts.state, '', events.logTimeMs).map(
-    ({ labels, endsAt }) =>
-      `${Date.parse(endsAt) > events.logTimeMs ? 'open' : 'closed'} ${labels.trace_id ?? 'overflow'}`,
-  );
+const listNotifications = (cluster: AlertCluster): string[] =>
+  cluster
+    .listNotifications()
+    .map(({ labels, isOpen }) => `${isOpen ? 'open' : 'closed'} ${labels.trace_id ?? 'overflow'}`);
 
 test('a ledger span before the deadline prevents the alert, and a later one resolves it', async () => {
   const cluster = await startCluster();
@@ -72,7 +70,7 @@ test('an alert expires, and a later trigger does not fire its trace again', asyn
 });
 
 test(
-  'after an overflow, events list each firing once and only the incomplete trace remains',
+  'after an overflow, events open and close each alert once, and only the incomplete trace remains',
   { timeout: hourMs },
   async () => {
     const cluster = await startCluster();
@@ -90,8 +88,8 @@ test(
     expect(listNotifications(cluster).filter((alert) => alert.startsWith('open'))).toEqual([
       `open ${toTraceId(traces.length)}`,
     ]);
-    const firings = (await cluster.readHistory()).filter((line) => line.startsWith('firing'));
-    expect([firings.length, new Set(firings).size]).toEqual([traces.length, traces.length]);
+    const expected = [...traces.map((n) => `firing ${n}`), ...traces.slice(0, -1).map((n) => `resolved ${n}`)];
+    expect((await cluster.readHistory()).toSorted()).toEqual(expected.toSorted());
   },
 );
 
@@ -132,7 +130,7 @@ test('a new rule starts at the end of the log, and a removed one keeps its posit
   await pay(cluster, 3);
   cluster.setRules([{ ...paymentRule, after: '1s' }]);
   await cluster.runFor(1_000);
-  expect(cluster.openTraces).toEqual([2, 3]);
+  expect(cluster.openTraces).toEqual([3]);
   cluster.setRules([]);
   await cluster.runFor(500);
   await cluster.skip(hourMs);
@@ -217,6 +215,20 @@ test('a trace whose ledger span has expired causes a gap instead of an alert', a
   await cluster.runUntil(() => cluster.status.state === 'firing');
   await cluster.runUntil(() => cluster.status.state === 'ok');
   expect(await cluster.readHistory()).toEqual(['gap 1', 'firing 2', 'expired 2']);
+});
+
+test('a partly expired trace fires a rule that its remaining spans prove, and otherwise reports one gap', async () => {
+  const rules = [
+    { alert: 'Refund', query: 'service:refund', after: '1s' },
+    { alert: 'Both', query: '{service:refund} {service:cart}', after: '1s' },
+    { alert: 'Refuted', query: '{service:refund} !{service:step}', after: '1s' },
+  ];
+  const cluster = await new AlertCluster(rules, shortRetention).startAll();
+  for (let step = 0; step < 12; step += 1) {
+    await cluster.send(step >= 9 ? 'refund' : 'step', [1], { name: `step ${step}` });
+    await cluster.runFor(1_000);
+  }
+  expect((await cluster.readReasons()).toSorted()).toEqual(['Both gap 1', 'Refund firing 1']);
 });
 
 test('the outbox counts the events that expire before they are delivered, and continues', async () => {
