@@ -3,6 +3,7 @@
  * silently differs from its author's intent fails only when it is needed.
  */
 import { type Document, isMap, isNode, isScalar, LineCounter, parseDocument } from 'yaml';
+import { type AlertGroupKey, alertGroupKeys } from '../../common/alert-types.ts';
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { findNearestName } from '../../common/nearest-name.ts';
@@ -29,7 +30,7 @@ type Path = readonly (string | number)[];
 
 const commonKeys = ['alert', 'tenant', 'query', 'after', 'labels', 'annotations'];
 const traceKeys = ['expire_after'];
-const thresholdKeys = ['threshold', 'window', 'for', 'min_count'];
+const thresholdKeys = ['threshold', 'window', 'for', 'min_count', 'by'];
 const reservedLabels = ['alertname', 'tenant', 'cluster', 'trace_id', 'overflow'];
 /** Each event repeats the labels and annotations of its rules, and should fit in a NATS message. */
 const maxMapBytes = 2_048;
@@ -147,6 +148,7 @@ function readRule(fields: Mapping, implicitTenant: string): AlertRule {
     annotations: readStringMap(fields, 'annotations'),
   };
   if (!('threshold' in fields.values)) {
+    fields.rejectKeys(['by'], 'requires a threshold. A trace rule has one alert for each trace');
     fields.rejectKeys(thresholdKeys, 'requires a threshold. To delay a trace rule, use `after`');
     const expireAfterMs = fields.read('expire_after', parseDurationMs, '24h');
     return { kind: 'trace', ...common, traces: fields.read('query', parseTraceQuery), expireAfterMs };
@@ -163,8 +165,30 @@ function readRule(fields: Mapping, implicitTenant: string): AlertRule {
     windowMs: fields.read('window', parseWindowMs, '5m'),
     forMs: fields.read('for', parseDelayMs, '0s'),
     minCount: fields.read('min_count', (text) => parseCount(text, { min: 1, max: 1e9 }), '1'),
-    by: [],
+    by: readGroupKeys(fields, threshold, common.labels),
   };
+}
+
+/** Accepts a list, or a single key. */
+function readGroupKeys(rule: Mapping, { measure }: Threshold, labels: AlertRule['labels']): AlertGroupKey[] {
+  const { by = [] } = rule.values;
+  const createError = (message: string): FieldError => rule.createError('by', `by: ${message}`);
+  const keys: AlertGroupKey[] = [];
+  for (const item of Array.isArray(by) ? (by as unknown[]) : [by]) {
+    const name = typeof item === 'string' ? item.trim() : '';
+    if (name === '' || /[\s,]/.test(name)) throw createError('use a list of keys, such as [service, version]');
+    const key = alertGroupKeys.find((candidate) => candidate === name);
+    if (key === undefined)
+      throw createError(
+        `cannot group by ${JSON.stringify(name.slice(0, 64))}: use only ${alertGroupKeys.join(', ')}, because group values are sent to receivers and outlive deletions`,
+      );
+    if (keys.includes(key)) throw createError(`${key} is listed twice`);
+    if (Object.hasOwn(labels, key))
+      throw createError(`${key} is also in labels: remove that label, because each group sets its own`);
+    keys.push(key);
+  }
+  if (measure.kind === 'cost' && keys.length > 1) throw createError('a cost rule can have only one key');
+  return keys;
 }
 
 function readStringMap(rule: Mapping, key: 'labels' | 'annotations'): Record<string, string> {

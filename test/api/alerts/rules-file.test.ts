@@ -24,6 +24,15 @@ test('applies the defaults, and keeps the spelling of labels', () => {
   ]);
 });
 
+test.for([
+  ['count > 1', '[]', []],
+  ['count > 1', 'service', ['service']],
+  ['count > 1', '[model, service, version]', ['model', 'service', 'version']],
+  ['cost > 1', '[version]', ['version']],
+] as const)('groups %s by %s', ([threshold, text, by]) => {
+  expect(parseRulesFile(withFields(`threshold: ${threshold}`, `by: ${text}`)).rules).toMatchObject([{ by }]);
+});
+
 test('accepts a complex pattern', () => {
   expect(parseRulesFile(withFields(String.raw`query: card=/\d{16}/`)).rules).toHaveLength(1);
 });
@@ -57,6 +66,14 @@ test.for([
   [['threshold: count > 1', 'window: 90s'], 'whole number of minutes'],
   [['threshold: count > 1', 'min_count: 5'], 'applies only'],
   [['threshold: cost > 1', "query: '{error} {root}'"], 'per call'],
+  [['query: error', 'by: [service]'], 'requires a threshold'],
+  [['threshold: count > 1', 'by: [user.id]'], 'only service, version, model'],
+  [['threshold: count > 1', 'by: [service, service]'], 'twice'],
+  [['threshold: count > 1', 'by: service, model'], 'list of keys'],
+  [['threshold: count > 1', 'by: { service: a }'], 'list of keys'],
+  [['threshold: count > 1', 'by:'], 'list of keys'],
+  [['threshold: count > 1', 'labels: { service: a }', 'by: service'], 'also in labels'],
+  [['threshold: cost > 1', 'by: [service, model]'], 'only one key'],
 ] as const)('rejects %j with its line', ([lines, reason]) => {
   expect(() => parseRulesFile(withFields(...lines))).toThrow(new RegExp(`^line ${2 + lines.length}: .*${reason}`));
 });
