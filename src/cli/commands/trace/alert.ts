@@ -1,24 +1,17 @@
 /** `quorate alert list` and `quorate alert test`. Both exit with code 1 if their result is incomplete. */
 import { readFile } from 'node:fs/promises';
-import type { AlertBacktest, AlertRuleStatus, AlertsResponse, AlertTestResponse } from '../../../common/alert-types.ts';
-import { formatCount, pluralize } from '../../../common/format.ts';
+import type { AlertsResponse, AlertTestResponse } from '../../../common/alert-types.ts';
+import { pluralize } from '../../../common/format.ts';
 import { limits } from '../../../common/limits.ts';
-import { defaultTenant } from '../../../common/tenants.ts';
 import { alertListSettings, alertTestSettings } from '../../../config/alert-command-flags.ts';
 import { describeFileError } from '../../../config/settings.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
-import { type AlertRule, getRuleKey, type RuleIdentity } from '../../../service/alerts/alert-rule.ts';
+import type { AlertRule } from '../../../service/alerts/alert-rule.ts';
 import { clientTimeoutMs, fetchResponse, parseJsonBody } from '../../client/fetch-json.ts';
 import { fetchLongQuery } from '../../client/long-query.ts';
 import { CommandError, defineCommand } from '../../command.ts';
-import { formatLocalTime } from '../../output/local-time.ts';
-import { formatTable } from '../../output/table.ts';
+import { formatAlertTime, renderAlertRules, renderBacktest } from '../../output/alert-report.ts';
 import { formatJsonLine, sanitizeForTerminal } from '../../output/terminal-text.ts';
-
-const maxPrintedTransitions = 20;
-
-const formatName = (rule: RuleIdentity): string => (rule.tenant === defaultTenant ? rule.alert : getRuleKey(rule));
-const formatTime = (timeMs: number): string => formatLocalTime(timeMs).slice(0, -4);
 
 /** Prints a response, and then fails if it came from a gateway with further cells. */
 function printResponse<Body>(
@@ -47,36 +40,9 @@ export const alertList = defineCommand({
   run: async (settings) => {
     const { headers, body: bytes } = await fetchResponse(settings.url, '/api/v1/alerts');
     const body = parseJsonBody(settings.url, new TextDecoder().decode(bytes)) as AlertsResponse;
-    printResponse(settings, { headers, body }, renderRules);
+    printResponse(settings, { headers, body }, renderAlertRules);
   },
 });
-
-function renderRules({ rules }: AlertsResponse): string[] {
-  if (rules.length === 0) return ['No alert rules. Add them to a file, and pass it to the nodes with --alert-rules.'];
-  const rows = rules.map((rule) => [
-    formatName(rule),
-    rule.state,
-    rule.sinceMs === null ? '-' : formatTime(rule.sinceMs),
-    `${Math.round(rule.lagMs / 1_000)} s`,
-    rule.threshold === null
-      ? `${pluralize(rule.openTraces.length, 'open trace')}${rule.hasOverflow ? ', and more' : ''}`
-      : `${rule.threshold.formattedValue ?? 'no value'} (${rule.threshold.condition})`,
-  ]);
-  return [
-    ...formatTable(['RULE', 'STATE', 'SINCE', 'LAG', 'VALUE'], rows).split('\n'),
-    ...rules.flatMap(renderDetails),
-  ];
-}
-
-function renderDetails(rule: AlertRuleStatus): string[] {
-  const lines = rule.openTraces.map(
-    ({ traceId, firedAtMs, unconfirmed, unreplicated }) =>
-      `  ${formatTime(firedAtMs)}  ${traceId}${unconfirmed ? '  unconfirmed' : ''}${unreplicated ? `  unreplicated: ${unreplicated.join(', ')}` : ''}`,
-  );
-  if (rule.gapAtMs !== null) lines.unshift(`  gap: some spans could not be evaluated at ${formatTime(rule.gapAtMs)}`);
-  if (rule.error !== null) lines.unshift(`  error: ${rule.error}`);
-  return lines.length === 0 ? [] : ['', formatName(rule), ...lines];
-}
 
 export const alertTest = defineCommand({
   command: 'test <file>',
@@ -89,7 +55,7 @@ export const alertTest = defineCommand({
     const { content, rules } = await readRules(String(argv['file']));
     const { formatMeasuredValue } = await import('../../../service/alerts/threshold-evaluation.ts');
     const render = (response: AlertTestResponse): string[] => [
-      `Tested ${pluralize(rules.length, 'rule')} from ${formatTime(response.fromMs)} to ${formatTime(response.toMs)}.`,
+      `Tested ${pluralize(rules.length, 'rule')} from ${formatAlertTime(response.fromMs)} to ${formatAlertTime(response.toMs)}.`,
       ...response.rules.flatMap((result, index) => {
         const rule = rules[index];
         return renderBacktest(result, (value) => (rule?.kind === 'threshold' ? formatMeasuredValue(rule, value) : ''));
@@ -114,24 +80,4 @@ async function readRules(path: string): Promise<{ readonly content: string; read
   } catch (error) {
     throw new CommandError(`${path} ${describeFileError(error)}`, { cause: error });
   }
-}
-
-function renderBacktest(result: AlertBacktest, formatValue: (value: number) => string): string[] {
-  const { fired, transitions, skipped } = result;
-  const values = result.values.flatMap(({ value }) => value ?? []);
-  const shown = transitions.slice(0, maxPrintedTransitions);
-  const omittedCount = fired - shown.filter(({ state }) => state === 'firing').length;
-  return [
-    '',
-    `${formatName(result)} would have fired ${pluralize(fired, 'time')}${skipped.length > 0 ? ' in the part that was tested' : ''}`,
-    ...shown.map(
-      ({ timeMs, state, traceId, value }) =>
-        `  ${formatTime(timeMs)}  ${traceId ?? (value === undefined ? state : `${state} at ${formatValue(value)}`)}`,
-    ),
-    ...(omittedCount > 0 ? [`  and ${formatCount(omittedCount)} more`] : []),
-    ...(values.length > 0
-      ? [`  values from ${formatValue(Math.min(...values))} to ${formatValue(Math.max(...values))}`]
-      : []),
-    ...skipped.map((reason) => `  skipped: ${reason}`),
-  ];
 }
