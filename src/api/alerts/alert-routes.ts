@@ -1,8 +1,8 @@
 /** `GET /api/v1/alerts` and `POST /api/v1/alerts/test`. Neither can change a rule. */
 import type { FastifyInstance } from 'fastify';
 import { badRequest, toError } from '../../common/errors.ts';
-import { defaultTenant } from '../../common/tenants.ts';
-import type { AlertRule } from '../../service/alerts/alert-rule.ts';
+import { defaultTenant, defaultTenants } from '../../common/tenants.ts';
+import { type AlertRule, getRuleKey, type RuleIdentity } from '../../service/alerts/alert-rule.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -11,37 +11,63 @@ import { serveLongQuery } from '../query/long-query.ts';
 import { resolveRange, toRangeMs } from '../query/time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import type { RulesFile } from './rules-file.ts';
 
 export async function alertRoutes(
   server: FastifyInstance,
-  { store, clock, prices = noPrices }: Pick<ApiOptions, 'store' | 'clock' | 'prices'>,
+  { store, clock, ruleChecker, prices = noPrices }: Pick<ApiOptions, 'store' | 'clock' | 'ruleChecker' | 'prices'>,
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.listAlerts, async ({ principal }, reply) => {
     void reply.header('quorate-node', store.id);
-    return { rules: store.alerts.list(principal), deliveryFailures: store.alerts.deliveryFailures };
+    const { alerts } = store;
+    const rules = addWarnings(alerts.list(principal), alerts.ruleSet.rules, (rule) => ruleChecker.listWarnings(rule));
+    return { rules, deliveryFailures: alerts.deliveryFailures };
   });
   serve(routes.testAlerts, async ({ body, query, nowMs, principal }, reply) => {
     void reply.header('quorate-node', store.id);
+    const { rules, implicitTenantRules } = await parseRules(body, principal);
+    const listWarnings = (rule: AlertRule): string[] => [
+      ...(implicitTenantRules.has(rule) && rule.tenant !== defaultTenant
+        ? [
+            `The rule was tested in tenant ${rule.tenant}, but nodes evaluate a rule without \`tenant\` in ${defaultTenant}. Add \`tenant: ${rule.tenant}\`.`,
+          ]
+        : []),
+      ...ruleChecker.listWarnings(rule, { canReadTenant: (principal.tenants ?? defaultTenants).has(rule.tenant) }),
+    ];
     const request = {
       ...toRangeMs(resolveRange(query, nowMs)),
-      rules: await parseRules(body, principal),
+      rules,
       consistency: query.consistency,
       estimateCost: prices.computeCost.bind(prices),
       isCanceled: () => reply.raw.destroyed,
     };
-    return serveLongQuery(reply, store.alerts.getBacktester(principal), query.timeout, (tester, headers) =>
-      tester.backtest({ ...request, onGap: (gap) => markGaps(headers, [gap]) }),
-    );
+    return serveLongQuery(reply, store.alerts.getBacktester(principal), query.timeout, async (tester, headers) => {
+      const response = await tester.backtest({ ...request, onGap: (gap) => markGaps(headers, [gap]) });
+      return { ...response, rules: addWarnings(response.rules, rules, listWarnings) };
+    });
   });
 }
 
-async function parseRules(content: string, { tenants }: Principal): Promise<readonly AlertRule[]> {
+/** Appends to the warnings of the alert service, which depend on the spans that a rule has examined. */
+function addWarnings<Result extends RuleIdentity & { readonly warnings: readonly string[] }>(
+  results: readonly Result[],
+  rules: readonly AlertRule[],
+  listWarnings: (rule: AlertRule) => readonly string[],
+): Result[] {
+  const rulesByKey = new Map(rules.map((rule) => [getRuleKey(rule), rule]));
+  return results.map((result) => {
+    const rule = rulesByKey.get(getRuleKey(result));
+    return rule === undefined ? result : { ...result, warnings: [...result.warnings, ...listWarnings(rule)] };
+  });
+}
+
+async function parseRules(content: string, { tenants }: Principal): Promise<RulesFile> {
   // Loaded on demand, because the YAML parser would slow the start of every node.
   const { parseRulesFile } = await import('./rules-file.ts');
   const [implicitTenant] = tenants?.size === 1 ? tenants : [defaultTenant];
   try {
-    return parseRulesFile(content, implicitTenant).rules;
+    return parseRulesFile(content, implicitTenant);
   } catch (error) {
     throw badRequest(toError(error).message);
   }

@@ -1,5 +1,4 @@
 /** Assembles alerting from a node's flags: the watched files, evaluation, delivery and metrics. */
-import { defaultTenant } from '../../common/tenants.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { Warn } from '../../config/settings.ts';
 import { getRuleKey, type AlertRule } from '../../service/alerts/alert-rule.ts';
@@ -13,9 +12,11 @@ import { parseAlertmanagerTargets, startAlertmanagerDelivery } from './alertmana
 import { createCellCheck } from './cell-check.ts';
 import type { DeliveryDeps, DeliveryLoop } from './delivery-loop.ts';
 import { parseRulesFile } from './rules-file.ts';
+import type { RuleChecker } from './warnings/rule-checker.ts';
 
 interface AlertingDeps extends Omit<DeliveryDeps, 'store'> {
   readonly metrics: ServerMetrics;
+  readonly ruleChecker: RuleChecker;
 }
 
 export interface Alerting {
@@ -44,9 +45,10 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
   };
   const getRuleSet = await watch('alert-rules', rulesPath, (content, warn) => {
     const ruleSet = parseRulesFile(content);
-    for (const { alert, tenant } of ruleSet.rules)
-      if (tenant !== defaultTenant && config.auth === null && !config.trustsTenantHeader)
-        warn(`the rule ${alert} reads tenant ${tenant}, but this node has no tenants`);
+    for (const rule of ruleSet.rules) {
+      const warnings = deps.ruleChecker.listWarnings(rule);
+      if (warnings.length > 0) warn(`rule ${getRuleKey(rule)}: ${warnings.join(' ')}`);
+    }
     return ruleSet;
   });
   const getTargets =

@@ -26,6 +26,11 @@ import { needsMinCount } from '../../service/alerts/threshold-evaluation.ts';
 import { isObject } from '../json/json-fields.ts';
 import { parseThreshold } from './parse-threshold.ts';
 
+export interface RulesFile extends RuleSet {
+  /** The rules that have no `tenant` key. */
+  readonly implicitTenantRules: ReadonlySet<AlertRule>;
+}
+
 type Path = readonly (string | number)[];
 
 const commonKeys = ['alert', 'tenant', 'query', 'after', 'labels', 'annotations'];
@@ -88,7 +93,7 @@ class Mapping {
 }
 
 /** Rules without a tenant get `implicitTenant`. Throws an error whose message starts with the line number. */
-export function parseRulesFile(content: string, implicitTenant = defaultTenant): RuleSet {
+export function parseRulesFile(content: string, implicitTenant = defaultTenant): RulesFile {
   const lineCounter = new LineCounter();
   // In the failsafe schema every scalar is a string, so a label such as `1.10` or `no` keeps its spelling.
   const options = { lineCounter, schema: 'failsafe', merge: true, prettyErrors: false, logLevel: 'error' } as const;
@@ -119,7 +124,7 @@ function findOffset(document: Document, path: Path): number {
   return (isNode(node) ? node.range?.[0] : undefined) ?? findOffset(document, path.slice(0, -1));
 }
 
-function readRuleSet(value: unknown, implicitTenant: string): RuleSet {
+function readRuleSet(value: unknown, implicitTenant: string): RulesFile {
   const file = new Mapping(value, [], 'the file must have a `rules` key: use `rules: []` for no rules');
   file.requireKnownKeys(['url', 'rules']);
   const { rules: items } = file.values;
@@ -127,14 +132,17 @@ function readRuleSet(value: unknown, implicitTenant: string): RuleSet {
   if (items.length > limits.alertRulesMax)
     throw new FieldError(['rules', limits.alertRulesMax], `a file can have at most ${limits.alertRulesMax} rules`);
   const rules = new Map<string, AlertRule>();
+  const implicitTenantRules = new Set<AlertRule>();
   for (const [index, item] of items.entries()) {
     const fields = new Mapping(item, ['rules', index], 'a rule must have keys such as `alert` and `query`');
     const rule = readRule(fields, implicitTenant);
     if (rules.has(getRuleKey(rule))) throw fields.createError('alert', `another rule is already named ${rule.alert}`);
     rules.set(getRuleKey(rule), rule);
+    if (!('tenant' in fields.values)) implicitTenantRules.add(rule);
   }
   const digest = sha256Hex(Buffer.from(JSON.stringify(value))).slice(0, 8);
-  return { url: 'url' in file.values ? file.read('url', parseUrl) : null, rules: [...rules.values()], digest };
+  const url = 'url' in file.values ? file.read('url', parseUrl) : null;
+  return { url, rules: [...rules.values()], digest, implicitTenantRules };
 }
 
 function readRule(fields: Mapping, implicitTenant: string): AlertRule {

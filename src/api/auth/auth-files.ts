@@ -1,5 +1,5 @@
 /** Builds the authorizer from the `--auth` and `--oidc` files, and keeps it up to date as they change. */
-import { createRateLimit, parseAuthFile } from '../../config/auth-file.ts';
+import { type AuthFile, createRateLimit, parseAuthFile } from '../../config/auth-file.ts';
 import type { Warn } from '../../config/settings.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
@@ -25,6 +25,8 @@ interface AuthFlags {
 export interface AuthSetup {
   /** Null if authentication is disabled. */
   readonly authorizer: FileAuthorizer | null;
+  /** Returns the version of the `--auth` file in effect, or null if authentication is disabled. */
+  readonly getAuthFile: () => AuthFile | null;
   readonly tenants: TenantRegistry;
   readonly files: readonly WatchedFile[];
   /** Null if no identity provider is configured. */
@@ -43,7 +45,10 @@ export async function openAuth(
       tenants: new Set([anyTenant]),
       tenantLimits: new Map(tenantBytesPerSecond === null ? [] : [[anyTenant, createRateLimit(tenantBytesPerSecond)]]),
     });
-  if (authPath === null) return { authorizer: null, tenants, files: [], userResolver: null, signInRoutes: undefined };
+  let currentFile: AuthFile | null = null;
+  const getAuthFile = (): AuthFile | null => currentFile;
+  if (authPath === null)
+    return { authorizer: null, getAuthFile, tenants, files: [], userResolver: null, signInRoutes: undefined };
   // `WatchedFile.open` calls `load`, which creates the authorizer.
   let authorizer!: FileAuthorizer;
   // Few nodes use OIDC, so its libraries are loaded on demand.
@@ -63,8 +68,9 @@ export async function openAuth(
     if (authorizer === undefined) authorizer = new FileAuthorizer(authFile, { ...options, userResolver });
     else authorizer.load(authFile);
     tenants.load(authFile);
+    currentFile = authFile;
   };
   const file = await WatchedFile.open(authPath, { ...options, flag: 'auth', load });
   const files = signIn === null ? [file] : [file, signIn.file];
-  return { authorizer, tenants, files, userResolver, signInRoutes: signIn?.createRoutes(authorizer) };
+  return { authorizer, getAuthFile, tenants, files, userResolver, signInRoutes: signIn?.createRoutes(authorizer) };
 }

@@ -5,6 +5,7 @@
  */
 import type { ServerOptions } from '../api-options.ts';
 import type { Alerting } from '../alerts/alerting.ts';
+import { RuleChecker } from '../alerts/warnings/rule-checker.ts';
 import { ClientWarnings } from '../http/client-warnings.ts';
 import { ServerMetrics } from '../metrics/server-metrics.ts';
 import { openWebhook, type Webhook } from '../changes/webhook.ts';
@@ -26,6 +27,7 @@ export interface ApiResources extends Pick<ServerOptions, 'audit' | 'metrics' | 
   readonly peerTls: PeerTls | null;
   readonly webhook: Webhook | null;
   readonly alerting: Alerting | null;
+  readonly ruleChecker: RuleChecker;
   readonly prices: PriceList | undefined;
   readonly getTeamSettings: TeamSettingsLookup | undefined;
   /** Files that are reloaded while the node runs. The caller starts and stops watching them. */
@@ -45,14 +47,16 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
   const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, deps);
   const prices = config.prices === null ? null : await FilePriceList.open(config.prices, deps);
   const teamSettings = config.teamSettings === null ? null : await openTeamSettings(config.teamSettings, deps);
+  const ruleChecker = new RuleChecker(config, { clock, getAuthFile: auth.getAuthFile });
   // Loaded on demand, because the YAML parser would slow the start of every node.
   const alerting =
     config.alertRules === null
       ? null
-      : await (await import('../alerts/alerting.ts')).openAlerting(config.alertRules, config, deps);
+      : await (await import('../alerts/alerting.ts')).openAlerting(config.alertRules, config, { ...deps, ruleChecker });
   return {
     metrics,
     alerting,
+    ruleChecker,
     warnings,
     auth,
     audit,

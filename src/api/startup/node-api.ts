@@ -76,7 +76,7 @@ function createApiOptions(
   { platform, logger, resources, store, redactor }: NodeApiDeps,
 ): ApiOptions {
   const { clock, executor, random } = platform;
-  const { audit, auth, metrics, prices, tls, warnings } = resources;
+  const { audit, auth, metrics, prices, ruleChecker, tls, warnings } = resources;
   const json = new JsonCodec({ clock, executor, logger });
   if (redactor !== null)
     metrics.registerLabeledCounter(
@@ -88,6 +88,7 @@ function createApiOptions(
   const { tenants } = auth;
   const ingestPipeline = new IngestPipeline({ store, json, limits: config.limits, metrics, tenants, warnings });
   ingestPipeline.routingHistory.knownFromMs = clock.nowMs();
+  ruleChecker.attach({ cluster: store.cluster, routingHistory: ingestPipeline.routingHistory });
   const canJoinTraces = (): boolean => config.selfTraces !== 'self' || !tenants.hasTenants;
   const write =
     config.selfTraces === null || config.selfTraces === 'self'
@@ -110,6 +111,7 @@ function createApiOptions(
     executor,
     json,
     prices,
+    ruleChecker,
     getTeamSettings: resources.getTeamSettings,
   };
 }

@@ -196,7 +196,7 @@ export function inferStamp(rules: StampRules): string {
 }
 
 /** The attributes that the condition reads. Null means all of them. */
-function getAttributeKeys(condition: ValueCondition): readonly string[] | null {
+export function getAttributeKeys(condition: ValueCondition): readonly string[] | null {
   switch (condition.kind) {
     case 'attribute':
       if (condition.key === null) return null;

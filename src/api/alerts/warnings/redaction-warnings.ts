@@ -1,0 +1,127 @@
+/** Finds the inputs of a rule that redaction removes or changes before spans are stored (docs/redaction.md). */
+import { genAiKeys } from '../../../otlp/agents/genai-keys.ts';
+import { AttributeNames } from '../../../otlp/attribute-names.ts';
+import { listMapNames } from '../../../otlp/map-entries.ts';
+import { maskCardNumbers } from '../../../otlp/redaction/card-numbers.ts';
+import { contentNames } from '../../../otlp/redaction/genai-names.ts';
+import {
+  mayRemoveAttribute,
+  mayRemoveText,
+  mayReplaceSpanName,
+  type RedactionRules,
+} from '../../../otlp/redaction/redaction-rules.ts';
+import { canEqualNonString } from '../../../query/filter/value-predicates.ts';
+import type { AlertRule } from '../../../service/alerts/alert-rule.ts';
+import {
+  getAttributeKeys,
+  getExactValue,
+  isHashLike,
+  type ValueCondition,
+} from '../../../service/deletion/redacted-values.ts';
+import { listMeasuredAttributes, listOperandAttributes, listQueryLiterals } from './rule-inputs.ts';
+
+/** How a rule uses an attribute. */
+interface AttributeUse {
+  readonly key: string;
+  /** False if a hash serves as well as the value. */
+  readonly needsValue: boolean;
+  /** Whether the value is expected to be a string, which `--redact-prompts` removes. */
+  readonly isText: boolean;
+}
+
+const effects = {
+  removed: 'which --redact removes.',
+  hashed: 'which --redact-hash replaces with a hash. Compare with the hash instead, or count distinct values.',
+  entry: 'which redaction covers if it is sent as an entry of a map.',
+  prompt: 'whose text --redact-prompts removes from GenAI spans and log records. Use --redact-keep to keep it.',
+};
+
+const contentKeys = new AttributeNames(contentNames);
+/** `model:` and the other keywords test the attributes of many SDKs, and match if one of them is kept. */
+const keywordKeys: ReadonlySet<string> = new Set([
+  ...genAiKeys.tool,
+  ...genAiKeys.model,
+  ...genAiKeys.agent,
+  ...genAiKeys.conversation,
+]);
+const maxListedKeys = 3;
+const minCardPatternDigits = 12;
+/** Bounds the work for a generated query. */
+const maxCheckedConditions = 500;
+
+export function listRedactionWarnings(rule: AlertRule, redaction: RedactionRules): string[] {
+  const conditions = listQueryLiterals(rule.traces)
+    .map(({ condition }) => condition)
+    .filter((condition) => 'test' in condition || 'text' in condition)
+    .slice(0, maxCheckedConditions);
+  const tests = conditions.flatMap(listConditionUses);
+  // `key!=5` also tests that the key exists, which does not make it text.
+  const valueKeys = new Set(tests.filter(({ needsValue }) => needsValue).map(({ key }) => key));
+  const uses = [
+    ...listThresholdUses(rule),
+    ...tests.filter(({ key, needsValue }) => needsValue || !valueKeys.has(key)),
+  ];
+  const [removed, hashed] = [new AttributeNames(redaction.remove), new AttributeNames(redaction.hash)];
+  const usesByEffect = Map.groupBy(uses, ({ key, needsValue, isText }): keyof typeof effects | null => {
+    const name = Buffer.from(key);
+    if (removed.has(name)) return 'removed';
+    if (hashed.has(name)) return needsValue ? 'hashed' : null;
+    const parts = listMapNames(key).flatMap((map) => [Buffer.from(map), Buffer.from(key.slice(map.length + 1))]);
+    if (parts.some((part) => removed.has(part) || (needsValue && hashed.has(part)))) return 'entry';
+    const isRemovable = redaction.prompts && ((isText && !keywordKeys.has(key)) || contentKeys.has(name));
+    return isRemovable && mayRemoveAttribute(redaction, key) ? 'prompt' : null;
+  });
+  const warnings = [...usesByEffect].flatMap(([effect, affected]) => {
+    const keys = [...new Set(affected.map(({ key }) => key.slice(0, 128)))];
+    const list = `${keys.slice(0, maxListedKeys).join(', ')}${keys.length > maxListedKeys ? ' and others' : ''}`;
+    return effect === null ? [] : `The rule reads ${list}, ${effects[effect]}`;
+  });
+  return [...warnings, ...conditions.flatMap((condition) => checkCondition(condition, redaction))];
+}
+
+function listConditionUses(condition: ValueCondition): AttributeUse[] {
+  if (condition.kind === 'text') return [];
+  const { test } = condition;
+  const needsValue = test.kind !== 'exists' && !isHashLike(getExactValue(condition) ?? '');
+  const isNumeric = test.kind === 'compare' || ('isString' in test && !test.isString && canEqualNonString(test.text));
+  const isText = condition.kind === 'attribute' && !isNumeric;
+  return (getAttributeKeys(condition) ?? []).map((key) => ({ key, needsValue, isText }));
+}
+
+function listThresholdUses(rule: AlertRule): AttributeUse[] {
+  if (rule.kind === 'trace') return [];
+  const isDistinct = rule.measure.kind === 'distinct';
+  const priceKeys = [...genAiKeys.model, ...genAiKeys.read, ...genAiKeys.uncached, ...genAiKeys.written];
+  return [
+    ...listMeasuredAttributes(rule).map((key) => ({
+      key,
+      needsValue: !isDistinct,
+      isText: isDistinct && !key.startsWith('service.'),
+    })),
+    ...(rule.measure.kind === 'cost' ? priceKeys : []).map((key) => ({ key, needsValue: true, isText: false })),
+    ...rule.by.flatMap(listOperandAttributes).map((key) => ({ key, needsValue: false, isText: false })),
+  ];
+}
+
+/** Checks the effects that do not depend on the name of an attribute. */
+function checkCondition(condition: ValueCondition, redaction: RedactionRules): string[] {
+  const warnings: string[] = [];
+  if (getAttributeKeys(condition) === null && (mayRemoveText(redaction) || redaction.hash.length > 0))
+    warnings.push(
+      'The query searches all text or all attributes, but cannot find what redaction has removed or hashed. Test a specific attribute instead.',
+    );
+  const name = condition.kind === 'operation' && condition.test.kind !== 'pattern' ? condition.test.text : null;
+  if (name !== null && mayReplaceSpanName(redaction, name))
+    warnings.push('The query has an operation name that --redact-prompts replaces with "redacted" on GenAI spans.');
+  if (redaction.cards && searchesForCard(condition))
+    warnings.push('The query searches for a number that --redact-cards may mask as a card number.');
+  return warnings;
+}
+
+function searchesForCard(condition: ValueCondition): boolean {
+  const test = condition.kind === 'text' ? condition : condition.test;
+  if ('text' in test) return maskCardNumbers(Buffer.from(test.text)) !== null;
+  if (test.kind !== 'pattern') return false;
+  const digitRuns = test.pattern.matchAll(/(?:\\d|\[0-9\])\{(?:\d+,)?(\d+),?\}/g);
+  return digitRuns.reduce((sum, [, count]) => sum + Number(count), 0) >= minCardPatternDigits;
+}

@@ -1,0 +1,151 @@
+/**
+ * Checks alert rules for mistakes, and against the settings that can make them ineffective (docs/alerts.md). It reads no
+ * spans: the alert service reports what a rule has examined.
+ *
+ * A finding is always a warning, so that a file that loaded before still loads. Warnings are logged, so they quote no
+ * attribute value or search text from a query.
+ */
+import { formatDuration } from '../../../common/format.ts';
+import type { RoutingHistory } from '../../../common/routing-history.ts';
+import { defaultTenant } from '../../../common/tenants.ts';
+import { dayMs, nsPerMs } from '../../../common/units.ts';
+import type { AuthFile } from '../../../config/auth-file.ts';
+import type { NodeConfig } from '../../../config/node-config.ts';
+import { bodyKey, severityKey, severityLevelKey } from '../../../otlp/logs/stored-record.ts';
+import type { Clock } from '../../../platform/clock.ts';
+import type { ClusterAdmin } from '../../../replication/cluster-admin.ts';
+import { type AlertRule, listTraceConjuncts } from '../../../service/alerts/alert-rule.ts';
+import { needsMinCount } from '../../../service/alerts/threshold-evaluation.ts';
+import { type AccessConfig, listAccessWarnings } from './access-warnings.ts';
+import { listLogicWarnings } from './logic-warnings.ts';
+import { listRedactionWarnings } from './redaction-warnings.ts';
+import { listMeasuredAttributes, listQueryLiterals } from './rule-inputs.ts';
+import { listTextWarnings } from './text-warnings.ts';
+
+type RuleCheckerConfig = AccessConfig &
+  Pick<NodeConfig, 'alertGateway' | 'alertGatewayToken' | 'logs' | 'prices' | 'redaction' | 'retention'>;
+
+interface RuleCheckerDeps {
+  readonly clock: Pick<Clock, 'nowMs'>;
+  /** Returns the version in effect, or null without `--auth`. */
+  readonly getAuthFile: () => AuthFile | null;
+}
+
+interface RunningCluster {
+  readonly cluster: Pick<ClusterAdmin, 'settings' | 'status'>;
+  readonly routingHistory: RoutingHistory;
+}
+
+const maxWarnings = 20;
+
+const formatAge = (ageMs: number): string => formatDuration(BigInt(Math.round(ageMs)) * nsPerMs);
+
+export class RuleChecker {
+  readonly #config: RuleCheckerConfig;
+  readonly #deps: RuleCheckerDeps;
+  /** The warnings that depend only on the rule and the flags. The web UI polls the listing. */
+  readonly #fixedWarnings = new WeakMap<AlertRule, readonly string[]>();
+  #running: RunningCluster | null = null;
+
+  constructor(config: RuleCheckerConfig, deps: RuleCheckerDeps) {
+    this.#config = config;
+    this.#deps = deps;
+  }
+
+  /** Until this call, the checks rely on the node's own flags, because the rules file is loaded before the store opens. */
+  attach(running: RunningCluster): void {
+    this.#running = running;
+  }
+
+  /** Without `canReadTenant`, the result reveals nothing about the rule's tenant, not even whether it exists. */
+  listWarnings(rule: AlertRule, { canReadTenant = true } = {}): string[] {
+    const [config, auth] = [this.#config, this.#deps.getAuthFile()];
+    const fixedWarnings = this.#fixedWarnings.get(rule) ?? [
+      ...listLogicWarnings(rule),
+      ...listTextWarnings(rule),
+      ...(config.redaction === null ? [] : listRedactionWarnings(rule, config.redaction)),
+      ...checkLogPolicy(rule, config),
+      ...checkPrices(rule, config),
+    ];
+    this.#fixedWarnings.set(rule, fixedWarnings);
+    const warnings = new Set([
+      ...(canReadTenant || auth === null ? listAccessWarnings(rule, config, auth) : []),
+      ...this.#checkRetention(rule),
+      ...this.#checkCells(rule, auth),
+      ...fixedWarnings,
+    ]);
+    return [...warnings].slice(0, maxWarnings);
+  }
+
+  #checkRetention(rule: AlertRule): string[] {
+    const { cluster } = this.#running ?? {};
+    const { ageMs, bytes } = cluster?.settings?.retention ?? { ageMs: null, bytes: null };
+    // This node's value is not in force until the other voters have reported theirs.
+    const retentionMs = ageMs ?? this.#config.retention.ageMs ?? Infinity;
+    const trimmedToMs = bytes === null ? null : (cluster?.status.retention.trimmedToMs ?? null);
+    const retainedMs = trimmedToMs === null ? Infinity : Math.max(0, this.#deps.clock.nowMs() - trimmedToMs);
+    const keptMs = Math.min(retentionMs, retainedMs);
+    if (keptMs === Infinity) return [];
+    const limit = `${retainedMs < retentionMs ? '--retention-bytes currently' : '--retention'} keeps spans for only ${formatAge(keptMs)}`;
+    if (rule.kind === 'threshold')
+      return rule.windowMs + rule.afterMs < keptMs
+        ? []
+        : [`The window is never complete, because ${limit}. Shorten \`window\` or \`after\`, or keep spans longer.`];
+    if (rule.afterMs >= keptMs)
+      return [`Traces expire before they are evaluated, because ${limit}. Shorten \`after\`, or keep spans longer.`];
+    return rule.expireAfterMs > keptMs
+      ? [
+          `Open alerts expire before \`expire_after\`, because ${limit}. Shorten \`expire_after\`, or keep spans longer.`,
+        ]
+      : [];
+  }
+
+  #checkCells(rule: AlertRule, auth: AuthFile | null): string[] {
+    const { alertGateway, alertGatewayToken } = this.#config;
+    if (alertGateway === null && !this.#hasOtherCells()) return [];
+    if (rule.kind === 'threshold')
+      return needsMinCount(rule.measure)
+        ? []
+        : ['This cluster is one of several cells, so the threshold applies to only its share of the total.'];
+    if (listTraceConjuncts(rule.traces).every(({ kind }) => kind === 'some')) return [];
+    if (alertGateway === null)
+      return [
+        'This cluster is one of several cells, so a span in another cell counts as missing. Set --alert-gateway.',
+      ];
+    const needsToken = auth !== null && !(auth.anonymous.roles.has('read') && rule.tenant === defaultTenant);
+    return needsToken && alertGatewayToken === null
+      ? ['Alerts stay unconfirmed, because the other cells are searched without a token. Set --alert-gateway-token.']
+      : [];
+  }
+
+  /** No flag makes a cluster a cell, but gateways name their cells in each export, as in `trace:a=1,b=2`. */
+  #hasOtherCells(): boolean {
+    const layouts = this.#running?.routingHistory.lastUsedMsByLayout ?? [];
+    return [...layouts].some(([layout, usedMs]) => layout.includes(',') && this.#deps.clock.nowMs() - usedMs < dayMs);
+  }
+}
+
+function checkLogPolicy(rule: AlertRule, { logs }: RuleCheckerConfig): string[] {
+  if (logs === 'all') return [];
+  const testedKeys = listQueryLiterals(rule.traces).flatMap(({ condition }) =>
+    condition.kind === 'attribute' ? (condition.key ?? []) : [],
+  );
+  const keys = [...testedKeys, ...listMeasuredAttributes(rule)];
+  const recordKey = [bodyKey, severityKey, severityLevelKey].find((name) =>
+    keys.some((key) => `${key}.`.startsWith(`${name}.`)),
+  );
+  const eventKey = keys.find((key) => /^(?:exception\.(?:type|message|stacktrace)|event\.name)$/.test(key));
+  if (logs === 'events')
+    return recordKey === undefined || eventKey !== undefined
+      ? []
+      : [`The rule reads ${recordKey}, but \`--logs events\` stores only exceptions and events. Use \`--logs all\`.`];
+  if (recordKey !== undefined) return [`The rule reads ${recordKey}, but \`--logs off\` stores no log records.`];
+  return eventKey === undefined
+    ? []
+    : [`The rule reads ${eventKey}, but \`--logs off\` drops the exceptions and events that are sent as log records.`];
+}
+
+const checkPrices = (rule: AlertRule, { prices }: RuleCheckerConfig): string[] =>
+  rule.kind === 'threshold' && rule.measure.kind === 'cost' && prices === null
+    ? ['Without --prices, the cost includes only the model calls that report their own cost.']
+    : [];
