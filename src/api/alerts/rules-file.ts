@@ -3,6 +3,7 @@
  * silently differs from its author's intent fails only when it is needed.
  */
 import { type Document, isMap, isNode, isScalar, LineCounter, parseDocument } from 'yaml';
+import { type AlertGroupKey, alertGroupKeys } from '../../common/alert-types.ts';
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { findNearestName } from '../../common/nearest-name.ts';
@@ -25,11 +26,16 @@ import { needsMinCount } from '../../service/alerts/window-measurement.ts';
 import { isObject } from '../json/json-fields.ts';
 import { parseThreshold } from './parse-threshold.ts';
 
+export interface RulesFile extends RuleSet {
+  /** The rules that have no `tenant` key. */
+  readonly implicitTenantRules: ReadonlySet<AlertRule>;
+}
+
 type Path = readonly (string | number)[];
 
 const commonKeys = ['alert', 'tenant', 'query', 'after', 'labels', 'annotations'];
 const traceKeys = ['expire_after'];
-const thresholdKeys = ['threshold', 'window', 'for', 'min_count'];
+const thresholdKeys = ['threshold', 'window', 'for', 'min_count', 'by'];
 const reservedLabels = ['alertname', 'tenant', 'cluster', 'trace_id', 'overflow'];
 /** Each event repeats the labels and annotations of its rules, and should fit in a NATS message. */
 const maxMapBytes = 2_048;
@@ -87,7 +93,7 @@ class Mapping {
 }
 
 /** Rules without a tenant get `implicitTenant`. Throws an error whose message starts with the line number. */
-export function parseRulesFile(content: string, implicitTenant = defaultTenant): RuleSet {
+export function parseRulesFile(content: string, implicitTenant = defaultTenant): RulesFile {
   const lineCounter = new LineCounter();
   // In the failsafe schema every scalar is a string, so a label such as `1.10` or `no` keeps its spelling.
   const options = { lineCounter, schema: 'failsafe', merge: true, prettyErrors: false, logLevel: 'error' } as const;
@@ -118,7 +124,7 @@ function findOffset(document: Document, path: Path): number {
   return (isNode(node) ? node.range?.[0] : undefined) ?? findOffset(document, path.slice(0, -1));
 }
 
-function readRuleSet(value: unknown, implicitTenant: string): RuleSet {
+function readRuleSet(value: unknown, implicitTenant: string): RulesFile {
   const file = new Mapping(value, [], 'the file must have a `rules` key: use `rules: []` for no rules');
   file.requireKnownKeys(['url', 'rules']);
   const { rules: items } = file.values;
@@ -126,14 +132,17 @@ function readRuleSet(value: unknown, implicitTenant: string): RuleSet {
   if (items.length > limits.alertRulesMax)
     throw new FieldError(['rules', limits.alertRulesMax], `a file can have at most ${limits.alertRulesMax} rules`);
   const rules = new Map<string, AlertRule>();
+  const implicitTenantRules = new Set<AlertRule>();
   for (const [index, item] of items.entries()) {
     const fields = new Mapping(item, ['rules', index], 'a rule must have keys such as `alert` and `query`');
     const rule = readRule(fields, implicitTenant);
     if (rules.has(getRuleKey(rule))) throw fields.createError('alert', `another rule is already named ${rule.alert}`);
     rules.set(getRuleKey(rule), rule);
+    if (!('tenant' in fields.values)) implicitTenantRules.add(rule);
   }
   const digest = sha256Hex(Buffer.from(JSON.stringify(value))).slice(0, 8);
-  return { url: 'url' in file.values ? file.read('url', parseUrl) : null, rules: [...rules.values()], digest };
+  const url = 'url' in file.values ? file.read('url', parseUrl) : null;
+  return { url, rules: [...rules.values()], digest, implicitTenantRules };
 }
 
 function readRule(fields: Mapping, implicitTenant: string): AlertRule {
@@ -147,6 +156,7 @@ function readRule(fields: Mapping, implicitTenant: string): AlertRule {
     annotations: readStringMap(fields, 'annotations'),
   };
   if (!('threshold' in fields.values)) {
+    fields.rejectKeys(['by'], 'requires a threshold. A trace rule has one alert for each trace');
     fields.rejectKeys(thresholdKeys, 'requires a threshold. To delay a trace rule, use `after`');
     const expireAfterMs = fields.read('expire_after', parseDurationMs, '24h');
     return { kind: 'trace', ...common, traces: fields.read('query', parseTraceQuery), expireAfterMs };
@@ -163,8 +173,30 @@ function readRule(fields: Mapping, implicitTenant: string): AlertRule {
     windowMs: fields.read('window', parseWindowMs, '5m'),
     forMs: fields.read('for', parseDelayMs, '0s'),
     minCount: fields.read('min_count', (text) => parseCount(text, { min: 1, max: 1e9 }), '1'),
-    by: [],
+    by: readGroupKeys(fields, threshold, common.labels),
   };
+}
+
+/** Accepts a list, or a single key. */
+function readGroupKeys(rule: Mapping, { measure }: Threshold, labels: AlertRule['labels']): AlertGroupKey[] {
+  const { by = [] } = rule.values;
+  const createError = (message: string): FieldError => rule.createError('by', `by: ${message}`);
+  const keys: AlertGroupKey[] = [];
+  for (const item of Array.isArray(by) ? (by as unknown[]) : [by]) {
+    const name = typeof item === 'string' ? item.trim() : '';
+    if (name === '' || /[\s,]/.test(name)) throw createError('use a list of keys, such as [service, version]');
+    const key = alertGroupKeys.find((candidate) => candidate === name);
+    if (key === undefined)
+      throw createError(
+        `cannot group by ${JSON.stringify(name.slice(0, 64))}: use only ${alertGroupKeys.join(', ')}, because group values are sent to receivers and outlive deletions`,
+      );
+    if (keys.includes(key)) throw createError(`${key} is listed twice`);
+    if (Object.hasOwn(labels, key))
+      throw createError(`${key} is also in labels: remove that label, because each group sets its own`);
+    keys.push(key);
+  }
+  if (measure.kind === 'cost' && keys.length > 1) throw createError('a cost rule can have only one key');
+  return keys;
 }
 
 function readStringMap(rule: Mapping, key: 'labels' | 'annotations'): Record<string, string> {
