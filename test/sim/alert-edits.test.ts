@@ -17,7 +17,7 @@ import { SimRandom } from './platform/random.ts';
 const [windowMs, afterMs, bound, services] = [2 * minuteMs, 20_000, 1, ['agent', 'batch']];
 const jobRule = {
   alert: 'Jobs',
-  query: 'name:job',
+  query: 'operation:job',
   threshold: `count > ${bound}`,
   by: ['service'],
   window: '2m',

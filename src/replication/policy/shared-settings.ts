@@ -136,9 +136,12 @@ export class SharedSettings {
 
   /** Whether every connected voter has reported this node's value. One that runs 1.0.0 reports none, so it has not. */
   hasConnectedAgreement(setting: LeaderSetting): boolean {
-    const { self, peers, replica, getLeaderSettings } = this.#options;
+    const { self, clock, peers, replica, getLeaderSettings } = this.#options;
     return listVoters(replica.configuration.configuration).every((voter) => {
-      if (voter === self || peers.get(toNodeId(voter))?.connected !== true) return true;
+      const peer = peers.get(toNodeId(voter));
+      if (voter === self || peer?.connected !== true) return true;
+      if (clock.monotonicMs() - Math.max(peer.connectedAtMs, peer.reportArrivalMs) > limits.controlSilenceMs)
+        return true;
       const { leaderSettings } = this.#describeVoter(voter);
       return leaderSettings !== null && (leaderSettings[setting] ?? null) === (getLeaderSettings()[setting] ?? null);
     });

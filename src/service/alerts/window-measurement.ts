@@ -6,30 +6,24 @@
 import type { AggregateResponse, AggregateRow, MeasureValue } from '../../common/aggregate-response.ts';
 import type { AlertGroup, AlertTransition } from '../../common/alert-types.ts';
 import { formatCount, formatCountAccuracy, formatDollars, formatDuration, pluralize } from '../../common/format.ts';
-import { mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { formatMeasure, getMeasureUnit, isAmount, type SpanMeasure } from '../../common/measures.ts';
-import { nsPerMs } from '../../common/units.ts';
 import { allCalls, toCallSelection } from '../../query/analysis/agent-usage.ts';
 import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
-import { hasOnlySpanConditions, narrowQuery } from '../../query/language/query-rewrites.ts';
-import { everySpan, type SpanCondition, type SpanPredicate, type TraceCondition } from '../../query/language/query.ts';
-import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
+import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
+import { toTimeRangeNs } from '../../query/time-range.ts';
 import type { MeasureReads } from '../measure-passes.ts';
 import { measureSpans } from '../measure-spans.ts';
 import type { SearchService } from '../searches.ts';
-import { listTraceConjuncts, type Threshold, type ThresholdRule } from './alert-rule.ts';
-import { isLongerThan, type MovedSpan, toSpanKey } from './missed-spans.ts';
+import type { Threshold, ThresholdRule } from './alert-rule.ts';
+import { includeLongSpans, type MeasuredWindow } from './long-spans.ts';
 
 /** The caller has waited for consistency, so these reads are stale reads. */
 export type ThresholdReads = MeasureReads & { readonly searches: SearchService };
 
-export interface WindowRequest extends TimeRangeMs {
+export interface WindowRequest extends MeasuredWindow {
   readonly reads: ThresholdReads;
   readonly estimateCost: CallCostEstimator;
-  readonly moved: ReadonlyMap<string, MovedSpan>;
-  /** Omits the spans that were still running when the window was due. Only a backtest can see those. */
-  readonly omitsUnfinished?: boolean;
 }
 
 export interface Reading {
@@ -66,7 +60,7 @@ const toValue = (value: MeasureValue = null): Value => (typeof value === 'string
 
 export async function measureWindow(rule: ThresholdRule, request: WindowRequest): Promise<WindowMeasurement> {
   const { measure, by } = rule;
-  const reads = includeLongSpans(rule, request);
+  const reads = includeLongSpans(request.reads, rule, request);
   const query = { traces: rule.traces, time: toTimeRangeNs(request), estimateCost: request.estimateCost, by };
   const run = async (measures: readonly SpanMeasure[]): Promise<AggregateResponse> => {
     const order = rule.operator.startsWith('<') ? 'asc' : 'desc';
@@ -182,65 +176,6 @@ async function countUnpricedCalls(
   const request = { calls: toCallSelection(rule.traces) ?? allCalls, steps, by: 'model', estimateCost } as const;
   const { usage } = await reads.searches.aggregateUsage(request, 'stale');
   return usage.reduce((sum, { unpriced }) => sum + unpriced.calls, 0);
-}
-
-/** Returns reads that add a second table to the window's, for the spans whose start time does not decide alone. */
-function includeLongSpans(rule: ThresholdRule, request: WindowRequest): MeasureReads {
-  const { reads, fromMs, toMs, omitsUnfinished = false } = request;
-  const moved = new Map([...request.moved].filter(([, { timeMs }]) => timeMs >= fromMs && timeMs < toMs));
-  if (moved.size === 0 && !omitsUnfinished) return reads;
-  const [{ fromNs }, dueNs] = [toTimeRangeNs(request), BigInt(toMs + rule.afterMs) * nsPerMs];
-  const isLong = isLongerThan(rule.afterMs);
-  const narrow = (condition: SpanCondition): TraceCondition => {
-    const calls = rule.measure.kind === 'cost' ? toCallSelection(rule.traces) : null;
-    if (calls?.traces == null) return narrowQuery(rule.traces, condition);
-    const spans = { kind: 'and', operands: [calls.condition, condition] } as const;
-    return { kind: 'and', operands: [{ kind: 'some', spans }, ...listTraceConjuncts(calls.traces)] };
-  };
-  const select = (operands: SpanCondition, passes: SpanPredicate) => narrow({ kind: 'predicate', operands, passes });
-  const parts = [];
-  if (omitsUnfinished)
-    parts.push({ traces: select(isLong, (_, __, { endNs }) => endNs <= dueNs), time: toTimeRangeNs(request) });
-  if (moved.size > 0) {
-    const startMs = moved.values().reduce((earliestMs, span) => Math.min(earliestMs, span.startMs), fromMs);
-    const minDurationMs = moved.values().reduce((ms, span) => Math.min(ms, span.timeMs - span.startMs - 1), Infinity);
-    parts.push({
-      traces: select(minDurationMs > 0 ? isLongerThan(minDurationMs) : everySpan, (_, bytes, fields) =>
-        moved.has(toSpanKey(bytes, fields)),
-      ),
-      time: { fromNs: BigInt(startMs) * nsPerMs, toNs: fromNs - 1n },
-    });
-  }
-  const { statistics, executor } = reads;
-  const traces = omitsUnfinished ? narrow({ kind: 'not', operands: isLong }) : rule.traces;
-  const otherParts = parts.filter(({ time }) => time.fromNs <= time.toNs);
-  const tabulateSpans: typeof statistics.tabulateSpans = async (consistency, query) => {
-    let sum = await statistics.tabulateSpans(consistency, { ...query, traces });
-    const { table } = sum.result;
-    try {
-      for (const part of otherParts) {
-        const { result, gaps } = await statistics.tabulateSpans(consistency, { ...query, ...part });
-        const merge = function* (): Generator<void, void, void> {
-          yield* table.merge(yield* result.table.encode());
-        };
-        await executor.run(merge()).finally(() => result.table.release());
-        const maxDuplicates = sum.result.maxDuplicates + result.maxDuplicates;
-        const completeFromMs = result.completeFromMs > 0 ? toMs : sum.result.completeFromMs;
-        // A moved span is in the log even if the time of its start has expired.
-        const relevantGaps = gaps.filter(({ kind }) => kind !== 'expired');
-        sum = {
-          ...sum,
-          gaps: mergeGaps(sum.gaps, relevantGaps),
-          result: { ...sum.result, maxDuplicates, completeFromMs },
-        };
-      }
-      return sum;
-    } catch (error) {
-      table.release();
-      throw error;
-    }
-  };
-  return { statistics: { tabulateSpans }, executor, progress: reads.progress };
 }
 
 export function formatMeasuredValue({ measure }: Threshold, value: Value): string {

@@ -15,7 +15,7 @@ import { bodyKey, severityKey, severityLevelKey } from '../../../otlp/logs/store
 import type { Clock } from '../../../platform/clock.ts';
 import type { ClusterAdmin } from '../../../replication/cluster-admin.ts';
 import { type AlertRule, listTraceConjuncts } from '../../../service/alerts/alert-rule.ts';
-import { needsMinCount } from '../../../service/alerts/threshold-evaluation.ts';
+import { needsMinCount } from '../../../service/alerts/window-measurement.ts';
 import { type AccessConfig, listAccessWarnings } from './access-warnings.ts';
 import { listLogicWarnings } from './logic-warnings.ts';
 import { listRedactionWarnings } from './redaction-warnings.ts';
