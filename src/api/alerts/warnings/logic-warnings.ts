@@ -66,11 +66,6 @@ function checkThreshold(rule: ThresholdRule): string[] {
   }
   if (measure.kind === 'error_rate' && bound === 1 && !condition.includes('%'))
     return [`The threshold \`${condition}\` compares with 100%. Write 1% or 100%.`];
-  const [isExceededByZero, isCount] = [applyComparison(0, operator, bound), ['count', 'traces'].includes(measure.kind)];
-  if (rule.by.length > 0 && isCount && isExceededByZero && !applyComparison(1, operator, bound))
-    return [
-      `With \`by\`, the threshold \`${condition}\` cannot detect missing traffic, because a group exists only while it has spans. Write one rule without \`by\` for each ${rule.by.join(' and ')}.`,
-    ];
   return [];
 }
 
