@@ -16,6 +16,8 @@ export interface JsonSpan {
   readonly endNs: bigint;
   /** The attributes of the span. */
   readonly values?: AttributeValues;
+  /** Further attributes of the resource. */
+  readonly resource?: AttributeValues;
   /** Further fields of the span in OTLP JSON, such as `status` and `events`. */
   readonly fields?: object;
 }
@@ -41,8 +43,8 @@ type RequestHeaders = Readonly<Record<string, string>>;
 
 export function postSpans(url: string, spans: readonly JsonSpan[], headers: RequestHeaders = {}): Promise<Response> {
   const resourceSpans = spans.map(
-    ({ trace, id, parent, name = id, service = 'shop', kind = 1, startNs, endNs, values = {}, fields }) => ({
-      resource: { attributes: toAttributes({ 'service.name': service }) },
+    ({ trace, id, parent, name = id, service = 'shop', kind = 1, startNs, endNs, values = {}, resource, fields }) => ({
+      resource: { attributes: toAttributes({ 'service.name': service, ...resource }) },
       scopeSpans: [
         {
           spans: [

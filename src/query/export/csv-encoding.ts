@@ -25,7 +25,7 @@ import {
 } from '../language/group-key.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import { combineOperands, type TraceCondition } from '../language/query.ts';
-import { compileAmountTest, widenQuery } from '../measure/amount-conditions.ts';
+import { compileAmountTest, listAttributeTests, widenQuery } from '../measure/amount-conditions.ts';
 import type { SpanEncoding } from './span-page.ts';
 
 type Span = readonly [scope: BlockScope, bytes: Buffer, fields: SpanFields];
@@ -34,8 +34,11 @@ type Span = readonly [scope: BlockScope, bytes: Buffer, fields: SpanFields];
 interface ColumnValues {
   /** Those of the span as a whole. */
   readonly shared: OwnerValues;
-  /** An aggregation prefers the span's `own` amounts to those of its events, and those to `inherited` ones. A `label` is never summed. */
-  readonly origin: 'own' | 'inherited' | 'label';
+  /**
+   * An aggregation prefers the span's `own` amounts to those of its events, and those to `inherited` ones. It sums the
+   * `duration` of every span that a search finds, and never a `label`.
+   */
+  readonly origin: 'own' | 'inherited' | 'duration' | 'label';
   readonly owners?: readonly NestedOwner[];
 }
 
@@ -78,13 +81,16 @@ const toCell = (values: OwnerValues): CsvCell =>
   values.length > 1 ? JSON.stringify(values.map(String)) : values.length === 0 ? null : String(values[0]);
 
 const isSpanAmount = ({ shared, origin, owners = [] }: ColumnValues): boolean =>
-  isAmount(shared) && (origin === 'own' || (origin === 'inherited' && owners.length === 0));
+  isAmount(shared) && (origin === 'own' || origin === 'duration' || (origin === 'inherited' && owners.length === 0));
 
 const isOverriddenText = (shared: OwnerValues, owned: OwnerValues | undefined): boolean =>
   owned !== undefined && shared.length > 0 && !isAmount(shared) && toCell(owned) !== toCell(shared);
 
 const describeOmittedNumbers = (column: string): string =>
   `The column ${column} is empty in some rows of spans that have several, so that its sum counts each number once. If it is an identifier, add the column span_id to relate those rows.`;
+
+const describeExcludedNumbers = (column: string): string =>
+  `The column ${column} is empty for some spans whose own values do not meet the condition, so that its sum omits them. They match only through an event, a link, a log record or a value that they override.`;
 
 /** The result keeps state, so it serves one page. */
 export function createCsvEncoding(query: TraceCondition, columns: readonly string[], timeZone: string): SpanEncoding {
@@ -99,13 +105,13 @@ export function createCsvEncoding(query: TraceCondition, columns: readonly strin
     if (readField === undefined) return createKeyColumn(parseGroupKey(name), roots);
     return (_, bytes, fields) => ({
       shared: [readField(bytes, fields, timeZone)],
-      origin: name.startsWith('duration') ? 'own' : 'label',
+      origin: name.startsWith('duration') ? 'duration' : 'label',
     });
   });
   const [condition, columnRecords] = [getPrimarySpanCondition(query), selectKeyRecords(keys)];
   const traces = columnRecords === undefined ? query : widenQuery(query);
   const [matcher, bindTest] = [traces === query ? null : compileSpanCondition(condition), compileAmountTest(condition)];
-  const omissionWarnings = columns.map((name) => (fieldColumns.has(name) ? null : describeOmittedNumbers(name)));
+  const attributeTests = listAttributeTests(condition);
 
   function listRows(...span: Span): CsvCell[][] {
     const [scope, bytes, fields] = span;
@@ -113,7 +119,8 @@ export function createCsvEncoding(query: TraceCondition, columns: readonly strin
     const isMatch = matcher?.forScope(scope).matches(bytes, fields) ?? true;
     if (
       fields.spanAttributeCount === fields.attributes.length &&
-      values.every(({ owners = [] }) => owners.length === 0)
+      values.every(({ owners = [] }) => owners.length === 0) &&
+      !attributeTests.some((test) => test.isOverridden(...span))
     )
       return isMatch ? [values.map(({ shared }) => toCell(shared))] : [];
     const passes = bindTest(...span);
@@ -135,10 +142,11 @@ export function createCsvEncoding(query: TraceCondition, columns: readonly strin
       values.map(({ shared, origin, owners: nested = [] }, column) => {
         const owned = valuesByOwner[column]?.get(start);
         if (origin === 'label' || !isAmount(shared)) return toCell(owned ?? shared);
+        if (origin === 'duration') return row === 0 && isMatch ? toCell(shared) : null;
         const ownCell = row === 0 && hasOwnAmounts ? toCell(shared) : null;
         const cell = origin === 'inherited' && nested.length > 0 ? toCell(owned ?? []) : ownCell;
-        const warning = omissionWarnings[column] ?? null;
-        if (cell === null && warning !== null) warnings.add(warning);
+        const describe = hasOwnAmounts ? describeOmittedNumbers : describeExcludedNumbers;
+        if (cell === null) warnings.add(describe(columns[column] as string));
         return cell;
       }),
     );

@@ -1,13 +1,15 @@
 /**
  * Applies the condition of an aggregation to single amounts. A span meets `currency=EUR` if any of its events does, but
- * an amount meets it only through its own event, link or log record, which inherits from the span what it lacks.
+ * an amount meets it only through its own event, link or log record, which inherits from the span what it lacks. Nor
+ * does it meet the condition through a value of the resource or scope that the span overrides.
  */
+import { eventNameKey } from '../../otlp/constants.ts';
 import { readFields } from '../../otlp/encoded-fields.ts';
 import { attributesTag, SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { encodeTaggedBytes } from '../../otlp/logs/record-event.ts';
 import { AttributeReader, type NestedOwner } from '../aggregate/attribute-reader.ts';
-import { compileSpanCondition } from '../filter/span-matcher.ts';
+import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
 
@@ -28,8 +30,8 @@ export function listTestedAttributes(condition: SpanCondition): string[] {
 }
 
 /**
- * Drops the negated tests of attributes, because one event can fail such a test for its span while another has an amount
- * that passes. Returns the same object if there are none.
+ * Drops the negated tests of attributes, because an event or an overridden value can fail such a test for a span that has
+ * an amount that passes. Returns the same object if there are none.
  */
 export function widenCondition(condition: SpanCondition, isNegated = false): SpanCondition {
   if (condition.kind === 'attribute' && condition.key !== null && isNegated) return { kind: 'or', operands: [] };
@@ -83,23 +85,84 @@ export function compileAmountTest(condition: SpanCondition): AmountTest {
 }
 
 function compileAttributeTest(condition: SpanCondition, name: string): AmountTest {
-  const [matcher, reader, partFields] = [compileSpanCondition(condition), new AttributeReader(name), new SpanFields()];
-  const ownerMatcher = matcher.forScope(emptyScope);
+  const [test, reader] = [new AttributeTest(condition, name), new AttributeReader(name)];
   return (scope, bytes, fields) => {
-    const scopeMatcher = matcher.forScope(scope);
     const owners = new Set(reader.readNested(bytes, fields).map(({ start }) => start));
-    const hasOwnValue = (reader.readOwn(bytes, fields) ?? reader.readInherited(scope)) !== null;
-    const bare = hasOwnValue ? keepOwnAttributes(bytes, fields) : null;
-    if (bare !== null) partFields.read(bare, 0, bare.length);
-    const isInherited = bare !== null && scopeMatcher.matches(bare, partFields);
+    const inherited = test.testSpan(scope, bytes, fields);
     return (owner) => {
       // The amount of a span has the values of its events, unless the span has one itself.
-      if (owner === null) return hasOwnValue ? isInherited : scopeMatcher.matches(bytes, fields);
-      if (!owners.has(owner.start)) return isInherited;
-      partFields.read(bytes, owner.start, owner.end);
-      return ownerMatcher.matches(bytes, partFields);
+      if (owner === null) return inherited ?? test.testPart(bytes, fields);
+      return owners.has(owner.start) ? test.testPart(bytes, owner) : inherited === true;
     };
   };
+}
+
+/** Returns a test for each part of a condition that `compileAmountTest` applies to single amounts. */
+export function listAttributeTests(condition: SpanCondition): AttributeTest[] {
+  if (condition.kind === 'attribute')
+    return condition.key === null ? [] : [new AttributeTest(condition, condition.key)];
+  if (!('operands' in condition) || condition.kind === 'predicate') return [];
+  return [condition.operands].flat().flatMap(listAttributeTests);
+}
+
+interface ScopeVerdicts {
+  /** Whether a value of the scope or of the resource passes, so that a search finds all their spans. */
+  readonly isAnyMatch: boolean;
+  /** Whether the value that spans inherit passes. Null if there is none. */
+  readonly inherited: boolean | null;
+}
+
+/** Tests an attribute of the nearest owner that has it. A search, in contrast, also tests the overridden values. */
+export class AttributeTest {
+  readonly name: string;
+  readonly #matcher: SpanMatcher;
+  readonly #partMatcher: ScopeMatcher;
+  readonly #reader: AttributeReader;
+  readonly #partFields = new SpanFields();
+  readonly #verdictsByScope = new WeakMap<BlockScope, ScopeVerdicts>();
+
+  constructor(condition: SpanCondition, name: string) {
+    this.name = name;
+    this.#matcher = compileSpanCondition(condition);
+    this.#partMatcher = this.#matcher.forScope(emptyScope);
+    this.#reader = new AttributeReader(name);
+  }
+
+  /** Tests some fields of a span, without its scope and resource. */
+  testPart(bytes: Buffer, { start, end }: Pick<NestedOwner, 'start' | 'end'>): boolean {
+    this.#partFields.read(bytes, start, end);
+    return this.#partMatcher.matches(bytes, this.#partFields);
+  }
+
+  /** Tests the value of the span, or else of its scope, or else of its resource. Returns null if none has one. */
+  testSpan(scope: BlockScope, bytes: Buffer, fields: SpanFields): boolean | null {
+    if (this.#reader.readOwn(bytes, fields) === null) return this.#getVerdicts(scope).inherited;
+    if (fields.spanAttributeCount === fields.attributes.length && this.name !== eventNameKey)
+      return this.#partMatcher.matches(bytes, fields);
+    const bare = keepOwnAttributes(bytes, fields);
+    return this.testPart(bare, { start: 0, end: bare.length });
+  }
+
+  /** Whether `isOverridden` can hold for a span of this scope. */
+  mayBeOverridden(scope: BlockScope): boolean {
+    return this.#getVerdicts(scope).isAnyMatch;
+  }
+
+  /** Whether a value of the scope or resource passes, but the one that overrides it does not. */
+  readonly isOverridden = (scope: BlockScope, bytes: Buffer, fields: SpanFields): boolean =>
+    this.mayBeOverridden(scope) && this.testSpan(scope, bytes, fields) === false;
+
+  #getVerdicts(scope: BlockScope): ScopeVerdicts {
+    let verdicts = this.#verdictsByScope.get(scope);
+    if (verdicts !== undefined) return verdicts;
+    const passes = (owner: BlockScope): boolean => this.#matcher.forScope(owner).verdict === 'all';
+    const nearest = [{ ...emptyScope, scopeBytes: scope.scopeBytes }, scope].find(
+      (owner) => this.#reader.readInherited(owner) !== null,
+    );
+    verdicts = { isAnyMatch: passes(scope), inherited: nearest === undefined ? null : passes(nearest) };
+    this.#verdictsByScope.set(scope, verdicts);
+    return verdicts;
+  }
 }
 
 const keepOwnAttributes = (bytes: Buffer, { start, end }: SpanFields): Buffer =>

@@ -1,6 +1,7 @@
 /**
  * Pairs each amount with the keys and conditions of its own event, link or log record. Columns do not show which values
- * share an event, so this finds the spans for which that matters, and they are measured whole. All others stay columnar.
+ * share an event, so this finds the spans for which that matters, and they are measured whole. So are those that
+ * override a tested value of their resource or scope. All others stay columnar.
  */
 import { listMapNames } from '../../otlp/map-entries.ts';
 import { eventsTag, linksTag, type SpanFields } from '../../otlp/span-fields.ts';
@@ -11,13 +12,21 @@ import { type ClassColumn, defineClassColumn } from '../../store/segments/class-
 import { readScopes } from '../../store/segments/columns.ts';
 import type { ColumnSpec, SegmentReader } from '../../store/segments/segment.ts';
 import type { KeyReader, SpanGroupValues } from '../aggregate/group-values.ts';
+import { ClassEvaluator } from '../filter/class-evaluator.ts';
 import { compileSegmentSelector, type SegmentSelector } from '../filter/segment-selector.ts';
 import { maybe, no, type SlotVerdicts, toVerdictArray, yes } from '../filter/slot-verdicts.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import { listKeyAttributes } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ColumnSelection } from '../tasks/selection.ts';
-import { type AmountTest, compileAmountTest, listTestedAttributes, widenCondition } from './amount-conditions.ts';
+import {
+  type AmountTest,
+  type AttributeTest,
+  compileAmountTest,
+  listAttributeTests,
+  listTestedAttributes,
+  widenCondition,
+} from './amount-conditions.ts';
 import { AttributeNumberReader } from './attribute-numbers.ts';
 import { MapArrayFinder } from './map-arrays.ts';
 import type { MeasurePlan } from './measure-plan.ts';
@@ -49,12 +58,40 @@ function findNestedClasses(classes: ClassColumn): Uint8Array | null {
   return flags;
 }
 
+const classesPerYield = 1_024;
+
+/** Flags the classes that meet a test only through a value that they override. Returns null if none does. */
+function* findOverridingClasses(
+  test: AttributeTest,
+  scopes: readonly BlockScope[],
+  classes: ClassColumn,
+): Generator<void, Uint8Array | null, void> {
+  if (!scopes.some((scope) => test.mayBeOverridden(scope))) return null;
+  const evaluator = new ClassEvaluator(test.isOverridden, { isCheap: true });
+  let flags: Uint8Array | null = null;
+  for (let spanClass = 0; spanClass < classes.classCount; spanClass += 1) {
+    if (evaluator.evaluate(scopes, classes, spanClass)) (flags ??= new Uint8Array(classes.classCount))[spanClass] = 1;
+    if (spanClass % classesPerYield === classesPerYield - 1) yield;
+  }
+  return flags;
+}
+
+/** Adds the slots of the flagged classes to `flagged`. Null stands for no flags. */
+function flagSlots(flagged: Uint8Array | null, classes: ClassColumn, flags: Uint8Array | null): Uint8Array | null {
+  if (flags === null) return flagged;
+  const { codes } = classes;
+  const slots = flagged ?? new Uint8Array(codes.length);
+  for (let slot = 0; slot < codes.length; slot += 1) if (flags[codes[slot] as number] === 1) slots[slot] = 1;
+  return slots;
+}
+
 export class AmountPairing {
   readonly #inputs;
   /** The inputs that may read the same map as a key or a tested attribute. */
   readonly #mapInputs;
   readonly #keys: readonly KeyReader[];
   readonly #test: AmountTest;
+  readonly #attributeTests: readonly { readonly test: AttributeTest; readonly column: ColumnSpec<ClassColumn> }[];
   /** The columns of the keys and of the tested attributes. */
   readonly #pairedColumns: readonly ColumnSpec<ClassColumn>[];
   /** Null unless the scan selects more spans than the condition does (see `widenCondition`). */
@@ -85,6 +122,10 @@ export class AmountPairing {
     });
     this.#keys = keys;
     this.#test = compileAmountTest(condition);
+    this.#attributeTests = listAttributeTests(condition).map((test) => ({
+      test,
+      column: defineClassColumn({ attributeKeys: [test.name] }),
+    }));
     this.#pairedColumns = [
       keyColumn,
       ...listTestedAttributes(condition).map((name) => defineClassColumn({ attributeKeys: [name] })),
@@ -107,7 +148,8 @@ export class AmountPairing {
 
   /** Returns the amounts that meet the condition, or null if they all have the keys and the verdict of the span. */
   pair(scope: BlockScope, bytes: Buffer, fields: SpanFields): PairedAmounts[] | null {
-    if (fields.spanAttributeCount === fields.attributes.length) return null;
+    const isFlat = fields.spanAttributeCount === fields.attributes.length;
+    if (isFlat && !this.#attributeTests.some(({ test }) => test.isOverridden(scope, bytes, fields))) return null;
     const owned = this.#inputs.flatMap(({ position, numbers }) =>
       numbers.readByOwner(scope, bytes, fields).map((entry) => ({ ...entry, position })),
     );
@@ -147,35 +189,31 @@ export class AmountPairing {
     let slots = flagged;
     for (const { arrays, column } of this.#mapInputs) {
       const classes = yield* reader.read(column);
-      const flags = yield* arrays.findClasses(yield* readScopes(reader), classes);
-      if (flags === null) continue;
-      const { codes } = classes;
-      slots ??= new Uint8Array(codes.length);
-      for (let slot = 0; slot < codes.length; slot += 1) if (flags[codes[slot] as number] === 1) slots[slot] = 1;
+      slots = flagSlots(slots, classes, yield* arrays.findClasses(yield* readScopes(reader), classes));
     }
     return slots;
   }
 
-  /** Flags the spans that have an amount, and a key or tested attribute in an event or link. */
+  /** Flags the spans that have an amount, and either a key or tested attribute in an event or link, or an override. */
   *#findPairedSlots(reader: SegmentReader): WaitingJob<Uint8Array | null> {
-    let isNested: Uint8Array | null = null;
+    let isAmbiguous: Uint8Array | null = null;
     for (const column of this.#pairedColumns) {
       const classes = yield* reader.read(column);
-      const flags = findNestedClasses(classes);
-      if (flags === null) continue;
-      const { codes } = classes;
-      isNested ??= new Uint8Array(codes.length);
-      for (let slot = 0; slot < codes.length; slot += 1) if (flags[codes[slot] as number] === 1) isNested[slot] = 1;
+      isAmbiguous = flagSlots(isAmbiguous, classes, findNestedClasses(classes));
     }
-    if (isNested === null) return null;
-    const isPaired = new Uint8Array(isNested.length);
+    for (const { test, column } of this.#attributeTests) {
+      const [scopes, classes] = [yield* readScopes(reader), yield* reader.read(column)];
+      isAmbiguous = flagSlots(isAmbiguous, classes, yield* findOverridingClasses(test, scopes, classes));
+    }
+    if (isAmbiguous === null) return null;
+    const isPaired = new Uint8Array(isAmbiguous.length);
     for (const { numbers, column } of this.#inputs) {
       const classes = yield* reader.read(column);
       const { values, irregular } = yield* numbers.readClasses(yield* readScopes(reader), classes);
       const { codes } = classes;
       for (let slot = 0; slot < codes.length; slot += 1) {
         const code = codes[slot] as number;
-        if (isNested[slot] === 1 && (!Number.isNaN(values[code]) || irregular.has(code))) isPaired[slot] = 1;
+        if (isAmbiguous[slot] === 1 && (!Number.isNaN(values[code]) || irregular.has(code))) isPaired[slot] = 1;
       }
     }
     return isPaired;

@@ -71,6 +71,8 @@ beforeAll(async () => {
       ...createSpan('o1', 'orders', { order: '1234', shop: 'elm' }),
       fields: toEvents({ item: 1 }, { item: 2 }),
     },
+    { ...createSpan('k1', 'kiosk', { fee: 1 }), resource: { currency: 'EUR' } },
+    { ...createSpan('k2', 'kiosk', { fee: 20, currency: 'USD' }), resource: { currency: 'EUR' } },
     createSpan('named', 'web', { 'user.id': 'ada' }),
     {
       ...createSpan('named', 'names'),
@@ -158,6 +160,21 @@ describe.each(['node', 'gateway'] as const)(`on a %s (SEED=${testSeed})`, (targe
     const rows = listRows(await fetchFile(getUrl(), 'spans', { q, column: ['currency', 'item', 'fee'] }));
     expect(rows).toEqual(['GBP,,5000', 'JPY,10,', 'JPY,20,']);
   });
+
+  test.each([
+    ['currency=EUR', ['EUR,1,2000000', 'USD,,2000000'], [1, 4_000_000], [expect.stringMatching(/fee .*condition/)]],
+    ['currency!=EUR', ['USD,20,'], [20, null], []],
+  ])(
+    'with %s, an amount ignores the resource value that its span overrides',
+    async (condition, rows, sums, warnings) => {
+      const q = `service:kiosk ${condition}`;
+      const request = { q, column: ['currency', 'fee', 'duration'] };
+      expect(listRows(await fetchFile(getUrl(), 'spans', request)).toSorted()).toEqual(rows);
+      expect(await readLines(buildUrl(getUrl(), 'spans', request))).toMatchObject({ warnings });
+      const { total } = await fetchAggregate(getUrl(), { q, ...day, measure: ['sum(fee)', 'sum(duration)'] });
+      expect(total.values).toEqual(sums);
+    },
+  );
 
   test('a warning names the numeric columns that the further rows of a span leave empty', async () => {
     const readOutcome = (...column: string[]) =>

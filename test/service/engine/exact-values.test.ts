@@ -158,6 +158,31 @@ test('an amount has the keys and conditions of its own event or log record', asy
   expect(await sum('seat>2')).toEqual([5_000, 1]);
 });
 
+test('an amount does not meet a condition through a value that its span or scope overrides', async () => {
+  const inEuroResource = (service: string, attributes: Attributes, ...events: Attributes[]): NaiveSpan => ({
+    ...createPayment('', attributes, ...events),
+    resource: { attributes: encode({ 'service.name': service, currency: 'EUR', shop: { zone: 'eu' } }) },
+  });
+  const logged = inEuroResource('record', { currency: 'USD' });
+  const measure = await store(
+    [
+      [inEuroResource('inherits', { cents: 1 }), inEuroResource('repeats', { cents: 2, currency: 'EUR' })],
+      [inEuroResource('span', { cents: 10, currency: 'USD', shop: { zone: 'us' } })],
+      [{ ...inEuroResource('scope', { cents: 20 }), scope: { attributes: encode({ currency: 'USD' }) } }],
+      [inEuroResource('event', { currency: 'USD' }, { cents: 40 }, { cents: 4, currency: 'EUR' }), logged],
+    ],
+    [createRecord(logged, { cents: 80 })],
+  );
+  const sum = async (query: string) => (await measure(query, ['sum(cents)', 'count'])).total.values;
+  expect(toTable(await measure('', ['sum(cents)'], 'currency'))).toEqual({ EUR: 7, USD: 150 });
+  // The count still sees every value, as a search does.
+  expect(await sum('currency=EUR')).toEqual([7, 6]);
+  expect(await sum('{currency=EUR} {root}')).toEqual([7, 6]);
+  expect(await sum('currency=USD')).toEqual([150, 4]);
+  expect(await sum('currency!=EUR')).toEqual([150, 0]);
+  expect(await sum('shop.zone=eu')).toEqual([147, 6]);
+});
+
 test('the names of conditions work as keys, and each group has a query for its spans', async () => {
   const call = { 'http.route': '/pay', 'gen_ai.request.model': 'opal-4', 'tool.name': 'refund', cents: 3 };
   const span = createPayment('agent', call);

@@ -28,13 +28,14 @@ function meetsCondition(stored: JoinedSpan, owner: Owner | null, condition: Span
   if (condition.kind === 'or') return condition.operands.some(meets);
   if (condition.kind === 'not') return !meets(condition.operands);
   if (condition.kind !== 'attribute' || condition.key === null) return matchesStoredSpan(stored, condition);
-  if (owner !== null && findValue(owner, condition.key) !== undefined)
-    return matchesSpanCondition(
-      { traceId: '', attributes: owner.attributes ?? [], resource: {}, scope: {} },
-      condition,
-    );
-  const usesEvents = owner === null && findInherited(span, condition.key) === undefined;
-  return matchesSpanCondition(usesEvents ? span : { ...span, events: [], links: [] }, condition);
+  const { key } = condition;
+  const nearest = [owner ?? {}, span, span.scope, span.resource].find((other) => findValue(other, key) !== undefined);
+  if (nearest === undefined)
+    return matchesSpanCondition(owner === null ? span : { ...span, events: [], links: [] }, condition);
+  return matchesSpanCondition(
+    { traceId: '', attributes: nearest.attributes ?? [], resource: {}, scope: {} },
+    condition,
+  );
 }
 
 /** Sums an attribute in hundredths, by the values of a key. The total has the key undefined. */
