@@ -33,6 +33,7 @@ import type { Pack } from '../store/packs/pack.ts';
 import { SegmentCache } from '../store/segments/segment-cache.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import { hasIndexInRange } from '../store/log/sorted-indexes.ts';
+import type { OmittedRecordsHandler } from './joined-records.ts';
 import { MemoryBudget, type QueryMemory } from './keys/memory-budget.ts';
 import type { SpanCondition } from './language/query.ts';
 import type { QueryProgress } from './progress.ts';
@@ -57,6 +58,8 @@ export interface ReadView extends ScanPlatform {
   readonly progress?: QueryProgress | undefined;
   /** The memory for log records that a long query keeps from one scan to the next. */
   readonly recordMemory?: QueryMemory | undefined;
+  /** If set, scans and joins use a span that did not get its log records without them, instead of rejecting. */
+  readonly onOmittedRecords?: OmittedRecordsHandler;
   /** Traces outside the logs: in the archive or, for a gateway, in its cells. */
   readonly remote?: RemoteTraces;
   /** Absent if the view has no log that expires. */

@@ -2,6 +2,7 @@
  * Finds the traces that the cells may miscount in an aggregation, because each joins a span only to the log records
  * that it stores itself (rule GW5 in docs/protocol.md).
  */
+import { QuorateError } from '../../common/errors.ts';
 import type { Gap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import type { HistogramResult } from '../../query/statistics/span-histogram.ts';
@@ -117,8 +118,8 @@ export async function findUnjoinedTraces(
     await Promise.all(fanOut.cellNames.map(checkCell));
   } catch (error) {
     isComplete = false;
-    // The derived condition can exceed the limits of a query.
-    if (!isBadRequest(error)) throw error;
+    // The derived condition can exceed the limits of a query, and a trace those of a join with its records.
+    if (!isBadRequest(error) && !(error instanceof QuorateError && error.code === 'too-large')) throw error;
   } finally {
     fanOut.release();
   }

@@ -9,6 +9,7 @@ import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { compareStrings } from '../aggregate/merge.ts';
 import { type MatchingSpanRequest, scanMatchingSpans } from '../join/scan-matching-spans.ts';
+import { describeSharedSpanId } from '../joined-records.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import type { SpanVisitor } from '../scan/span-slice.ts';
@@ -70,18 +71,20 @@ export async function readSpanPage(view: SearchOptions, request: SpanPageRequest
   const { traces, visitedRecords, roots } = encoding;
   const collector = new PageCollector(request);
   const [condition, sink] = [getPrimarySpanCondition(traces), { addSpan: collector.add }];
+  let oddTraceId: string | undefined;
+  const scanView = { ...view, onOmittedRecords: (traceId: string) => void (oddTraceId ??= traceId) };
   // A gateway joins even a simple query, because only a join fetches the spans of cells.
   const end =
     view.remote === undefined && roots === undefined && hasOnlySpanConditions(traces)
-      ? { ...(await scanSpans({ condition, time, visitedRecords, isDistinct: true }, view, sink)), gaps: [] }
-      : await scanMatchingSpans({ traces, time, visitedRecords, roots }, view, sink);
+      ? { ...(await scanSpans({ condition, time, visitedRecords, isDistinct: true }, scanView, sink)), gaps: [] }
+      : await scanMatchingSpans({ traces, time, visitedRecords, roots }, scanView, sink);
   const timeouts: Gap[] = end.searchedToNs === null ? [] : [{ kind: 'not-searched', reason: 'time' }];
   const page = collector.finish(end.maxCopies > 0);
   const omissions =
     encoding.omitsRecords === true ? await describeOmittedRecords(view, listTraceIds(page.spans), time) : [];
   return {
     ...page,
-    warnings: [...page.warnings, ...omissions],
+    warnings: [...page.warnings, ...omissions, ...(oddTraceId === undefined ? [] : [describeSharedSpanId(oddTraceId)])],
     gaps: mergeGaps(view.findRangeGaps?.(time) ?? [], end.gaps, timeouts),
   };
 }

@@ -3,10 +3,10 @@ import { statusCode } from '../../otlp/constants.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import type { TraceCondition } from '../language/query.ts';
-import { toRecordCondition } from '../language/record-condition.ts';
+import { listConjuncts, type TraceCondition } from '../language/query.ts';
+import { isPlaceholderTest, toRecordCondition } from '../language/record-condition.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
-import { assertRecordsJoined, getJoinedRecords } from '../joined-records.ts';
+import { assertRecordsJoined, getJoinedRecords, type OmittedRecordsHandler } from '../joined-records.ts';
 import { recordSkewNs, type TimeRangeNs } from '../time-range.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from './span-matcher.ts';
 import { decodeSpanName, decodeServiceName } from './string-predicates.ts';
@@ -91,7 +91,9 @@ export class TraceMatcher {
   constructor(condition: TraceCondition, time: TimeRangeNs) {
     this.#condition = condition;
     this.#time = time;
-    this.#dependsOnRecords = toRecordCondition(condition, { includesNegated: true }) !== null;
+    // A placeholder always gets its records. A gateway searches for placeholders before each aggregation.
+    const needsPlaceholder = condition.kind === 'some' && listConjuncts(condition.spans).some(isPlaceholderTest);
+    this.#dependsOnRecords = !needsPlaceholder && toRecordCondition(condition, { includesNegated: true }) !== null;
     this.#addLeaves(condition);
   }
 
@@ -122,12 +124,15 @@ export class TraceMatcher {
     for (const leaf of this.#leaves.values()) leaf.newestNs = null;
   }
 
-  /** Resets the state and adds all spans of a trace, which must not contain duplicates. */
-  *evaluate(spans: readonly SpanSlice[]): Generator<void, void, void> {
+  /**
+   * Resets the state and adds all spans of a trace, which must not contain duplicates. Without `onOmittedRecords`, throws
+   * `too-large` if the condition needs log records that a span did not get.
+   */
+  *evaluate(spans: readonly SpanSlice[], onOmittedRecords?: OmittedRecordsHandler): Generator<void, void, void> {
     this.reset();
     const fields = this.#fields;
     for (const [index, { scope, bytes, start, end }] of spans.entries()) {
-      if (this.#dependsOnRecords) assertRecordsJoined(bytes);
+      if (this.#dependsOnRecords) assertRecordsJoined(bytes, onOmittedRecords);
       fields.read(bytes, start, end);
       this.add(scope, bytes, fields);
       if (index % spansPerYield === 0) yield;

@@ -3,6 +3,7 @@ import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { nsPerMinute } from '../../common/units.ts';
 import { mergeProgress } from '../aggregate/merge.ts';
 import { TraceSpanFeeder } from '../aggregate/trace-span-feeder.ts';
+import { reportOmittedRecords } from '../joined-records.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { ReadView } from '../read-view.ts';
 import { type ScanEnd, scanSpans, type SpanSelection, type SpanSink } from '../scan/span-scan.ts';
@@ -74,6 +75,7 @@ export async function scanMatchingSpans(
     isDone,
     *visitTrace(spans, traceId, gaps) {
       if (roots !== undefined && !(yield* roots.useTrace(spans))) rootGaps = mergeGaps(rootGaps, gaps);
+      if (visitedRecords !== undefined) reportOmittedRecords(spans, view.onOmittedRecords);
       yield* feeder.add(spans);
       yield* onTrace?.(spans, traceId, gaps) ?? [];
     },

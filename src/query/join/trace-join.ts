@@ -141,10 +141,10 @@ class TraceJoin {
     for (const [position, { spans: extractSpans, gaps }] of traces.entries()) {
       const spans = yield* extractSpans;
       const matcher = gaps.length === 0 ? whole : proof;
-      yield* matcher.evaluate(spans);
+      yield* matcher.evaluate(spans, this.#view.onOmittedRecords);
       if (matcher.rank !== null) yield* this.#visitor.visitTrace(spans, ids[position] as Uint8Array, gaps);
       else if (gaps.length > 0) {
-        yield* refutation.evaluate(spans);
+        yield* refutation.evaluate(spans, this.#view.onOmittedRecords);
         if (refutation.rank === null) this.#gaps = mergeGaps(this.#gaps, gaps);
       }
     }

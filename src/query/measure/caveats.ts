@@ -13,6 +13,7 @@ import {
 } from '../../otlp/redaction/redaction-stamp.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { foreignRootWarning } from '../join/root-values.ts';
+import { describeSharedSpanId } from '../joined-records.ts';
 import { formatGroupKey, getRootKey, type GroupKey, listKeyAttributes, parseGroupKey } from '../language/group-key.ts';
 
 export const caveats = {
@@ -28,6 +29,10 @@ export const caveats = {
 
 /** The amounts of the operand are in an array of maps, which a key or the condition also reads. */
 export const toMapArrayCaveat = (operand: string): string => `map-array ${JSON.stringify(operand)}`;
+
+const omittedRecordsPrefix = 'omitted-records ';
+/** So many spans of the trace share an ID that some did not get its log records. */
+export const toOmittedRecordsCaveat = (traceId: string): string => omittedRecordsPrefix + traceId;
 
 const keyFactPattern = new RegExp(`${factKinds.hashKey}[\\da-f]*`);
 const toHashPrefix = (key: GroupKey): string => `hash ${JSON.stringify(formatGroupKey(key))} `;
@@ -66,6 +71,9 @@ export function explainCaveats(
       message: 'Some spans may have been sent more than once with different contents. Each version is counted.',
       affects: () => true,
     });
+  const omission = found.values().find((caveat) => caveat.startsWith(omittedRecordsPrefix));
+  if (omission !== undefined)
+    warnings.push({ message: describeSharedSpanId(omission.slice(omittedRecordsPrefix.length)), affects: () => true });
   if (found.has(caveats.unpricedCalls))
     warnings.push({
       message: 'The cost omits model calls that have no price or no token counts: check --prices.',

@@ -9,6 +9,7 @@ import { ModelCallCounter, toCallSelection } from '../analysis/agent-usage.ts';
 import type { CallCostEstimator, TraceCall } from '../analysis/trace-calls.ts';
 import type { RootValues } from '../join/root-values.ts';
 import { type JoinEnd, joinTraces } from '../join/trace-join.ts';
+import { reportOmittedRecords } from '../joined-records.ts';
 import { includeRecordedModels, usageReportCondition } from '../language/agent-keywords.ts';
 import { getLastFallback, type GroupKey, maxGroupValueCharacters } from '../language/group-key.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
@@ -53,6 +54,7 @@ export function tabulateCost(
   return joinTraces({ traces: query, time }, view, {
     isDone: () => table.hasOverflowed,
     *visitTrace(spans, traceId) {
+      reportOmittedRecords(spans, view.onOmittedRecords);
       if (roots !== undefined) yield* roots.useTrace(spans);
       yield* counter.add(Buffer.from(traceId).toString('hex'), spans);
     },

@@ -21,7 +21,7 @@ import { listStepStartsMs } from '../scan/step-grid.ts';
 import { computeCoveringStepMs, createStepsWithin } from '../scan/time-steps.ts';
 import { estimateScanBytes } from '../traceql/metrics.ts';
 import { widenQuery } from './amount-conditions.ts';
-import { caveats, createHashDescriber } from './caveats.ts';
+import { caveats, createHashDescriber, toOmittedRecordsCaveat } from './caveats.ts';
 import { canMeasureRollups, MeasureAggregator } from './measure-aggregator.ts';
 import {
   listPlanKeys,
@@ -76,7 +76,7 @@ export async function tabulateSpans(view: ReadView, query: TabulationRequest): P
       return table.hasOverflowed;
     };
     query.onScan?.(table);
-    tabulation = await scanIntoTable(view, query, table, isDone);
+    tabulation = await scanIntoTable(markOmittedRecords(view, table), query, table, isDone);
   }
   const { table } = tabulation;
   table.settle();
@@ -85,6 +85,15 @@ export async function tabulateSpans(view: ReadView, query: TabulationRequest): P
   if (checksCopies && (await mayMatchDifferingCopies(view, getPrimarySpanCondition(query.traces), query.time)))
     table.caveats.add(caveats.differingCopies);
   return tabulation;
+}
+
+/** Names only one trace, so that the caveats stay small. */
+function markOmittedRecords(view: ReadView, table: MeasureTable): ReadView {
+  let firstTraceId: string | undefined;
+  return {
+    ...view,
+    onOmittedRecords: (traceId) => void table.caveats.add(toOmittedRecordsCaveat((firstTraceId ??= traceId))),
+  };
 }
 
 async function tabulateRollups(view: ReadView, query: MeasureQuery, plan: MeasurePlan): Promise<Tabulation | null> {

@@ -21,6 +21,7 @@ import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { hasIndexInRange } from '../../store/log/sorted-indexes.ts';
 import { FieldBuffer } from '../../store/packs/field-buffer.ts';
+import type { OmittedRecordsHandler } from '../joined-records.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { everyRecord } from '../language/record-condition.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
@@ -41,7 +42,7 @@ export interface RecordOverlay {
   /** Whether all records are in memory. */
   readonly isLoaded: boolean;
   /** Returns a joiner with at least the records of these spans. Throws `unavailable` if they exceed the memory limit. */
-  readonly getJoiner: (spans: readonly AssembledSpans[]) => WaitingJob<RecordJoiner>;
+  readonly getJoiner: (spans: readonly AssembledSpans[]) => WaitingJob<Pick<RecordJoiner, 'join'>>;
 }
 
 interface RecordSelection {
@@ -93,10 +94,21 @@ export async function loadRecordOverlay(
     affects: ({ window, index }) => blocks === null || blocks.get(window.log)?.has(index) === true,
     isLoaded: joiner !== null,
     *getJoiner(spans) {
-      return joiner ?? (yield* lookUpRecords(spans));
+      const source = joiner ?? (yield* lookUpRecords(spans));
+      return view.onOmittedRecords === undefined ? source : tolerateOmissions(source, view.onOmittedRecords);
     },
   };
 }
+
+/** The result treats a span that did not get its records as one that has none. */
+const tolerateOmissions = (joiner: RecordJoiner, onOmitted: OmittedRecordsHandler): Pick<RecordJoiner, 'join'> => ({
+  join(scope, span, traceId, spanId) {
+    const joined = joiner.join(scope, span, traceId, spanId);
+    if (joined === null || joined.records.length > 0) return joined;
+    onOmitted(Buffer.from(traceId).toString('hex'));
+    return null;
+  },
+});
 
 async function scanRecords(
   view: ReadView,
@@ -143,7 +155,7 @@ function createRecordLookup(
   view: ReadView,
   scan: RecordScan,
   keys: ReadonlySet<string> | null,
-): RecordOverlay['getJoiner'] {
+): (spans: readonly AssembledSpans[]) => WaitingJob<RecordJoiner> {
   let windows: readonly ViewWindow[] | null = null;
   const loadRecords = async (traceIds: TraceIdSet, spanKeys: ReadonlySet<number>): Promise<RecordJoiner> => {
     windows ??= view.windows(allTime, 'records');

@@ -159,7 +159,12 @@ function* joinSlices(spans: SpanSlice[], records: readonly SpanSlice[]): Generat
 }
 
 /** Returns a copy of the span that includes its records, or null if it has none. */
-export function joinSpan(joiner: RecordJoiner, scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanSlice | null {
+export function joinSpan(
+  joiner: Pick<RecordJoiner, 'join'>,
+  scope: BlockScope,
+  bytes: Buffer,
+  fields: SpanFields,
+): SpanSlice | null {
   const { start, end, traceIdOffset, spanIdOffset } = fields;
   const joinedSpan = joiner.join(
     scope,
