@@ -5,9 +5,11 @@
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
+import { readTenant } from '../../otlp/provenance.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { compareStrings } from '../aggregate/merge.ts';
+import { decodeServiceName } from '../filter/string-predicates.ts';
 import { type MatchingSpanRequest, scanMatchingSpans } from '../join/scan-matching-spans.ts';
 import { describeSharedSpanId } from '../joined-records.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
@@ -36,6 +38,8 @@ export interface SpanEncoding extends Pick<MatchingSpanRequest, 'traces' | 'visi
 export interface ExportedSpan extends EncodedSpan {
   /** Sorts in the order of the export, and serves as a cursor. */
   readonly key: string;
+  /** The kind, tenant and service. Spans with equal keys are copies of each other only if this is equal too. */
+  readonly origin: string;
 }
 
 export interface SpanPageRequest {
@@ -49,7 +53,7 @@ export interface SpanPage {
   readonly spans: readonly ExportedSpan[];
   /** Whether the time range has further spans. */
   readonly hasMore: boolean;
-  /** The number of spans that have the IDs and the start time of the one before them. */
+  /** The number of spans that are another version of the one before them. */
   readonly copyCount: number;
   readonly gaps: readonly Gap[];
   readonly warnings: readonly string[];
@@ -59,6 +63,9 @@ const timeBytes = 8;
 /** The memory for one span, in addition to its content. */
 const spanOverheadBytes = 200;
 const measureBytes = ({ content }: ExportedSpan): number => content.length + spanOverheadBytes;
+
+const isCopy = (span: ExportedSpan, other: ExportedSpan | undefined): boolean =>
+  span.key === other?.key && span.origin === other.origin;
 
 export const getKeyStartNs = (key: string): bigint => Buffer.from(key, 'latin1').readBigUInt64BE();
 
@@ -93,6 +100,7 @@ export async function readSpanPage(view: SearchOptions, request: SpanPageRequest
 class PageCollector {
   readonly #request: SpanPageRequest;
   readonly #keyBuffer = Buffer.alloc(timeBytes + traceIdBytes + spanIdBytes);
+  readonly #originsByScope = new WeakMap<BlockScope, string>();
   #spans: ExportedSpan[] = [];
   #bytes = 0;
   /** Spans from this key on belong to later pages. */
@@ -110,12 +118,23 @@ class PageCollector {
     bytes.copy(this.#keyBuffer, timeBytes + traceIdBytes, spanIdOffset, spanIdOffset + spanIdBytes);
     const key = this.#keyBuffer.toString('latin1');
     if ((after !== null && key <= after) || (this.#endKey !== null && key >= this.#endKey)) return;
-    const span = { key, ...encoding.encode(scope, bytes, fields) };
+    const span = {
+      key,
+      origin: `${fields.kind} ${this.#formatOrigin(scope)}`,
+      ...encoding.encode(scope, bytes, fields),
+    };
     if (span.rows === 0) return;
     this.#spans.push(span);
     this.#bytes += measureBytes(span);
     if (this.#bytes > 2 * limits.exportPageBytes) this.#truncate();
   };
+
+  #formatOrigin(scope: BlockScope): string {
+    let origin = this.#originsByScope.get(scope);
+    if (origin === undefined)
+      this.#originsByScope.set(scope, (origin = `${readTenant(scope)} ${decodeServiceName(scope)}`));
+    return origin;
+  }
 
   #truncate(): void {
     this.#sort();
@@ -133,17 +152,21 @@ class PageCollector {
   }
 
   #sort(): void {
-    this.#spans.sort((a, b) => compareStrings(a.key, b.key) || a.content.compare(b.content));
+    this.#spans.sort(
+      (a, b) => compareStrings(a.key, b.key) || compareStrings(a.origin, b.origin) || a.content.compare(b.content),
+    );
   }
 
   /** `mayHaveCopies` is set if the scan could not hide all resent spans. They are adjacent here. */
   finish(mayHaveCopies: boolean): Omit<SpanPage, 'gaps'> {
     this.#sort();
-    const spans = this.#spans.filter(({ key, content }, position, all) => {
+    const spans = this.#spans.filter((span, position, all) => {
       const previous = all[position - 1];
-      return !mayHaveCopies || previous?.key !== key || !previous.content.equals(content);
+      return (
+        !mayHaveCopies || previous === undefined || !isCopy(span, previous) || !previous.content.equals(span.content)
+      );
     });
-    const copyCount = spans.filter(({ key }, position) => key === spans[position - 1]?.key).length;
+    const copyCount = spans.filter((span, position) => isCopy(span, spans[position - 1])).length;
     const warnings = [...new Set(spans.flatMap((span) => span.warnings ?? []))];
     return { spans, hasMore: this.#endKey !== null, copyCount, warnings };
   }

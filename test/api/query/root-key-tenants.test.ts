@@ -1,4 +1,4 @@
-/** Keys of the root span, for a client that reads several tenants with the same trace IDs. */
+/** Keys of the root span and exports, for a client that reads several tenants with the same trace IDs. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
@@ -57,4 +57,14 @@ test('a root from another tenant marks the result', async () => {
   const warnings = [expect.stringContaining('another tenant')];
   expect(await aggregate('split')).toEqual({ rows: ['a,cy,4'], isApproximate: true, warnings });
   expect(await exportLines('split')).toMatch(/4,cy.*another tenant/s);
+});
+
+test('an export warns about copies only if they have the same tenant, service and kind', async () => {
+  const twin = createPayment('twin', 8);
+  for (const tenant of ['a', 'b']) await sendSpans(node.url, [twin], asClient('ops', tenant));
+  // Zipkin gives the client and the server side of a call the same ID.
+  await sendSpans(node.url, [{ ...twin, kind: 2 }], asClient('ops', 'a'));
+  expect(await exportLines('twin')).toContain('{"rows":3,"isComplete":true,"warnings":[]');
+  await sendSpans(node.url, [{ ...twin, values: { cents: 9 } }], asClient('ops', 'a'));
+  expect(await exportLines('twin')).toMatch(/"rows":4,"isComplete":true,.*sent several times/);
 });
