@@ -12,6 +12,7 @@ import { limits } from '../common/limits.ts';
 import { MiB, nsPerMs } from '../common/units.ts';
 import type { Executor } from '../platform/executor.ts';
 import { allKeys, type KeyPartition, splitPartition } from '../query/keys/key-partition.ts';
+import { listRootOperandCaveats } from '../query/measure/caveats.ts';
 import { type GroupKeyValues, hashGroupKey } from '../query/measure/group-keys.ts';
 import { GroupRanking, type MeasureRequest } from '../query/measure/group-ranking.ts';
 import { isDistinctCount, type MeasurePlan } from '../query/measure/measure-plan.ts';
@@ -96,12 +97,14 @@ export class MeasurePasses {
     });
     const result = first === null || first instanceof GroupRanking ? await this.#measureTopGroups(first) : first;
     const maxDuplicates = Math.min(this.#maxDuplicates, result.total.spans);
+    const rootCaveats =
+      result.total.spans > 0 ? listRootOperandCaveats(this.#request.measures, result.total.values) : [];
     return {
       result,
       freshness: this.#freshness as Freshness,
       notSearched: this.#notSearched,
       maxDuplicates,
-      caveats: this.#caveats,
+      caveats: new Set([...this.#caveats, ...rootCaveats]),
     };
   }
 

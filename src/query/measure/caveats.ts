@@ -30,6 +30,19 @@ export const caveats = {
 /** The amounts of the operand are in an array of maps, which a key or the condition also reads. */
 export const toMapArrayCaveat = (operand: string): string => `map-array ${JSON.stringify(operand)}`;
 
+const toRootOperandCaveat = (operand: string): string => `root-operand ${JSON.stringify(operand)}`;
+
+/**
+ * Finds the numeric measures that were probably meant to read the root span, which only keys can. They cannot be
+ * rejected, because an attribute can have such a name. `totals` has the value of each measure for at least one span.
+ */
+export const listRootOperandCaveats = (measures: readonly SpanMeasure[], totals: readonly unknown[]): string[] =>
+  measures.flatMap((measure, position) =>
+    'operand' in measure && totals[position] === null && getRootKey(parseGroupKey(measure.operand)) !== null
+      ? toRootOperandCaveat(measure.operand)
+      : [],
+  );
+
 const omittedRecordsPrefix = 'omitted-records ';
 /** So many spans of the trace share an ID that some did not get its log records. */
 export const toOmittedRecordsCaveat = (traceId: string): string => omittedRecordsPrefix + traceId;
@@ -107,10 +120,17 @@ export function explainCaveats(
         message: `The hashing of ${name} changed within the time range, so one value can appear as several: use a range on one side of the change.`,
         affects: (measure) => uses(measure, 'distinct'),
       });
+    const readsNumbers = (measure: SpanMeasure): boolean =>
+      'operand' in measure && measure.operand === name && measure.kind !== 'distinct';
+    if (found.has(toRootOperandCaveat(name)))
+      warnings.push({
+        message: `No span has a number named ${name}, and only keys can read the root span: measure the root spans instead, for example sum(${name.slice(name.indexOf('.') + 1)}) with the query {root} {CONDITION}.`,
+        affects: readsNumbers,
+      });
     if (found.has(toMapArrayCaveat(name)))
       warnings.push({
         message: `Some values of ${name} are in an array of maps, so each counts under the keys and conditions of all its elements: send the elements as events or log records.`,
-        affects: (measure) => 'operand' in measure && measure.operand === name && measure.kind !== 'distinct',
+        affects: readsNumbers,
       });
     if (found.has(caveats.oldCell) && ('provenance' in key || 'fallback' in key))
       warnings.push({

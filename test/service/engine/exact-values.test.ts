@@ -291,6 +291,20 @@ test('differing copies of a span mark the results that include one of them, and 
     expect(await isMarked(query), query).toBe(false);
 });
 
+test('a measure of root.KEY that has no value is marked, and its warning gives a query that works', async () => {
+  const root = createPayment('web', { fee: 5 });
+  const child = { ...createPayment('pay', {}), traceId: root.traceId, parentSpanId: root.spanId ?? '' };
+  const measure = await store([[root, child, createPayment('literal', { 'root.fee': 3 })]]);
+  expect(await measure('service:pay', ['sum(root.fee)', 'distinct(root.fee)'])).toMatchObject({
+    total: { values: [null, 1] },
+    measures: [{ isApproximate: true }, { isApproximate: false }],
+    warnings: [expect.stringMatching(/root\.fee.*sum\(fee\).*\{root\}/)],
+  });
+  expect((await measure('{root} {service:pay}', ['sum(fee)'])).total.values).toEqual([5]);
+  expect(await measure('', ['sum(root.fee)'])).toMatchObject({ total: { values: [3] }, warnings: [] });
+  expect(await measure('service:pay', ['sum("root.fee")'])).toMatchObject({ warnings: [] });
+});
+
 test.each([20, 300])('%i payments are grouped by an attribute of their root span', async (traceCount) => {
   const traces = listNumbers(traceCount).map((n): NaiveSpan[] => {
     const payment = { ...createPayment('pay', { cents: n, 'user.id': 'own' }), parentSpanId: toSpanId(1e7) };
