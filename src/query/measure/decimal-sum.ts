@@ -9,6 +9,9 @@ const maxUnits = 1e15;
 /** All powers of ten that a double holds exactly. */
 const powersOfTen = Array.from({ length: 23 }, (_, exponent) => Number(`1e${exponent}`));
 
+/** Returns NaN if a double cannot hold the result exactly. */
+export const getPowerOfTen = (exponent: number): number => powersOfTen[exponent] ?? Number.NaN;
+
 /** Returns the value as a multiple of 10^-scale, or NaN if that takes more than 15 digits. */
 function toUnits(value: number, scale: number): number {
   const power = powersOfTen[scale] as number;

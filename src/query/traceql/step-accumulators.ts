@@ -4,6 +4,7 @@
  * other value. It has no bucket, so histograms and quantiles skip it.
  */
 import { toCoarseBucket } from '../../common/duration-buckets.ts';
+import { findScale, getPowerOfTen } from '../measure/decimal-sum.ts';
 import type { Metric } from './ast.ts';
 import { FloatSum } from './float-sum.ts';
 import { infiniteBucket, toValueBucket, unitBucket, zeroBucket } from './value-buckets.ts';
@@ -25,6 +26,7 @@ export interface DurationStats {
  */
 export type EncodedStep = readonly number[];
 const encodedHeaderLength = 5;
+const floatSumPartCount = 3;
 
 /** Counts spans. Subclasses also measure them. */
 export class StepAccumulator {
@@ -87,31 +89,64 @@ export class ExtremesAccumulator extends StepAccumulator {
   }
 }
 
+/** Also sums the values as decimals (see decimal-sum.ts), for as long as a safe integer can count their smallest unit. */
 export class SumAccumulator extends StepAccumulator {
-  readonly sum = new FloatSum();
+  readonly #sum = new FloatSum();
+  /** The decimal sum as a multiple of 10^-`#scale`, or NaN if it is unknown. */
+  #units = 0;
+  #scale = 0;
+
+  get total(): number {
+    return this.#divideBy(1);
+  }
+
+  get mean(): number {
+    return this.#divideBy(this.count);
+  }
+
+  #divideBy(count: number): number {
+    return Number.isNaN(this.#units) ? this.#sum.getMean(count) : this.#units / (getPowerOfTen(this.#scale) * count);
+  }
 
   override addValue(value: number, weight: number): void {
     super.addValue(value, weight);
-    this.sum.add(value, weight);
+    this.#sum.add(value, weight);
+    if (Number.isNaN(this.#units)) return;
+    const scale = Number.isInteger(value) ? 0 : findScale(value);
+    if (scale < 0 || !Number.isInteger(weight)) this.#units = Number.NaN;
+    else this.#addUnits(Math.round(value * getPowerOfTen(scale)) * weight, scale);
+  }
+
+  #addUnits(units: number, scale: number): void {
+    const commonScale = Math.max(this.#scale, scale);
+    const left = this.#units * getPowerOfTen(commonScale - this.#scale);
+    const right = units * getPowerOfTen(commonScale - scale);
+    const isExact = Number.isSafeInteger(left) && Number.isSafeInteger(right) && Number.isSafeInteger(left + right);
+    this.#units = isExact ? left + right : Number.NaN;
+    this.#scale = commonScale;
   }
 
   override addDurations(stats: DurationStats, weight: number): void {
     super.addDurations(stats, weight);
-    this.sum.add(stats.sumNs, weight);
+    this.#sum.add(stats.sumNs, weight);
+    this.#units = Number.NaN;
   }
 
   override encode(stepIndex: number): EncodedStep {
-    return [stepIndex, this.count, this.sum.total, 0, 0];
+    return [stepIndex, this.count, this.total, 0, 0];
   }
 
+  /** Release 1.0.0 neither sends nor reads the decimal sum. */
   override encodeDetails(): number[] {
-    return this.sum.parts;
+    return Number.isNaN(this.#units) ? this.#sum.parts : [...this.#sum.parts, this.#units, this.#scale];
   }
 
   override merge([, count = 0, total = 0]: EncodedStep, details: readonly number[] | undefined): void {
     this.count += count;
-    if (details === undefined) this.sum.add(total);
-    else this.sum.merge(details);
+    if (details === undefined) this.#sum.add(total);
+    else this.#sum.merge(details);
+    const [units = Number.NaN, scale = 0] = details?.slice(floatSumPartCount) ?? [];
+    this.#addUnits(units, scale);
   }
 }
 

@@ -87,7 +87,14 @@ beforeAll(async () => {
       createSpan({ trace: name, fields: { attributes: toAttributes({ [name]: toAnyValue(value) }) } }),
     ),
   );
-  await client.send([...spans, ...[0n, 0n, 1n, 1_024n].map((ns) => createSpan({ name: 'brief' }, ns))]);
+  const ledger = [19.99, 5.01, 0.1, 0.1, -25.1, 7, -7.1].map((entry) => createSpan({ values: { entry } }));
+  const tips = [0.1, 0.2].map((tip) => createSpan({ values: { tip } }));
+  await client.send([
+    ...spans,
+    ...ledger,
+    ...tips,
+    ...[0n, 0n, 1n, 1_024n].map((ns) => createSpan({ name: 'brief' }, ns)),
+  ]);
 });
 afterAll(() => client.stop());
 
@@ -118,6 +125,12 @@ describe.for(targets)('on a %s', (target) => {
       const { values } = await client.query(target, `{} | histogram_over_time(span.${name})`);
       expect(values).toEqual(Object.fromEntries(buckets));
     });
+  });
+
+  test('doubles with up to 15 digits are summed as decimals', async () => {
+    expect(await queryValue('{} | sum_over_time(span.entry)')).toBe(0);
+    expect(await queryValue('{} | avg_over_time(span.entry)')).toBe(0);
+    expect(await queryValue('{} | sum_over_time(span.tip)')).toBe(0.3);
   });
 
   test('arithmetic keeps infinite values', async () => {
