@@ -158,6 +158,31 @@ test('an amount has the keys and conditions of its own event or log record', asy
   expect(await sum('seat>2')).toEqual([5_000, 1]);
 });
 
+test('an amount does not meet a condition through a value that its span or scope overrides', async () => {
+  const inEuroResource = (service: string, attributes: Attributes, ...events: Attributes[]): NaiveSpan => ({
+    ...createPayment('', attributes, ...events),
+    resource: { attributes: encode({ 'service.name': service, currency: 'EUR', shop: { zone: 'eu' } }) },
+  });
+  const logged = inEuroResource('record', { currency: 'USD' });
+  const measure = await store(
+    [
+      [inEuroResource('inherits', { cents: 1 }), inEuroResource('repeats', { cents: 2, currency: 'EUR' })],
+      [inEuroResource('span', { cents: 10, currency: 'USD', shop: { zone: 'us' } })],
+      [{ ...inEuroResource('scope', { cents: 20 }), scope: { attributes: encode({ currency: 'USD' }) } }],
+      [inEuroResource('event', { currency: 'USD' }, { cents: 40 }, { cents: 4, currency: 'EUR' }), logged],
+    ],
+    [createRecord(logged, { cents: 80 })],
+  );
+  const sum = async (query: string) => (await measure(query, ['sum(cents)', 'count'])).total.values;
+  expect(toTable(await measure('', ['sum(cents)'], 'currency'))).toEqual({ EUR: 7, USD: 150 });
+  // The count still sees every value, as a search does.
+  expect(await sum('currency=EUR')).toEqual([7, 6]);
+  expect(await sum('{currency=EUR} {root}')).toEqual([7, 6]);
+  expect(await sum('currency=USD')).toEqual([150, 4]);
+  expect(await sum('currency!=EUR')).toEqual([150, 0]);
+  expect(await sum('shop.zone=eu')).toEqual([147, 6]);
+});
+
 test('the names of conditions work as keys, and each group has a query for its spans', async () => {
   const call = { 'http.route': '/pay', 'gen_ai.request.model': 'opal-4', 'tool.name': 'refund', cents: 3 };
   const span = createPayment('agent', call);
@@ -264,6 +289,20 @@ test('differing copies of a span mark the results that include one of them, and 
     expect(await isMarked(query), query).toBe(true);
   for (const query of ['service:shared', 'service:resent', 'service:retried cents=1'])
     expect(await isMarked(query), query).toBe(false);
+});
+
+test('a measure of root.KEY that has no value is marked, and its warning gives a query that works', async () => {
+  const root = createPayment('web', { fee: 5 });
+  const child = { ...createPayment('pay', {}), traceId: root.traceId, parentSpanId: root.spanId ?? '' };
+  const measure = await store([[root, child, createPayment('literal', { 'root.fee': 3 })]]);
+  expect(await measure('service:pay', ['sum(root.fee)', 'distinct(root.fee)'])).toMatchObject({
+    total: { values: [null, 1] },
+    measures: [{ isApproximate: true }, { isApproximate: false }],
+    warnings: [expect.stringMatching(/root\.fee.*sum\(fee\).*\{root\}/)],
+  });
+  expect((await measure('{root} {service:pay}', ['sum(fee)'])).total.values).toEqual([5]);
+  expect(await measure('', ['sum(root.fee)'])).toMatchObject({ total: { values: [3] }, warnings: [] });
+  expect(await measure('service:pay', ['sum("root.fee")'])).toMatchObject({ warnings: [] });
 });
 
 test.each([20, 300])('%i payments are grouped by an attribute of their root span', async (traceCount) => {
