@@ -7,6 +7,7 @@ import { healthRoutes } from './admin/health-routes.ts';
 import { holdRoutes } from './admin/hold-routes.ts';
 import { proofRoutes } from './admin/proof-routes.ts';
 import { backupRoutes } from './admin/backup-routes.ts';
+import { alertHistoryRoutes } from './alerts/alert-history-routes.ts';
 import { alertRoutes } from './alerts/alert-routes.ts';
 import { EventLoopMonitor } from './metrics/loop-delay.ts';
 import { metricsRoutes } from './metrics/metrics-routes.ts';
@@ -64,6 +65,7 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
   await server.register(eventRoutes, options);
   await server.register(tempoRoutes, { ...options, prefix: '/tempo' });
   await server.register(alertRoutes, options);
+  await server.register(alertHistoryRoutes, options);
   await server.register(tenantRoutes, options);
   await server.register(teamSettingsRoutes, options);
   await server.register(clusterRoutes, options);

@@ -511,6 +511,10 @@ export const limits = {
   alertClosedMs: 300_000,
   /** The time after which a backtest of alert rules stops and reports what it skipped. */
   alertTestMs: 20_000,
+  /** Maximum number of alert events that one request for the history of a rule reads. */
+  alertHistoryEntriesMax: 1_000,
+  /** The size of the log entries after which a request for the history of a rule stops reading. */
+  alertHistoryBytesMax: 32 * MiB,
   /** Initial backoff before a gateway probes a member that is down. It doubles after each failed probe. */
   memberBackoffMsMin: 1_000,
   /** Maximum backoff before a gateway probes a member that is down. */
@@ -719,6 +723,8 @@ export const documentedLimits = [
   'alertTracesMax',
   'alertTransitionsMax',
   'alertTestMs',
+  'alertHistoryEntriesMax',
+  'alertHistoryBytesMax',
 
   'deletionTracesMax',
   'holdsMax',

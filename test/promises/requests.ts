@@ -27,6 +27,7 @@ export const zipkinSpan = {
 
 /** Query strings by route. `IDS` is replaced with two trace IDs. Other routes are requested without parameters. */
 export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
+  '/api/v1/alerts/history': ['alert=Always&limit=1'],
   '/api/v1/traces': [
     `q=service:payment&${rangeParams}&over=1&upTo=99999999999&limit=1`,
     'order=longest&limit=1',

@@ -13,6 +13,8 @@ const pathsReportingSkippedCells: ReadonlySet<string> = new Set(
     routes.downloadTombstones,
     routes.previewArchiveTakeOver,
     routes.listAlerts,
+    routes.getAlertHistory,
+    routes.getAlertSummary,
     routes.testAlerts,
   ].map(({ path }) => path),
 );

@@ -1,4 +1,5 @@
 /** The alert rules of one node: it runs the evaluator, reports the committed state, and serves backtests. */
+import type { AlertHistory } from '../../common/alert-history-types.ts';
 import type {
   AlertBacktest,
   AlertDeliveryFailure,
@@ -17,6 +18,7 @@ import type { ReadResources } from '../read-resources.ts';
 import { ReadViewFactory } from '../read-views.ts';
 import type { QueryControl } from '../long-query.ts';
 import { AlertEvaluator, type AlertEvaluatorOptions, checkpointIntervalMs } from './alert-evaluator.ts';
+import { type AlertHistoryRequest, readAlertHistory } from './alert-history.ts';
 import { AlertOutbox } from './alert-outbox.ts';
 import type { AlertRule, RuleSet } from './alert-rule.ts';
 import { type AlertState, decodeAlertState, findRuleState, isOpen } from './alert-state.ts';
@@ -213,5 +215,12 @@ export class AlertService {
       results.push({ ...result, skipped: [...result.skipped, ...describeGaps(gaps, 'time range')] });
     }
     return { fromMs, toMs, rules: results };
+  }
+
+  /** Returns the recent transitions of a rule that the client may see. */
+  readHistory(request: AlertHistoryRequest, access: ReadAccess): Promise<AlertHistory> {
+    const { node, events } = this.#deps;
+    const [visibility, { lastEventIndex }] = [Visibility.forClient(access), this.state];
+    return readAlertHistory(request, { context: node.context, events, visibility, lastEventIndex });
   }
 }

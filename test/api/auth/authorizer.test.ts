@@ -123,6 +123,8 @@ test('every route and gRPC method declares the expected role', () => {
     'GET /api/v1/map': 'read',
     'GET /api/v1/changes': 'read',
     'GET /api/v1/alerts': 'read',
+    'GET /api/v1/alerts/history': 'read',
+    'GET /api/v1/alerts/summary': 'read',
     'POST /api/v1/alerts/test': 'read',
     'GET /api/v1/openapi.json': 'read',
     'GET /api/v1/tenants': 'read',

@@ -106,6 +106,9 @@ const changeRoutes = ['GET /api/v1/changes'];
 /** Restricted clients are rejected. See test/api/alerts/alerting.test.ts. */
 const alertRoutes = ['GET /api/v1/alerts', 'POST /api/v1/alerts/test'];
 
+/** Restricted clients are rejected, or get no count. See test/api/alerts/alert-history.test.ts. */
+const alertHistoryRoutes = ['GET /api/v1/alerts/history', 'GET /api/v1/alerts/summary'];
+
 /** The test data contains no log records. See log-record-restrictions.test.ts. */
 const logRoutes = ['GET /api/v1/traces/:traceId/logs'];
 
@@ -133,6 +136,7 @@ test('this file covers every route that requires the read role', () => {
     archiveVerificationRoute,
     ...changeRoutes,
     ...alertRoutes,
+    ...alertHistoryRoutes,
     'POST /api/v1/traces/join',
     ...logRoutes,
     ...fileRoutes,

@@ -102,6 +102,8 @@ const separatelyTestedRoutes = [
   'GET /api/v1/changes',
   // See test/api/alerts/alerting.test.ts.
   ...['GET /api/v1/alerts', 'POST /api/v1/alerts/test'],
+  // See test/api/alerts/alert-history.test.ts.
+  ...['GET /api/v1/alerts/history', 'GET /api/v1/alerts/summary'],
   // See test/api/team-settings.test.ts.
   'GET /api/v1/team-settings',
   // These nodes have no archive.

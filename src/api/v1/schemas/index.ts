@@ -4,6 +4,7 @@
  */
 export * from './agents.ts';
 export * from './aggregate.ts';
+export * from './alert-history.ts';
 export * from './alerts.ts';
 export * from './archive.ts';
 export * from './backups.ts';
