@@ -99,6 +99,8 @@ export function buildRequestPath(path: string, parameters: QueryParameters = {})
 
 export interface RequestOptions extends RequestInit {
   readonly headers?: Readonly<Record<string, string>>;
+  /** Keeps an error from the error listener, so that a background request never prompts for credentials. */
+  readonly isSilent?: boolean;
 }
 
 /** Sends a request. Throws `ApiError` if the node is unreachable or returns an error. */
@@ -126,7 +128,7 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
     ...details
   } = await parseErrorResponse(response);
   const error = new ApiError(code, message, details);
-  reportApiError(error, requestToken);
+  if (options.isSilent !== true) reportApiError(error, requestToken);
   throw error;
 }
 

@@ -9,6 +9,7 @@ import { startClusterPolling } from './cluster-status.ts';
 import { watchTheme } from './colors.ts';
 import { commonShortcuts, installShortcuts, traceShortcuts, viewShortcuts } from './shortcuts.ts';
 import { startColorAssignment } from './color-assignment.ts';
+import { startFiringRulePolling } from './firing-rules.ts';
 import { loadSession } from './session.ts';
 import { persistSettings } from './settings.ts';
 import { Shell } from './shell/shell.tsx';
@@ -29,4 +30,5 @@ setDefaultParameters(() => ({ consistency: currentLocation.peek().parameters['co
 detectAgents();
 startColorAssignment();
 startTeamSettingsPolling();
+startFiringRulePolling();
 render(<Shell />, document.body);

@@ -23,7 +23,7 @@ beforeAll(async () => {
   [node, browser] = await Promise.all([TestNode.start({ alertRules }), TestBrowser.start()]);
   await vi.waitUntil(async () => (await listRules(node.url))[0]?.state === 'ok', 30_000);
   const startNs = toNs(Date.now() - 20 * minuteMs);
-  await sendSpans(node.url, [createSpan('payment', 'unbooked', { startNs, endNs: startNs + toNs(5) })]);
+  await sendSpans(node.url, [createSpan('payment', 'unbooked', { name: 'charge', startNs, endNs: startNs + toNs(5) })]);
   await vi.waitUntil(async () => (await listOpenTraces(node.url)).length > 0, 30_000);
 });
 afterAll(async () => {
@@ -48,12 +48,23 @@ test('lists a firing rule, and drafts a rule from its search that finds the same
   await page.close();
 });
 
+test('leads from the badge on another page to the open trace and the history of a firing rule', async () => {
+  const page = await browser.open(`${node.url}/ui/cluster`, 'dark', { width: 375, height: 700 });
+  await page.getByRole('link', { name: 'Alerts 1 rule firing' }).click();
+  const card = page.getByRole('article', { name: 'PaymentWithoutLedger' });
+  await card.getByRole('listitem').filter({ hasText: /payment charge.*min.* ago/ }).waitFor();
+  await card.getByRole('button', { name: 'Show history' }).click();
+  await card.getByRole('list', { name: 'History' }).filter({ hasText: 'Fired' }).getByText(traceId).waitFor();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  await page.close();
+});
+
 test('drafts a threshold rule for one group of a chart', async () => {
   const page = await browser.open(`${node.url}/ui/explore?measure=p99&by=service`);
   await page.getByRole('button', { name: 'Create alert rule' }).click();
   const dialog = page.getByRole('dialog', { name: 'Create alert rule' });
   await dialog.getByLabel('Group').selectOption('payment');
-  await dialog.getByText('would not have fired').waitFor();
+  await dialog.getByText(/would not have fired|examined nothing/).waitFor();
   await dialog.getByLabel('Fire when').fill('p99 > 1ms');
   await dialog.getByText('would have fired 1 time').waitFor();
   expect(await dialog.locator('pre').textContent()).toContain('service:payment');

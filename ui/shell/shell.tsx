@@ -4,6 +4,8 @@ import './shell.css';
 import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { onMissingCells } from '../api.ts';
+import { firingRuleCount } from '../firing-rules.ts';
+import { pluralize } from '../format.ts';
 import { replaceParameters, navigate, currentLocation } from '../router.ts';
 import { SearchBox, focusSearchBox } from '../search-box/search-box.tsx';
 import { triggerAction, useShortcuts } from '../shortcuts.ts';
@@ -69,6 +71,7 @@ export function Shell() {
               {...(match?.route === route || path.startsWith(`${route.path}/`) ? { 'aria-current': 'page' } : {})}
             >
               {route.navLabel}
+              {route.path === '/ui/alerts' ? <FiringBadge /> : null}
             </a>
           ))}
         </nav>
@@ -123,6 +126,17 @@ export function Shell() {
       </HelpDialog>
       <div role="status">{toastMessage.value === '' ? null : <div class="toast">{toastMessage.value}</div>}</div>
     </>
+  );
+}
+
+function FiringBadge() {
+  const count = firingRuleCount.value;
+  if (count === 0) return null;
+  const label = `${pluralize(count, 'rule')} firing`;
+  return (
+    <span class="badge firing-count" role="img" aria-label={label} title={label}>
+      {count}
+    </span>
   );
 }
 

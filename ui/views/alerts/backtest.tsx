@@ -1,14 +1,15 @@
 /** Shows what a draft rule would have done over past data. */
 import { useSignal } from '@preact/signals';
 import { useState } from 'preact/hooks';
-import type { AlertBacktest, AlertTestResponse } from '../../../src/common/alert-types.ts';
+import type { WithOptional } from '../../../src/api/v1/client-types.ts';
+import type { AlertBacktest, AlertCoverage, AlertTestResponse } from '../../../src/common/alert-types.ts';
 import { getMeasureUnit } from '../../../src/common/measures.ts';
 import { tenantHeader } from '../../../src/common/tenants.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { drawLine } from '../../charts/draw-line.ts';
 import { type ChartCursor, type PlotArea, TimeChart } from '../../charts/time-chart.tsx';
 import { buildSignedAxis } from '../../charts/value-axis.ts';
-import { capitalize, formatClock, pluralize } from '../../format.ts';
+import { formatClock, pluralize } from '../../format.ts';
 import { runLongQuery } from '../../long-query.ts';
 import { settings } from '../../settings.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
@@ -21,6 +22,7 @@ import { debounce } from '../../shared/use-request.ts';
 import { formatMeasureTick, formatMeasureValue, tryParseMeasure } from '../explore/measure-format.ts';
 import { fetchFromCells } from './fetch-cells.ts';
 import { FiredTraces } from './fired-traces.tsx';
+import { CoverageLosses, formatExamined, RuleWarnings } from './rule-coverage.tsx';
 import { parseThresholdLimit } from './rule-draft.ts';
 
 const typingPauseMs = 500;
@@ -62,17 +64,26 @@ export function Backtest({ yaml, tenant, threshold }: Readonly<Record<'yaml' | '
   );
 }
 
-/** Claims that the rule would not have fired only if nothing was skipped. */
-export function describeBacktest({ kind, fired, skipped }: Pick<AlertBacktest, 'kind' | 'fired' | 'skipped'>): string {
+/** Claims that the rule would not have fired only if it examined something, and nothing was skipped. */
+export function describeBacktest({
+  kind,
+  fired,
+  skipped,
+  examined,
+}: Pick<AlertBacktest, 'kind' | 'fired' | 'skipped'> & Partial<AlertCoverage>): string {
   const isComplete = skipped.length === 0;
+  if (fired === 0 && !isComplete) return 'The backtest is incomplete, so the rule may have fired.';
   if (fired === 0)
-    return isComplete ? 'The rule would not have fired.' : 'The backtest is incomplete, so the rule may have fired.';
+    return examined === 0
+      ? 'The backtest examined nothing, so it does not show whether the rule works. Check the query and the tenant, or choose a longer period.'
+      : 'The rule would not have fired.';
   const count = `${isComplete ? '' : 'at least '}${pluralize(fired, kind === 'trace' ? 'trace' : 'time')}`;
   return `The rule would have fired ${kind === 'trace' ? 'for ' : ''}${count}.`;
 }
 
 interface ResultProps {
-  readonly rule: AlertBacktest;
+  /** A cell of version 1.0.0 reports neither coverage nor warnings. */
+  readonly rule: WithOptional<AlertBacktest, keyof AlertCoverage | 'warnings'>;
   readonly threshold: string;
 }
 
@@ -86,12 +97,13 @@ function BacktestResult({ rule, threshold, cellLabel }: ResultProps & { readonly
         {cellLabel === null ? '' : `${cellLabel}: `}
         {describeBacktest(rule)}
       </p>
-      {rule.skipped.map((reason) => (
-        <p key={reason} class="notice warn">
-          {capitalize(reason)}
+      {rule.examined === undefined || (rule.examined === 0 && rule.fired === 0) ? null : (
+        <p class="quiet">
+          Examined {formatExamined(rule.examined, rule.kind, threshold)}. <CoverageLosses {...rule} />
         </p>
-      ))}
-      {traces.length === 0 ? null : <FiredTraces traces={traces} target="_blank" />}
+      )}
+      <RuleWarnings warnings={[...(rule.warnings ?? []), ...rule.skipped]} />
+      {traces.length === 0 ? null : <FiredTraces traces={traces} tenant={rule.tenant} target="_blank" />}
       {rule.values.length === 0 ? null : <ThresholdChart rule={rule} threshold={threshold} />}
     </>
   );

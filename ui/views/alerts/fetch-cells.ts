@@ -1,9 +1,15 @@
 /** Rules are evaluated per cell, so a request through a gateway is repeated for each cell. */
 import { buildRequestPath, getErrorMessage, type QueryParameters } from '../../api.ts';
 
+export interface CellIdentity {
+  /** The value of the `cell` parameter. Null for the first cell. */
+  readonly cell: string | null;
+  /** Null if there is only one cell. */
+  readonly cellLabel: string | null;
+}
+
 export interface CellResponses<Body> {
-  /** `cellLabel` is null if there is only one cell. */
-  readonly responses: readonly { readonly cellLabel: string | null; readonly body: Body }[];
+  readonly responses: readonly (CellIdentity & { readonly body: Body })[];
   /** A message for each cell that failed. */
   readonly failures: readonly string[];
 }
@@ -21,12 +27,13 @@ export async function fetchFromCells<Body>(
   const others = await Promise.all(
     cells.map(async (cell) => {
       try {
-        return [{ cellLabel: `Cell ${cell}`, body: (await send(cell)).body }];
+        return [{ cell, cellLabel: `Cell ${cell}`, body: (await send(cell)).body }];
       } catch (error) {
         failures.push(`Cell ${cell} is not included: ${getErrorMessage(error)}`);
         return [];
       }
     }),
   );
-  return { responses: [{ cellLabel: cells.length === 0 ? null : 'First cell', body }, ...others.flat()], failures };
+  const first = { cell: null, cellLabel: cells.length === 0 ? null : 'First cell', body };
+  return { responses: [first, ...others.flat()], failures };
 }

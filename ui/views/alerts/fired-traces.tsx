@@ -1,41 +1,90 @@
-/** Links to the traces for which a rule fired, newest first. */
-import { useState } from 'preact/hooks';
+/**
+ * Links to the traces for which a rule fired, newest first. The alert state holds no span content, so the service,
+ * operation and age of the visible rows come from a search.
+ */
+import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 import type { OpenAlertTrace } from '../../../src/common/alert-types.ts';
-import { formatClock, formatCount } from '../../format.ts';
+import { tenantHeader } from '../../../src/common/tenants.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+import { buildRequestPath, getErrorMessage, sendRequest } from '../../api.ts';
+import { formatClock, formatInterval, toMs, truncateMiddle } from '../../format.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
 import { settings } from '../../settings.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import { TraceCaveats, useCollapsedRows } from './alert-rows.tsx';
 
-const collapsedCount = 6;
+type SearchPage = ApiResponse<'searchTraces'>;
+type FoundTrace = SearchPage['traces'][number];
 
-export function FiredTraces({
-  traces,
-  target,
-}: {
+/** Keeps the URL short enough for proxies. */
+const tracesPerRequest = 50;
+const maxNameLength = 80;
+
+async function fetchTraces(traceIds: readonly string[], tenant: string, signal: AbortSignal): Promise<FoundTrace[]> {
+  const traces: FoundTrace[] = [];
+  for (let start = 0; start < traceIds.length; start += tracesPerRequest) {
+    const terms = traceIds.slice(start, start + tracesPerRequest).map((traceId) => `trace:${traceId}`);
+    // Like the list of rules, this must work without a quorum.
+    const parameters = { q: terms.join(' or '), limit: terms.length, matching: 1, consistency: 'stale' };
+    const headers = { [tenantHeader]: encodeURIComponent(tenant) };
+    const response = await sendRequest(buildRequestPath('/api/v1/traces', parameters), { signal, headers });
+    traces.push(...((await response.json()) as SearchPage).traces);
+  }
+  return traces;
+}
+
+interface FiredTracesProps {
   readonly traces: readonly OpenAlertTrace[];
+  readonly tenant: string;
   readonly target?: '_blank';
-}) {
-  const [isExpanded, setIsExpanded] = useState(false);
-  const listed = traces.toSorted((a, b) => b.firedAtMs - a.firedAtMs).slice(0, isExpanded ? Infinity : collapsedCount);
+}
+
+export function FiredTraces({ traces, tenant, target }: FiredTracesProps) {
+  const { listed, toggle } = useCollapsedRows(traces.toSorted((a, b) => b.firedAtMs - a.firedAtMs));
+  const traceIds = listed.map(({ traceId }) => traceId);
+  const { value, error } = useRequest(
+    `${tenant} ${traceIds.join(' ')}`,
+    (signal) => fetchTraces(traceIds, tenant, signal),
+    // A root span can arrive after its trace has fired.
+    { keepsPrevious: true, pollIntervalMs: minuteMs },
+  );
+  const foundById = new Map(value?.map((trace) => [trace.traceId, trace]));
   return (
     <div>
-      <ul class="fired-traces">
-        {listed.map(({ traceId, firedAtMs, unconfirmed, unreplicated = [] }) => (
+      <ul class="alert-rows">
+        {listed.map(({ traceId, firedAtMs, ...caveats }) => (
           <li key={traceId}>
-            <span class="quiet">{formatClock(firedAtMs, settings.value.zone)}</span>
+            <time title="When the rule fired">{formatClock(firedAtMs, settings.value.zone)}</time>
             <a class="plain" href={`/ui/trace/${traceId}`} target={target}>
               <code>{traceId}</code>
             </a>
-            {unconfirmed === true ? <span class="warn">Unconfirmed: other cells may have more spans.</span> : null}
-            {unreplicated.length === 0 ? null : (
-              <span class="warn">{unreplicated.join(', ')} may have had unreplicated spans.</span>
-            )}
+            <TraceDescription trace={foundById.get(traceId)} />
+            <TraceCaveats {...caveats} />
           </li>
         ))}
       </ul>
-      {traces.length <= collapsedCount ? null : (
-        <button class="bare" aria-expanded={isExpanded} onClick={() => setIsExpanded(!isExpanded)}>
-          {isExpanded ? 'Show fewer' : `Show ${formatCount(traces.length - collapsedCount)} more`}
-        </button>
+      {toggle}
+      {error === null ? null : (
+        <p class="quiet">The services and operations could not be loaded: {getErrorMessage(error)}</p>
       )}
     </div>
+  );
+}
+
+function TraceDescription({ trace }: { readonly trace: FoundTrace | undefined }) {
+  if (trace === undefined) return null;
+  const span = trace.root ?? trace.matching?.[0];
+  const ageMs = Math.max(0, getServerTimeMs() - toMs(trace.startNs));
+  return (
+    <>
+      {span === undefined ? null : (
+        <span>
+          <b>{truncateMiddle(span.service, maxNameLength)}</b> {truncateMiddle(span.name, maxNameLength)}
+        </span>
+      )}
+      <span class="quiet">
+        started {formatInterval(ageMs)} ago{trace.root === null ? ', no root span' : ''}
+      </span>
+    </>
   );
 }
