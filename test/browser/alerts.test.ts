@@ -52,7 +52,10 @@ test('leads from the badge on another page to the open trace and the history of 
   const page = await browser.open(`${node.url}/ui/cluster`, 'dark', { width: 375, height: 700 });
   await page.getByRole('link', { name: 'Alerts 1 rule firing' }).click();
   const card = page.getByRole('article', { name: 'PaymentWithoutLedger' });
-  await card.getByRole('listitem').filter({ hasText: /payment charge.*min.* ago/ }).waitFor();
+  await card
+    .getByRole('listitem')
+    .filter({ hasText: /payment charge.*min.* ago/ })
+    .waitFor();
   await card.getByRole('button', { name: 'Show history' }).click();
   await card.getByRole('list', { name: 'History' }).filter({ hasText: 'Fired' }).getByText(traceId).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);

@@ -60,7 +60,15 @@ test("shows a rule's groups, coverage and warnings, and the reason for a failed 
     deliveryFailures: [{ target: '--alert-webhook', error: 'HTTP 413: too large', sinceMs: 1 }],
   }));
   const text = await page.show(h(AlertsView, {}));
-  for (const part of ['service: cart, no version', '25%', '1,200 spans', '3 values', '4 spans', 'Retention', 'HTTP 413'])
+  for (const part of [
+    'service: cart, no version',
+    '25%',
+    '1,200 spans',
+    '3 values',
+    '4 spans',
+    'Retention',
+    'HTTP 413',
+  ])
     expect(text).toContain(part);
 });
 

@@ -58,16 +58,20 @@ test.each(['alertHistoryEntriesMax', 'alertHistoryBytesMax'])('reports unread hi
 test('reports that older history has expired', async () => {
   const options = { alertRules: writeTestFile(paymentRules) };
   const node = await TestNode.start(options);
-  const indexes: number[] = [];
   for (const trace of ['a', 'b']) {
     await sendSpans(node.url, [createSpan('payment', trace)]);
     await expect.poll(() => listOpenTraces(node.url)).toContain(deriveTraceId(trace));
-    indexes.push(node.node.store.alerts.state.lastEventIndex);
   }
+  const { events } = await getJson<{ events: { type: string; data: { index: number } }[] }>(
+    `${node.url}/api/v1/events`,
+    { after: '0' },
+  );
   await node.stopAndKeepData();
-  await trimLog(node.dataDir, indexes[0] ?? 0);
+  await trimLog(node.dataDir, events.find(({ type }) => type === 'io.quorate.alerts.changed')?.data.index ?? 0);
   const { url } = await startNode(options, node.dataDir);
-  await expect.poll(() => getHistory(url)).toMatchObject({ transitions: [{ traceId: deriveTraceId('b') }], older: 'expired' });
+  await expect
+    .poll(() => getHistory(url))
+    .toMatchObject({ transitions: [{ traceId: deriveTraceId('b') }], older: 'expired' });
 });
 
 test("only the unrestricted readers of a tenant see its history and count, also in a gateway's cells", async () => {
