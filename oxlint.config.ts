@@ -95,6 +95,8 @@ export default defineConfig({
         'no-restricted-properties': ['error', { object: 'Math', property: 'random' }],
       },
     },
+    // The global `fetch` ignores proxies and the node's certificates. Use `OutboundClient`.
+    { files: ['src/api/**'], rules: { 'no-restricted-globals': ['error', ...impureGlobals, 'fetch'] } },
     {
       files: ['ui/**'],
       plugins: ['typescript', 'unicorn', 'oxc', 'import', 'promise', 'react', 'jsx-a11y'],

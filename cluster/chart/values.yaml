@@ -20,7 +20,7 @@ settings:
 secret: ''
 
 # The content of an alert rules file (docs/alerts.md), as YAML or as text from `--set-file`. Members reload it without a restart.
-# To deliver alerts, add a setting such as `alertmanager: /secret/alertmanager.txt`.
+# To deliver alerts, add a setting such as `alertmanager: /secret/alertmanager.txt`. Its alerts get the label `namespace`, with the release's namespace.
 alertRules: null
 
 # Saved searches and the log URL template for the web UI (docs/web-ui.md), as YAML or as JSON text from `--set-file`. Members reload them without a restart.

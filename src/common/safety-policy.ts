@@ -24,6 +24,7 @@ export const leaderSettings = [
   'archive-proofs',
   'alert-rules',
   'alertmanager',
+  'alertmanager-labels',
   'alert-webhook',
   'alert-gateway',
   'alert-gateway-token',
@@ -43,6 +44,7 @@ export type LeaderSettings = { readonly [Setting in LeaderSetting]?: string | nu
 export const opaqueSettings: ReadonlySet<LeaderSetting> = new Set([
   'alert-rules',
   'alertmanager',
+  'alertmanager-labels',
   'alert-webhook',
   'alert-gateway',
   'prices',

@@ -350,7 +350,7 @@ export const telemetrySettings = {
     'Checks recent traces every minute for changes, such as a rise in errors or latency. Each new change is published as an event and exposed in /metrics. Use the same value on all nodes. See events.md.',
   ),
   'change-webhook': createFileSetting(
-    'File that configures a webhook for detected changes: the URL on the first line, followed by optional HTTP headers, one per line. Implies --watch-changes.',
+    'File that configures a webhook for detected changes: the URL on the first line, followed by optional HTTP headers and signing secrets (whsec_...), one per line. Implies --watch-changes.',
   ),
   'team-settings': createFileSetting(
     'JSON file with saved searches and a log URL template for all users of the web UI. The file is reloaded when it changes. See web-ui.md.',

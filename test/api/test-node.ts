@@ -52,6 +52,8 @@ export class TestNode {
       teamSettings = null,
       alertRules = null,
       alertmanager = null,
+      alertmanagerLabels = null,
+      outboundTls = null,
       alertWebhook = null,
       alertGateway = null,
       alertGatewayToken = null,
@@ -64,6 +66,8 @@ export class TestNode {
           NodeConfig,
           | 'alertRules'
           | 'alertmanager'
+          | 'alertmanagerLabels'
+          | 'outboundTls'
           | 'alertWebhook'
           | 'alertGateway'
           | 'alertGatewayToken'
@@ -122,6 +126,8 @@ export class TestNode {
         teamSettings,
         alertRules,
         alertmanager,
+        alertmanagerLabels,
+        outboundTls,
         alertWebhook,
         alertGateway,
         alertGatewayToken,

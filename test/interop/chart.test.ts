@@ -56,6 +56,17 @@ test.for(['YAML', 'text'])('members get the alert rules that the values give as 
   );
 });
 
+test.for([
+  ['', 'namespace=tracing'],
+  ['env=prod', 'namespace=tracing,env=prod'],
+])("alerts get the release's namespace as a label, before the labels %j", async ([labels, expected], { skip }) => {
+  const values = join(directory, 'label-values.yaml');
+  writeFileSync(values, JSON.stringify({ alertRules: { rules: [] }, settings: { 'alertmanager-labels': labels } }));
+  const helm = join(await installKubernetes(skip), 'helm');
+  const manifests = parseManifests(renderChart(helm, 'quorate', chart, '--namespace=tracing', `--values=${values}`));
+  expect(JSON.stringify(manifests)).toContain(`QUORATE_ALERTMANAGER_LABELS","value":"${expected}"`);
+});
+
 test('members get the team settings from the values', async ({ skip }) => {
   const helm = join(await installKubernetes(skip), 'helm');
   const values = '--set=teamSettings.searches[0].name=Errors,teamSettings.searches[0].query=error';

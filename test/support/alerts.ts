@@ -1,7 +1,8 @@
 /** Rules, spans and a recording HTTP server for the tests of alerting on real nodes. */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
+import { createServer as createHttpsServer, type ServerOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -46,18 +47,19 @@ interface RecordedRequest {
 }
 
 /** Starts a server that records each request, and responds with its current `status`. */
-export async function startReceiver() {
+export async function startReceiver(tls?: ServerOptions) {
   const receiver = { url: '', status: 200, requests: [] as RecordedRequest[] };
-  const server = createServer((request, response) => {
+  const listener: RequestListener = (request, response) => {
     const record = (body: string): void => {
       const { status, requests } = receiver;
       requests.push({ path: request.url ?? '', headers: request.headers as Record<string, string>, body, status });
       response.writeHead(status).end();
     };
     text(request).then(record, () => undefined);
-  });
+  };
+  const server = tls === undefined ? createServer(listener) : createHttpsServer(tls, listener);
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => server.close().closeAllConnections());
-  receiver.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  receiver.url = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${(server.address() as AddressInfo).port}`;
   return receiver;
 }

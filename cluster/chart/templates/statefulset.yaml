@@ -16,6 +16,11 @@
 {{- end }}
 {{- $settings = merge dict $settings (dict "alert-rules" "/alert-rules/rules.yaml") }}
 {{- end }}
+{{- /* The Prometheus operator's routes match on this label. A later value for the same name overrides it. */}}
+{{- if get ($settings | default dict) "alert-rules" }}
+{{- $alertLabels := list (printf "namespace=%s" .Release.Namespace) (get $settings "alertmanager-labels") | compact | join "," }}
+{{- $settings = merge (dict "alertmanager-labels" $alertLabels) $settings }}
+{{- end }}
 {{- if .Values.teamSettings }}
 {{- if get ($settings | default dict) "team-settings" }}
 {{- fail "teamSettings and settings.team-settings are mutually exclusive" }}

@@ -1,55 +1,33 @@
 /** `--alert-webhook`: delivers each alert event in order and at least once, with a Standard Webhooks signature. */
-import { createHmac } from 'node:crypto';
-import type { Warn } from '../../config/settings.ts';
-import type { BlockEvent } from '../../service/block-event.ts';
-import { parseWebhookTarget, splitLines, type WebhookTarget } from '../webhook-client.ts';
-import { type DeliveryDeps, DeliveryLoop } from './delivery-loop.ts';
+import { hourMs } from '../../common/units.ts';
+import { DeliveryLoop, permanentRejectionCount } from '../delivery-loop.ts';
+import type { OutboundError } from '../outbound-client.ts';
+import { type SignedTarget, signEvent } from '../webhook-target.ts';
+import { createAlertLoopOptions, type DeliveryDeps } from './alert-delivery.ts';
 
-export interface SignedTarget extends WebhookTarget {
-  /** Each one signs every request, so that a secret can be rotated. */
-  readonly keys: readonly Buffer[];
-}
+/** How long a skipped transition is reported as a failure, although later deliveries succeed. */
+const skipReportMs = hourMs;
 
-const secretPrefix = 'whsec_';
-
-/** A line that starts with `whsec_` is a signing secret. */
-export function parseSignedTarget(content: string, warn: Warn): SignedTarget {
-  const lines = splitLines(content);
-  const keys = lines.flatMap((line, index) => {
-    // A line such as `Secret: whsec_...` must not be sent as a header.
-    if (!line.includes(secretPrefix)) return [];
-    if (/^whsec_[A-Za-z\d+/]{32,}={0,2}$/.test(line)) return [Buffer.from(line.slice(secretPrefix.length), 'base64')];
-    throw new Error(`line ${index + 1} must consist of ${secretPrefix} and at least 24 random bytes in base64`);
-  });
-  const otherLines = lines.map((line) => (line.startsWith(secretPrefix) ? '' : line));
-  return { ...parseWebhookTarget(otherLines, warn), keys };
-}
-
-function sign({ url, headers, keys }: SignedTarget, { id, json }: BlockEvent, nowMs: number): WebhookTarget {
-  const timestamp = String(Math.floor(nowMs / 1_000));
-  const signatures = keys.map(
-    (key) => `v1,${createHmac('sha256', key).update(`${id}.${timestamp}.${json}`).digest('base64')}`,
-  );
-  return {
-    url,
-    headers: {
-      ...headers,
-      'webhook-id': id,
-      'webhook-timestamp': timestamp,
-      ...(keys.length > 0 && { 'webhook-signature': signatures.join(' ') }),
-    },
-  };
-}
-
-export function startWebhookDelivery(getTarget: () => SignedTarget, deps: DeliveryDeps): DeliveryLoop {
-  const { alerts, cluster } = deps.store;
-  return new DeliveryLoop('--alert-webhook', deps, async (client) => {
-    let failure: string | null = null;
-    await alerts.outbox.drain(alerts.state, async (event) => {
-      if (cluster.replicaStatus?.role !== 'leader') return false;
-      failure = await client.post(sign(getTarget(), event, deps.clock.nowMs()), event.json);
-      return failure === null;
-    });
-    return failure;
+export function startWebhookDelivery(target: SignedTarget, deps: DeliveryDeps): DeliveryLoop {
+  const { clock, store } = deps;
+  let lastSkip: { readonly reason: string; readonly atMs: number } | null = null;
+  return new DeliveryLoop(createAlertLoopOptions('--alert-webhook', deps), async (post) => {
+    let rejection: OutboundError | null = null;
+    const isDrained = await store.alerts.outbox.drain(
+      store.alerts.state,
+      async (event) => {
+        const error = await post(signEvent(target, event, clock.nowMs()), event.json);
+        rejection = error ?? rejection;
+        return error === null || (error.status === 413 ? 'too-large' : 'rejected');
+      },
+      {
+        afterRejections: permanentRejectionCount,
+        onSkip: () => (lastSkip = { reason: rejection?.message ?? '', atMs: clock.monotonicMs() }),
+      },
+    );
+    if (!isDrained) throw rejection ?? new Error('the delivery was interrupted');
+    return lastSkip !== null && clock.monotonicMs() - lastSkip.atMs < skipReportMs
+      ? `skipped alerts that were rejected permanently: ${lastSkip.reason}`
+      : null;
   });
 }

@@ -5,16 +5,20 @@ import type { Warn } from '../../config/settings.ts';
 import { getRuleKey, type AlertRule } from '../../service/alerts/alert-rule.ts';
 import type { AlertService } from '../../service/alerts/alert-service.ts';
 import { findRuleState, type RuleState } from '../../service/alerts/alert-state.ts';
+import type { DeliveryLoop } from '../delivery-loop.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
+import type { OutboundClients } from '../outbound-client.ts';
 import { noPrices, type PriceList } from '../prices/prices.ts';
 import { type WatchedFileFlag, WatchedFile } from '../watched-file.ts';
-import { parseSignedTarget, startWebhookDelivery } from './alert-webhook.ts';
+import { parseSignedTarget } from '../webhook-target.ts';
+import type { DeliveryDeps } from './alert-delivery.ts';
+import { startWebhookDelivery } from './alert-webhook.ts';
 import { parseAlertmanagerTargets, startAlertmanagerDelivery } from './alertmanager.ts';
 import { createCellCheck } from './cell-check.ts';
-import type { DeliveryDeps, DeliveryLoop } from './delivery-loop.ts';
 import { parseRulesFile } from './rules-file.ts';
 
-interface AlertingDeps extends Omit<DeliveryDeps, 'store'> {
+interface AlertingDeps extends Pick<DeliveryDeps, 'clock' | 'logger'> {
+  readonly clients: OutboundClients;
   readonly metrics: ServerMetrics;
 }
 
@@ -59,9 +63,10 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
     const current = deliveryDeps;
     for (const loop of Object.values(loops).flat()) loop.close();
     if (current === null) return;
+    const options = { ...current, labels: config.alertmanagerLabels ?? {} };
     loops = {
-      alertmanager: getTargets().map((target, position) => startAlertmanagerDelivery(target, position, current)),
-      webhook: getWebhook === null ? [] : [startWebhookDelivery(getWebhook, current)],
+      alertmanager: getTargets().map((target, position) => startAlertmanagerDelivery(target, position, options)),
+      webhook: getWebhook === null ? [] : [startWebhookDelivery(getWebhook(), current)],
     };
   }
 
@@ -69,13 +74,14 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
     files,
     getRulesDigest: () => getRuleSet().digest,
     start: (store, prices = noPrices) => {
+      const { external, internal } = deps.clients;
       store.alerts.start({
         getRuleSet,
         estimateCost: prices.computeCost.bind(prices),
-        checkCells: alertGateway === null ? null : createCellCheck({ ...deps, url: alertGateway, getToken }),
+        checkCells: alertGateway === null ? null : createCellCheck({ ...deps, client: internal, url: alertGateway, getToken }),
         hasWebhook: getWebhook !== null,
       });
-      deliveryDeps = { ...deps, store };
+      deliveryDeps = { ...deps, client: external, store };
       restartDelivery();
       registerMetrics(
         deps.metrics,
@@ -133,7 +139,7 @@ function registerMetrics(
   );
   metrics.registerCounter(
     'quorate_alert_webhook_losses_total',
-    'How often retention removed alert events before --alert-webhook had accepted them.',
+    'How often retention removed alert events before --alert-webhook had accepted them, or a transition was skipped because the webhook kept rejecting it.',
     () => alerts.outbox.lossCount,
   );
 }

@@ -14,10 +14,12 @@ import { negateQuery } from '../../query/language/query-rewrites.ts';
 import { combineOperands, type TraceCondition } from '../../query/language/query.ts';
 import { listTraceConjuncts } from '../../service/alerts/alert-rule.ts';
 import type { CellCheck } from '../../service/alerts/trace-evaluation.ts';
+import type { OutboundClient } from '../outbound-client.ts';
 import type { ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
 interface CellCheckOptions {
+  readonly client: OutboundClient;
   readonly url: string;
   readonly getToken: () => string | null;
   readonly clock: Clock;
@@ -61,25 +63,23 @@ export function createCellCheck(options: CellCheckOptions): CellCheck {
 async function searchGateway(
   traces: TraceCondition,
   tenant: string,
-  { url, getToken }: CellCheckOptions,
+  { client, url, getToken }: CellCheckOptions,
 ): Promise<string[]> {
   const token = getToken();
   const query = new URLSearchParams({
     q: formatQuery({ traces, lastMs: null }),
     limit: `${limits.alertTracesMax + 1}`,
   });
-  const response = await fetch(`${url}${routes.searchTraces.path}?${String(query)}`, {
+  const response = await client.send({
+    url: `${url}${routes.searchTraces.path}?${String(query)}`,
     headers: {
       [tenantHeader]: tenant,
       [strictTenantsHeader]: 'true',
       ...(token !== null && { authorization: `Bearer ${token}` }),
     },
-    redirect: 'manual',
-    signal: AbortSignal.timeout(limits.readDeadlineMs),
+    timeoutMs: limits.readDeadlineMs,
   });
-  const body = await response.text();
-  if (!response.ok) throw new Error(`the gateway returned ${response.status}`);
-  const page = JSON.parse(body) as ResponseBody<typeof routes.searchTraces>;
+  const page = (await response.json()) as ResponseBody<typeof routes.searchTraces>;
   if (page.truncated || listMissingCells(response.headers).length > 0) throw new Error('the result is incomplete');
   return page.traces.map(({ traceId }) => traceId);
 }

@@ -8,7 +8,7 @@ import type { Logger } from '../../common/logger.ts';
 import { nsPerMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { ChangeService } from '../../service/changes/change-service.ts';
-import type { ChangePublisher } from '../../service/changes/change-publisher.ts';
+import type { ChangePublisher, PublishedChange } from '../../service/changes/change-publisher.ts';
 import { isSameChange } from '../../service/changes/same-change.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
 
@@ -19,7 +19,7 @@ export interface ChangeNotifierOptions {
   readonly logger: Logger;
   readonly metrics: Pick<ServerMetrics, 'registerLabeledGauge' | 'registerCounter'>;
   /** Null if no webhook is configured. */
-  readonly webhook: { readonly send: (body: string) => void } | null;
+  readonly webhook: { readonly send: (event: PublishedChange) => void } | null;
 }
 
 const pollIntervalMs = 60_000;
@@ -77,9 +77,9 @@ export class ChangeNotifier {
 
   async #publish(changes: readonly DetectedChange[]): Promise<void> {
     const { publisher, webhook } = this.#options;
-    for await (const { json } of publisher.publish(changes)) {
+    for await (const event of publisher.publish(changes)) {
       this.#publishedCount += 1;
-      webhook?.send(json);
+      webhook?.send(event);
     }
   }
 }

@@ -1,78 +1,85 @@
 /**
- * Delivers change alerts to a webhook, in the background. Its URL and headers may be secrets, so they come from a
- * watched file and are never logged.
+ * `--change-webhook`: delivers the change events that this node has published, in order. The queue is in memory, so
+ * the node keeps delivering after it has lost its leadership, and loses the queue when it stops.
  */
-import type { Logger } from '../../common/logger.ts';
 import type { Warn } from '../../config/settings.ts';
-import type { Clock } from '../../platform/clock.ts';
-import { Sleeper } from '../../platform/timers.ts';
+import type { PublishedChange } from '../../service/changes/change-publisher.ts';
+import { DeliveryLoop, type DeliveryLoopOptions, permanentRejectionCount, type Post } from '../delivery-loop.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
-import { parseWebhookTarget, splitLines, WebhookClient, type WebhookTarget } from '../webhook-client.ts';
+import { parseSignedTarget, type SignedTarget, signEvent } from '../webhook-target.ts';
 
-interface WebhookOptions {
-  /** Returns the current target from the file. */
-  readonly getTarget: () => WebhookTarget;
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
+type WebhookDeps = Pick<DeliveryLoopOptions, 'clock' | 'logger' | 'client'>;
 
-const retryDelaysMs = [1_000, 5_000, 30_000, 120_000];
 const maxQueueLength = 100;
 
 export class Webhook {
-  readonly #options: WebhookOptions;
-  readonly #client = new WebhookClient();
-  readonly #sleeper: Sleeper;
-  readonly #queue: string[] = [];
-  #deliveryTask: Promise<void> | null = null;
+  readonly #deps: WebhookDeps;
+  readonly #queue: { readonly event: PublishedChange; rejectionCount: number }[] = [];
+  #target: SignedTarget | null = null;
+  /** Null until the first event. */
+  #loop: DeliveryLoop | null = null;
+  #isClosed = false;
 
-  constructor(options: WebhookOptions) {
-    this.#options = options;
-    this.#sleeper = new Sleeper(options.clock);
+  constructor(deps: WebhookDeps) {
+    this.#deps = deps;
   }
 
-  /** Queues a JSON body. Bodies are delivered one at a time, in order. */
-  send(body: string): void {
-    if (this.#client.isClosed) return;
-    if (this.#queue.length >= maxQueueLength) {
-      this.#logDropped(`the queue is full (${maxQueueLength} events)`);
-      return;
+  /** A corrected URL takes effect without waiting for the backoff. */
+  setTarget(target: SignedTarget): void {
+    this.#target = target;
+    if (this.#loop !== null) this.#restartLoop();
+  }
+
+  send(event: PublishedChange): void {
+    if (this.#queue.length >= maxQueueLength) this.#dropOldest(`the queue is full (${maxQueueLength} events)`);
+    this.#queue.push({ event, rejectionCount: 0 });
+    if (this.#loop === null) this.#restartLoop();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#loop?.close();
+  }
+
+  #restartLoop(): void {
+    const target = this.#target;
+    this.#loop?.close();
+    if (target === null || this.#isClosed) return;
+    const failureMessage = 'change delivery failed and will be retried';
+    this.#loop = new DeliveryLoop(
+      { ...this.#deps, target: '--change-webhook', failureMessage, isActive: () => true },
+      (post) => this.#drain(target, post),
+    );
+  }
+
+  async #drain(target: SignedTarget, post: Post): Promise<null> {
+    for (let head = this.#queue[0]; head !== undefined; head = this.#queue[0]) {
+      const { event } = head;
+      const rejection = event.isDiscarded()
+        ? null
+        : await post(signEvent(target, event, this.#deps.clock.nowMs()), event.json);
+      // A full queue has dropped the event in the meantime.
+      if (head !== this.#queue[0]) continue;
+      if (rejection === null) this.#queue.shift();
+      else if ((head.rejectionCount += 1) < permanentRejectionCount) throw rejection;
+      else this.#dropOldest(rejection.message);
     }
-    this.#queue.push(body);
-    this.#deliveryTask ??= this.#deliverQueue().finally(() => (this.#deliveryTask = null));
+    return null;
   }
 
-  async close(): Promise<void> {
-    this.#client.close();
-    this.#sleeper.wake();
-    await this.#deliveryTask;
-  }
-
-  async #deliverQueue(): Promise<void> {
-    for (let body = this.#queue.shift(); body !== undefined; body = this.#queue.shift()) {
-      let failure = await this.#client.post(this.#options.getTarget(), body);
-      for (const delayMs of retryDelaysMs) {
-        if (failure === null || this.#client.isClosed) break;
-        await this.#sleeper.sleep(delayMs);
-        failure = await this.#client.post(this.#options.getTarget(), body);
-      }
-      if (this.#client.isClosed) return;
-      if (failure !== null) this.#logDropped(failure);
-    }
-  }
-
-  #logDropped(failure: string): void {
-    this.#options.logger.warn({}, `failed to deliver change event to --change-webhook: ${failure}`);
+  #dropOldest(reason: string): void {
+    const id = this.#queue.shift()?.event.id;
+    this.#deps.logger.warn({ id }, `failed to deliver change event to --change-webhook: ${reason}`);
   }
 }
 
 /** Rejects with a one-line error if the file is invalid. */
 export async function openWebhook(
   path: string,
-  options: Pick<WatchedFileOptions, 'clock' | 'logger' | 'metrics'>,
+  deps: WebhookDeps & Pick<WatchedFileOptions, 'metrics'>,
 ): Promise<{ readonly webhook: Webhook; readonly file: WatchedFile }> {
-  let target: WebhookTarget = { url: '', headers: {} };
-  const load = (content: string, warn: Warn): void => void (target = parseWebhookTarget(splitLines(content), warn));
-  const file = await WatchedFile.open(path, { ...options, flag: 'change-webhook', load });
-  return { webhook: new Webhook({ ...options, getTarget: () => target }), file };
+  const webhook = new Webhook(deps);
+  const load = (content: string, warn: Warn): void =>
+    webhook.setTarget(parseSignedTarget(content, warn, { allowsSecretsInHeaders: true }));
+  return { webhook, file: await WatchedFile.open(path, { ...deps, flag: 'change-webhook', load }) };
 }

@@ -5,6 +5,7 @@
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { getContentType } from '../../otlp/responses.ts';
+import type { OutboundClient } from '../outbound-client.ts';
 
 const timeoutMs = 5_000;
 const contentType = getContentType('protobuf');
@@ -14,10 +15,10 @@ const contentType = getContentType('protobuf');
  */
 const unsampledTraceparent = `00-${'1'.repeat(32)}-${'1'.repeat(16)}-00`;
 
-export function createSpanSender(url: string, logger: Logger): (request: Uint8Array) => Promise<void> {
+export function createSpanSender(url: string, client: OutboundClient, logger: Logger): (request: Uint8Array) => Promise<void> {
   let lastError = '';
   return async (request) => {
-    const error = await send(`${url}/v1/traces`, request);
+    const error = await send(client, `${url}/v1/traces`, request);
     if (error !== lastError && error !== '')
       logger.warn(
         {},
@@ -28,23 +29,22 @@ export function createSpanSender(url: string, logger: Logger): (request: Uint8Ar
 }
 
 /** Resolves with a description of the failure, or an empty string on success. */
-async function send(url: string, request: Uint8Array): Promise<string> {
+async function send(client: OutboundClient, url: string, request: Uint8Array): Promise<string> {
   try {
-    const response = await fetch(url, {
-      method: 'POST',
+    const response = await client.send({
+      url,
       headers: { 'content-type': contentType, traceparent: unsampledTraceparent },
       body: Buffer.from(request),
-      signal: AbortSignal.timeout(timeoutMs),
+      timeoutMs,
+      followsRedirects: true,
     });
     await response.body?.cancel();
-    if (!response.ok) return `status ${response.status}`;
     // A redirect can turn the request into a GET, for example of a sign-in page, which also succeeds.
     const isAcknowledged =
       !response.redirected || response.headers.get('content-type')?.startsWith(contentType) === true;
     // Omit the query, which can hold a secret, or a nonce that would make every warning look new.
     return isAcknowledged ? '' : `redirected to ${response.url.replace(/[?#].*/, '')}`;
   } catch (error) {
-    const { cause, message } = toError(error);
-    return cause instanceof Error && cause.message !== '' ? cause.message : message;
+    return toError(error).message;
   }
 }

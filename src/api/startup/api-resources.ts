@@ -8,6 +8,7 @@ import type { Alerting } from '../alerts/alerting.ts';
 import { ClientWarnings } from '../http/client-warnings.ts';
 import { ServerMetrics } from '../metrics/server-metrics.ts';
 import { openWebhook, type Webhook } from '../changes/webhook.ts';
+import { openOutboundClients, type OutboundClients } from '../outbound-client.ts';
 import { type PriceList, FilePriceList } from '../prices/prices.ts';
 import { AuditLog } from '../auth/audit.ts';
 import { type AuthSetup, openAuth } from '../auth/auth-files.ts';
@@ -24,6 +25,7 @@ export interface ApiResources extends Pick<ServerOptions, 'audit' | 'metrics' | 
   readonly auth: AuthSetup;
   readonly auditFile: AuditFile | null;
   readonly peerTls: PeerTls | null;
+  readonly clients: OutboundClients;
   readonly webhook: Webhook | null;
   readonly alerting: Alerting | null;
   readonly prices: PriceList | undefined;
@@ -42,14 +44,15 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
   if (auditFile !== null) registerAuditMetrics(auditFile, metrics);
   const audit = new AuditLog({ clock, logger: auditFile ?? logger });
   const { tls, peerTls, files: certificateFiles } = await openCertificates(config, deps);
-  const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, deps);
+  const clients = await openOutboundClients(config, logger);
+  const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, { ...deps, client: clients.external });
   const prices = config.prices === null ? null : await FilePriceList.open(config.prices, deps);
   const teamSettings = config.teamSettings === null ? null : await openTeamSettings(config.teamSettings, deps);
   // Loaded on demand, because the YAML parser would slow the start of every node.
   const alerting =
     config.alertRules === null
       ? null
-      : await (await import('../alerts/alerting.ts')).openAlerting(config.alertRules, config, deps);
+      : await (await import('../alerts/alerting.ts')).openAlerting(config.alertRules, config, { ...deps, clients });
   return {
     metrics,
     alerting,
@@ -59,6 +62,7 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
     auditFile,
     tls,
     peerTls,
+    clients,
     webhook: webhook?.webhook ?? null,
     prices: prices?.prices,
     getTeamSettings: teamSettings?.lookup,

@@ -6,6 +6,12 @@ import { sha256Hex } from '../../platform/digest.ts';
 import { WatchedFile, type WatchedFileFlag } from '../watched-file.ts';
 import type { ApiResources } from './api-resources.ts';
 
+const formatLabels = (labels: Readonly<Record<string, string>>): string =>
+  Object.entries(labels)
+    .map((label) => label.join('='))
+    .toSorted()
+    .join();
+
 /** The result changes when a file is reloaded. A flag that has no effect without another one is omitted. */
 export function describeLeaderSettings(
   { archive, nats, ...config }: NodeConfig,
@@ -23,6 +29,7 @@ export function describeLeaderSettings(
     'alert-rules': alerting?.getRulesDigest() ?? null,
     ...(alerting !== null && {
       alertmanager: getDigest('alertmanager'),
+      'alertmanager-labels': config.alertmanagerLabels && formatLabels(config.alertmanagerLabels),
       'alert-webhook': getDigest('alert-webhook'),
       'alert-gateway': config.alertGateway && sha256Hex(Buffer.from(config.alertGateway)),
       'alert-gateway-token': describeSwitch(config.alertGatewayToken !== null),

@@ -51,7 +51,8 @@ export async function startNodeApi(config: NodeConfig, deps: NodeApiDeps): Promi
   const closeServers = (): Promise<unknown> => {
     alerts?.close();
     alerting?.close();
-    return Promise.all([servers.http.close(), servers.grpc.close(), nats?.close(), webhook?.close()]);
+    webhook?.close();
+    return Promise.all([servers.http.close(), servers.grpc.close(), nats?.close()]);
   };
   const addresses = await bindServers(servers, config, options).catch(async (error: unknown) => {
     await closeServers();
@@ -92,7 +93,7 @@ function createApiOptions(
   const write =
     config.selfTraces === null || config.selfTraces === 'self'
       ? (request: Uint8Array) => store.write(request)
-      : createSpanSender(config.selfTraces, logger);
+      : createSpanSender(config.selfTraces, resources.clients.internal, logger);
   const selfTraces =
     config.selfTraces === null
       ? null

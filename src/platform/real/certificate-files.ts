@@ -171,9 +171,7 @@ async function readFiles({ directory, trustMode, node }: CertificateFilesOptions
       throw new Error(`${join(directory, name)} ${code === 'ENOENT' ? 'is missing' : `cannot be read (${code})`}`);
     });
   const [cert, key] = await Promise.all([readPem('tls.crt'), readPem('tls.key')]);
-  const chain = parseCertificates(cert, 'tls.crt');
-  const privateKey = withErrorMessage('tls.key is not an unencrypted PEM private key', () => createPrivateKey(key));
-  if (chain[0]?.checkPrivateKey(privateKey) !== true) throw new Error('tls.key does not match tls.crt');
+  const chain = parseKeyPair(cert, key);
   if (trustMode === 'nobody') return { cert, key };
   const ca = await readPem('ca.crt');
   const authorities = parseCertificates(ca, 'ca.crt');
@@ -182,8 +180,16 @@ async function readFiles({ directory, trustMode, node }: CertificateFilesOptions
   return { cert, key, ca };
 }
 
+/** Returns the chain in `tls.crt`. Throws an error that names the invalid file. */
+export function parseKeyPair(cert: string, key: string): X509Certificate[] {
+  const chain = parseCertificates(cert, 'tls.crt');
+  const privateKey = withErrorMessage('tls.key is not an unencrypted PEM private key', () => createPrivateKey(key));
+  if (chain[0]?.checkPrivateKey(privateKey) !== true) throw new Error('tls.key does not match tls.crt');
+  return chain;
+}
+
 /** Returns the reason why peers would reject this certificate, or null if it passes all local checks. */
-function validateForPeers(
+export function validateForPeers(
   chain: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
   node: string | null,
@@ -203,7 +209,7 @@ function validateForPeers(
     : null;
 }
 
-function parseCertificates(text: string, name: string): X509Certificate[] {
+export function parseCertificates(text: string, name: string): X509Certificate[] {
   const pemBlocks = text.match(/-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/gs) ?? [''];
   return pemBlocks.map((pem) => withErrorMessage(`${name} is not a PEM certificate`, () => new X509Certificate(pem)));
 }

@@ -9,6 +9,7 @@
  */
 import type { DetectedChange } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
+import { defaultTenant } from '../../common/tenants.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import { allEventsFilter, type BlockEvent } from '../block-event.ts';
@@ -16,6 +17,11 @@ import type { EventFeed } from '../events.ts';
 import { createChangeEvent, encodeChange } from './change-event.ts';
 import { isSameChange } from './same-change.ts';
 import type { ChangeService } from './change-service.ts';
+
+export interface PublishedChange extends BlockEvent {
+  /** True once the event has expired, or a deletion in its tenant has hidden it. */
+  readonly isDiscarded: () => boolean;
+}
 
 const pollIntervalMs = 20;
 
@@ -34,7 +40,7 @@ export class ChangePublisher {
    * Publishes the new changes if this node is the leader, and yields each event exactly once, as soon as it is
    * committed. Rejects with `unavailable` if the leader has no quorum, or with an error of `LogReader.readRange`.
    */
-  async *publish(detectedChanges: readonly DetectedChange[]): AsyncGenerator<BlockEvent, void, void> {
+  async *publish(detectedChanges: readonly DetectedChange[]): AsyncGenerator<PublishedChange, void, void> {
     const { replica } = this.#node.requireGroup();
     const { role, term } = replica.status;
     if (role !== 'leader' || detectedChanges.length === 0) return;
@@ -60,7 +66,9 @@ export class ChangePublisher {
       publishedChanges.push(change);
       const identity = { id: this.#eventFeed.formatId(index), source: this.#eventFeed.source };
       const event = createChangeEvent(change, allEventsFilter, identity);
-      if (event !== null) yield event;
+      const isDiscarded = (): boolean =>
+        index <= Math.max(this.#eventFeed.baseIndex, filteredLog.getTombstoneIndex([change.tenant ?? defaultTenant]));
+      if (event !== null) yield { ...event, isDiscarded };
     }
   }
 }

@@ -18,6 +18,7 @@ import {
   webhookSecret,
   writeTestFile,
 } from '../../support/alerts.ts';
+import { TestAuthority, writeCertificates } from '../../support/certificates.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { deriveTraceId, getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { fetchMetric } from '../../support/metrics.ts';
@@ -213,4 +214,29 @@ test('a wrong --alert-gateway-token leaves an alert unconfirmed, and the correct
   writeFileSync(alertGatewayToken, `${deriveTestToken('cell')}\n`);
   await cell.node.reloadFiles();
   await expect.poll(() => listOpenTraces(cell.url)).toEqual([]);
+});
+
+test('receivers get the certificate of --outbound-tls, and --alert-gateway that of --tls', async () => {
+  const createSite = async () => {
+    const [authority, directory] = [await TestAuthority.create(), createTestDirectory('certificates')];
+    writeCertificates(directory, await authority.issueNodeCertificate('n1'), authority.certificate);
+    const { certificate: cert, key } = await authority.issueNodeCertificate('server');
+    return { directory, tls: { cert, key, ca: authority.certificate, requestCert: true } };
+  };
+  const [cluster, monitoring] = [await createSite(), await createSite()];
+  const gateway = await startReceiver(cluster.tls);
+  const [alertmanager, webhook] = [await startReceiver(monitoring.tls), await startReceiver(monitoring.tls)];
+  const node = await startNode({
+    tls: { directory: cluster.directory, mode: 'prefer', clientCertificates: 'none' },
+    outboundTls: monitoring.directory,
+    alertRules: writeTestFile(paymentRules),
+    alertmanager: writeTestFile(alertmanager.url),
+    alertmanagerLabels: { namespace: 'tracing' },
+    alertWebhook: writeTestFile(webhook.url),
+    alertGateway: gateway.url,
+  });
+  await sendSpans(node.url.replace('https:', 'http:'), [createSpan('payment', 'a')]);
+  await expect.poll(() => gateway.requests[0]?.path).toContain(deriveTraceId('a'));
+  await expect.poll(() => webhook.requests[0]?.body).toContain(deriveTraceId('a'));
+  await expect.poll(() => alertmanager.requests.at(-1)?.body).toContain('"namespace":"tracing"');
 });

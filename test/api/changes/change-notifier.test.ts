@@ -4,15 +4,18 @@ import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'nod
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { Webhook } from 'standardwebhooks';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ChangeNotifier } from '../../../src/api/changes/change-notifier.ts';
 import { openWebhook } from '../../../src/api/changes/webhook.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
+import { OutboundClient } from '../../../src/api/outbound-client.ts';
 import { formatChange } from '../../../src/common/format-change.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import type { ChangesResponse, DetectedChange } from '../../../src/common/api-types.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
+import { webhookSecret } from '../../support/alerts.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { eventually } from '../../support/quorate-client.ts';
 
@@ -27,6 +30,8 @@ const errorRateChange: DetectedChange = {
   ...{ sinceMs: [nowMs - 120_000, nowMs - 60_000], untilMs: null, q: 'service:cards error', qOf: 'service:cards' },
   ...{ time: { from: '1', to: '2' }, spans: 107, of: 2_130, counted: 'all', usual: 0.002, tookMs: 3, usualMs: 3 },
 };
+
+const createEvent = (json: string, isDiscarded = () => false) => ({ id: `id-${json}`, json, isDiscarded });
 
 test('formats a change as a one-line message', () => {
   expect(formatChange(errorRateChange)).toBe('cards 7.33.0: error rate rose from 0.2% to 5% (107 of 2,130 calls)');
@@ -107,13 +112,13 @@ test('sends the webhook only the events that this node publishes', async () => {
     changes: { read: async () => ({ changes: [errorRateChange], looked: null, isReading: false, share: 1 }) },
     publisher: {
       async *publish(changes) {
-        for (const { service } of isLeader ? changes : []) yield { id: '1', json: service };
+        for (const { service } of isLeader ? changes : []) yield createEvent(service);
         // Events that were published before this failure must still be delivered.
         throw new QuorateError('unavailable', 'no quorum');
       },
     },
     ...{ clock, logger: silentLogger, metrics },
-    webhook: { send: (body) => void webhookBodies.push(body) },
+    webhook: { send: ({ json }) => void webhookBodies.push(json) },
   });
   await runPoll();
   isLeader = false;
@@ -147,15 +152,25 @@ async function startReceiver(
   return { url, file };
 }
 
-/** Fires every timer immediately, which skips retry delays. */
-const immediateClock: Clock = {
-  nowMs: () => 0,
-  monotonicMs: () => 0,
-  after: (_, fire) => {
-    const timer = setImmediate(fire);
-    return () => clearImmediate(timer);
-  },
-};
+/** Returns a clock that jumps to each timer, which skips retry delays. */
+function createImmediateClock(): Clock {
+  let elapsedMs = 0;
+  return {
+    nowMs: () => Date.now(),
+    monotonicMs: () => elapsedMs,
+    after: (delayMs, fire) => {
+      const timer = setImmediate(() => ((elapsedMs += delayMs), fire()));
+      return () => clearImmediate(timer);
+    },
+  };
+}
+
+const createDeps = () => ({
+  clock: createImmediateClock(),
+  logger: silentLogger,
+  metrics: new ServerMetrics(),
+  client: new OutboundClient({ environment: {} }),
+});
 
 async function openTestWebhook(
   path: string,
@@ -163,23 +178,24 @@ async function openTestWebhook(
   const log: string[] = [];
   const record = (fields: object, line: string): void => void log.push(JSON.stringify(fields) + line);
   const logger = { ...silentLogger, warn: record, error: record };
-  const hook = await openWebhook(path, { clock: immediateClock, logger, metrics: new ServerMetrics() });
+  const hook = await openWebhook(path, { ...createDeps(), logger });
   onTestFinished(() => hook.webhook.close());
   return { ...hook, log };
 }
 
-test('retries a webhook that rejects, fails or redirects, and keeps its secrets out of the log', async () => {
+test('retries a webhook that fails or redirects, drops an event that it keeps rejecting, and logs no secrets', async () => {
   const requests: object[] = [];
-  const statuses = [503, 403, 200, 307, 307, 307, 307, 307, 200];
+  const statuses = [503, 403, 307, 307, 307, 307, 200, 400, 400, 400, 400, 400, 200];
   const { file } = await startReceiver(({ path, headers, body }, response) => {
     requests.push({ path, key: headers.authorization, body });
-    response.writeHead(statuses.shift() ?? 200, { location: '/elsewhere' }).end();
+    response.writeHead(statuses.shift() ?? 200, { location: '/elsewhere' }).end(`${path} ${headers.authorization}`);
   });
   const { webhook, log } = await openTestWebhook(file);
-  for (const body of ['1', '2', '3']) webhook.send(body);
-  await eventually('nine calls', async () => requests.length === 9);
-  expect(requests).toEqual([...'111222223'].map((body) => ({ path: '/hooks/s3cret', key: 'Bearer t0ken', body })));
-  expect(log).toEqual([expect.stringContaining('returned 307 (redirects are not followed')]);
+  for (const body of ['1', '2', '3']) webhook.send(createEvent(body));
+  await eventually('all calls', async () => requests.length === 13);
+  expect(requests).toEqual([...'1111111222223'].map((body) => ({ path: '/hooks/s3cret', key: 'Bearer t0ken', body })));
+  expect(log).toContainEqual(expect.stringContaining('returned 307 (redirects are not followed'));
+  expect(log.at(-1)).toMatch(/id-2.*failed to deliver.*400/);
   expect(log.join()).not.toMatch(/s3cret|t0ken|127\.0\.0\.1/);
 });
 
@@ -187,9 +203,9 @@ test('an unresponsive or unreachable webhook blocks nothing, and can be replaced
   const bodies: string[] = [];
   const unresponsive = await startReceiver(() => undefined);
   const { webhook, file, log } = await openTestWebhook(unresponsive.file);
-  webhook.send('1');
+  webhook.send(createEvent('1'));
   // Shutdown does not wait for the pending request.
-  await webhook.close();
+  webhook.close();
 
   const healthy = await startReceiver(({ body }, response) => {
     bodies.push(body);
@@ -197,15 +213,31 @@ test('an unresponsive or unreachable webhook blocks nothing, and can be replaced
   });
   const broken = await startReceiver((_, response) => void response.destroy());
   const unreachable = await openTestWebhook(broken.file);
-  unreachable.webhook.send('2');
-  await eventually('all attempts to fail', async () => unreachable.log.length === 1);
+  unreachable.webhook.send(createEvent('2'));
+  await eventually('a failure', async () => unreachable.log.length === 1);
   expect(unreachable.log[0]).toContain('unreachable (');
   writeFileSync(broken.file, healthy.url);
   await unreachable.file.reload();
-  unreachable.webhook.send('3');
-  await eventually('the call', async () => bodies.length === 1);
-  expect([bodies, log]).toEqual([['3'], []]);
+  unreachable.webhook.send(createEvent('3'));
+  await eventually('the calls', async () => bodies.length === 2);
+  expect([bodies, log]).toEqual([['2', '3'], []]);
   file.close();
+});
+
+test('signs change events, and stops retrying one that a deletion has discarded', async () => {
+  const requests: { readonly headers: IncomingHttpHeaders; readonly body: string }[] = [];
+  const { url, file } = await startReceiver((request, response) => {
+    requests.push(request);
+    response.writeHead(request.body === '1' ? 503 : 200).end();
+  });
+  writeFileSync(file, `${url}\n${webhookSecret}\nX-Key: whsec_header`);
+  const { webhook } = await openTestWebhook(file);
+  webhook.send(createEvent('1', () => requests.length > 0));
+  webhook.send(createEvent('2'));
+  await eventually('both calls', async () => requests.length === 2);
+  const verifier = new Webhook(webhookSecret);
+  expect(requests.map(({ body, headers }) => verifier.verify(body, headers as Record<string, string>))).toEqual([1, 2]);
+  expect(requests[0]?.headers['x-key']).toBe('whsec_header');
 });
 
 test('logs that the webhook did not respond if the request times out', async () => {
@@ -213,8 +245,8 @@ test('logs that the webhook did not respond if the request times out', async () 
   const expiredSignal = AbortSignal.abort(new DOMException('timed out', 'TimeoutError'));
   const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(expiredSignal);
   onTestFinished(() => timeout.mockRestore());
-  webhook.send('1');
-  await eventually('all attempts to fail', async () => log.length === 1);
+  webhook.send(createEvent('1'));
+  await eventually('a failure', async () => log.length === 1);
   expect(log[0]).toContain('did not respond');
 });
 
@@ -229,14 +261,14 @@ test.each([
 ])('explains what is wrong with the --change-webhook file %j', async (content, message) => {
   const path = join(createTestDirectory('webhook'), 'webhook');
   writeFileSync(path, content);
-  const options = { clock: immediateClock, logger: silentLogger, metrics: new ServerMetrics() };
+  const options = createDeps();
   const error: unknown = await openWebhook(path, options).catch((thrown: unknown) => thrown);
   expect(String(error)).toContain(`--change-webhook: ${path} is invalid (${message}`);
   expect(String(error)).not.toContain('s3cret');
 });
 
 test('reports the path of a missing --change-webhook file', async () => {
-  const options = { clock: immediateClock, logger: silentLogger, metrics: new ServerMetrics() };
+  const options = createDeps();
   await expect(openWebhook('/nowhere/webhook', options)).rejects.toThrow(
     '--change-webhook: /nowhere/webhook cannot be read (ENOENT). Fix the file and try again.',
   );

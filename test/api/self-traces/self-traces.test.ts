@@ -13,6 +13,7 @@ import { traceLeaderChanges } from '../../../src/api/self-traces/leader-spans.ts
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { getTraceLogFields } from '../../../src/api/self-traces/request-span.ts';
 import { SelfTracer } from '../../../src/api/self-traces/self-traces.ts';
+import { OutboundClient } from '../../../src/api/outbound-client.ts';
 import { createSpanSender } from '../../../src/api/self-traces/span-sender.ts';
 import type { ClusterAdmin } from '../../../src/replication/cluster-admin.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -152,7 +153,7 @@ test('sends spans to an external receiver, marked so that the receiver does not 
   await once(receiver.listen(0, '127.0.0.1'), 'listening');
   const { port } = receiver.address() as AddressInfo;
   const { body } = createSmallExport(new SeededRandom(3), { spans: 1 });
-  await createSpanSender(`http://127.0.0.1:${port}`, silentLogger)(body);
+  await createSpanSender(`http://127.0.0.1:${port}`, new OutboundClient({ environment: {} }), silentLogger)(body);
   const [{ method, url, headers } = {}] = requests;
   expect([method, url, headers?.['content-length']]).toEqual(['POST', '/v1/traces', String(body.length)]);
   const timers: (() => void)[] = [];
@@ -179,9 +180,9 @@ test('logs only one warning if the receiver keeps failing', async () => {
   onTestFinished(async () => node.stop());
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
-  const send = createSpanSender(`${node.url}/elsewhere`, logger);
+  const send = createSpanSender(`${node.url}/elsewhere`, new OutboundClient({ environment: {} }), logger);
   for (let attempt = 0; attempt < 3; attempt += 1) await send(new Uint8Array(0));
-  expect(warnings).toEqual([expect.stringContaining('/elsewhere (status 404)')]);
+  expect(warnings).toEqual([expect.stringContaining('/elsewhere (the server returned 404')]);
 });
 
 test.each([
@@ -197,7 +198,7 @@ test.each([
   await once(receiver.listen(0, '127.0.0.1'), 'listening');
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
-  const send = createSpanSender(`http://127.0.0.1:${(receiver.address() as AddressInfo).port}`, logger);
+  const send = createSpanSender(`http://127.0.0.1:${(receiver.address() as AddressInfo).port}`, new OutboundClient({ environment: {} }), logger);
   for (let attempt = 0; attempt < 2; attempt += 1) await send(new Uint8Array(0));
   expect(warnings).toEqual(expected);
 });

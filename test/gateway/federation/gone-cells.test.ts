@@ -4,6 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { createCellCheck } from '../../../src/api/alerts/cell-check.ts';
+import { OutboundClient } from '../../../src/api/outbound-client.ts';
 import type { Route } from '../../../src/api/v1/route.ts';
 import { routes } from '../../../src/api/v1/routes.ts';
 import { fetchStatistics } from '../../../src/cli/client/fetch-statistics.ts';
@@ -143,7 +144,7 @@ test('an import reports the cell, even if the other cells have no traces in its 
 });
 
 test('an alert check uses the evidence of the reachable cell', async () => {
-  const check = createCellCheck({ url: gateway.url, getToken: () => null, clock: realClock, logger: silentLogger });
+  const check = createCellCheck({ client: new OutboundClient({ environment: {} }), url: gateway.url, getToken: () => null, clock: realClock, logger: silentLogger });
   const rule = { tenant: 'default', traces: parseQuery('{step=payment} !{step=ledger}').traces } as TraceRule;
   expect(await check(rule, [traceId, createTraceId()])).toEqual(new Set([traceId]));
 });
