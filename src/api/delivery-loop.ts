@@ -49,6 +49,8 @@ export class DeliveryLoop {
   readonly #shutdownController = new AbortController();
   readonly #sleeper: Sleeper;
   #failure: string | null = null;
+  /** Any accepted request resets it. */
+  #backoffMs = pollIntervalMs;
 
   constructor(options: DeliveryLoopOptions, attempt: Attempt) {
     this.#options = options;
@@ -70,18 +72,17 @@ export class DeliveryLoop {
   async #run(attempt: Attempt): Promise<void> {
     const { clock, isActive } = this.#options;
     const { signal } = this.#shutdownController;
-    let [backoffMs, retryAtMs] = [pollIntervalMs, -Infinity];
+    let retryAtMs = -Infinity;
     while (!signal.aborted) {
       let failure = this.#failure;
       if (isActive() && clock.monotonicMs() >= retryAtMs)
         try {
           failure = await attempt((target, body) => this.#post(target, body));
-          backoffMs = pollIntervalMs;
         } catch (error) {
           failure = toError(error).message;
-          backoffMs = Math.min(maxBackoffMs, 2 * backoffMs);
+          this.#backoffMs = Math.min(maxBackoffMs, 2 * this.#backoffMs);
           const retryAfterMs = error instanceof OutboundError ? Math.min(maxRetryAfterMs, error.retryAfterMs) : 0;
-          retryAtMs = clock.monotonicMs() + Math.max(backoffMs, retryAfterMs);
+          retryAtMs = clock.monotonicMs() + Math.max(this.#backoffMs, retryAfterMs);
         }
       if (signal.aborted) return;
       this.#setFailure(isActive() ? failure : null);
@@ -98,6 +99,7 @@ export class DeliveryLoop {
       const response = await client.send({ url, headers: jsonHeaders, body, timeoutMs, signal });
       // The status is the acknowledgment, even if the body is cut off.
       await response.body?.cancel().catch(() => undefined);
+      this.#backoffMs = pollIntervalMs;
       return null;
     } catch (error) {
       // With `Retry-After`, the server declares the condition temporary.

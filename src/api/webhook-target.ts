@@ -60,7 +60,11 @@ export function parseSignedTarget(content: string, warn: Warn, { allowsSecretsIn
   return { ...parseWebhookTarget(otherLines, warn), keys };
 }
 
-export function signEvent({ url, headers, keys }: SignedTarget, { id, json }: BlockEvent, nowMs: number): WebhookTarget {
+export function signEvent(
+  { url, headers, keys }: SignedTarget,
+  { id, json }: BlockEvent,
+  nowMs: number,
+): WebhookTarget {
   const timestamp = String(Math.floor(nowMs / 1_000));
   const signatures = keys.map(
     (key) => `v1,${createHmac('sha256', key).update(`${id}.${timestamp}.${json}`).digest('base64')}`,

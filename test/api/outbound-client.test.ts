@@ -76,26 +76,29 @@ async function startMutualTlsReceiver() {
   return { authority, directory, url };
 }
 
-test.each(['directly', 'through a proxy'])('reloads the CA and the client certificate, connecting %s', async (route) => {
-  const { authority, directory, url } = await startMutualTlsReceiver();
-  const proxy = await startServer((_, response) => void response.writeHead(500).end());
-  proxy.server.on('connect', (_, socket) => {
-    const inner = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => socket.destroy());
-    socket.on('error', () => inner.destroy()).write('HTTP/1.1 200 OK\r\n\r\n');
-    socket.pipe(inner).pipe(socket);
-  });
-  const client = new OutboundClient({
-    tls: new OutboundTls({ directory, nodeDirectory: null, logger: silentLogger }),
-    environment: route === 'directly' ? {} : { HTTPS_PROXY: proxy.address, NO_PROXY: '' },
-  });
-  expect((await post(client, url))?.message).toContain('add its CA to --outbound-tls');
-  writeFileSync(join(directory, 'ca.crt'), authority.certificate);
-  expect((await post(client, url))?.message).toContain('unreachable');
-  writeCertificates(directory, await authority.issueClientCertificate('quorate'), authority.certificate);
-  expect(await post(client, url)).toBeNull();
-  writeFileSync(join(directory, 'tls.key'), 'truncated');
-  expect(await post(client, url)).toBeNull();
-});
+test.each(['directly', 'through a proxy'])(
+  'reloads the CA and the client certificate, connecting %s',
+  async (route) => {
+    const { authority, directory, url } = await startMutualTlsReceiver();
+    const proxy = await startServer((_, response) => void response.writeHead(500).end());
+    proxy.server.on('connect', (_, socket) => {
+      const inner = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => socket.destroy());
+      socket.on('error', () => inner.destroy()).write('HTTP/1.1 200 OK\r\n\r\n');
+      socket.pipe(inner).pipe(socket);
+    });
+    const client = new OutboundClient({
+      tls: new OutboundTls({ directory, nodeDirectory: null, logger: silentLogger }),
+      environment: route === 'directly' ? {} : { HTTPS_PROXY: proxy.address, NO_PROXY: '' },
+    });
+    expect((await post(client, url))?.message).toContain('add its CA to --outbound-tls');
+    writeFileSync(join(directory, 'ca.crt'), authority.certificate);
+    expect((await post(client, url))?.message).toContain('unreachable');
+    writeCertificates(directory, await authority.issueClientCertificate('quorate'), authority.certificate);
+    expect(await post(client, url)).toBeNull();
+    writeFileSync(join(directory, 'tls.key'), 'truncated');
+    expect(await post(client, url)).toBeNull();
+  },
+);
 
 test('only servers of the cluster get the certificate of --tls, and only if it is valid for clients', async () => {
   const { authority, directory, url } = await startMutualTlsReceiver();

@@ -78,7 +78,8 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
       store.alerts.start({
         getRuleSet,
         estimateCost: prices.computeCost.bind(prices),
-        checkCells: alertGateway === null ? null : createCellCheck({ ...deps, client: internal, url: alertGateway, getToken }),
+        checkCells:
+          alertGateway === null ? null : createCellCheck({ ...deps, client: internal, url: alertGateway, getToken }),
         hasWebhook: getWebhook !== null,
       });
       deliveryDeps = { ...deps, client: external, store };

@@ -15,7 +15,11 @@ const contentType = getContentType('protobuf');
  */
 const unsampledTraceparent = `00-${'1'.repeat(32)}-${'1'.repeat(16)}-00`;
 
-export function createSpanSender(url: string, client: OutboundClient, logger: Logger): (request: Uint8Array) => Promise<void> {
+export function createSpanSender(
+  url: string,
+  client: OutboundClient,
+  logger: Logger,
+): (request: Uint8Array) => Promise<void> {
   let lastError = '';
   return async (request) => {
     const error = await send(client, `${url}/v1/traces`, request);

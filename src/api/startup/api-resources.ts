@@ -45,7 +45,10 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
   const audit = new AuditLog({ clock, logger: auditFile ?? logger });
   const { tls, peerTls, files: certificateFiles } = await openCertificates(config, deps);
   const clients = await openOutboundClients(config, logger);
-  const webhook = config.changeWebhook === null ? null : await openWebhook(config.changeWebhook, { ...deps, client: clients.external });
+  const webhook =
+    config.changeWebhook === null
+      ? null
+      : await openWebhook(config.changeWebhook, { ...deps, client: clients.external });
   const prices = config.prices === null ? null : await FilePriceList.open(config.prices, deps);
   const teamSettings = config.teamSettings === null ? null : await openTeamSettings(config.teamSettings, deps);
   // Loaded on demand, because the YAML parser would slow the start of every node.

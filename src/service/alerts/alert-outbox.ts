@@ -119,7 +119,7 @@ export class AlertOutbox {
   async #overtake(send: Send): Promise<boolean> {
     const rejectedParts: Part[] = [];
     for (const pending of this.#queue)
-      for (let position = 0; rejectedParts.length < maxRejectedParts; ) {
+      for (let position = 0; rejectedParts.length < maxRejectedParts;) {
         const part = (await this.#getParts(pending))[position];
         if (part === undefined) break;
         const result = part.status === 'new' ? await this.#sendPart(pending, part, send) : 'rejected';
@@ -139,7 +139,7 @@ export class AlertOutbox {
     this.#queue = this.#queue.filter(({ index }) => index > afterIndex);
     const listedIndex = this.#queue.at(-1)?.index ?? afterIndex;
     const newEvents: PendingEvent[] = [];
-    for (let index = lastIndex; index > listedIndex; ) {
+    for (let index = lastIndex; index > listedIndex;) {
       newEvents.push({ index, content: null });
       const entry = await this.#read(index);
       index = (entry && decodeStoredEvent(entry))?.previousIndex ?? 0;

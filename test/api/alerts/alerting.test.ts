@@ -18,7 +18,7 @@ import {
   webhookSecret,
   writeTestFile,
 } from '../../support/alerts.ts';
-import { TestAuthority, writeCertificates } from '../../support/certificates.ts';
+import { TestAuthority, trustAuthorities, writeCertificates } from '../../support/certificates.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { deriveTraceId, getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { fetchMetric } from '../../support/metrics.ts';
@@ -221,13 +221,15 @@ test('receivers get the certificate of --outbound-tls, and --alert-gateway that 
     const [authority, directory] = [await TestAuthority.create(), createTestDirectory('certificates')];
     writeCertificates(directory, await authority.issueNodeCertificate('n1'), authority.certificate);
     const { certificate: cert, key } = await authority.issueNodeCertificate('server');
-    return { directory, tls: { cert, key, ca: authority.certificate, requestCert: true } };
+    return { authority, directory, tls: { cert, key, ca: authority.certificate, requestCert: true } };
   };
   const [cluster, monitoring] = [await createSite(), await createSite()];
+  trustAuthorities(cluster.authority);
+  onTestFinished(() => trustAuthorities());
   const gateway = await startReceiver(cluster.tls);
   const [alertmanager, webhook] = [await startReceiver(monitoring.tls), await startReceiver(monitoring.tls)];
   const node = await startNode({
-    tls: { directory: cluster.directory, mode: 'prefer', clientCertificates: 'none' },
+    tls: { directory: cluster.directory, mode: 'require', clientCertificates: 'none' },
     outboundTls: monitoring.directory,
     alertRules: writeTestFile(paymentRules),
     alertmanager: writeTestFile(alertmanager.url),
@@ -235,7 +237,7 @@ test('receivers get the certificate of --outbound-tls, and --alert-gateway that 
     alertWebhook: writeTestFile(webhook.url),
     alertGateway: gateway.url,
   });
-  await sendSpans(node.url.replace('https:', 'http:'), [createSpan('payment', 'a')]);
+  await sendSpans(node.url, [createSpan('payment', 'a')]);
   await expect.poll(() => gateway.requests[0]?.path).toContain(deriveTraceId('a'));
   await expect.poll(() => webhook.requests[0]?.body).toContain(deriveTraceId('a'));
   await expect.poll(() => alertmanager.requests.at(-1)?.body).toContain('"namespace":"tracing"');

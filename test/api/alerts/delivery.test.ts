@@ -87,7 +87,11 @@ test.each([100_000, 3_000])('a burst reaches a webhook with a limit of %i bytes,
 test('a new leader repeats the parts of an event with the same IDs', async () => {
   const cluster = await startCluster();
   const respond = (body: string) => body.length > 8_000 && reject(413);
-  const first = connect(cluster, startWebhook, (body) => respond(body) || (body.includes(toTraceId(300)) && reject(503)));
+  const first = connect(
+    cluster,
+    startWebhook,
+    (body) => respond(body) || (body.includes(toTraceId(300)) && reject(503)),
+  );
   await fire(cluster, range(400));
   const oldLeader = cluster.leader as ClusterNode;
   first.loop.close();
@@ -162,7 +166,7 @@ test('a failure is withdrawn when its loop closes, or its node is no longer the 
   await cluster.runUntil(() => deposed.getFailure() === null);
 });
 
-test("Alertmanager gets the added labels unless the rule has its own, and all alerts but the one it rejects", async () => {
+test('Alertmanager gets the added labels unless the rule has its own, and all alerts but the one it rejects', async () => {
   const cluster = await startCluster([{ ...paymentRule, labels: { team: 'payments' } }]);
   await fire(cluster, range(20));
   const alertmanager = connect(

@@ -198,7 +198,11 @@ test.each([
   await once(receiver.listen(0, '127.0.0.1'), 'listening');
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
-  const send = createSpanSender(`http://127.0.0.1:${(receiver.address() as AddressInfo).port}`, new OutboundClient({ environment: {} }), logger);
+  const send = createSpanSender(
+    `http://127.0.0.1:${(receiver.address() as AddressInfo).port}`,
+    new OutboundClient({ environment: {} }),
+    logger,
+  );
   for (let attempt = 0; attempt < 2; attempt += 1) await send(new Uint8Array(0));
   expect(warnings).toEqual(expected);
 });

@@ -144,7 +144,13 @@ test('an import reports the cell, even if the other cells have no traces in its 
 });
 
 test('an alert check uses the evidence of the reachable cell', async () => {
-  const check = createCellCheck({ client: new OutboundClient({ environment: {} }), url: gateway.url, getToken: () => null, clock: realClock, logger: silentLogger });
+  const check = createCellCheck({
+    client: new OutboundClient({ environment: {} }),
+    url: gateway.url,
+    getToken: () => null,
+    clock: realClock,
+    logger: silentLogger,
+  });
   const rule = { tenant: 'default', traces: parseQuery('{step=payment} !{step=ledger}').traces } as TraceRule;
   expect(await check(rule, [traceId, createTraceId()])).toEqual(new Set([traceId]));
 });
