@@ -44,7 +44,7 @@ interface OutboundClientOptions {
 
 export class OutboundClient {
   readonly #options: OutboundClientOptions;
-  #transport: { readonly context: SecureContext | null; readonly fetch: typeof fetch } | null = null;
+  #transport: { readonly context: SecureContext | null; readonly fetch: typeof globalThis.fetch } | null = null;
 
   constructor(options: OutboundClientOptions = {}) {
     this.#options = options;
@@ -76,7 +76,7 @@ export class OutboundClient {
     throw new OutboundError(`${server} returned ${status}${detail}`, status, parseRetryAfterMs(response.headers));
   }
 
-  async #getFetch(): Promise<typeof fetch> {
+  async #getFetch(): Promise<typeof globalThis.fetch> {
     const context = (await this.#options.tls?.getContext()) ?? null;
     if (this.#transport?.context !== context) {
       const defaultTls = context && { secureContext: context };

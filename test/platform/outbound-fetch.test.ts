@@ -1,7 +1,7 @@
 /** Requests to outside services follow the proxy variables, and other requests never do. */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
-import { type AddressInfo } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createOutboundFetch, describeProxy } from '../../src/platform/real/outbound-fetch.ts';
 

@@ -103,10 +103,6 @@ async function simulate(seed: number, minutes: number): Promise<void> {
     }
     await cluster.runFor(1_000);
     await skipTo(nowMs + minuteMs - 5_000);
-    await cluster.runUntil(() => {
-      const state = cluster.store.alerts.state.rules['default/Jobs'];
-      return state?.kind === 'threshold' && state.windowEndMs > nowMs;
-    });
   }
   cluster.setRules([traceRule]);
   await cluster.skip(2 * minuteMs);

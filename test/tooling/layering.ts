@@ -144,7 +144,12 @@ const rules: Readonly<Record<string, ImportRule>> = {
     packages: ['node:path'],
   },
   'src/api': {
-    allow: [...listModulesBefore('api'), 'src/platform/real/outbound-fetch.ts', 'src/platform/real/heap-growth.ts'],
+    allow: [
+      ...listModulesBefore('api'),
+      'src/platform/real/outbound-fetch.ts',
+      'src/platform/real/outbound-tls.ts',
+      'src/platform/real/heap-growth.ts',
+    ],
     deny: realIoDirectories,
     packages: ['*'],
   },

@@ -45,7 +45,7 @@ export async function readAlertHistory(
     if (entry === null || stored === null) return { transitions, older: 'expired' };
     if (stored.transitions.some((transition) => transition.alert === alert)) {
       const visible = listVisibleTransitions(entry, source).filter((transition) => transition.alert === alert);
-      transitions.push(...visible.reverse());
+      transitions.push(...visible.toReversed());
     }
     if (transitions.length > limit) return { transitions: transitions.slice(0, limit), older: 'unread' };
     entryCount += 1;

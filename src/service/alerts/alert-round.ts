@@ -52,7 +52,7 @@ const thresholdTimeoutMs = 4 * minuteMs;
 const maxConcurrentRules = 8;
 const maxErrorLength = 300;
 
-/** A different rule object means an edit, which takes effect before the next window is due. */
+/** `isDue` is set while a window has transitions that did not fit into an event. */
 const evaluatedRules = new WeakMap<ThresholdRuleState, { rule: ThresholdRule; missed: MissedSpans; isDue: boolean }>();
 
 export const describeFailure = (error: unknown): string => toError(error).message.slice(0, maxErrorLength);
@@ -168,7 +168,7 @@ export async function runThresholdRules(
   for (const state of listRemoved(round)) if (state.kind === 'threshold') closeRemovedThresholdRule(state, nowMs, sink);
   for (const { rule, state } of listInTurn(rules, round)) {
     const previous = evaluatedRules.get(state);
-    const progress = previous?.rule === rule ? previous : { rule, missed: new MissedSpans(rule), isDue: true };
+    const progress = previous?.rule === rule ? previous : { rule, missed: new MissedSpans(rule), isDue: false };
     evaluatedRules.set(state, progress);
     const windowEndMs = findWindowEndMs(rule, nowMs);
     if (clockError !== null) state.error = clockError;

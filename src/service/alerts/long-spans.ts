@@ -5,7 +5,7 @@ import { toCallSelection } from '../../query/analysis/agent-usage.ts';
 import { narrowQuery } from '../../query/language/query-rewrites.ts';
 import { everySpan, type SpanCondition, type SpanPredicate, type TraceCondition } from '../../query/language/query.ts';
 import { MeasureTable } from '../../query/measure/measure-table.ts';
-import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
+import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
 import type { MeasureReads } from '../measure-passes.ts';
 import { listTraceConjuncts, type ThresholdRule } from './alert-rule.ts';
 import { isLongerThan, type MovedSpan, toSpanKey } from './missed-spans.ts';
@@ -30,7 +30,7 @@ export function includeLongSpans(reads: MeasureReads, rule: ThresholdRule, reque
     return { kind: 'and', operands: [{ kind: 'some', spans }, ...listTraceConjuncts(calls.traces)] };
   };
   const select = (operands: SpanCondition, passes: SpanPredicate) => narrow({ kind: 'predicate', operands, passes });
-  const parts = [];
+  const parts: { traces: TraceCondition; time: TimeRangeNs }[] = [];
   if (omitsUnfinished)
     parts.push({ traces: select(isLong, (_, __, { endNs }) => endNs <= dueNs), time: toTimeRangeNs(request) });
   if (moved.size > 0) {

@@ -26,7 +26,7 @@ export interface MovedSpan {
 
 const maxMovedSpans = 200_000;
 /** A flushed backlog can have millions of spans. Beyond this number, a scan reads only those that may be moved. */
-export const maxCountedLateSpans = 100_000;
+const maxCountedLateSpans = 100_000;
 const chunksPerWindow = 12;
 const blocksPerVisit = 16;
 

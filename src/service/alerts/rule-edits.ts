@@ -99,11 +99,13 @@ function startTraceRule(rule: TraceRule, states: readonly RuleState[], context: 
   return { ...createTraceState(rule, renamed.startIndex, nowMs), cursor: { ...cursor }, coverage: { ...coverage } };
 }
 
+const serializeLabels = (labels: AlertRule['labels']): string => JSON.stringify(labels, Object.keys(labels).toSorted());
+
 function applyEdit(state: RuleState, rule: AlertRule, nowMs: number): void {
   const [fingerprint, isKnown] = [getFingerprint(rule), state.fingerprint !== ''];
   const openAlerts = listAlerts(state).filter(isOpen);
   const hasOtherLabels = ({ labels }: Pick<AlertRule, 'labels'>): boolean =>
-    JSON.stringify(Object.entries(labels).toSorted()) !== JSON.stringify(Object.entries(rule.labels).toSorted());
+    serializeLabels(labels) !== serializeLabels(rule.labels);
   if (isKnown && hasOtherLabels(state.description)) {
     const replaced = listAlerts(state).length === 0 ? [] : [{ labels: state.description.labels, untilMs: nowMs }];
     state.formerLabels = [...state.formerLabels.filter(hasOtherLabels), ...replaced].slice(-maxFormerLabels);
@@ -115,6 +117,10 @@ function applyEdit(state: RuleState, rule: AlertRule, nowMs: number): void {
       // An earlier trigger that the new query matches did not fire, so it must not suppress a later one.
       state.startIndex = state.cursor.index;
       for (const batch of state.overflow?.batches ?? []) batch.isEdited = true;
+    } else {
+      // The edit takes effect now, and not only when the next window is due.
+      state.windowEndMs = 0;
+      state.evaluatedAtMs = null;
     }
   }
   if (state.kind === 'trace') delete state.successor;

@@ -42,7 +42,7 @@ export function describeRuleStatus(rule: AlertRule, state: RuleState | null, con
   const [traceState, thresholdState] = state?.kind === 'trace' ? [state, null] : [null, state];
   const openTraces = (traceState?.traces ?? [])
     .filter((trace) => isOpen(trace) && !isDeleted(trace.traceId))
-    .map(({ isEdited: _, ...trace }) => trace);
+    .map(({ isEdited: _isEdited, ...trace }) => trace);
   const overflow = traceState?.overflow ?? null;
   const openAlerts = thresholdState ? listAlerts(thresholdState) : [...openTraces, ...(overflow ? [overflow] : [])];
   const firedAtMs = Math.min(...openAlerts.filter(isOpen).map((open) => open.firedAtMs));

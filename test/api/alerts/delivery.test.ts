@@ -205,7 +205,10 @@ test.each([
   ['namespace=tracing, env="eu west"', { namespace: 'tracing', env: 'eu west' }],
   ['namespace=tracing,namespace=monitoring', { namespace: 'monitoring' }],
   ['namespace=tracing,namespace=', {}],
-  ...['namespace', 'a-b=c', '__a=b', 'a=b c=d', 'cluster=prod'].map((text) => [text, expect.any(InvalidValue)]),
+  ...['namespace', 'a-b=c', '__a=b', 'a=b c=d', 'cluster=prod'].map((text): unknown[] => [
+    text,
+    expect.any(InvalidValue),
+  ]),
 ] as [string, unknown][])('parses --alertmanager-labels %s', (text, expected) => {
   expect(alertSettings['alertmanager-labels'].parse(text)).toEqual(expected);
 });

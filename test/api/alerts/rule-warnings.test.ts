@@ -132,7 +132,7 @@ test.for([
   [{ ...count, by: 'service', annotations: { a: '${{$value}} in {{ $labels.service }}, {{ $labels.tenant }}' } }, null],
   [{ query: 'error', annotations: { a: '{{ $value }}' } }, 'only threshold rules'],
   [{ query: 'error', labels: { b: '' }, annotations: { a: '{{ $labels.trace_id }} {{ $labels.b }}' } }, null],
-  [{ threshold: 'count < 1', by: 'service' }, 'missing traffic'],
+  [{ threshold: 'count < 1', by: 'service' }, null],
   [{ threshold: 'count < 10', by: 'service' }, null],
   [{ ...missingLedger, after: '0s' }, 'counts as missing'],
 ] as const)('the rule %j warns: %s', ([rule, fact]) => {

@@ -164,7 +164,9 @@ export class AlertCluster extends StoreCluster {
   /** Returns the entries of the leader's log. */
   async readEntries(): Promise<Entry[]> {
     const { entries } = await readLogStream((await createBackup(this, this.leader as ClusterNode)).read());
-    return Array.fromAsync(entries);
+    const list: Entry[] = [];
+    for await (const entry of entries) list.push(entry);
+    return list;
   }
 
   async backtest(fromMs = 0, tenants = ['default']) {

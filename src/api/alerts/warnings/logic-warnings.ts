@@ -58,7 +58,7 @@ function findContradiction({ traces, tenant }: AlertRule): string | null {
 }
 
 function checkThreshold(rule: ThresholdRule): string[] {
-  const { condition, measure, operator, bound } = rule;
+  const { condition, measure, bound } = rule;
   const outcome = findFixedOutcome(rule);
   if (outcome !== null) {
     const effect = outcome.isExceeded ? 'always holds' : 'never holds';

@@ -57,7 +57,7 @@ interface Discovery {
 export class Issuer {
   readonly config: IssuerConfig;
   readonly #options: IssuerOptions;
-  readonly #fetch: typeof fetch;
+  readonly #fetch: typeof globalThis.fetch;
   #discovery: Promise<Discovery> | null = null;
   #discoveryFailedAtMs = Number.NEGATIVE_INFINITY;
   /** When the keys were last fetched successfully. */
@@ -79,7 +79,7 @@ export class Issuer {
       const headers = new Headers(init.headers);
       if (token !== null) headers.set('authorization', `Bearer ${token}`);
       return outboundFetch(url, { ...init, headers: Object.fromEntries(headers) });
-    }) as typeof fetch;
+    }) as typeof globalThis.fetch;
   }
 
   /** Returns the discovered configuration. Rejects with `unavailable` if discovery fails. */
@@ -314,7 +314,7 @@ function createClientAuth(secret: string, configuredMethod: SignInConfig['client
  * body. Metadata lists the methods of the provider, but a client may be registered for only one of them. Failed client
  * authentication does not consume an authorization code.
  */
-function withBasicAuthRetry(baseFetch: typeof fetch): typeof fetch {
+function withBasicAuthRetry(baseFetch: typeof globalThis.fetch): typeof globalThis.fetch {
   return async (url, init = {}) => {
     const response = await baseFetch(url, init);
     const form = new URLSearchParams(init.body instanceof URLSearchParams ? init.body : '');
