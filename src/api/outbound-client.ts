@@ -86,6 +86,9 @@ export class OutboundClient {
   }
 }
 
+/** Removes what the server wrote from a text that ends with the message of an `OutboundError`. */
+export const omitResponseExcerpt = (text: string): string => text.replace(/( returned \d{3}): .*/s, '$1');
+
 /** Reports the error's code, because its message may contain the URL. */
 function describeConnectionError(error: unknown): string {
   const { code, name, message } = findRootCause(error);

@@ -5,6 +5,7 @@ import { defaultTenant, defaultTenants } from '../../common/tenants.ts';
 import { type AlertRule, getRuleKey, type RuleIdentity } from '../../service/alerts/alert-rule.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
+import { omitResponseExcerpt } from '../outbound-client.ts';
 import { noPrices } from '../prices/prices.ts';
 import { markGaps } from '../query/gap-responses.ts';
 import { serveLongQuery } from '../query/long-query.ts';
@@ -22,7 +23,12 @@ export async function alertRoutes(
     void reply.header('quorate-node', store.id);
     const { alerts } = store;
     const rules = addWarnings(alerts.list(principal), alerts.ruleSet.rules, (rule) => ruleChecker.listWarnings(rule));
-    return { rules, deliveryFailures: alerts.deliveryFailures };
+    // A receiver's response can quote the alerts of any tenant.
+    const seesAllRules = rules.length === alerts.ruleSet.rules.length;
+    const deliveryFailures = alerts.deliveryFailures.map((failure) =>
+      seesAllRules ? failure : { ...failure, error: omitResponseExcerpt(failure.error) },
+    );
+    return { rules, deliveryFailures };
   });
   serve(routes.testAlerts, async ({ body, query, nowMs, principal }, reply) => {
     void reply.header('quorate-node', store.id);
