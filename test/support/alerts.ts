@@ -46,14 +46,14 @@ interface RecordedRequest {
   readonly status: number;
 }
 
-/** Starts a server that records each request, and responds with its current `status`. */
+/** Starts a server that records each request, and responds with its current `status` and `text`. */
 export async function startReceiver(tls?: ServerOptions) {
-  const receiver = { url: '', status: 200, requests: [] as RecordedRequest[] };
+  const receiver = { url: '', status: 200, text: '', requests: [] as RecordedRequest[] };
   const listener: RequestListener = (request, response) => {
     const record = (body: string): void => {
       const { status, requests } = receiver;
       requests.push({ path: request.url ?? '', headers: request.headers as Record<string, string>, body, status });
-      response.writeHead(status).end();
+      response.writeHead(status).end(receiver.text);
     };
     text(request).then(record, () => undefined);
   };

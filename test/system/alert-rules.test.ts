@@ -1,6 +1,7 @@
 /** Alert rules on real processes, across the loss of a leader and an upgrade. */
 import { Webhook } from 'standardwebhooks';
 import { expect, onTestFinished, test } from 'vitest';
+import type { AlertHistory } from '../../src/common/alert-history-types.ts';
 import { checkoutLauncher, runCli } from '../cli/run-quorate.ts';
 import {
   createSpan,
@@ -14,6 +15,7 @@ import {
 import { startTestCluster } from '../support/fixtures.ts';
 import { deriveTraceId, getJson, sendSpans } from '../support/json-spans.ts';
 import { unpackRelease } from '../support/release.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 
 test('every event reaches the webhook in order and signed, although it fails until the leader is killed', async () => {
   const receiver = await startReceiver();
@@ -65,4 +67,39 @@ test('rules wait during a rolling upgrade, and the cluster status reports the no
   await expect.poll(() => listRules(http)).toMatchObject([{ state: 'ok' }]);
   await sendSpans(http, [createSpan('payment', 'new')]);
   await expect.poll(() => listOpenTraces(http)).toEqual([deriveTraceId('new')]);
+});
+
+test('open alerts, their overflow and waiting triggers survive a rolling upgrade from 1.0.0', async () => {
+  const { program, remove } = unpackRelease('1.0.0');
+  onTestFinished(remove);
+  const rules = `${paymentRules}  - { alert: Slow, query: '{service:refund} !{service:ledger}', after: 30s }`;
+  const cluster = await startTestCluster({ program, settings: { QUORATE_ALERT_RULES: writeTestFile(rules) } });
+  const { http } = cluster.node('n1');
+  const untilDone = { timeout: hangTimeoutMs, interval: 250 };
+  const traces = Array.from({ length: 105 }, (_, number) => `payment ${number}`);
+  await expect.poll(() => listRules(http), untilDone).toMatchObject([{ state: 'ok' }, { state: 'ok' }]);
+  await sendSpans(
+    http,
+    traces.map((trace) => createSpan('payment', trace)),
+  );
+  await expect.poll(() => listRules(http), untilDone).toMatchObject([{ hasOverflow: true }, {}]);
+  await sendSpans(http, [createSpan('refund', 'waiting')]);
+  for (const node of cluster.nodes) {
+    await node.stop();
+    node.program = checkoutLauncher;
+    await node.start();
+    await cluster.leader();
+  }
+  const slowRule = { openTraces: [{ traceId: deriveTraceId('waiting') }] };
+  await expect.poll(() => listRules(http), untilDone).toMatchObject([{ overflowCount: 5 }, slowRule]);
+  await sendSpans(
+    http,
+    traces.map((trace) => createSpan('ledger', trace)),
+  );
+  await expect.poll(() => listRules(http), untilDone).toMatchObject([{ state: 'ok' }, slowRule]);
+  const query = { alert: 'PaymentWithoutLedger', limit: '1000' };
+  const { transitions } = await getJson<AlertHistory>(`${http}/api/v1/alerts/history`, query);
+  expect(transitions.map(({ traceId, state, reason }) => `${traceId} ${reason ?? state}`).toSorted()).toEqual(
+    traces.flatMap((trace) => ['firing', 'recovered'].map((text) => `${deriveTraceId(trace)} ${text}`)).toSorted(),
+  );
 });

@@ -22,6 +22,7 @@ export async function alertRoutes(
   serve(routes.listAlerts, async ({ principal }, reply) => {
     void reply.header('quorate-node', store.id);
     const { alerts } = store;
+    await alerts.checkNames(principal);
     const rules = addWarnings(alerts.list(principal), alerts.ruleSet.rules, (rule) => ruleChecker.listWarnings(rule));
     // A receiver's response can quote the alerts of any tenant.
     const seesAllRules = rules.length === alerts.ruleSet.rules.length;

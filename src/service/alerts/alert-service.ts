@@ -8,6 +8,7 @@ import type {
 } from '../../common/alert-types.ts';
 import { describeGaps } from '../../common/gaps.ts';
 import type { ReadAccess } from '../../otlp/services.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import type { AlertSnapshot } from '../../raft/types.ts';
@@ -25,6 +26,7 @@ import type { ThresholdSource } from './alert-round.ts';
 import { type AlertState, decodeAlertState, findRuleState } from './alert-state.ts';
 import { type BacktestOptions, backtestRule } from './backtest.ts';
 import { describeRuleStatus } from './rule-status.ts';
+import { NameChecker } from './unseen-names.ts';
 
 interface AlertServiceDeps extends Pick<ThresholdSource, 'toReads'> {
   readonly node: RaftNode;
@@ -48,10 +50,12 @@ export interface Backtester {
 }
 
 const noRules: RuleSet = { url: null, rules: [], digest: '' };
+const nameCheckWaitMs = 1_000;
 
 export class AlertService {
   readonly outbox: AlertOutbox;
   readonly #deps: AlertServiceDeps;
+  readonly #nameChecker: NameChecker;
   /** When each rule without a state was first listed. Its lag counts from then. */
   readonly #waitingSinceMs = new WeakMap<AlertRule, number>();
   readonly #deliveryFailures = new Map<string, AlertDeliveryFailure>();
@@ -62,6 +66,7 @@ export class AlertService {
   constructor(deps: AlertServiceDeps) {
     this.#deps = deps;
     this.outbox = new AlertOutbox(deps.node.context, deps.events);
+    this.#nameChecker = new NameChecker(new ReadViewFactory(deps.node, deps.resources, Visibility.all));
   }
 
   /** From now on, this node evaluates the rules whenever it is the leader. */
@@ -78,7 +83,7 @@ export class AlertService {
   }
 
   async close(): Promise<void> {
-    await this.#evaluator?.close();
+    await Promise.all([this.#evaluator?.close(), this.#nameChecker.refresh([])]);
   }
 
   get ruleSet(): RuleSet {
@@ -115,16 +120,27 @@ export class AlertService {
 
   /** Describes this node's rules for a client, or all of them if `access` is null. It needs no quorum. */
   list(access: ReadAccess | null): AlertRuleStatus[] {
+    return this.#listRules(access).map((rule) => this.#describe(rule));
+  }
+
+  /** Updates the warnings about names that no span has. If that takes long, a later listing has them. */
+  async checkNames(access: ReadAccess): Promise<void> {
+    const sleeper = new Sleeper(this.#deps.node.context.platform.clock);
+    const timeout = sleeper.sleep(nameCheckWaitMs);
+    await Promise.race([this.#nameChecker.refresh(this.#listRules(access)), timeout]);
+    sleeper.wake();
+  }
+
+  #listRules(access: ReadAccess | null): AlertRule[] {
     const visibility = access === null ? Visibility.all : Visibility.forClient(access);
-    return this.ruleSet.rules
-      .filter(({ tenant }) => visibility.allowsTenant(tenant))
-      .map((rule) => this.#describe(rule));
+    return this.ruleSet.rules.filter(({ tenant }) => visibility.allowsTenant(tenant));
   }
 
   #describe(rule: AlertRule): AlertRuleStatus {
     const { filteredLog } = this.#deps.node.context;
     return describeRuleStatus(rule, findRuleState(this.state, rule), {
       lagMs: this.computeLagMs(rule),
+      nameWarnings: this.#nameChecker.getWarnings(rule),
       coverage: findRuleState(this.#evaluator?.draftState ?? this.state, rule)?.coverage,
       isDeleted: (traceId) => filteredLog.listDeletingTenants(Buffer.from(traceId, 'hex')).includes(rule.tenant),
     });

@@ -22,6 +22,7 @@ import { getMeasuredSpans, isLongerThan, MissedSpans } from './missed-spans.ts';
 import { listCoverageWarnings } from './rule-status.ts';
 import { applyMeasurement } from './threshold-evaluation.ts';
 import { hasBatchThrough, TriggerReader, type TriggerVisit } from './trigger-reader.ts';
+import { checkNames } from './unseen-names.ts';
 import { measureWindow } from './window-measurement.ts';
 
 export interface BacktestOptions extends ThresholdSource, TimeRangeMs {
@@ -58,6 +59,9 @@ export async function backtestRule(rule: AlertRule, options: BacktestOptions): P
     ]);
   else if (rule.kind === 'threshold') await backtestThreshold(rule, options, findings);
   else await AlertLog.use(options.views, (log) => backtestTraces(rule, log, options, findings));
+  const range = { fromMs: options.fromMs, toMs: options.toMs };
+  const hasTime = isVisible && options.getRemainingMs() > 0;
+  const nameWarnings = hasTime ? await checkNames(rule, options.views, range, 'the time range') : [];
   const transitions = findings.transitions.toSorted((a, b) => a.timeMs - b.timeMs);
   const fired = transitions.filter(({ state }) => state === 'firing').length;
   for (const [gap] of findings.skipped) options.onGap?.(gap);
@@ -68,7 +72,7 @@ export async function backtestRule(rule: AlertRule, options: BacktestOptions): P
     kind,
     fired,
     ...coverage,
-    warnings: isVisible ? listCoverageWarnings(rule, coverage) : [],
+    warnings: isVisible ? [...listCoverageWarnings(rule, coverage), ...nameWarnings] : [],
     values: findings.values,
     skipped,
     transitions: transitions.slice(0, limits.alertTransitionsMax),

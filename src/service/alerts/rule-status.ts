@@ -8,6 +8,7 @@ import { formatMeasuredValue } from './window-measurement.ts';
 
 interface StatusContext {
   readonly lagMs: number;
+  readonly nameWarnings: readonly string[];
   /** The leader's figures can be newer than the committed ones. */
   readonly coverage: AlertCoverage | undefined;
   readonly isDeleted: (traceId: string) => boolean;
@@ -38,7 +39,7 @@ export function listCoverageWarnings(rule: AlertRule, coverage: AlertCoverage): 
 
 export function describeRuleStatus(rule: AlertRule, state: RuleState | null, context: StatusContext): AlertRuleStatus {
   const { alert, tenant, kind, query, afterMs, labels, annotations } = rule;
-  const { lagMs, coverage = noCoverage, isDeleted } = context;
+  const { lagMs, nameWarnings, coverage = noCoverage, isDeleted } = context;
   const [traceState, thresholdState] = state?.kind === 'trace' ? [state, null] : [null, state];
   const openTraces = (traceState?.traces ?? [])
     .filter((trace) => isOpen(trace) && !isDeleted(trace.traceId))
@@ -66,7 +67,7 @@ export function describeRuleStatus(rule: AlertRule, state: RuleState | null, con
     hasOverflow: isOpen(overflow),
     overflowCount: traceState ? countOverflow(traceState) : 0,
     ...coverage,
-    warnings: hasResult ? listCoverageWarnings(rule, coverage) : [],
+    warnings: [...(hasResult ? listCoverageWarnings(rule, coverage) : []), ...nameWarnings],
     threshold: rule.kind === 'trace' ? null : describeThreshold(rule, thresholdState),
   };
 }

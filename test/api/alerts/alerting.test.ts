@@ -244,3 +244,41 @@ test('receivers get the certificate of --outbound-tls, and --alert-gateway that 
   await expect.poll(() => webhook.requests[0]?.body).toContain(deriveTraceId('a'));
   await expect.poll(() => alertmanager.requests.at(-1)?.body).toContain('"namespace":"tracing"');
 });
+
+test('listings and tests warn about each required name that no span of the tenant has', async () => {
+  const queries = {
+    Correct: '{service:payment amount>5} {service:ledger} !{absent=true}',
+    Keyword: 'service:payment or model:gpt',
+    SecondGroup: '{service:payment} {service:ledger amuont>5}',
+    Branch: 'service:payment or service:legder',
+    Operation: '{service:payment} {operation:bok}',
+  };
+  const rules = JSON.stringify({ rules: Object.entries(queries).map(([alert, query]) => ({ alert, query })) });
+  const { url } = await startNode({ alertRules: writeTestFile(rules), trustsTenantHeader: true });
+  const fields = { startNs: toNs(Date.now() - 1_000), endNs: toNs(Date.now()) };
+  await sendSpans(url, [
+    createSpan('payment', 'a', { ...fields, values: { amount: 1 } }),
+    createSpan('ledger', 'a', fields),
+  ]);
+  await sendSpans(url, [createSpan('legder', 'b', fields)], { 'x-scope-orgid': 'other' });
+  const listNames = (results: readonly { readonly warnings: readonly string[] }[]): string[] =>
+    results.map(({ warnings }) => warnings.flatMap((warning) => /^No span .*"(.*)"/.exec(warning)?.[1] ?? []).join());
+  const expected = ['', '', 'amuont', 'legder', 'bok'];
+  await expect.poll(async () => listNames(await listRules(url))).toEqual(expected);
+  const response = await postJson(`${url}/api/v1/alerts/test?from=now-1h`, { rules });
+  expect(listNames(((await response.json()) as AlertTestResponse).rules)).toEqual(expected);
+});
+
+test("a receiver's response is hidden from a client that cannot list all rules", async () => {
+  const receiver = await startReceiver();
+  Object.assign(receiver, { status: 500, text: 'invalid label' });
+  const [alertRules, alertmanager] = [writeTestFile(paymentRules), writeTestFile(receiver.url)];
+  const { url } = await startNode({ alertRules, alertmanager, trustsTenantHeader: true });
+  const error = 'the server returned 500: invalid label';
+  for (const [tenant, expected] of Object.entries({ default: error, other: 'the server returned 500' }))
+    await expect
+      .poll(() => getJson(`${url}/api/v1/alerts`, {}, { 'x-scope-orgid': tenant }))
+      .toMatchObject({
+        deliveryFailures: [{ error: expected }],
+      });
+});
