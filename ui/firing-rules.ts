@@ -1,17 +1,14 @@
 /**
- * The number of firing alert rules, for the badge in the top bar. The poll runs on every page, so it reports no errors:
+ * Polls the number of firing alert rules, for the badge in the top bar. The poll runs on every page, so it reports no errors:
  * a failure only removes the badge, and the Alerts view explains it.
  */
-import { computed, signal } from '@preact/signals';
+import { computed } from '@preact/signals';
 import type { AlertSummary } from '../src/common/alert-history-types.ts';
 import { ApiError, sendRequest } from './api.ts';
-import { clusterError } from './cluster-status.ts';
+import { clusterError, firingRuleCount } from './cluster-status.ts';
 import { findUnavailableTenant } from './shell/tenant-switcher.tsx';
 import { tenantList } from './tenant.ts';
 import { fetchFromCells } from './views/alerts/fetch-cells.ts';
-
-/** The sum over all cells that responded. */
-export const firingRuleCount = signal(0);
 
 const pollIntervalMs = 15_000;
 /** A cell that does not respond must not delay the count of the others until the next poll. */

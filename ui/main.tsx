@@ -9,7 +9,6 @@ import { startClusterPolling } from './cluster-status.ts';
 import { watchTheme } from './colors.ts';
 import { commonShortcuts, installShortcuts, traceShortcuts, viewShortcuts } from './shortcuts.ts';
 import { startColorAssignment } from './color-assignment.ts';
-import { startFiringRulePolling } from './firing-rules.ts';
 import { loadSession } from './session.ts';
 import { persistSettings } from './settings.ts';
 import { Shell } from './shell/shell.tsx';
@@ -30,5 +29,9 @@ setDefaultParameters(() => ({ consistency: currentLocation.peek().parameters['co
 detectAgents();
 startColorAssignment();
 startTeamSettingsPolling();
-startFiringRulePolling();
+// The badge is not needed for the first paint, and its absence is no error.
+import('./firing-rules.ts').then(
+  ({ startFiringRulePolling }) => startFiringRulePolling(),
+  () => undefined,
+);
 render(<Shell />, document.body);

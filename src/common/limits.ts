@@ -505,7 +505,7 @@ export const limits = {
   alertOverflowEventsMax: 5_000,
   /** Maximum number of groups that a threshold rule with `by` evaluates. */
   alertGroupsMax: 500,
-  /** Maximum number of transitions in one alert event. Further ones follow in the next event. */
+  /** Maximum number of transitions in one alert event, apart from the firings of a rule's replacements. Further ones follow in the next event. */
   alertTransitionsMax: 1_000,
   /** The interval at which the leader evaluates alert rules. */
   alertRoundMs: 5_000,

@@ -9,7 +9,7 @@ function parseLabels(text: string): Readonly<Record<string, string>> | InvalidVa
   const labels = new Map<string, string>();
   for (const item of splitItems(text).filter((part) => part !== '')) {
     const [, name, , value = ''] = /^((?!__)[A-Za-z_]\w*)\s*=\s*(["']?)(\P{C}*)\2$/u.exec(item) ?? [];
-    if (name === undefined || /\s\w+=/.test(value))
+    if (name === undefined || /[\s;|\uFF0C]\w+=/.test(value))
       return new InvalidValue(
         'is not a valid list of labels. Use NAME=VALUE,... with letters, digits and underscores in names, for example namespace=tracing,env=prod',
       );

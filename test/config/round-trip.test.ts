@@ -42,7 +42,7 @@ const candidates: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^ID=/, ['n1=10.0.0.1:4319', 'n2=b.example:4319']],
   [/^SERVICE=/, ['payment=400d', 'cart=9d@staging', '*=30d']],
   [/^SETTING:/, ['auth:1', 'redaction:2']],
-  [/^NAME=/, ['x-team=sre', 'authorization=Basic%20YQ']],
+  [/^NAME=/, ['x-team=sre', 'env=prod', 'authorization=Basic%20YQ']],
   [/^HOST:PORT/, ['10.0.0.1:4318', '[::1]:4318']],
   [/URL|ORIGIN/, ['http://a.example', 'https://b.example:8443', 'nats://a.example', 'nats://b.example:4222']],
   [/BUCKET/, ['/srv/a', 's3://traces/quorate']],

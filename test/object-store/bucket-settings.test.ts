@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
-import { type AddressInfo, connect } from 'node:net';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { loadAwsConfig } from '../../src/object-store/aws-config.ts';
@@ -130,11 +130,13 @@ test.for([
 test('a virtual-hosted bucket is reached through the proxy, unless NO_PROXY names it', async () => {
   let bucket = new MockBucket();
   const targets = new Set<string | undefined>();
-  const proxy = createServer().on('connect', ({ url }, socket) => {
-    targets.add(url);
-    const upstream = connect(bucket.port, '127.0.0.1').on('error', () => socket.destroy());
-    socket.on('error', () => upstream.destroy()).write('HTTP/1.1 200 OK\r\n\r\n');
-    socket.pipe(upstream).pipe(socket);
+  const proxy = createServer((incoming, response) => {
+    const { host, pathname, search } = new URL(incoming.url ?? '');
+    const { method, headers } = incoming;
+    targets.add(host);
+    const upstream = request({ host: '127.0.0.1', port: bucket.port, path: pathname + search, method, headers });
+    upstream.on('response', (reply) => reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers)));
+    incoming.pipe(upstream.on('error', () => response.destroy()));
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void proxy.close());

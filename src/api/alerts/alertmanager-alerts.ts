@@ -35,7 +35,18 @@ function listInstances(state: RuleState): readonly Instance[] {
 // oxlint-disable-next-line no-restricted-globals -- It formats a time, and does not read the clock.
 const formatTime = (timeMs: number): string => new Date(timeMs).toISOString();
 
-export const listAlertmanagerAlerts = ({ url }: RuleSet, { rules }: AlertState, cluster: string, nowMs: number) =>
+/** Labels identify an alert, and the last one in a request wins. After an edit, a closed alert can have those of an open one. */
+export function listAlertmanagerAlerts(ruleSet: RuleSet, state: AlertState, cluster: string, nowMs: number) {
+  const groups = Map.groupBy(formatAlerts(ruleSet, state, cluster, nowMs), ({ labels }) => {
+    const names = Object.entries<string | undefined>(labels).flatMap(([name, value]) => (value ? [name] : []));
+    return JSON.stringify(labels, names.toSorted());
+  });
+  return [...groups.values()].map((alerts) =>
+    alerts.reduce((last, alert) => (alert.endsAt > last.endsAt ? alert : last)),
+  );
+}
+
+const formatAlerts = ({ url }: RuleSet, { rules }: AlertState, cluster: string, nowMs: number) =>
   Object.values(rules).flatMap((state) => {
     // A state that only 1.0.0 has written lacks its labels. The leader adds them in its first round.
     if (state.fingerprint === '') return [];

@@ -73,7 +73,7 @@ export class AlertOutbox {
   async #drain(state: AlertState, send: Send, skipPolicy?: SkipPolicy): Promise<boolean> {
     if (state.deliveredIndex === null) return true;
     await this.#updateQueue(Math.max(this.deliveredIndex, state.deliveredIndex), state.lastEventIndex);
-    let hasSkipped = false;
+    let isPermanent = false;
     for (let head = this.#queue[0]; head !== undefined; head = this.#queue[0]) {
       const [part] = await this.#getParts(head);
       if (part === undefined) {
@@ -86,15 +86,13 @@ export class AlertOutbox {
       this.#rejectionCount = result === 'rejected' ? this.#rejectionCount + 1 : 0;
       if (result !== 'rejected') continue;
       if (skipPolicy === undefined) return false;
-      if (part.status !== 'overtaken') {
-        const isPermanent = hasSkipped || this.#rejectionCount >= skipPolicy.afterRejections;
-        if (!isPermanent || !(await this.#overtake(send))) return false;
-      } else if (!splitPart(head, part)) {
+      isPermanent ||= this.#rejectionCount >= skipPolicy.afterRejections;
+      if (part.status === 'overtaken') {
         removePart(head, part);
         this.#recordLoss(part.id, 'skipped an alert transition that --alert-webhook rejects');
         skipPolicy.onSkip();
-        [hasSkipped, this.#rejectionCount] = [true, 0];
-      }
+        [isPermanent, this.#rejectionCount] = [true, 0];
+      } else if (!isPermanent || !(splitPart(head, part) || (await this.#overtake(send)))) return false;
     }
     return true;
   }
@@ -128,7 +126,8 @@ export class AlertOutbox {
           for (const rejectedPart of rejectedParts) rejectedPart.status = 'overtaken';
           return true;
         }
-        if (result === 'split') continue;
+        // Only a single transition is overtaken, so that the others keep their order.
+        if (result === 'split' || splitPart(pending, part)) continue;
         rejectedParts.push(part);
         position += 1;
       }
@@ -197,10 +196,9 @@ function removePart({ content }: PendingEvent, part: Part, replacements: readonl
 
 /** Replaces a part with its halves. Returns false if it has only one transition. */
 function splitPart(pending: PendingEvent, part: Part): boolean {
-  const status = part.status === 'overtaken' ? 'overtaken' : 'new';
-  const halves = listParts(pending.content?.event ?? null, Buffer.byteLength(part.json) - 1)
-    .filter(({ end }) => end > part.start && end <= part.end)
-    .map((half): Part => ({ ...half, status }));
+  const halves = listParts(pending.content?.event ?? null, Buffer.byteLength(part.json) - 1).filter(
+    ({ end }) => end > part.start && end <= part.end,
+  );
   if (halves.length > 1) removePart(pending, part, halves);
   return halves.length > 1;
 }

@@ -11,9 +11,10 @@ import type { Clock } from '../../platform/clock.ts';
 import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
 import type { ReadViewFactory } from '../read-views.ts';
 import { AlertLog } from './alert-log.ts';
-import { type AlertRule, findWindowEndMs, getRuleKey, type ThresholdRule, type TraceRule } from './alert-rule.ts';
+import { type AlertRule, findWindowEndMs, type ThresholdRule, type TraceRule } from './alert-rule.ts';
 import { findRuleState, isOpen, listAlerts, type RuleState, type ThresholdRuleState } from './alert-state.ts';
 import { MissedSpans } from './missed-spans.ts';
+import { isSuccessor } from './rule-edits.ts';
 import { applyMeasurement, closeRemovedThresholdRule, type TransitionSink } from './threshold-evaluation.ts';
 import { isRoundFull } from './trace-alerts.ts';
 import { closeRemovedTraceRule, TraceEvaluation, type TraceRound } from './trace-evaluation.ts';
@@ -52,8 +53,11 @@ const thresholdTimeoutMs = 4 * minuteMs;
 const maxConcurrentRules = 8;
 const maxErrorLength = 300;
 
-/** `isDue` is set while a window has transitions that did not fit into an event. */
-const evaluatedRules = new WeakMap<ThresholdRuleState, { rule: ThresholdRule; missed: MissedSpans; isDue: boolean }>();
+/** `attemptedEndMs` is the end of the last window whose evaluation has started. */
+const evaluatedRules = new WeakMap<
+  ThresholdRuleState,
+  { rule: ThresholdRule; missed: MissedSpans; attemptedEndMs: number }
+>();
 
 export const describeFailure = (error: unknown): string => toError(error).message.slice(0, maxErrorLength);
 
@@ -119,10 +123,11 @@ async function takeTurns(
   }));
   for (const state of listRemoved(round)) {
     if (state.kind !== 'trace') continue;
-    const rule = rules.find((candidate) => getRuleKey(candidate) === state.successor);
-    const successorState = rule && findRuleState(round.state, rule);
-    const successor = rule && successorState ? new TraceEvaluation(round, log, rule, successorState) : null;
-    queue.unshift({ state, afterMs: 0, steps: closeRemovedTraceRule(round, log, state, successor), usedMs: 0 });
+    const successors = rules.flatMap((rule) => {
+      const successorState = isSuccessor(rule, state) ? findRuleState(round.state, rule) : null;
+      return successorState === null ? [] : new TraceEvaluation(round, log, rule, successorState);
+    });
+    queue.unshift({ state, afterMs: 0, steps: closeRemovedTraceRule(round, log, state, successors), usedMs: 0 });
   }
   const drainQueue = async (): Promise<void> => {
     while (!isOver()) {
@@ -168,20 +173,22 @@ export async function runThresholdRules(
   for (const state of listRemoved(round)) if (state.kind === 'threshold') closeRemovedThresholdRule(state, nowMs, sink);
   for (const { rule, state } of listInTurn(rules, round)) {
     const previous = evaluatedRules.get(state);
-    const progress = previous?.rule === rule ? previous : { rule, missed: new MissedSpans(rule), isDue: false };
+    const progress = previous?.rule === rule ? previous : { rule, missed: new MissedSpans(rule), attemptedEndMs: 0 };
     evaluatedRules.set(state, progress);
     const windowEndMs = findWindowEndMs(rule, nowMs);
+    const hasFailed = state.error !== null;
+    const isRetryDue = hasFailed && nowMs - (state.evaluatedAtMs ?? 0) >= minuteMs;
+    const isUnfinished = windowEndMs > state.windowEndMs || state.due !== undefined;
+    const isDue = isRetryDue || (isUnfinished && (!hasFailed || windowEndMs > progress.attemptedEndMs));
     if (clockError !== null) state.error = clockError;
-    else if (
-      progress.isDue ||
-      (state.error === null ? windowEndMs > state.windowEndMs : nowMs - (state.evaluatedAtMs ?? 0) >= minuteMs)
-    ) {
+    // A longer `after` moves the window back, to incidents that have already been reported.
+    else if (isDue && windowEndMs >= state.windowEndMs) {
       if (isOver()) return true;
-      progress.isDue = false;
+      progress.attemptedEndMs = windowEndMs;
       state.evaluatedAtMs = nowMs;
       busyStates.add(state);
       const evaluation = evaluateWindow(rule, state, windowEndMs, { ...source, ...progress, sink, round })
-        .then((isDone) => void (progress.isDue = !isDone))
+        .then((isDone) => void (isDone || (progress.attemptedEndMs = 0)))
         .catch((error: unknown) => void (state.error = describeFailure(error)))
         .finally(() => busyStates.delete(state));
       await waitAtMost(round, evaluation, stepBudgetMs);
@@ -209,8 +216,12 @@ async function evaluateWindow(
     return measureWindow(rule, { ...window, reads: toReads(longViews), estimateCost, moved: missed.moved });
   });
   const result = applyMeasurement(rule, state, windowEndMs, measurement, sink);
-  if (result === 'full') return false;
+  if (result === 'full') {
+    state.due ??= 'again';
+    return false;
+  }
   state.windowEndMs = windowEndMs;
+  delete state.due;
   state.error = result.error?.slice(0, maxErrorLength) ?? null;
   if (state.error === null) state.caughtUpAtMs = round.nowMs;
   return true;

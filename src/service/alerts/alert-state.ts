@@ -76,8 +76,8 @@ export interface TraceRuleState extends BaseRuleState {
   traces: TrackedTrace[];
   overflow: Overflow | null;
   gapAtMs: number | null;
-  /** The key of the rule that has taken over the position of this removed one. */
-  successor?: string;
+  /** The keys of the rules that were added while this removed one had open alerts. */
+  successors?: string[];
 }
 
 /** The alert of a threshold rule, or of one of its groups. */
@@ -100,6 +100,12 @@ export interface ThresholdRuleState extends BaseRuleState, ThresholdSeries {
   /** Keyed by the rule's `by` and the group's values. */
   readonly groups: Record<string, GroupSeries>;
   condition: string;
+  /** No group of the latest window reached `min_count`. */
+  hasTooFew?: true | undefined;
+  /** The rule's `after`, and a short hash of its query. */
+  source?: { readonly afterMs: number; readonly query: string };
+  /** The latest window must be evaluated again. After `query-edit`, the groups that it lacks are retired. */
+  due?: 'again' | 'query-edit';
 }
 
 export type RuleState = TraceRuleState | ThresholdRuleState;

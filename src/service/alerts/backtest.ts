@@ -3,11 +3,8 @@ import type { AlertBacktest, AlertTransition } from '../../common/alert-types.ts
 import { formatLongDuration, pluralize } from '../../common/format.ts';
 import type { Gap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
-import { nsPerMs } from '../../common/units.ts';
 import { sleep } from '../../platform/timers.ts';
-import { scanSpans } from '../../query/scan/span-scan.ts';
-import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
-import type { ReadViewFactory } from '../read-views.ts';
+import type { TimeRangeMs } from '../../query/time-range.ts';
 import { AlertLog } from './alert-log.ts';
 import { describeFailure, type ThresholdSource } from './alert-round.ts';
 import {
@@ -18,7 +15,8 @@ import {
   type TraceRule,
 } from './alert-rule.ts';
 import { createThresholdState, isOpen, type RuleState, type TriggerCursor } from './alert-state.ts';
-import { getMeasuredSpans, isLongerThan, MissedSpans } from './missed-spans.ts';
+import { findPendingSpans, type PendingSpans } from './long-spans.ts';
+import { MissedSpans } from './missed-spans.ts';
 import { listCoverageWarnings } from './rule-status.ts';
 import { applyMeasurement } from './threshold-evaluation.ts';
 import { hasBatchThrough, TriggerReader, type TriggerVisit } from './trigger-reader.ts';
@@ -38,6 +36,8 @@ interface Findings {
   readonly values: AlertBacktest['values'][number][];
   readonly skipped: [Gap, message: string][];
   readonly coverage: RuleState['coverage'];
+  /** Whether no window with spans has reached `min_count`. */
+  hasTooFew?: boolean;
 }
 
 const timeoutGap: Gap = { kind: 'not-searched', reason: 'time' };
@@ -72,7 +72,7 @@ export async function backtestRule(rule: AlertRule, options: BacktestOptions): P
     kind,
     fired,
     ...coverage,
-    warnings: isVisible ? [...listCoverageWarnings(rule, coverage), ...nameWarnings] : [],
+    warnings: isVisible ? [...listCoverageWarnings(rule, coverage, findings.hasTooFew), ...nameWarnings] : [],
     values: findings.values,
     skipped,
     transitions: transitions.slice(0, limits.alertTransitionsMax),
@@ -122,11 +122,8 @@ async function backtestTraces(
  * Counts long spans as the live evaluation does. It also counts the late spans that had ended when their window was due,
  * so that a rule can be tried on imported spans. The warnings give their number.
  */
-async function backtestThreshold(
-  rule: ThresholdRule,
-  options: BacktestOptions,
-  { transitions, values, skipped, coverage }: Findings,
-): Promise<void> {
+async function backtestThreshold(rule: ThresholdRule, options: BacktestOptions, findings: Findings): Promise<void> {
+  const { transitions, values, skipped, coverage } = findings;
   const { fromMs, toMs, nowMs, getRemainingMs, estimateCost } = options;
   const views = options.views.narrowToTenant(rule.tenant);
   const [state, missed, reads] = [createThresholdState(rule, fromMs), new MissedSpans(rule), options.toReads(views)];
@@ -137,10 +134,10 @@ async function backtestThreshold(
   if (firstEndMs > lastEndMs) return;
   const starts = { fromMs: Math.max(0, firstEndMs - rule.windowMs), toMs: lastEndMs };
   const arrivals = { fromMs: starts.fromMs, toMs: nowMs + 1 };
-  let unfinishedEnds = new Set<number>();
+  let pending: PendingSpans = { windowEnds: new Set(), arrivals: new Map() };
   try {
     coverage.late = await AlertLog.use(views, (log) => missed.advance(log, arrivals, 0, starts));
-    unfinishedEnds = await findUnfinishedWindows(rule, views, starts);
+    pending = await findPendingSpans(rule, views, starts);
   } catch (error) {
     skipped.push([omissionGap, `long and late spans could not be read: ${describeFailure(error)}`]);
   }
@@ -157,13 +154,12 @@ async function backtestThreshold(
       await sleep(views.node.context.platform.clock, 0);
     try {
       const window = { fromMs: Math.max(0, endMs - rule.windowMs), toMs: endMs };
-      const omitsUnfinished = unfinishedEnds.has(endMs);
       const measurement = await measureWindow(rule, {
         ...window,
         reads,
         estimateCost,
         moved: missed.moved,
-        omitsUnfinished,
+        arrivals: pending.windowEnds.has(endMs) ? pending.arrivals : undefined,
       });
       const result = applyMeasurement(rule, state, endMs, measurement, sink);
       for (const series of Object.values(state.groups)) if (!isOpen(series.alert)) series.alert = null;
@@ -171,6 +167,7 @@ async function backtestThreshold(
       const { examined, unreadable } = measurement;
       if ((unreadable - coverage.unreadable || examined - coverage.examined) > 0)
         Object.assign(coverage, { examined, unreadable });
+      if (examined > unreadable) findings.hasTooFew = (findings.hasTooFew ?? true) && measurement.hasTooFew;
       coverage.lastSeenAtMs = state.coverage.lastSeenAtMs;
       if (result !== 'full' && result.error !== null) failures.push(result.error);
       else values.push({ timeMs, value: state.details.value ?? null });
@@ -180,24 +177,4 @@ async function backtestThreshold(
   }
   if (failures.length > 0)
     skipped.push([omissionGap, `${pluralize(failures.length, 'evaluation')} failed: ${failures.at(-1)}`]);
-}
-
-/** Returns the ends of the windows in which a span started that was still running when the window was due. */
-async function findUnfinishedWindows(
-  rule: ThresholdRule,
-  views: ReadViewFactory,
-  starts: TimeRangeMs,
-): Promise<Set<number>> {
-  const [intervalMs, ends] = [getEvaluationIntervalMs(rule), new Set<number>()];
-  const condition = { kind: 'and', operands: [getMeasuredSpans(rule), isLongerThan(rule.afterMs)] } as const;
-  const { searchedToNs } = await views.withView('stale', { kind: 'search' }, (view) =>
-    scanSpans({ condition, time: toTimeRangeNs(starts) }, view, (_, __, { startNs, endNs }) => {
-      const startMs = Number(startNs / nsPerMs);
-      const lastMs = Math.min(starts.toMs, startMs + rule.windowMs, Number(endNs / nsPerMs) - rule.afterMs);
-      for (let endMs = startMs - (startMs % intervalMs) + intervalMs; endMs <= lastMs; endMs += intervalMs)
-        ends.add(endMs);
-    }),
-  );
-  if (searchedToNs !== null) throw new Error('the search timed out');
-  return ends;
 }

@@ -4,7 +4,7 @@
  */
 import { hourMs } from '../../common/units.ts';
 import { sha256Hex } from '../../platform/digest.ts';
-import { type AlertRule, getRuleKey, type TraceRule } from './alert-rule.ts';
+import { type AlertRule, getRuleKey, type ThresholdRule, type TraceRule } from './alert-rule.ts';
 import {
   type AlertState,
   createThresholdState,
@@ -12,7 +12,9 @@ import {
   describeRule,
   isOpen,
   listAlerts,
+  listSeries,
   type RuleState,
+  type ThresholdRuleState,
   type TraceRuleState,
 } from './alert-state.ts';
 
@@ -33,9 +35,11 @@ const maxFormerLabels = 4;
 
 const fingerprints = new WeakMap<AlertRule, string>();
 
+const hashKeys = (keys: unknown): string => sha256Hex(Buffer.from(JSON.stringify(keys))).slice(0, 8);
+
 function getFingerprint(rule: AlertRule): string {
   const keys = rule.kind === 'trace' ? [rule.afterMs] : [rule.condition, rule.windowMs, rule.minCount, rule.by];
-  const fingerprint = fingerprints.get(rule) ?? sha256Hex(Buffer.from(JSON.stringify([rule.query, keys]))).slice(0, 8);
+  const fingerprint = fingerprints.get(rule) ?? hashKeys([rule.query, keys]);
   fingerprints.set(rule, fingerprint);
   return fingerprint;
 }
@@ -52,14 +56,24 @@ export function applyRuleEdits({ rules: states }: AlertState, rules: readonly Al
     if (former !== undefined) states[key] = former;
   }
   for (const [key, state] of Object.entries(states)) {
-    state.removedAtMs = kinds.has(key) ? null : (state.removedAtMs ?? nowMs);
+    if (!kinds.has(key)) state.removedAtMs ??= nowMs;
     if (busyStates.has(state)) continue;
     discardClosedAlerts(state, keepFromMs);
-    if (nowMs - (state.removedAtMs ?? nowMs) >= removedRuleMs && listAlerts(state).length === 0) delete states[key];
+    const isDropped = !kinds.has(key) && nowMs - (state.removedAtMs ?? nowMs) >= removedRuleMs;
+    if (isDropped && listAlerts(state).length === 0) delete states[key];
   }
+  const removed = Object.entries(states).flatMap(([key, state]) =>
+    state.kind === 'trace' && !kinds.has(key) ? state : [],
+  );
   for (const rule of rules) {
-    const state = (states[getRuleKey(rule)] ??=
-      rule.kind === 'trace' ? startTraceRule(rule, Object.values(states), context) : createThresholdState(rule, nowMs));
+    const key = getRuleKey(rule);
+    if (states[key]?.removedAtMs !== null && rule.kind === 'trace') {
+      const predecessors = removed.filter(({ description }) => description.tenant === rule.tenant);
+      states[key] = startTraceRule(rule, states[key] as TraceRuleState | undefined, predecessors, context);
+    }
+    const state = (states[key] ??= createThresholdState(rule, nowMs));
+    if (state.kind === 'threshold' && state.removedAtMs !== null) restartThreshold(state);
+    state.removedAtMs = null;
     if (!busyStates.has(state)) applyEdit(state, rule, nowMs);
   }
 }
@@ -77,26 +91,44 @@ function discardClosedAlerts(state: RuleState, keepFromMs: number): void {
 }
 
 /**
- * A new rule may be a removed one under another name, or one of several that replace it. It therefore starts at the
- * position of a removed rule with the same query, or else at the earliest of those that the same edit has removed.
+ * A rule that is new or has returned may be a removed one under another name, or one of several that replace it. It
+ * therefore starts at the position of a removed rule with the same query. Without one, a new rule starts at the earliest
+ * position of those that the same edit has removed.
  */
-function startTraceRule(rule: TraceRule, states: readonly RuleState[], context: EditContext): TraceRuleState {
-  const { nowMs, startIndex } = context;
-  const removed = states
-    .filter((state) => state.kind === 'trace')
-    .filter(({ removedAtMs, description }) => removedAtMs !== null && description.tenant === rule.tenant);
+function startTraceRule(
+  rule: TraceRule,
+  previous: TraceRuleState | undefined,
+  removed: readonly TraceRuleState[],
+  { nowMs, startIndex, busyStates }: EditContext,
+): TraceRuleState {
+  for (const state of removed)
+    if (listAlerts(state).some(isOpen)) state.successors = [...new Set(state.successors).add(getRuleKey(rule))];
   // After several renames, the latest name is furthest ahead.
   const [renamed] = removed
     .filter(({ fingerprint }) => fingerprint === getFingerprint(rule))
     .toSorted((a, b) => b.cursor.index - a.cursor.index);
-  const predecessors = renamed === undefined ? removed.filter(({ removedAtMs }) => removedAtMs === nowMs) : [renamed];
-  for (const state of removed)
-    if (state.fingerprint === getFingerprint(rule) || (predecessors.includes(state) && state.successor === undefined))
-      state.successor = getRuleKey(rule);
-  if (renamed === undefined)
-    return createTraceState(rule, Math.min(startIndex, ...predecessors.map(({ cursor }) => cursor.index)), nowMs);
-  const { cursor, coverage } = renamed;
-  return { ...createTraceState(rule, renamed.startIndex, nowMs), cursor: { ...cursor }, coverage: { ...coverage } };
+  const replaced = removed.filter(({ removedAtMs }) => removedAtMs === nowMs);
+  const firstIndex = renamed?.startIndex ?? Math.min(startIndex, ...replaced.map(({ cursor }) => cursor.index));
+  const state = previous ?? createTraceState(rule, firstIndex, nowMs);
+  if (renamed !== undefined && renamed.cursor.index >= state.cursor.index && !busyStates.has(state)) {
+    Object.assign(state.cursor, renamed.cursor);
+    state.coverage = { ...renamed.coverage };
+  }
+  delete state.successors;
+  return state;
+}
+
+/** An edit takes effect now, and not only when the next window is due. The time for `for` starts again. */
+function restartThreshold(state: ThresholdRuleState): void {
+  state.due ??= 'again';
+  for (const series of listSeries(state)) if (!isOpen(series.alert)) series.exceededSinceMs = null;
+}
+
+function recordThresholdSource(state: ThresholdRuleState, { condition, afterMs, query }: ThresholdRule): void {
+  const source = { afterMs, query: hashKeys(query) };
+  if ((state.source ?? source).query !== source.query) state.due = 'query-edit';
+  if ((state.source ?? source).afterMs !== afterMs) state.coverage.late = 0;
+  Object.assign(state, { condition, source });
 }
 
 const serializeLabels = (labels: AlertRule['labels']): string => JSON.stringify(labels, Object.keys(labels).toSorted());
@@ -117,14 +149,14 @@ function applyEdit(state: RuleState, rule: AlertRule, nowMs: number): void {
       // An earlier trigger that the new query matches did not fire, so it must not suppress a later one.
       state.startIndex = state.cursor.index;
       for (const batch of state.overflow?.batches ?? []) batch.isEdited = true;
-    } else {
-      // The edit takes effect now, and not only when the next window is due.
-      state.windowEndMs = 0;
-      state.evaluatedAtMs = null;
-    }
+    } else restartThreshold(state);
   }
-  if (state.kind === 'trace') delete state.successor;
-  else if (rule.kind === 'threshold') state.condition = rule.condition;
+  if (state.kind === 'threshold' && rule.kind === 'threshold') recordThresholdSource(state, rule);
   state.description = describeRule(rule);
   state.fingerprint = fingerprint;
 }
+
+/** Whether the rule takes over those open alerts of a removed rule that match it. */
+export const isSuccessor = (rule: TraceRule, removed: TraceRuleState): boolean =>
+  rule.tenant === removed.description.tenant &&
+  (removed.fingerprint === getFingerprint(rule) || removed.successors?.includes(getRuleKey(rule)) === true);

@@ -17,7 +17,7 @@ interface StatusContext {
 const noCoverage: AlertCoverage = { examined: 0, lastSeenAtMs: null, unreadable: 0, late: 0 };
 
 /** Returns the reasons why a rule that has been evaluated may have been unable to fire. */
-export function listCoverageWarnings(rule: AlertRule, coverage: AlertCoverage): string[] {
+export function listCoverageWarnings(rule: AlertRule, coverage: AlertCoverage, hasTooFew = false): string[] {
   const { examined, lastSeenAtMs, unreadable, late } = coverage;
   const warnings: string[] = [];
   if (lastSeenAtMs === null)
@@ -29,6 +29,10 @@ export function listCoverageWarnings(rule: AlertRule, coverage: AlertCoverage): 
       'operand' in measure
         ? `${formatCount(unreadable)} of ${pluralize(examined, 'span')} had no ${measure.kind === 'distinct' ? '' : 'numeric '}value of ${measure.operand}: check its name and format.`
         : `The cost omits ${pluralize(unreadable, 'model call')} without a price or token counts: check --prices.`,
+    );
+  if (hasTooFew)
+    warnings.push(
+      `Fewer than ${pluralize(rule.minCount, 'span')} were measured${rule.by.length > 0 ? ' in each group' : ''}, so the rule could not fire: lower \`min_count\`, or use a longer window.`,
     );
   if (late > 0)
     warnings.push(
@@ -67,7 +71,7 @@ export function describeRuleStatus(rule: AlertRule, state: RuleState | null, con
     hasOverflow: isOpen(overflow),
     overflowCount: traceState ? countOverflow(traceState) : 0,
     ...coverage,
-    warnings: [...(hasResult ? listCoverageWarnings(rule, coverage) : []), ...nameWarnings],
+    warnings: [...(hasResult ? listCoverageWarnings(rule, coverage, thresholdState?.hasTooFew) : []), ...nameWarnings],
     threshold: rule.kind === 'trace' ? null : describeThreshold(rule, thresholdState),
   };
 }

@@ -61,11 +61,11 @@ export function applyMeasurement(
   rule: ThresholdRule,
   state: ThresholdRuleState,
   windowEndMs: number,
-  { readings, absent, examined, unreadable, doubts }: WindowMeasurement,
+  { readings, absent, omitted, examined, unreadable, hasTooFew, doubts }: WindowMeasurement,
   sink: TransitionSink,
 ): { readonly error: string | null } | 'full' {
   const [timeMs, isGrouped, { groups, coverage }] = [windowEndMs + rule.afterMs, rule.by.length > 0, state];
-  const outcomes: Reading['outcome'][] = isGrouped ? [absent.outcome] : [];
+  const outcomes: Reading['outcome'][] = isGrouped ? [absent.outcome, omitted] : [];
   const apply = (series: Series, { outcome, details }: Reading): boolean => {
     outcomes.push(outcome);
     if (outcome === 'unknown') return true;
@@ -73,7 +73,7 @@ export function applyMeasurement(
     const [{ alert }, isExceeded] = [series, outcome === 'exceeded'];
     const isFiring = isExceeded && !isOpen(alert) && timeMs - (series.exceededSinceMs ?? timeMs) >= rule.forMs;
     // If the value of each group were stored for each window, the log would grow with the number of open alerts.
-    if (!isGrouped || isFiring || isExceeded !== (series.exceededSinceMs !== null))
+    if (!isGrouped || isFiring || alert?.isEdited === true || isExceeded !== (series.exceededSinceMs !== null))
       series.details = { ...details, ...sink.caveats };
     if (!isExceeded) {
       const reason = alert?.isEdited === true ? 'rule-changed' : outcome === 'no-data' ? outcome : 'recovered';
@@ -103,18 +103,22 @@ export function applyMeasurement(
     else if (!apply(series, reading)) return 'full';
   }
   for (const [id, series] of Object.entries(groups)) {
+    const isExcluded = state.due === 'query-edit' && !presentIds.has(id) && absent.outcome !== 'unknown';
     const isCurrent = isGrouped && id.startsWith(getGroupPrefix(rule));
     if (presentIds.has(id)) delete series.absentSinceMs;
     else if (absent.outcome !== 'unknown') series.absentSinceMs ??= timeMs;
+    // The group must stay retired while its closed alert is kept.
+    if (isExcluded) series.absentSinceMs = 0;
     const isRetired = !isCurrent || timeMs - (series.absentSinceMs ?? timeMs) >= absentGroupMs;
     const isApplied = isRetired
-      ? closeSeries(state, series, timeMs, isCurrent ? 'expired' : 'rule-changed', sink)
+      ? closeSeries(state, series, timeMs, isCurrent && !isExcluded ? 'expired' : 'rule-changed', sink)
       : presentIds.has(id) || apply(series, absent);
     if (!isApplied) return 'full';
     const isWatched = !isRetired && (absent.outcome === 'exceeded' || absent.outcome === 'unknown');
     if (series.alert === null && series.exceededSinceMs === null && !isWatched) delete groups[id];
   }
   Object.assign(coverage, { examined, unreadable }, examined > 0 && { lastSeenAtMs: timeMs });
+  state.hasTooFew = hasTooFew || undefined;
   if (!outcomes.includes('unknown')) return { error: null };
   const reasons = groupCount > 2 * limits.alertGroupsMax ? [...doubts, 'It has too many new groups.'] : doubts;
   return { error: `the window could not be measured exactly. ${reasons.join(' ')}` };

@@ -37,7 +37,7 @@ export interface AlertJudge {
   readonly findRefuted: (traceIds: readonly string[]) => Promise<ReadonlySet<string> | null>;
   /** Returns why an alert closes, or null if it stays open. Its trace matched at `matchedIndex`. */
   readonly judge: (alert: JudgedAlert, matchedIndex: number, isRefuted: boolean) => Promise<AlertCloseReason | null>;
-  /** Called together with the transition that closes an alert. It may add one transition. */
+  /** Called together with the transition that closes an alert. It may add one transition for each successor. */
   readonly onClose?: (alert: JudgedAlert) => void;
 }
 
@@ -75,6 +75,8 @@ export class TraceAlerts {
   readonly #round: Round;
   readonly #log: AlertLog;
   readonly #state: TraceRuleState;
+  /** The offset of each trace's firing in the event of a batch. */
+  readonly #offsetsByBatch = new Map<OverflowBatch, ReadonlyMap<string | undefined, number>>();
 
   constructor(round: Round, log: AlertLog, state: TraceRuleState) {
     this.#round = round;
@@ -94,11 +96,32 @@ export class TraceAlerts {
     return this.#state.traces.some((trace) => trace.traceId === traceId);
   }
 
-  /** The round must not be full. */
+  isListedAsOpen(traceId: string): boolean {
+    return this.#state.traces.some((trace) => trace.traceId === traceId && isOpen(trace));
+  }
+
+  /** Reads the event of each selected batch. */
+  async isInOverflow(traceId: string, isSelected: (batch: OverflowBatch) => boolean): Promise<boolean> {
+    for (const batch of this.#state.overflow?.batches.filter(isSelected) ?? []) {
+      const isCommitted = batch.index > 0 && batch.index <= this.#log.lastIndex;
+      if (isCommitted && !this.#offsetsByBatch.has(batch)) {
+        const entry = await this.#log.readEntry(batch.index);
+        const [transitions, bits] = [(entry && decodeStoredEvent(entry))?.transitions ?? [], readBits(batch)];
+        const offsets = [...transitions.keys()].filter((offset) => (bits & toBit(offset)) !== 0n);
+        this.#offsetsByBatch.set(batch, new Map(offsets.map((offset) => [transitions[offset]?.traceId, offset])));
+      }
+      const offset = this.#offsetsByBatch.get(batch)?.get(traceId);
+      if (offset !== undefined && (readBits(batch) & toBit(offset)) !== 0n) return true;
+    }
+    return false;
+  }
+
+  /** The round must not be full, and the trace must have no open alert. */
   open(traceId: string, timeMs: number, alertCaveats: Caveats): void {
     const [state, { nowMs, transitions }, caveats] = [this.#state, this.#round, pickCaveats(alertCaveats)];
     const bit = toBit(transitions.length);
     this.emit({ state: 'firing', timeMs, traceId, ...caveats });
+    state.traces = state.traces.filter((trace) => trace.traceId !== traceId);
     if (this.#hasFreeSlot) return void state.traces.push({ traceId, firedAtMs: nowMs, ...caveats });
     const lastIndex = state.cursor.batch?.lastIndex ?? state.cursor.index;
     if (state.overflow === null || !isOpen(state.overflow))

@@ -4,7 +4,7 @@
  */
 import type { AlertLog } from './alert-log.ts';
 import type { TraceRule } from './alert-rule.ts';
-import type { TraceRuleState } from './alert-state.ts';
+import type { OverflowBatch, TraceRuleState } from './alert-state.ts';
 import { type AlertJudge, type Caveats, isRoundFull, type Round, TraceAlerts } from './trace-alerts.ts';
 import type { Firing } from './trace-verdicts.ts';
 import { hasBatchThrough, TriggerReader } from './trigger-reader.ts';
@@ -82,6 +82,10 @@ export class TraceEvaluation implements AlertJudge {
       this.#reportGap(traceId);
       return true;
     }
+    // Rule AL2 does not cover a firing from before an edit.
+    const { firstIndex } = verdict;
+    if (firstIndex <= this.#state.startIndex && (await alerts.isInOverflow(traceId, ({ index }) => index > firstIndex)))
+      return true;
     const caveats = verdict.isMatching ? await this.#confirm(traceId) : this.#round.caveats;
     if (caveats === null || alerts.isTracked(traceId)) return true;
     if (isRoundFull(this.#round)) return false;
@@ -111,26 +115,31 @@ export class TraceEvaluation implements AlertJudge {
   }
 }
 
-/** Closes the alerts of a removed rule. Those that its successor matches open again under that rule's name. */
+/** Closes the alerts of a removed rule. Those that a successor matches open again under that rule's name. */
 export async function* closeRemovedTraceRule(
   round: Round,
   log: AlertLog,
   state: TraceRuleState,
-  successor: TraceEvaluation | null,
+  successors: readonly TraceEvaluation[],
 ): AsyncGenerator<void, void, void> {
   const alerts = new TraceAlerts(round, log, state);
-  let isInherited = false;
+  let heirs: TraceAlerts[] = [];
+  const precedesRemoval = ({ firedAtMs }: OverflowBatch): boolean => firedAtMs < (state.removedAtMs ?? 0);
   const judge: AlertJudge = {
     rule: state,
-    findRefuted: successor?.findRefuted ?? (async () => null),
-    async judge(alert, _, isRefuted) {
-      const reason = await successor?.judge({ ...alert, isEdited: true }, 0, isRefuted);
-      isInherited = reason === null;
-      return reason ?? 'rule-changed';
+    findRefuted: async () => null,
+    async judge(alert) {
+      heirs = [];
+      for (const successor of successors) {
+        const reason = await successor.judge(alert, 0, false);
+        if (reason === 'deleted') return reason;
+        if (reason === null && !(await successor.alerts.isInOverflow(alert.traceId, precedesRemoval)))
+          heirs.push(successor.alerts);
+      }
+      return 'rule-changed';
     },
     onClose({ traceId, ...caveats }) {
-      if (isInherited && successor?.alerts.isTracked(traceId) === false)
-        successor.alerts.open(traceId, round.nowMs, caveats);
+      for (const heir of heirs) if (!heir.isListedAsOpen(traceId)) heir.open(traceId, round.nowMs, caveats);
     },
   };
   if (state.overflow !== null) state.overflow.reason ??= 'rule-changed';

@@ -18,6 +18,8 @@ export interface Firing {
   readonly deadlineMs: number;
   /** Whether the trace also matches at the end of the log. */
   readonly isMatching: boolean;
+  /** The trace's first entry. */
+  readonly firstIndex: number;
 }
 
 /** `incomplete`: the readable part of the trace does not decide. Null: it does not fire in this range. */
@@ -168,7 +170,8 @@ export class TraceVerdicts {
     if (deadlineMs === null) return null;
     const earlierBlocks = blocks.filter(({ index }) => index > startIndex && index <= afterIndex);
     if ((await this.#findMatchingDeadline(traceId, earlierBlocks, evaluateAt)) !== null) return settle();
-    return { deadlineMs, isMatching: (await evaluateAt(Infinity)) === 'matching' };
+    const isMatching = (await evaluateAt(Infinity)) === 'matching';
+    return { deadlineMs, isMatching, firstIndex: (blocks[0] ?? first).index };
   }
 
   /** Returns the first deadline at which the trace matches, among the triggers in some of its blocks. */

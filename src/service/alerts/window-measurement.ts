@@ -10,7 +10,8 @@ import { limits } from '../../common/limits.ts';
 import { formatMeasure, getMeasureUnit, isAmount, type SpanMeasure } from '../../common/measures.ts';
 import { allCalls, toCallSelection } from '../../query/analysis/agent-usage.ts';
 import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
-import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
+import { hasOnlySpanConditions, narrowQuery } from '../../query/language/query-rewrites.ts';
+import { matchAttribute } from '../../query/language/query.ts';
 import { toTimeRangeNs } from '../../query/time-range.ts';
 import type { MeasureReads } from '../measure-passes.ts';
 import { measureSpans } from '../measure-spans.ts';
@@ -37,6 +38,10 @@ export interface WindowMeasurement {
   readonly readings: readonly (Reading & { readonly group: AlertGroup })[];
   /** The reading of a group that has no spans. */
   readonly absent: Reading;
+  /** `unknown` if spans that are in no reading could exceed the threshold. */
+  readonly omitted: 'within' | 'unknown';
+  /** Whether there are spans, but no group has `min_count` of them. */
+  readonly hasTooFew: boolean;
   readonly examined: number;
   readonly unreadable: number;
   /** Why an outcome may be `unknown`. */
@@ -59,6 +64,18 @@ const exceeds = (value: Value, { operator, bound }: Threshold): boolean =>
 const toValue = (value: MeasureValue = null): Value => (typeof value === 'string' ? BigInt(value) : (value ?? 0));
 
 export async function measureWindow(rule: ThresholdRule, request: WindowRequest): Promise<WindowMeasurement> {
+  const { measure, by, minCount } = rule;
+  const measurement = await measureGroups(rule, request);
+  const { examined, unreadable } = measurement;
+  if (by.length === 0 || minCount === 1 || unreadable === 0 || !needsMinCount(measure) || !('operand' in measure))
+    return measurement;
+  // An aggregation does not tell which groups have the spans without a value, and those do not count for `min_count`.
+  const hasNumber = matchAttribute(measure.operand, { kind: 'compare', operator: '>=', value: -Number.MAX_VALUE });
+  const narrowed = await measureGroups({ ...rule, traces: narrowQuery(rule.traces, hasNumber) }, request);
+  return { ...narrowed, examined, unreadable };
+}
+
+async function measureGroups(rule: ThresholdRule, request: WindowRequest): Promise<WindowMeasurement> {
   const { measure, by } = rule;
   const reads = includeLongSpans(request.reads, rule, request);
   const query = { traces: rule.traces, time: toTimeRangeNs(request), estimateCost: request.estimateCost, by };
@@ -74,13 +91,12 @@ export async function measureWindow(rule: ThresholdRule, request: WindowRequest)
   const unpricedCalls = measure.kind === 'cost' ? await countUnpricedCalls(rule, request, result) : undefined;
   const unreadable = unpricedCalls ?? result.measures[0]?.missing ?? 0;
   const hasDoubtfulValues = isComplete && warnings.length > Number(Boolean(unpricedCalls));
-  const hasAllGroups = groupCount <= limits.alertGroupsMax && (by.length === 0 || result.others === null);
+  const hasAllGroups = groupCount <= limits.alertGroupsMax;
   const read = (row: AggregateRow): Reading => {
     const [value, isNull] = [toValue(row.values[0]), (row.values[0] ?? null) === null];
     const details = { value: Number(value), formattedValue: formatMeasuredValue(rule, value) };
     if (measure.kind === 'cost' && isNull && Boolean(unpricedCalls) && row.spans > 0)
       return { details: {}, outcome: 'unknown' };
-    // The aggregation does not tell which groups have the spans without a value.
     const measuredCount = isNull && 'operand' in measure ? 0 : row.spans - (by.length === 0 ? unreadable : 0);
     const hasTooFew = needsMinCount(measure) && measuredCount < rule.minCount;
     if (hasTooFew) return { details: {}, outcome: isComplete ? 'no-data' : 'unknown' };
@@ -95,17 +111,24 @@ export async function measureWindow(rule: ThresholdRule, request: WindowRequest)
   const toGroup = (key: readonly (string | null)[]): AlertGroup =>
     Object.fromEntries(by.flatMap((name, position) => (key[position] ? [[name, key[position]]] : [])));
   const isUnpriced = Boolean(unpricedCalls) && [total, ...result.groups].some(({ values }) => values[0] === null);
+  const rows = by.length === 0 ? [{ ...total, key: [] }] : result.groups;
+  const readings = rows.map((row) => ({ group: toGroup(row.key), ...read(row) }));
+  const empty = read({ spans: 0, values: [], query: null });
+  // The groups are sorted, so the omitted ones are no closer to the threshold than the last.
+  const isRestWithin = readings.at(-1)?.outcome === 'within' && counted === 'all';
+  const ungroupedCount = hasAllGroups && by.length > 0 ? (result.others?.spans ?? 0) : 0;
+  const isAbsenceHarmless = isRestWithin && empty.outcome !== 'exceeded' && empty.outcome !== 'unknown';
   return {
-    readings: (by.length === 0 ? [{ ...total, key: [] }] : result.groups).map((row) => ({
-      group: toGroup(row.key),
-      ...read(row),
-    })),
-    absent: hasAllGroups ? read({ spans: 0, values: [], query: null }) : { details: {}, outcome: 'unknown' },
+    readings,
+    absent: hasAllGroups ? empty : { details: {}, outcome: isAbsenceHarmless ? 'within' : 'unknown' },
+    omitted: ungroupedCount > 0 ? 'unknown' : 'within',
     examined: total.spans,
     unreadable,
+    hasTooFew: total.spans > unreadable && rule.minCount > 1 && readings.every(({ outcome }) => outcome === 'no-data'),
     doubts: [
       ...(isUnpriced ? [`It has ${pluralize(unreadable, 'model call')} without a price: check --prices.`] : warnings),
       ...(counted === 'all' ? [] : [`The count is ${formatCountAccuracy(counted)}.`]),
+      ...(ungroupedCount > 0 ? [`The group of ${pluralize(ungroupedCount, 'span')} has a name that is too long.`] : []),
       ...(hasAllGroups
         ? []
         : [`Only ${formatCount(result.groups.length)} groups were evaluated: narrow the query, or use fewer keys.`]),

@@ -26,7 +26,7 @@ async function startNode(...parameters: Parameters<typeof TestNode.start>): Prom
 const getHistory = (url: string, query: Record<string, string> = {}, headers: Record<string, string> = {}) =>
   getJson<AlertHistory>(`${url}/api/v1/alerts/history`, { alert, ...query }, headers);
 
-test("lists a rule's transitions newest first, without those of other rules or the IDs of deleted traces", async () => {
+test("lists a rule's transitions newest first, without those of other rules or the firings of deleted traces", async () => {
   const rules = `${paymentRules}  - { alert: AnyPayment, query: 'service:payment', after: 1s }`;
   const { url } = await startNode({ alertRules: writeTestFile(rules) });
   const traceId = deriveTraceId('a');
@@ -42,7 +42,7 @@ test("lists a rule's transitions newest first, without those of other rules or t
     expect((await fetch(`${url}/api/v1/alerts/history?${query}`)).status, query).toBe(400);
 
   expect(await runCli(['trace', 'delete', traceId, '--url', url])).toMatchObject({ code: 0 });
-  expect(JSON.stringify(await getHistory(url))).not.toContain(traceId);
+  expect((await getHistory(url)).transitions).toMatchObject([transitions[0]]);
 });
 
 test.each(['alertHistoryEntriesMax', 'alertHistoryBytesMax'])('reports unread history beyond %s', async (name) => {
@@ -62,10 +62,9 @@ test('reports that older history has expired', async () => {
     await sendSpans(node.url, [createSpan('payment', trace)]);
     await expect.poll(() => listOpenTraces(node.url)).toContain(deriveTraceId(trace));
   }
-  const { events } = await getJson<{ events: { type: string; data: { index: number } }[] }>(
-    `${node.url}/api/v1/events`,
-    { after: '0' },
-  );
+  const events = await getJson<{ type: string; data: { index: number } }[]>(`${node.url}/api/v1/events`, {
+    after: '0',
+  });
   await node.stopAndKeepData();
   await trimLog(node.dataDir, events.find(({ type }) => type === 'io.quorate.alerts.changed')?.data.index ?? 0);
   const { url } = await startNode(options, node.dataDir);

@@ -106,7 +106,8 @@ test('a new leader repeats the parts of an event with the same IDs', async () =>
 
 test('a deletion during an event removes its trace from the remaining parts, and repeats none', async () => {
   const cluster = await startCluster();
-  const webhook = connect(cluster, startWebhook, (body) => body.includes(toTraceId(300)) && reject(503));
+  const hasFiring = (body: string): boolean => body.includes(toTraceId(300)) && !body.includes('"deleted"');
+  const webhook = connect(cluster, startWebhook, (body) => hasFiring(body) && reject(503));
   await fire(cluster, range(400));
   const deletion = { traceIds: Buffer.from(toTraceId(300), 'hex'), spans: 1, ticket: null, by: null };
   await cluster.scheduler.complete(cluster.store.deletions.deleteTraces(deletion));
@@ -122,9 +123,17 @@ test.each([400, 413, 422])('only the transitions that a webhook rejects with %i 
   await fire(cluster, [11]);
   await fire(cluster, [12]);
   await cluster.runFor(40_000);
-  expect(webhook.listTraces().toSorted((a, b) => a - b)).toEqual([1, 2, 4, 5, 6, 7, 8, 9, 10, 12]);
+  expect(webhook.listTraces()).toEqual([1, 2, 4, 5, 6, 7, 8, 9, 10, 12]);
   expect(cluster.store.alerts.outbox.lossCount).toBe(2);
   expect(webhook.getFailure()).toMatch(new RegExp(`skipped.*${status}`));
+});
+
+test('a rejected transition does not hold up the rest of its event', async () => {
+  const cluster = await startCluster();
+  const webhook = connect(cluster, startWebhook, (body) => body.includes(toTraceId(1)) && reject(400));
+  await fire(cluster, range(3));
+  await cluster.runFor(20_000);
+  expect(webhook.listTraces()).toEqual([2, 3]);
 });
 
 test.each([400, 401, 413])('a webhook that rejects everything with %i for a while loses nothing', async (status) => {

@@ -4,6 +4,7 @@ import { type BackupLayout, manifestKey } from '../../../src/cli/backup/manifest
 import { getPurgedParts, listUnpurgedRanges, setPurgedParts } from '../../../src/cli/backup/purge-progress.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
+import { supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { asNodeId } from '../../../src/raft/types.ts';
 import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
@@ -31,7 +32,10 @@ async function setUp(layout: BackupLayout, isLegacy: boolean, fileCount: number)
   writeSyntheticBackup({ fileCount, layout, isLegacy, put: place.put });
   const [files, dataDir] = [(await listFiles(place)).slice(-1), createTestDirectory('restored')];
   await restoreBackup({ platform: await openRealPlatform({ dataDir }), files, node: asNodeId('n1'), until: null });
-  return { place, node: await ExpiringNode.start({}, dataDir) };
+  const node = await ExpiringNode.start({}, dataDir);
+  // Below its current format level, the cluster does not record the reports of backups.
+  await expect.poll(() => node.fetchStatus()).toMatchObject({ formatLevel: supportedFormatLevels.newest });
+  return { place, node };
 }
 
 test.each<[layout: BackupLayout, isLegacy: boolean]>([

@@ -264,3 +264,52 @@ test('every node reports the delivery failures of the leader', async () => {
       expect(runningStore.alerts.deliveryFailures).toMatchObject(error === null ? [] : [{ error }]);
   }
 });
+
+const named = (alert: string, fields: object = {}): object => ({ ...paymentRule, alert, ...fields });
+const inRegion = (region: string): object =>
+  named(region, { query: `{service:payment region=${region}} !{service:ledger}` });
+
+/** Returns the open alerts according to the events, in the form `NoLedger 3`. Fails if one fires or closes twice. */
+async function listOpenAlerts(cluster: AlertCluster): Promise<string[]> {
+  const open = new Set<string>();
+  for (const { alert, traceId = '', state } of await cluster.readTransitions()) {
+    const key = `${alert} ${Number.parseInt(traceId, 16)}`;
+    expect(open.delete(key), key).toBe(state !== 'firing');
+    if (state === 'firing') open.add(key);
+  }
+  return [...open].toSorted();
+}
+
+test.for([
+  ['a split', [[inRegion('eu'), inRegion('us')]], ['eu 1', 'eu 2', 'us 3']],
+  ['a rename that is reverted', [[named('New')], [paymentRule]], ['NoLedger 1', 'NoLedger 2', 'NoLedger 3']],
+  ['a rename that is repeated', [[named('New')], [paymentRule], [named('New')]], ['New 1', 'New 2', 'New 3']],
+  ['a rename in two steps', [[paymentRule, named('New')], [named('New')]], ['New 1', 'New 2', 'New 3']],
+  ['another `after`', [[named('NoLedger', { after: '1s' })]], ['NoLedger 1', 'NoLedger 2', 'NoLedger 3']],
+] as const)('after %s and further triggers, each unbooked payment has one open alert', async ([, edits, expected]) => {
+  const cluster = await new AlertCluster([paymentRule], { tuning: { alertTracesMax: 1 } }).startAll();
+  const sendPayments = async (name: string): Promise<void> => {
+    await cluster.send('payment', [1, 2], { name, values: { region: 'eu' } });
+    await cluster.send('payment', [3], { name, values: { region: 'us' } });
+    await cluster.runFor(3_000);
+  };
+  await sendPayments('first');
+  for (const rules of edits) {
+    cluster.setRules(rules);
+    await cluster.runFor(1_000);
+  }
+  expect(await listOpenAlerts(cluster)).toEqual(expected);
+  await sendPayments('second');
+  expect(await listOpenAlerts(cluster)).toEqual(expected);
+});
+
+test('a rule that returns does not repeat the triggers that it has evaluated under another name', async () => {
+  const cluster = await startFiring([1]);
+  cluster.setRules([named('New')]);
+  await cluster.send('payment', [2]);
+  await cluster.runFor(3_000);
+  await cluster.send('ledger', [2]);
+  cluster.setRules([paymentRule]);
+  await cluster.runFor(3_000);
+  expect(await cluster.readReasons()).not.toContain('NoLedger firing 2');
+});

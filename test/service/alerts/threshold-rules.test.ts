@@ -91,7 +91,7 @@ test.for(['error_rate < 5%', 'p99 < 1s', 'count < 4'])(
 test('an edited threshold takes effect before its next window is due', async () => {
   const cluster = await startCluster({ threshold: 'count < 1', window: '24h' });
   await cluster.runUntil(() => cluster.status.state === 'firing');
-  cluster.setRules([{ alert: 'Calls', threshold: 'count > 1', window: '24h' }]);
+  cluster.setRules([{ alert: 'Calls', threshold: 'count > 1', window: '24h', after: '0s' }]);
   await cluster.runFor(1_000);
   expect(await cluster.readHistory()).toEqual(['firing', 'resolved']);
 });
