@@ -77,6 +77,3 @@ export function startClusterPolling(): void {
   setInterval(() => void pollCluster(), pollIntervalMs);
   document.addEventListener('visibilitychange', () => void pollCluster());
 }
-
-/** The sum over all cells that responded. firing-rules.ts updates it. */
-export const firingRuleCount = signal(0);

@@ -30,7 +30,7 @@ detectAgents();
 startColorAssignment();
 startTeamSettingsPolling();
 // The badge is not needed for the first paint, and its absence is no error.
-import('./firing-rules.ts').then(
+import('./firing-rules.tsx').then(
   ({ startFiringRulePolling }) => startFiringRulePolling(),
   () => undefined,
 );

@@ -7,7 +7,7 @@ import { toError } from '../common/errors.ts';
 import type { Logger } from '../common/logger.ts';
 import type { NodeConfig } from '../config/node-config.ts';
 import { ConfigError } from '../config/settings.ts';
-import { createOutboundFetch, describeProxy, findRootCause } from '../platform/real/outbound-fetch.ts';
+import { createOutboundFetch, describeProxy, type Fetch, findRootCause } from '../platform/real/outbound-fetch.ts';
 import { OutboundTls } from '../platform/real/outbound-tls.ts';
 import { readResponseExcerpt } from './response-excerpt.ts';
 
@@ -44,7 +44,7 @@ interface OutboundClientOptions {
 
 export class OutboundClient {
   readonly #options: OutboundClientOptions;
-  #transport: { readonly context: SecureContext | null; readonly fetch: typeof globalThis.fetch } | null = null;
+  #transport: { readonly context: SecureContext | null; readonly fetch: Fetch } | null = null;
 
   constructor(options: OutboundClientOptions = {}) {
     this.#options = options;
@@ -76,7 +76,7 @@ export class OutboundClient {
     throw new OutboundError(`${server} returned ${status}${detail}`, status, parseRetryAfterMs(response.headers));
   }
 
-  async #getFetch(): Promise<typeof globalThis.fetch> {
+  async #getFetch(): Promise<Fetch> {
     const context = (await this.#options.tls?.getContext()) ?? null;
     if (this.#transport?.context !== context) {
       const defaultTls = context && { secureContext: context };

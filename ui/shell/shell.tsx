@@ -2,9 +2,9 @@
 import './common.css';
 import './shell.css';
 import { signal } from '@preact/signals';
+import { alertsBadge } from './alerts-badge.ts';
 import { useEffect } from 'preact/hooks';
 import { onMissingCells } from '../api.ts';
-import { pluralize } from '../format.ts';
 import { replaceParameters, navigate, currentLocation } from '../router.ts';
 import { SearchBox, focusSearchBox } from '../search-box/search-box.tsx';
 import { triggerAction, useShortcuts } from '../shortcuts.ts';
@@ -16,14 +16,16 @@ import { buildRouteLink, rememberPeriod } from './carried-period.ts';
 import { copyToClipboard, toastMessage } from './clipboard.ts';
 import { HelpDialog, isHelpOpen } from './help.tsx';
 import { isLogUrlTemplate, logPlaceholders } from '../../src/common/log-link.ts';
-import { clusterStatus, clusterError, firingRuleCount } from '../cluster-status.ts';
+import { clusterStatus, clusterError } from '../cluster-status.ts';
 import { currentUser, getSignInLink, signOut } from '../session.ts';
-import { AuthBanner } from './auth-banner.tsx';
+import { lazy } from '../shared/lazy.tsx';
 import { EmptyState } from '../shared/layout.tsx';
 import { Menu, MenuItem } from '../shared/menu.tsx';
 import { summarizeStatus } from './status-summary.ts';
 import { findUnavailableTenant, TenantSwitcher, UnavailableTenant } from './tenant-switcher.tsx';
 import { teamSettings } from '../team-settings.ts';
+
+const AuthBanner = lazy(async () => (await import('./auth-banner.tsx')).AuthBanner);
 
 const getNavRoutes = (): UiRoute[] =>
   uiRoutes.filter(({ navLabel, isVisible }) => navLabel !== undefined && isVisible?.value !== false);
@@ -70,7 +72,7 @@ export function Shell() {
               {...(match?.route === route || path.startsWith(`${route.path}/`) ? { 'aria-current': 'page' } : {})}
             >
               {route.navLabel}
-              {route.path === '/ui/alerts' ? <FiringBadge /> : null}
+              {route.path === '/ui/alerts' ? alertsBadge.value : null}
             </a>
           ))}
         </nav>
@@ -102,7 +104,7 @@ export function Shell() {
       </header>
       <StaleReadBanner />
       <GoneCellsBanner />
-      <AuthBanner />
+      {authError.value === null ? null : <AuthBanner />}
       <main id="view" tabIndex={-1}>
         {unavailableTenant !== null ? (
           <UnavailableTenant tenant={unavailableTenant} />
@@ -125,17 +127,6 @@ export function Shell() {
       </HelpDialog>
       <div role="status">{toastMessage.value === '' ? null : <div class="toast">{toastMessage.value}</div>}</div>
     </>
-  );
-}
-
-function FiringBadge() {
-  const count = firingRuleCount.value;
-  if (count === 0) return null;
-  const label = `${pluralize(count, 'rule')} firing`;
-  return (
-    <span class="badge firing-count" role="img" aria-label={label} title={label}>
-      {count}
-    </span>
   );
 }
 

@@ -11,6 +11,8 @@ import { toError } from '../../common/errors.ts';
 /** Applies if NO_PROXY is not set: a proxy cannot reach this machine's loopback interface. */
 const defaultNoProxy = 'localhost,127.0.0.1,[::1]';
 
+export type Fetch = typeof fetch;
+
 export interface OutboundOptions {
   /** Never uses the global dispatcher, in which a command trusts only the cluster's CA (`--ca-file`). */
   readonly isIsolated?: boolean;

@@ -3,7 +3,7 @@ import './alerts.css';
 import { useEffect } from 'preact/hooks';
 import type { AlertDeliveryFailure } from '../../../src/common/alert-types.ts';
 import { sendRequest } from '../../api.ts';
-import { firingRuleCount } from '../../cluster-status.ts';
+import { firingRuleCount } from '../../firing-rules.tsx';
 import { formatClock } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';

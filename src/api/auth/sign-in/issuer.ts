@@ -18,7 +18,7 @@ import { QuorateError } from '../../../common/errors.ts';
 import type { Logger } from '../../../common/logger.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { type Claims, getClaim, isEmailUnverified, type User, toClaimStrings } from '../users.ts';
-import { createOutboundFetch } from '../../../platform/real/outbound-fetch.ts';
+import { createOutboundFetch, type Fetch } from '../../../platform/real/outbound-fetch.ts';
 import { isObject } from '../../json/json-fields.ts';
 import { describeProviderError } from './provider-errors.ts';
 import { toDate } from './sealer.ts';
@@ -57,7 +57,7 @@ interface Discovery {
 export class Issuer {
   readonly config: IssuerConfig;
   readonly #options: IssuerOptions;
-  readonly #fetch: typeof globalThis.fetch;
+  readonly #fetch: Fetch;
   #discovery: Promise<Discovery> | null = null;
   #discoveryFailedAtMs = Number.NEGATIVE_INFINITY;
   /** When the keys were last fetched successfully. */
@@ -79,7 +79,7 @@ export class Issuer {
       const headers = new Headers(init.headers);
       if (token !== null) headers.set('authorization', `Bearer ${token}`);
       return outboundFetch(url, { ...init, headers: Object.fromEntries(headers) });
-    }) as typeof globalThis.fetch;
+    }) as Fetch;
   }
 
   /** Returns the discovered configuration. Rejects with `unavailable` if discovery fails. */
@@ -314,7 +314,7 @@ function createClientAuth(secret: string, configuredMethod: SignInConfig['client
  * body. Metadata lists the methods of the provider, but a client may be registered for only one of them. Failed client
  * authentication does not consume an authorization code.
  */
-function withBasicAuthRetry(baseFetch: typeof globalThis.fetch): typeof globalThis.fetch {
+function withBasicAuthRetry(baseFetch: Fetch): Fetch {
   return async (url, init = {}) => {
     const response = await baseFetch(url, init);
     const form = new URLSearchParams(init.body instanceof URLSearchParams ? init.body : '');

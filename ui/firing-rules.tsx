@@ -2,13 +2,19 @@
  * Polls the number of firing alert rules, for the badge in the top bar. The poll runs on every page, so it reports no errors:
  * a failure only removes the badge, and the Alerts view explains it.
  */
-import { computed } from '@preact/signals';
+import './firing-rules.css';
+import { computed, signal } from '@preact/signals';
 import type { AlertSummary } from '../src/common/alert-history-types.ts';
 import { ApiError, sendRequest } from './api.ts';
-import { clusterError, firingRuleCount } from './cluster-status.ts';
+import { clusterError } from './cluster-status.ts';
+import { pluralize } from './format.ts';
+import { alertsBadge } from './shell/alerts-badge.ts';
 import { findUnavailableTenant } from './shell/tenant-switcher.tsx';
 import { tenantList } from './tenant.ts';
 import { fetchFromCells } from './views/alerts/fetch-cells.ts';
+
+/** The sum over all cells that responded. */
+export const firingRuleCount = signal(0);
 
 const pollIntervalMs = 15_000;
 /** A cell that does not respond must not delay the count of the others until the next poll. */
@@ -50,7 +56,19 @@ async function fetchFiringCount(): Promise<number | null> {
   }
 }
 
+function FiringBadge() {
+  const count = firingRuleCount.value;
+  if (count === 0) return null;
+  const label = `${pluralize(count, 'rule')} firing`;
+  return (
+    <span class="badge firing-count" role="img" aria-label={label} title={label}>
+      {count}
+    </span>
+  );
+}
+
 export function startFiringRulePolling(): void {
+  alertsBadge.value = <FiringBadge />;
   // Restart when the node accepts requests again, and when the tenants are reloaded for a new token.
   computed(() => canPoll() && tenantList.value).subscribe(() => {
     isStopped = false;
