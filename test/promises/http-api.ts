@@ -93,6 +93,8 @@ export async function listHttpContract(
   // The cluster history records the mode change at the node's next poll.
   await waitForText('"from":"cp"', `${statusUrl}/history`);
   await send('/api/v1/cluster/mode', { mode: 'cp' });
+  // Until then, reads have further headers.
+  await waitForText('"unsettled":[]');
   await send('/api/v1/alerts/test', {
     rules: 'rules: [{ alert: Always, threshold: cost >= 0, query: service:none, window: 1d }]',
   });
