@@ -166,11 +166,11 @@ export class ArchivePurger {
   /** Returns the held traces that the file may contain. The trace index can still have a file whose filter is lost. */
   async #findHeldTraces(file: ArchivedFile): Promise<readonly HeldTrace[]> {
     const { node, reader = null } = this.#options;
-    const { entries, holds } = node.context.archiveJournal;
+    const { holds } = node.context.archiveJournal;
     const traces: HeldTrace[] = [];
     for (const trace of listHeldTraces(holds)) {
       if (isHeldByOtherTenant(file.name, new Set([getHoldTenant(trace)]))) continue;
-      const files = await this.#findFilesWithTrace(Buffer.from(trace.traceId, 'hex'), [file], listLiveFiles(entries));
+      const files = await this.#findFilesWithTrace(Buffer.from(trace.traceId, 'hex'), [file]);
       if (reader === null || files.length > 0) traces.push(trace);
     }
     return traces;
@@ -202,7 +202,7 @@ export class ArchivePurger {
     const atMs = platform.clock.nowMs();
     const replacements = isDone
       ? { names: [], files: [] }
-      : await this.#rewriteFiles(group, unpurgedFiles, listLiveFiles(entries), deletionIndex);
+      : await this.#rewriteFiles(group, unpurgedFiles, deletionIndex);
     // `cleanTo` is 0 rather than `watermark`. Repeating the watermark would extend it to the files added since it was
     // set, which may still contain the traces (rule J5).
     if (replacements.names.length > 0)
@@ -230,7 +230,6 @@ export class ArchivePurger {
   async #rewriteFiles(
     group: LogGroup,
     unpurgedFiles: readonly UnpurgedFile[],
-    liveFiles: readonly ArchivedFile[],
     deletionIndex: LogIndex,
   ): Promise<Pick<PurgeStep, 'names' | 'files'>> {
     // The applied index is at or after the latest `archive` entry, as sweep.ts requires. It is read before the
@@ -240,7 +239,7 @@ export class ArchivePurger {
     const names: string[] = [];
     const files: ArchivedFile[] = [];
     let failure: Error | null = null;
-    await this.#findAffectedFiles(unpurgedFiles, liveFiles, deletions, deletionIndex);
+    await this.#findAffectedFiles(unpurgedFiles, deletions, deletionIndex);
     for (const { file, cleanTo: previousWatermark } of this.#selectCandidates(unpurgedFiles)) {
       this.#faultyFiles.delete(file.name);
       const deletedTraces = collectDeletedIds(deletions, { afterIndex: previousWatermark, lastIndex: purgedThrough });
@@ -286,7 +285,6 @@ export class ArchivePurger {
   /** Uses this node's archive trace index to determine which files may contain deleted traces. */
   async #findAffectedFiles(
     unpurgedFiles: readonly UnpurgedFile[],
-    liveFiles: readonly ArchivedFile[],
     deletions: readonly TombstonePart[],
     deletionIndex: LogIndex,
   ): Promise<void> {
@@ -306,7 +304,7 @@ export class ArchivePurger {
       const tenants = new Set([tenant]);
       for (let offset = 0; offset < traceIds.length && affectedNames.size < files.length; offset += traceIdBytes) {
         const traceId = traceIds.subarray(offset, offset + traceIdBytes);
-        for (const { name } of await this.#findFilesWithTrace(traceId, files, liveFiles))
+        for (const { name } of await this.#findFilesWithTrace(traceId, files))
           // A fault in another tenant's held copy must neither block the deletion nor reveal the hold.
           if (!isHeldByOtherTenant(name, tenants)) affectedNames.add(name);
       }
@@ -318,13 +316,9 @@ export class ArchivePurger {
    * A file that could not be indexed because of a fault is assumed to contain the trace, unless its name shows that it
    * is the copy of a different held trace.
    */
-  async #findFilesWithTrace(
-    traceId: Uint8Array,
-    files: readonly ArchivedFile[],
-    liveFiles: readonly ArchivedFile[],
-  ): Promise<readonly ArchivedFile[]> {
+  async #findFilesWithTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
     try {
-      return ((await this.#options.reader?.locateTrace(traceId, files, liveFiles)) ?? []).map(({ file }) => file);
+      return ((await this.#options.reader?.locateTrace(traceId, files)) ?? []).map(({ file }) => file);
     } catch (error) {
       if (!(error instanceof UnindexedFilesError) || error.faults.length === 0) throw error;
       const hexId = toHex(traceId);

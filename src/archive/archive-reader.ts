@@ -65,22 +65,36 @@ export interface CandidateQuery {
   readonly signal: AbortSignal;
 }
 
+export interface IndexPolicy {
+  /** Whether lookups still need a file that has left the archive. */
+  readonly keepsRemovedFile: (name: string) => boolean;
+  /** Whether the disk can spare this many bytes. */
+  readonly hasSpace: (bytes: number, purpose: 'growth' | 'merge') => boolean;
+}
+
+/** The index on the node's disk from trace IDs to files. */
+export interface TraceIndex {
+  readonly sizeBytes: number;
+  /** Adds the files that are missing, and drops those that are no longer needed. */
+  update(liveFiles: readonly ArchivedFile[], policy: IndexPolicy): Promise<void>;
+}
+
 /**
  * Files are verified against the hashes in the log before they are used. Calls reject with `ArchiveFileError` if a file
  * that they need is faulty, and with another error if the archive as a whole cannot be read.
  */
 export interface ArchiveReader {
+  /** Absent if the reader needs no maintenance. */
+  readonly traceIndex?: TraceIndex;
   /**
    * Returns the files and row groups that may contain the trace. This uses the node's local trace index, so a miss
    * causes no remote request. Rejects with `UnindexedFilesError` if some files are missing from the index.
    *
-   * If `files` is only a part of the archive, pass all of it as `liveFiles`: the index may discard any other file.
    * `onOtherFile` receives the names of other indexed files with the trace, including recently removed ones.
    */
   locateTrace(
     traceId: Uint8Array,
     files: readonly ArchivedFile[],
-    liveFiles?: readonly ArchivedFile[],
     onOtherFile?: (name: string) => void,
   ): Promise<readonly TraceLocation[]>;
   /** Returns the trace's spans in these locations, as TracesData messages. */

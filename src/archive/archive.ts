@@ -39,6 +39,7 @@ import {
 import type { ArchiveReader } from './archive-reader.ts';
 import { findCompleteFromMs, hasAllSpansSince } from './coverage.ts';
 import { HoldGuard } from './hold-guard.ts';
+import { IndexUpdater } from './index-updater.ts';
 import { memoizeByJournal } from './journal-memo.ts';
 import { findFileWithTrace } from './unarchived-blocks.ts';
 import { type ArchivePurgeProgress, computePurgeProgress, listLiveFiles } from './live-files.ts';
@@ -79,6 +80,7 @@ const computeFileTotals = memoizeByJournal((files: readonly ArchivedFile[]) => (
 export class Archive {
   readonly integrity: ArchiveIntegrity;
   readonly prover: Prover;
+  readonly indexUpdater: IndexUpdater;
   readonly takeOverService: TakeOverService;
   readonly #node: RaftNode;
   readonly #archiver: Archiver | null;
@@ -98,6 +100,7 @@ export class Archive {
     const { reader = null, worker = null } = options ?? {};
     this.prover = new Prover(node, () => this.loadFiles(), reader);
     this.#reader = reader;
+    this.indexUpdater = new IndexUpdater(node, reader, () => this.loadFiles());
     this.#holdGuard = new HoldGuard(node, reader);
     node.context.trimGuard.current = this.#holdGuard;
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
@@ -175,12 +178,17 @@ export class Archive {
       platform,
     } = this.#node.context;
     if (getOwnership(entries) === 'owned') return false;
-    const search = findFileWithTrace({ traceId, tenant, entries, reader: this.#reader }, this.files);
+    const search = findFileWithTrace({ traceId, tenant, reader: this.#reader }, this.files);
     const timeout = { timeoutMs: limits.archiveReadMs, createError: () => new Error('timed out reading the archive') };
     return withTimeout(platform.clock, search, timeout).then(
       (file) => file !== null,
       () => true,
     );
+  }
+
+  /** The disk space of this node's trace index. */
+  get indexBytes(): number {
+    return this.#reader?.traceIndex?.sizeBytes ?? 0;
   }
 
   /** The index of the latest `archive` entry that this node has applied. */
@@ -301,16 +309,17 @@ export class Archive {
   start(): void {
     this.#archiver?.start();
     this.integrity.startScrub();
-    void this.#logAlarms();
+    void this.#poll();
   }
 
-  /** Logs each alarm once, when it is raised, so that the disk never fills up silently. */
-  async #logAlarms(): Promise<void> {
+  /** Updates the trace index, and logs each alarm when it is raised, so that the disk never fills up silently. */
+  async #poll(): Promise<void> {
     let previousAlarm: string | null = null;
     while (!this.#isStopped) {
       const alarm = this.status?.alarm ?? null;
       if (alarm !== null && previousAlarm === null) this.#node.context.logger.warn({}, alarm);
       previousAlarm = alarm;
+      this.indexUpdater.poll(this.latestEntryIndex);
       await this.#pollSleeper.sleep(limits.archivePollMs);
     }
   }
@@ -318,6 +327,7 @@ export class Archive {
   async close(): Promise<void> {
     this.#isStopped = true;
     this.#pollSleeper.wake();
+    this.indexUpdater.job.stop();
     this.integrity.close();
     await this.#archiver?.close();
   }

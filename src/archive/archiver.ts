@@ -99,6 +99,7 @@ export class Archiver {
    * other.
    */
   #didLastPollPurge = false;
+  #cleanedUpAfter = emptyLog.index;
   #failure: Error | null = null;
   /** For each node, the number of spans that it has written under this node's leadership, and the time that took. */
   readonly #writeStats = new Map<NodeId, { readonly spans: number; readonly elapsedMs: number }>();
@@ -270,16 +271,14 @@ export class Archiver {
     // The journal may have advanced in the meantime.
     if (getOwnership(this.#node.context.archiveJournal.entries) !== 'owned') return;
     const [range] = splitter.dueRanges;
+    if (await this.#cleanUpBetweenSteps(group, archive)) return;
     const nextFileLastIndex = range?.last ?? asIndex(splitter.nextIndex - 1);
     this.#didLastPollPurge =
       (range === undefined || !this.#didLastPollPurge) && (await this.#purge(group, archive, nextFileLastIndex));
     if (this.#didLastPollPurge) return;
     if (range === undefined) {
       this.#advanceLogTimeIfIdle(group, splitter);
-      await this.#expirer.expireFiles(group, archive, (step) => this.#propose(group, archive, step));
-      const isPublished = (index: LogIndex): boolean =>
-        this.#options.worker.control === undefined || this.#publisher?.hasPublishedFiles(index) === true;
-      await this.#compactor.runStep(group, archive, isPublished);
+      await this.#cleanUp(group, archive);
       return;
     }
     for (const first of this.#writtenRanges.keys()) if (first < range.first) this.#writtenRanges.delete(first);
@@ -287,6 +286,29 @@ export class Archiver {
     const files = this.#findWrittenFiles(range);
     // The proposal fails harmlessly if another leader has recorded the same range in the meantime.
     if (files !== null) this.#propose(group, archive, { what: 'files', first: range.first, to: range.last, files });
+  }
+
+  /** Deletes replaced files, expires old ones, and compacts the journal. Returns whether it proposed an entry. */
+  async #cleanUp(group: LogGroup, archive: ArchiveState): Promise<boolean> {
+    if (await this.#expirer.expireFiles(group, archive, (step) => this.#propose(group, archive, step))) return true;
+    const isPublished = (index: LogIndex): boolean =>
+      this.#options.worker.control === undefined || this.#publisher?.hasPublishedFiles(index) === true;
+    return this.#compactor.runStep(group, archive, isPublished);
+  }
+
+  /**
+   * Cleans up once after each write or purge step, because a backlog of either can last for hours, and outside queries
+   * count the spans of a replaced file twice. A failure delays neither.
+   */
+  async #cleanUpBetweenSteps(group: LogGroup, archive: ArchiveState): Promise<boolean> {
+    const { archiveJournal, logger } = this.#node.context;
+    const entry = archiveJournal.entries.at(-1);
+    if ((entry?.what !== 'files' && entry?.what !== 'clean') || entry.index === this.#cleanedUpAfter) return false;
+    this.#cleanedUpAfter = entry.index;
+    return this.#cleanUp(group, archive).catch((error: unknown) => {
+      logger.warn({ error: toError(error).message }, 'failed to clean up the archive; will retry');
+      return false;
+    });
   }
 
   /**

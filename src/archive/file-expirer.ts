@@ -58,9 +58,10 @@ export class FileExpirer {
 
   /**
    * Expires whole files in two steps: the log records the expiry, and then the files are deleted. A new leader repeats
-   * the deletion, in case its predecessor crashed in between. `propose` returns whether the entry was appended.
+   * the deletion, in case its predecessor crashed in between. `propose` returns whether the entry was appended, and so
+   * does this method.
    */
-  async expireFiles(group: LogGroup, archive: ArchiveState, propose: (step: ExpireStep) => boolean): Promise<void> {
+  async expireFiles(group: LogGroup, archive: ArchiveState, propose: (step: ExpireStep) => boolean): Promise<boolean> {
     const { archiveJournal, limits: nodeLimits, platform } = this.#node.context;
     const { entries } = archiveJournal;
     if (this.#cleanedUpThrough !== archive.newest.index) {
@@ -74,12 +75,13 @@ export class FileExpirer {
     const timeMs = this.#expiryClock.advance(nowMs, group.expiry.safeTimeMs, () => listLiveFiles(entries));
     const { holds } = archiveJournal;
     // A change of holds bypasses the interval between expiry checks, so that released traces expire immediately.
-    if (timeMs === null || (nowMs < this.#nextCheckAtMs && this.#holdsAtLastCheck === holds)) return;
+    if (timeMs === null || (nowMs < this.#nextCheckAtMs && this.#holdsAtLastCheck === holds)) return false;
     const { names, held: heldCopies } = await this.#prepareExpiry(timeMs, holds);
     // If the journal has advanced in the meantime, the proposal fails and the next poll retries (rule J2).
-    if (names.length > 0 && !propose({ what: 'expire', to: archive.to, names, held: heldCopies })) return;
+    if (names.length > 0 && !propose({ what: 'expire', to: archive.to, names, held: heldCopies })) return false;
     this.#holdsAtLastCheck = holds;
     this.#nextCheckAtMs = heldCopies.length < maxHeldCopiesPerEntry ? nowMs + nodeLimits.archiveExpireEveryMs : nowMs;
+    return names.length > 0;
   }
 
   /** Returns the names of the files that may now expire, which excludes unreadable ones, and their replacements. */

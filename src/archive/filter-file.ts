@@ -122,6 +122,11 @@ export class FilterReader {
     });
   }
 
+  /** A trace counts once for each of its row groups. */
+  get traceCount(): number {
+    return this.#groups.reduce((sum, { traceBytes }) => sum + traceBytes, 0) / fingerprintBytes;
+  }
+
   /** Yields the trace fingerprints of every row group. */
   *listTraces(): Generator<readonly [fingerprint: Fingerprint, group: number], void, void> {
     for (const [group, view] of this.#fingerprintViews.entries())

@@ -96,17 +96,18 @@ export class JournalCompactor {
   /**
    * Proposes the next part, if a snapshot is due or in progress. `isPublished` must confirm that the location lists the
    * files as of a journal entry: an older list could name dropped files, which would look like divergence (rule J9).
+   * Returns whether it appended an entry.
    */
-  async runStep(group: LogGroup, archive: ArchiveState, isPublished: (index: LogIndex) => boolean): Promise<void> {
+  async runStep(group: LogGroup, archive: ArchiveState, isPublished: (index: LogIndex) => boolean): Promise<boolean> {
     const { archiveJournal } = this.#node.context;
     const { replica } = group;
     const { history, links } = archiveJournal;
     const newestEntry = history.entries.at(-1);
-    if (newestEntry === undefined || !archiveJournal.hasLoaded(archive)) return;
+    if (newestEntry === undefined || !archiveJournal.hasLoaded(archive)) return false;
     if (this.#attempt?.term !== replica.status.term || this.#attempt.baseSnapshot !== history.snapshot)
       this.#attempt = isPublished(newestEntry.index) ? this.#startIfDue(group) : null;
     const attempt = this.#attempt;
-    if (attempt === null) return;
+    if (attempt === null) return false;
     try {
       attempt.nextPart ??= (await attempt.parts.next()).value;
     } catch (error) {
@@ -115,8 +116,9 @@ export class JournalCompactor {
     }
     // A new leader can start before it has applied its predecessor's parts, which then have the same `through`.
     const partCount = history.chain.filter(({ through }) => through === attempt.through).length;
-    if (partCount > attempt.appendedCount) return this.reset();
-    if (attempt.nextPart === undefined || attempt.term !== replica.status.term) return;
+    if (partCount > attempt.appendedCount) this.reset();
+    if (this.#attempt !== attempt || attempt.nextPart === undefined || attempt.term !== replica.status.term)
+      return false;
     const record = {
       ...attempt.nextPart,
       ...links,
@@ -124,9 +126,10 @@ export class JournalCompactor {
       to: archive.to,
       settings: newestEntry.settings,
     };
-    if (replica.controlProposer.proposeArchive(record, archive.newest.index) !== 'appended') return;
+    if (replica.controlProposer.proposeArchive(record, archive.newest.index) !== 'appended') return false;
     attempt.nextPart = undefined;
     attempt.appendedCount += 1;
+    return true;
   }
 
   #startIfDue({ index, metadata, replica }: LogGroup): SnapshotAttempt | null {

@@ -105,13 +105,13 @@ export async function findUnarchivedBlock(trace: TraceBlocks): Promise<LogIndex 
 
 /** Returns one of `files` that contains the tenant's trace, or null. */
 export async function findFileWithTrace(
-  { traceId, tenant = defaultTenant, entries, reader }: Pick<TraceBlocks, 'traceId' | 'tenant' | 'entries' | 'reader'>,
+  { traceId, tenant = defaultTenant, reader }: Pick<TraceBlocks, 'traceId' | 'tenant' | 'reader'>,
   files: readonly ArchivedFile[],
 ): Promise<ArchivedFile | null> {
   if (reader === null)
     throw new QuorateError('unavailable', 'only a node that runs with --archive can check the archive files');
   // The trace index has no tenants, and another tenant's trace with the same ID can have a longer retention period.
-  for (const { file, groups } of await reader.locateTrace(traceId, files, listLiveFiles(entries)))
+  for (const { file, groups } of await reader.locateTrace(traceId, files))
     for (const group of groups)
       if (selectTenantSpans(await reader.readTrace(traceId, [{ file, groups: [group] }]), tenant).length > 0)
         return file;

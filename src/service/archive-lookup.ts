@@ -169,8 +169,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
    */
   let uncheckedFiles: readonly ArchivedFile[] | null = null;
   try {
-    const liveFiles = await archive.files();
-    const files = liveFiles.filter(({ first }) => first <= page.base);
+    const files = (await archive.files()).filter(({ first }) => first <= page.base);
     const removedFiles = archive.getRemovedFiles();
     if (files.length === 0 && removedFiles.size === 0)
       return { ...page, gaps: [...page.gaps, ...(await findUnadoptedGaps(page.trace, lookup, archive))] };
@@ -179,9 +178,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     uncheckedFiles = candidateFiles.filter(isSelected);
     const otherNames: string[] = [];
     const allLocations = await withArchiveTimeout(
-      catchUnindexedFiles(
-        archive.reader.locateTrace(traceId, candidateFiles, liveFiles, (name) => otherNames.push(name)),
-      ),
+      catchUnindexedFiles(archive.reader.locateTrace(traceId, candidateFiles, (name) => otherNames.push(name))),
       clock,
     );
     const traceLocations: TraceLocations = {

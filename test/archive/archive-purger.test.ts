@@ -144,14 +144,6 @@ test.each([
   expect(purger.failure !== null).toBe(isBlocked);
 });
 
-test('passes all live files to the trace index, even if only one is unpurged', async () => {
-  const files = [deletionIndex, 0].map((cleanTo, n) => ({ name: `file-${n}`, first: n, cleanTo }));
-  const entries = [{ what: 'files', index: 12, files }] as unknown as JournalEntry[];
-  const locateTrace = vi.fn<() => Promise<never[]>>(async () => []);
-  await createPurger(entries, { worker: new RewritingWorker(), reader: { locateTrace } }).runStep();
-  expect(locateTrace.mock.calls).toEqual([[expect.anything(), files.slice(1), files]]);
-});
-
 test('a restarted leader does not mark files as purged before it has applied the deletion again', async () => {
   const entries = [{ what: 'files', index: 9, files: [{ name: 'file-0', cleanTo: 0 }] }] as unknown as JournalEntry[];
   const worker = new RewritingWorker();

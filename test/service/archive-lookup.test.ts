@@ -370,14 +370,6 @@ test('does not report a file that is rewritten during a lookup as corrupt', asyn
   await expect(lookUp({ trace: null })).rejects.toMatchObject({ code: 'unavailable', details: {} });
 });
 
-test('passes all live files to the trace index, including those that the log still covers', async () => {
-  const locateTrace = vi.spyOn(archive, 'locateTrace');
-  await lookUp({ trace: null, base: 9 });
-  expect(locateTrace.mock.calls).toEqual([
-    [traceIdA, archive.archivedFiles.slice(0, 1), archive.archivedFiles, expect.any(Function)],
-  ]);
-});
-
 test.each([
   ['has expired', 'expired', -1, [{ kind: 'expired' }]],
   ['was lost', 'lost', -1, [{ kind: 'lost' }]],
@@ -387,7 +379,7 @@ test.each([
   archive.removedFiles.set('removed', { file: { ...liveFile, name: 'removed', firstMs }, reason });
   expect((await lookUp({ trace: null })).gaps).toEqual([]);
   const locateTrace = archive.locateTrace.bind(archive);
-  archive.locateTrace = (traceId, files, _liveFiles?: unknown, onOtherFile?: (name: string) => void) => {
+  archive.locateTrace = (traceId, files, onOtherFile?: (name: string) => void) => {
     onOtherFile?.('removed');
     return locateTrace(traceId, files);
   };

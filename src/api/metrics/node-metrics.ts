@@ -156,6 +156,10 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
       'Number of archive files and filters that this node found to be corrupt, truncated, missing, unreadable or in cold storage. Run `quorate archive` to list them.',
       () => archive.status?.faultyFiles ?? 0,
     ],
+    quorate_archive_index_bytes: [
+      "Disk space of this node's index of archived traces, in bytes. --retention-bytes does not count it.",
+      () => archive.indexBytes,
+    ],
     quorate_archive_scrub_lag_seconds: [
       'Time since this node last checked the existence and size of all archive files, or since startup, in seconds. 0 without --archive, or if the scrub is disabled.',
       () => archive.integrity.scrubLagMs / 1_000,
@@ -201,19 +205,19 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
       );
     },
   );
+  const listJobs = () => [...cluster.jobStatuses, archive.indexUpdater.job.status];
   // Prometheus reserves the label `job` for the scrape target.
   metrics.registerLabeledCounter(
     'background_job',
     'quorate_background_job_failures_total',
     "Total number of failures of each background job. The node's log has the errors.",
-    () => Object.fromEntries(cluster.jobStatuses.map(({ name, failureCount }) => [name, failureCount])),
+    () => Object.fromEntries(listJobs().map(({ name, failureCount }) => [name, failureCount])),
   );
   metrics.registerLabeledGauge(
     'background_job',
     'quorate_background_job_last_success_timestamp_seconds',
     'Unix time at which each background job last ran without failing. 0 if it has not since startup. Most jobs run only when they have work.',
-    () =>
-      Object.fromEntries(cluster.jobStatuses.map(({ name, lastSuccessMs }) => [name, (lastSuccessMs ?? 0) / 1_000])),
+    () => Object.fromEntries(listJobs().map(({ name, lastSuccessMs }) => [name, (lastSuccessMs ?? 0) / 1_000])),
   );
   metrics.registerAll({
     quorate_purge_stalled_seconds: [

@@ -3,8 +3,8 @@
  * lookup consults the index, even if the log has spans of the trace.
  *
  * The index is log-structured. It consists of runs (index-run.ts), and a lookup reads one bucket of each run. New files
- * become a new run, which is then merged with all preceding runs that are less than twice as long, without blocking
- * lookups. 10,000 files therefore take about seven runs.
+ * become a new run. Runs are merged, and rewritten without the files that have left the archive, as merge-plan.ts
+ * decides. All entries of a file are in one run, so that rewriting the run frees the file's number.
  *
  * The manifest, a file named `table`, lists the runs and is replaced atomically, so a killed node keeps its previous
  * index. A corrupt or lost index is rebuilt from the filters in the archive.
@@ -22,11 +22,22 @@ import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { decodeJsonRecord, encodeJsonRecord } from '../../store/record.ts';
-import { type TraceLocation, UnindexedFilesError } from '../archive-reader.ts';
+import { type IndexPolicy, type TraceIndex, type TraceLocation, UnindexedFilesError } from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
 import { createDataSubdirectory } from '../../platform/real/private-files.ts';
-import { buildEntries, findRowGroups, countEntries, openRun, type IndexRun, writeRun } from './index-run.ts';
+import {
+  buildEntries,
+  computeRunBytes,
+  findRowGroups,
+  countEntries,
+  countEntriesByFile,
+  maxIndexedFiles,
+  openRun,
+  type IndexRun,
+  writeRun,
+} from './index-run.ts';
+import { planMerge } from './merge-plan.ts';
 
 /** Limits on the files that become one new run. Their traces are held in memory while it is built. */
 const maxFilesPerRun = 64;
@@ -35,18 +46,28 @@ const fetchConcurrency = 4;
 /** How long a failure is cached, so that not every lookup waits for an unreachable archive. */
 const retryDelayMs = 15_000;
 /**
- * A new node can take minutes to build its index. Once a build has run for this long, new lookups fail instead of
+ * A new node can take minutes to build its index. Once a lookup has waited for this long, new lookups fail instead of
  * waiting for it.
  */
 const maxBuildWaitMs = 2_000;
-/** Expired and replaced files stay in the index until they outnumber the live files by this many. */
-const compactionSlackFiles = 1_000;
+
+interface CountedRun extends IndexRun {
+  /** The number of entries by file number. Null for a run of 1.0.0, until it has been read. */
+  fileCounts: ReadonlyMap<number, number> | null;
+}
 
 interface IndexState {
-  /** File names, indexed by the file numbers that run entries refer to. */
+  /** File names, indexed by the file numbers that run entries refer to. A free number has an empty name. */
   readonly names: readonly string[];
   readonly fileNumbers: ReadonlyMap<string, number>;
-  readonly runs: readonly IndexRun[];
+  readonly runs: readonly CountedRun[];
+}
+
+interface Manifest {
+  readonly names: readonly string[];
+  readonly runs: readonly string[];
+  /** The `fileCounts` of each run. */
+  readonly counts?: readonly ((readonly [number, number])[] | null)[];
 }
 
 interface FaultyFile {
@@ -56,16 +77,18 @@ interface FaultyFile {
 
 const emptyState: IndexState = { names: [], fileNumbers: new Map(), runs: [] };
 
-export class ArchiveTraceIndex {
+export class ArchiveTraceIndex implements TraceIndex {
   readonly #directory: string;
   readonly #fetchFilter: (file: ArchivedFile) => Promise<Uint8Array>;
   readonly #getNowMs: () => number;
   readonly #shutdownController = new AbortController();
   #state = emptyState;
+  #hasSpace: IndexPolicy['hasSpace'] = () => true;
   #openPromise: Promise<void> | null = null;
   /** Serializes changes to the index. */
   readonly #enqueueChange = createMutex();
-  #activeBuild: { readonly sinceMs: number; readonly done: Promise<void> } | null = null;
+  /** `sinceMs` is when a lookup first waited for the build. */
+  #activeBuild: { sinceMs?: number; readonly done: Promise<void> } | null = null;
   #failure: { readonly error: unknown; readonly retryAtMs: number } | null = null;
   /**
    * The files whose traces could not be listed, keyed by file name. The map is copied on every removal, so that a
@@ -87,26 +110,51 @@ export class ArchiveTraceIndex {
     this.#getNowMs = getNowMs;
   }
 
+  get sizeBytes(): number {
+    return this.#state.runs.reduce((sum, run) => sum + computeRunBytes(countEntries(run)), 0);
+  }
+
+  async update(liveFiles: readonly ArchivedFile[], { keepsRemovedFile, hasSpace }: IndexPolicy): Promise<void> {
+    this.#hasSpace = hasSpace;
+    await this.#open();
+    const liveNames = new Set(liveFiles.map(({ name }) => name));
+    this.#faultyFiles = new Map([...this.#faultyFiles].filter(([name]) => liveNames.has(name)));
+    // A lookup can index newer files in the meantime.
+    const obsoleteNames = new Set(this.#state.names.filter((name) => !liveNames.has(name) && !keepsRemovedFile(name)));
+    for (const run of this.#state.runs)
+      run.fileCounts ??= await countEntriesByFile(run, this.#shutdownController.signal).catch((error: unknown) => {
+        if (error instanceof CorruptionError) void this.#enqueueChange(() => this.#reset()).catch(() => undefined);
+        throw error;
+      });
+    // Compact first, because that can free the space for the new files.
+    while (await this.#enqueueChange(() => this.#mergeRuns(obsoleteNames)));
+    while (this.#listUnindexedFiles(liveFiles).length > 0) await this.#startBuild(liveFiles).done;
+    while (await this.#enqueueChange(() => this.#mergeRuns(obsoleteNames)));
+  }
+
   /** Returns the files and row groups that may contain the trace. Implements `ArchiveReader.locateTrace`. */
   async locateTrace(
     traceId: Uint8Array,
     files: readonly ArchivedFile[],
-    liveFiles = files,
     onOtherFile?: (name: string) => void,
   ): Promise<readonly TraceLocation[]> {
     for (let isRetry = false; ; isRetry = true) {
-      const { names, fileNumbers, runs, faulty, failure } = await this.#ensureIndexed(files, liveFiles).then(
+      const { names, fileNumbers, runs, faulty, failure } = await this.#ensureIndexed(files).then(
         (state) => ({ ...state, failure: null }),
         (error: unknown) => ({ ...this.#state, faulty: this.#faultyFiles, failure: toError(error) }),
       );
       this.#shutdownController.signal.throwIfAborted();
       try {
         const groupsByFile = await findRowGroups(runs, computeFingerprint(traceId));
-        const locations = [...groupsByFile].flatMap(([fileNumber, groups]) => {
-          const file = files.find(({ name }) => name === names[fileNumber]);
-          if (file === undefined) onOtherFile?.(names[fileNumber] ?? '');
-          return file === undefined ? [] : [{ file, groups }];
+        const groupsByName = new Map(
+          [...groupsByFile].map(([fileNumber, groups]) => [names[fileNumber] ?? '', groups]),
+        );
+        const locations = (groupsByName.size === 0 ? [] : files).flatMap((file) => {
+          const groups = groupsByName.get(file.name);
+          groupsByName.delete(file.name);
+          return groups === undefined ? [] : [{ file, groups }];
         });
+        for (const name of groupsByName.keys()) onOtherFile?.(name);
         if (failure === null && faulty.size === 0) return locations;
         const unindexedFiles = files.filter(({ name }) => !fileNumbers.has(name));
         if (failure !== null) throw new UnindexedFilesError(failure, locations, unindexedFiles);
@@ -159,25 +207,32 @@ export class ArchiveTraceIndex {
   /** Resolves with an index state that covers all these files, except those in `faulty`. */
   async #ensureIndexed(
     files: readonly ArchivedFile[],
-    liveFiles: readonly ArchivedFile[],
   ): Promise<IndexState & { readonly faulty: ReadonlyMap<string, FaultyFile> }> {
-    this.#shutdownController.signal.throwIfAborted();
-    this.#openPromise ??= this.#enqueueChange(() => this.#loadManifest());
-    await this.#openPromise;
+    await this.#open();
     while (this.#listUnindexedFiles(files).length > 0) {
       const nowMs = this.#getNowMs();
       if (this.#failure !== null && nowMs < this.#failure.retryAtMs) throw this.#failure.error;
-      const { sinceMs, done } = (this.#activeBuild ??= { sinceMs: nowMs, done: this.#indexFiles(files, liveFiles) });
-      if (nowMs - sinceMs > maxBuildWaitMs) {
-        const progress = `${this.#state.names.length} of ${files.length}`;
+      const build = this.#startBuild(files);
+      if (nowMs - (build.sinceMs ??= nowMs) > maxBuildWaitMs) {
+        const progress = `${this.#state.fileNumbers.size} of ${files.length}`;
         throw new QuorateError(
           'unavailable',
           `this node is still indexing the archive (${progress} files): retry later`,
         );
       }
-      await done;
+      await build.done;
     }
     return { ...this.#state, faulty: this.#faultyFiles };
+  }
+
+  async #open(): Promise<void> {
+    this.#shutdownController.signal.throwIfAborted();
+    await (this.#openPromise ??= this.#enqueueChange(() => this.#loadManifest()));
+  }
+
+  /** Returns the build in progress, if there is one. */
+  #startBuild(files: readonly ArchivedFile[]) {
+    return (this.#activeBuild ??= { done: this.#indexFiles(files) });
   }
 
   /** Almost always, `files` is the same list as in the previous lookup, so the common prefix is skipped. */
@@ -192,12 +247,12 @@ export class ArchiveTraceIndex {
     return unindexedFiles;
   }
 
-  async #indexFiles(files: readonly ArchivedFile[], liveFiles: readonly ArchivedFile[]): Promise<void> {
+  async #indexFiles(files: readonly ArchivedFile[]): Promise<void> {
     try {
       while (this.#listUnindexedFiles(files).length > 0) {
         await this.#enqueueChange(() => this.#addRun(this.#listUnindexedFiles(files)));
         // If the merge fails, for example because the disk is full, the index just has more runs until the next merge.
-        this.#enqueueChange(() => this.#mergeRuns(liveFiles)).catch(() => undefined);
+        this.#enqueueChange(() => this.#mergeRuns(new Set())).catch(() => undefined);
       }
       this.#failure = null;
     } catch (error) {
@@ -235,47 +290,64 @@ export class ArchiveTraceIndex {
       if (failure !== undefined && filters.size === 0) throw toError(failure.reason);
     }
     if (filters.size === 0) return;
-    const { names, runs } = this.#state;
-    const newRun = await this.#writeRun([await buildEntries([...filters.values()], names.length)], null);
-    await this.#commitState([...names, ...filters.keys()], [...runs, newRun]);
+    const names = [...this.#state.names];
+    const filtersByNumber = new Map<number, FilterReader>();
+    let fileNumber = -1;
+    for (const [name, filter] of filters) {
+      do fileNumber += 1;
+      while ((names[fileNumber] ?? '') !== '');
+      names[fileNumber] = name;
+      filtersByNumber.set(fileNumber, filter);
+    }
+    if (names.length > maxIndexedFiles)
+      throw new Error(`the archive trace index is limited to ${maxIndexedFiles} files`);
+    const entries = await buildEntries(filtersByNumber);
+    if (!this.#hasSpace(computeRunBytes(countEntries(entries)), 'growth'))
+      throw new QuorateError('unavailable', 'this node has too little free disk space for its archive trace index');
+    const fileCounts = new Map([...filtersByNumber].map(([number, { traceCount }]) => [number, traceCount]));
+    await this.#commitState(names, [
+      ...this.#state.runs,
+      { ...(await this.#writeRun([entries], new Set())), fileCounts },
+    ]);
   }
 
-  /** Merges the newest runs, and drops expired files if there are too many. */
-  async #mergeRuns(liveFiles: readonly ArchivedFile[]): Promise<void> {
+  /** Rewrites some runs as one, without the obsolete files. Resolves with false if there is no need, or no space. */
+  async #mergeRuns(obsoleteNames: ReadonlySet<string>): Promise<boolean> {
     const { names, runs } = this.#state;
-    const needsCompaction = names.length > 2 * liveFiles.length + compactionSlackFiles;
-    let firstMergedRun = runs.length;
-    for (let mergedEntryCount = 0; firstMergedRun > 0; firstMergedRun -= 1) {
-      const runEntryCount = countEntries(runs[firstMergedRun - 1] as IndexRun);
-      if (!needsCompaction && mergedEntryCount > 0 && runEntryCount >= 2 * mergedEntryCount) break;
-      mergedEntryCount += runEntryCount;
-    }
-    if (runs.length - firstMergedRun < 2 && !needsCompaction) return;
-    const liveNames = new Set(liveFiles.map(({ name }) => name));
-    // The files of the previous retention period show which traces in the live files are partly expired.
-    const discardedNames = new Set(names.filter((name) => !liveNames.has(name)).slice(0, -liveFiles.length));
-    const remainingNames = needsCompaction ? names.filter((name) => !discardedNames.has(name)) : names;
-    const renumbering = needsCompaction
-      ? new Map(remainingNames.map((name, fileNumber) => [this.#state.fileNumbers.get(name) ?? 0, fileNumber]))
-      : null;
+    const isObsolete = (fileNumber: number): boolean => obsoleteNames.has(names[fileNumber] ?? '');
+    const candidates = runs.flatMap((run) => {
+      let obsoleteCount = 0;
+      if (obsoleteNames.size > 0)
+        for (const [fileNumber, count] of run.fileCounts ?? []) if (isObsolete(fileNumber)) obsoleteCount += count;
+      const keptCount = countEntries(run) - obsoleteCount;
+      const isMergeable = run.fileCounts !== null && this.#hasSpace(computeRunBytes(keptCount), 'merge');
+      return isMergeable ? [{ run, keptCount, obsoleteCount }] : [];
+    });
+    const plan = planMerge(candidates);
+    const keptCount = plan.reduce((sum, source) => sum + source.keptCount, 0);
+    if (plan.length === 0 || !this.#hasSpace(computeRunBytes(keptCount), 'merge')) return false;
+    const sources = plan.map(({ run }) => run);
+    const counts = sources.flatMap(({ fileCounts }) => [...(fileCounts ?? [])]);
+    const dropped = new Set(counts.map(([fileNumber]) => fileNumber).filter(isObsolete));
     try {
-      const mergedRun = await this.#writeRun(runs.slice(firstMergedRun), renumbering);
-      await this.#commitState(remainingNames, [...runs.slice(0, firstMergedRun), mergedRun]);
+      const fileCounts = new Map(counts.filter(([fileNumber]) => !dropped.has(fileNumber)));
+      await this.#commitState(
+        names.map((name, fileNumber) => (dropped.has(fileNumber) ? '' : name)),
+        [...runs.filter((run) => !sources.includes(run)), { ...(await this.#writeRun(sources, dropped)), fileCounts }],
+      );
+      return true;
     } catch (error) {
       if (error instanceof CorruptionError) await this.#reset();
       throw error;
     }
   }
 
-  async #writeRun(
-    sources: Parameters<typeof writeRun>[1],
-    renumbering: ReadonlyMap<number, number> | null,
-  ): Promise<IndexRun> {
+  async #writeRun(sources: Parameters<typeof writeRun>[1], droppedFileNumbers: ReadonlySet<number>): Promise<IndexRun> {
     const name = `${1 + Math.max(0, ...this.#state.runs.map((run) => Number.parseInt(run.name, 10)))}.run`;
     const path = join(this.#directory, name);
     await createDataSubdirectory(this.#directory);
     try {
-      await writeRun(path, sources, { renumbering, signal: this.#shutdownController.signal });
+      await writeRun(path, sources, { droppedFileNumbers, signal: this.#shutdownController.signal });
       return await openRun(this.#directory, name);
     } catch (error) {
       await rm(path, { force: true });
@@ -287,11 +359,13 @@ export class ArchiveTraceIndex {
    * Atomically replaces the manifest, and removes obsolete runs. The last element of `runs` must be the newly written
    * run.
    */
-  async #commitState(names: readonly string[], runs: readonly IndexRun[]): Promise<void> {
+  async #commitState(names: readonly string[], runs: readonly CountedRun[]): Promise<void> {
     const manifestPath = join(this.#directory, 'table');
     const previousRuns = this.#state.runs;
+    const counts = runs.map(({ fileCounts }) => fileCounts && [...fileCounts]);
+    const manifest: Manifest = { names, runs: runs.map(({ name }) => name), counts };
     try {
-      await writeFile(`${manifestPath}.new`, encodeJsonRecord({ names, runs: runs.map(({ name }) => name) }));
+      await writeFile(`${manifestPath}.new`, encodeJsonRecord(manifest));
       await rename(`${manifestPath}.new`, manifestPath);
     } catch (error) {
       await this.#removeRuns(runs.slice(-1));
@@ -309,17 +383,22 @@ export class ArchiveTraceIndex {
     }
   }
 
-  #setState(names: readonly string[], runs: readonly IndexRun[]): void {
-    this.#state = { names, fileNumbers: new Map(names.map((name, fileNumber) => [name, fileNumber])), runs };
+  #setState(names: readonly string[], runs: readonly CountedRun[]): void {
+    const fileNumbers = new Map<string, number>();
+    for (const [fileNumber, name] of names.entries()) if (name !== '') fileNumbers.set(name, fileNumber);
+    this.#state = { names, fileNumbers, runs };
     this.#checkedFiles = [];
   }
 
   async #loadManifest(): Promise<void> {
-    const openedRuns: IndexRun[] = [];
+    const openedRuns: CountedRun[] = [];
     try {
       const manifest = decodeJsonRecord(await readFile(join(this.#directory, 'table')), 'archive trace index');
-      const { names, runs } = manifest as { readonly names: readonly string[]; readonly runs: readonly string[] };
-      for (const name of runs) openedRuns.push(await openRun(this.#directory, name));
+      const { names, runs, counts = [] } = manifest as Manifest;
+      for (const [position, name] of runs.entries()) {
+        const fileCounts = counts[position] ?? null;
+        openedRuns.push({ ...(await openRun(this.#directory, name)), fileCounts: fileCounts && new Map(fileCounts) });
+      }
       this.#setState(names, openedRuns);
       // Remove the leftovers of a node that was killed during a write.
       for (const name of await readdir(this.#directory))

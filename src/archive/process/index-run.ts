@@ -22,6 +22,7 @@ const headerBytes = checksumBytes + 4 * bucketCount;
 const entryBytes = 8;
 /** An upper bound on the number of row groups in a file. An entry stores `fileNumber * maxRowGroups + rowGroup`. */
 const maxRowGroups = 1_024;
+export const maxIndexedFiles = 2 ** 32 / maxRowGroups;
 /** A merge copies about this many bytes per step, so that it does not block the node's other work. */
 const mergeStepBytes = 512 * KiB;
 const maxBucketsPerStep = 1_024;
@@ -44,6 +45,8 @@ const getLowBits = (fingerprint: Fingerprint): number => fingerprint % 0x1_0000_
 const getBucketStart = (bucketEnds: Uint32Array, bucket: number): number =>
   bucket === 0 ? 0 : (bucketEnds[bucket - 1] as number);
 export const countEntries = ({ bucketEnds }: BucketedEntries): number => bucketEnds[bucketCount - 1] as number;
+export const computeRunBytes = (entryCount: number): number =>
+  headerBytes + checksumBytes * bucketCount + entryBytes * entryCount;
 
 /** Returns the row groups that may contain the trace, keyed by file number. */
 export async function findRowGroups(
@@ -66,16 +69,24 @@ export async function findRowGroups(
   return groupsByFile;
 }
 
-/**
- * Sorts the traces of these filters into buckets (counting sort). The filters get consecutive file numbers from
- * `firstFileNumber`.
- */
-export async function buildEntries(
-  filters: readonly FilterReader[],
-  firstFileNumber: number,
-): Promise<BucketedEntries> {
+/** Returns the number of entries of each file. It reads the whole run. */
+export async function countEntriesByFile(run: BucketedEntries, signal: AbortSignal): Promise<Map<number, number>> {
+  const [counts, bucketsPerStep] = [new Map<number, number>(), computeBucketsPerStep([run])];
+  for (let firstBucket = 0; firstBucket < bucketCount; firstBucket += bucketsPerStep) {
+    signal.throwIfAborted();
+    for (const entries of await run.readBuckets(firstBucket, firstBucket + bucketsPerStep))
+      for (let [view, offset] = [toDataView(entries), 0]; offset < entries.length; offset += entryBytes) {
+        const fileNumber = Math.floor(view.getUint32(offset + 4) / maxRowGroups);
+        counts.set(fileNumber, (counts.get(fileNumber) ?? 0) + 1);
+      }
+  }
+  return counts;
+}
+
+/** Sorts the traces of these filters, which are keyed by file number, into buckets (counting sort). */
+export async function buildEntries(filters: ReadonlyMap<number, FilterReader>): Promise<BucketedEntries> {
   const bucketEnds = new Uint32Array(bucketCount);
-  for (const filter of filters) {
+  for (const filter of filters.values()) {
     for (const [fingerprint] of filter.listTraces())
       bucketEnds[getBucket(fingerprint)] = (bucketEnds[getBucket(fingerprint)] as number) + 1;
     await nextTurn();
@@ -86,12 +97,12 @@ export async function buildEntries(
   nextEntryByBucket.set(bucketEnds.subarray(0, -1), 1);
   const bytes = new Uint8Array(entryBytes * (bucketEnds[bucketCount - 1] as number));
   const view = toDataView(bytes);
-  for (const [filterIndex, filter] of filters.entries()) {
+  for (const [fileNumber, filter] of filters) {
     for (const [fingerprint, group] of filter.listTraces()) {
       const entryIndex = nextEntryByBucket[getBucket(fingerprint)] as number;
       nextEntryByBucket[getBucket(fingerprint)] = entryIndex + 1;
       view.setUint32(entryBytes * entryIndex, getLowBits(fingerprint));
-      view.setUint32(entryBytes * entryIndex + 4, (firstFileNumber + filterIndex) * maxRowGroups + group);
+      view.setUint32(entryBytes * entryIndex + 4, fileNumber * maxRowGroups + group);
     }
     await nextTurn();
   }
@@ -107,8 +118,7 @@ export async function buildEntries(
 }
 
 export interface WriteRunOptions {
-  /** Maps old file numbers to new ones, dropping files that have no mapping. If null, all files keep their numbers. */
-  readonly renumbering: ReadonlyMap<number, number> | null;
+  readonly droppedFileNumbers: ReadonlySet<number>;
   readonly signal: AbortSignal;
 }
 
@@ -116,14 +126,9 @@ export interface WriteRunOptions {
 export async function writeRun(
   path: string,
   sources: readonly BucketedEntries[],
-  { renumbering, signal }: WriteRunOptions,
+  { droppedFileNumbers, signal }: WriteRunOptions,
 ): Promise<void> {
-  const meanBucketBytes =
-    checksumBytes + (entryBytes * sources.reduce((sum, source) => sum + countEntries(source), 0)) / bucketCount;
-  const bucketsPerStep = Math.min(
-    maxBucketsPerStep,
-    2 ** Math.max(0, Math.floor(Math.log2(mergeStepBytes / meanBucketBytes))),
-  );
+  const bucketsPerStep = computeBucketsPerStep(sources);
   const header = new Uint8Array(headerBytes);
   const headerView = toDataView(header);
   let entryCount = 0;
@@ -146,7 +151,7 @@ export async function writeRun(
         for (const source of bucketsBySource) {
           const entries = source[bucketOffset] ?? noEntries;
           if (entries.length === 0) continue;
-          const output = renumbering === null ? entries : renumberEntries(entries, renumbering);
+          const output = droppedFileNumbers.size === 0 ? entries : omitFiles(entries, droppedFileNumbers);
           bytes.set(output, offset);
           offset += output.length;
         }
@@ -163,16 +168,21 @@ export async function writeRun(
   }
 }
 
-function renumberEntries(entries: Uint8Array, renumbering: ReadonlyMap<number, number>): Uint8Array {
+function computeBucketsPerStep(sources: readonly BucketedEntries[]): number {
+  const meanBucketBytes =
+    checksumBytes + (entryBytes * sources.reduce((sum, source) => sum + countEntries(source), 0)) / bucketCount;
+  return Math.min(maxBucketsPerStep, 2 ** Math.max(0, Math.floor(Math.log2(mergeStepBytes / meanBucketBytes))));
+}
+
+function omitFiles(entries: Uint8Array, fileNumbers: ReadonlySet<number>): Uint8Array {
   const output = Uint8Array.from(entries);
   const view = toDataView(output);
   let outputOffset = 0;
   for (let offset = 0; offset < output.length; offset += entryBytes) {
     const packedLocation = view.getUint32(offset + 4);
-    const fileNumber = renumbering.get(Math.floor(packedLocation / maxRowGroups));
-    if (fileNumber === undefined) continue;
+    if (fileNumbers.has(Math.floor(packedLocation / maxRowGroups))) continue;
     view.setUint32(outputOffset, view.getUint32(offset));
-    view.setUint32(outputOffset + 4, fileNumber * maxRowGroups + (packedLocation % maxRowGroups));
+    view.setUint32(outputOffset + 4, packedLocation);
     outputOffset += entryBytes;
   }
   return output.subarray(0, outputOffset);

@@ -8,6 +8,7 @@ import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile, KeepRule } from '../../store/log/archive-record.ts';
 import { type FileContentKind, toFilterKey, formatFileName, toParquetKey } from '../file-name.ts';
 import { buildMerkleTree } from '../proofs/merkle-tree.ts';
+import { BlockSpool } from './block-spool.ts';
 import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
 import { formatRetention, TraceRetention } from './trace-retention.ts';
 import type { ObjectStore } from '../../object-store/object-store.ts';
@@ -26,16 +27,8 @@ export interface LogRange {
   readonly proofs?: boolean;
   /** The purge watermark: the entries contain no trace that was deleted up to this log index. */
   readonly cleanTo: LogIndex;
-  /**
-   * Streams the entries of the range. Each call restarts from the beginning. With retention rules, it is called several
-   * times.
-   */
+  /** Streams the entries of the range. It is called only once. */
   readonly entries: () => AsyncIterable<BlockEntry>;
-  /**
-   * Returns the blocks of the range that contain log records, after `entries` has been read. If this is provided and
-   * there are no retention rules, `entries` is called only once.
-   */
-  readonly recordEntries?: () => Iterable<BlockEntry>;
   /** Streams the entries just outside the range, which also affect how long a trace is retained. */
   readonly adjacentEntries?: () => AsyncIterable<BlockEntry>;
 }
@@ -46,59 +39,83 @@ export async function writeRangeFiles(
   codec: Codec,
   range: LogRange,
 ): Promise<readonly ArchivedFile[]> {
-  if (range.keep.length === 0) return writePeriodFiles(store, { codec, includesTrace: null, days: Infinity }, range);
-  const retention = new TraceRetention(range.keep);
-  for await (const { kind, payload } of range.entries()) if (kind === 'block') retention.addBlock(payload, codec);
-  for await (const { payload } of range.adjacentEntries?.() ?? []) retention.addAdjacentBlock(payload, codec);
-  const files: ArchivedFile[] = [];
-  for (const days of retention.distinctRetentionDays) {
-    const includesTrace = (trace: Fingerprint, tenant: string): boolean =>
-      retention.getRetentionDays(trace, tenant) === days;
-    files.push(...(await writePeriodFiles(store, { codec, includesTrace, days }, range)));
+  const [scan, spool] = [new RangeScan(range), new BlockSpool(store)];
+  async function* spoolRecords(): AsyncGenerator<Uint8Array, void, undefined> {
+    for await (const payload of scan.readBlocks()) {
+      if (readRecordCount(payload) > 0) await spool.append(payload);
+      yield payload;
+    }
   }
-  return files;
+  try {
+    if (range.keep.length === 0) {
+      const sources = { spans: spoolRecords(), records: spool.read() };
+      return await writePeriodFiles(store, { codec, includesTrace: null, days: Infinity }, scan, sources);
+    }
+    const retention = new TraceRetention(range.keep);
+    for await (const payload of scan.readBlocks()) {
+      retention.addBlock(payload, codec);
+      await spool.append(payload);
+    }
+    for await (const { payload } of range.adjacentEntries?.() ?? []) retention.addAdjacentBlock(payload, codec);
+    const files: ArchivedFile[] = [];
+    for (const days of retention.distinctRetentionDays) {
+      const includesTrace = (trace: Fingerprint, tenant: string): boolean =>
+        retention.getRetentionDays(trace, tenant) === days;
+      const sources = { spans: spool.read(), records: spool.read() };
+      files.push(...(await writePeriodFiles(store, { codec, includesTrace, days }, scan, sources)));
+    }
+    return files;
+  } finally {
+    await spool.remove();
+  }
 }
 
-/** Writes the files of one retention period. */
+/** The one pass over a range, which also finds its bounds. */
+class RangeScan {
+  readonly range: LogRange;
+  /** Null until a block has been read. */
+  bounds: Omit<FileIdentity, 'name' | 'cleanTo'> | null = null;
+  hasRecords = false;
+
+  constructor(range: LogRange) {
+    this.range = range;
+  }
+
+  async *readBlocks(): AsyncGenerator<Uint8Array, void, undefined> {
+    let { first } = this.range;
+    for await (const { index, kind, timeMs, payload } of this.range.entries()) {
+      first ??= index;
+      const last = this.range.last ?? index;
+      if (kind === 'block') {
+        this.bounds = { first, last, firstMs: this.bounds?.firstMs ?? timeMs, lastMs: timeMs };
+        yield payload;
+        this.hasRecords ||= readRecordCount(payload) > 0;
+      } else this.bounds &&= { ...this.bounds, last };
+    }
+  }
+}
+
+/** Writes the files of one retention period. The blocks of the log records are read after those of the spans. */
 async function writePeriodFiles(
   store: ObjectStore,
   { days, ...options }: BlockSpanOptions & { readonly days: number },
-  range: LogRange,
+  scan: RangeScan,
+  sources: Readonly<Record<FileContentKind, AsyncIterable<Uint8Array>>>,
 ): Promise<readonly ArchivedFile[]> {
-  let [first, last, blockTimeRangeMs]: [LogIndex | null, LogIndex | null, number[]] = [range.first, range.last, []];
-  let logRecordCount = 0;
-  async function* readBlocks(): AsyncGenerator<Uint8Array, void, undefined> {
-    for await (const { index, kind, timeMs, payload } of range.entries()) {
-      first ??= index;
-      if (range.last === null) last = index;
-      if (kind !== 'block') continue;
-      blockTimeRangeMs = [blockTimeRangeMs[0] ?? timeMs, timeMs];
-      yield payload;
-      logRecordCount += readRecordCount(payload);
-    }
-  }
-  async function* rereadBlocks(): AsyncGenerator<Uint8Array, void, undefined> {
-    for await (const { kind, payload } of (range.recordEntries ?? range.entries)()) if (kind === 'block') yield payload;
-  }
-  const write = async (kind: FileContentKind, blocks: AsyncIterable<Uint8Array>): Promise<NamedFile | null> => {
+  const { epoch, cleanTo, proofs = false } = scan.range;
+  const write = async (kind: FileContentKind): Promise<NamedFile | null> => {
     const path = await store.createTempPath();
-    const spanBatches = readSpanBatches(blocks, { ...options, kind });
-    const written = await writeParquetFile(path, spanBatches, {
-      kind,
-      proofs: range.proofs ?? false,
-      mode: store.tempFileMode,
-    });
-    const [firstMs, lastMs] = blockTimeRangeMs;
-    if (written === null || first === null || last === null || firstMs === undefined || lastMs === undefined)
-      return null;
-    const { epoch, cleanTo } = range;
-    const name = formatFileName({ kind, epoch, keep: formatRetention(days), first, last, firstMs, cleanTo });
-    return { record: { name, first, last, firstMs, lastMs, cleanTo }, path, written };
+    const spanBatches = readSpanBatches(sources[kind], { ...options, kind });
+    const written = await writeParquetFile(path, spanBatches, { kind, proofs, mode: store.tempFileMode });
+    const { bounds } = scan;
+    if (written === null || bounds === null) return null;
+    const name = formatFileName({ kind, epoch, keep: formatRetention(days), ...bounds, cleanTo });
+    return { record: { name, ...bounds, cleanTo }, path, written };
   };
-  const spanFile = await write('spans', readBlocks());
+  const spanFile = await write('spans');
   let logRecordFile: NamedFile | null = null;
   try {
-    if (logRecordCount > 0) logRecordFile = await write('records', rereadBlocks());
+    if (scan.hasRecords) logRecordFile = await write('records');
     // Store the span file's filter first, and the span file itself last. `quorate archive write` has no log that lists
     // its files, so it recognizes an incomplete range by a filter without a Parquet file.
     if (spanFile !== null && logRecordFile !== null)

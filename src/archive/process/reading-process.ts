@@ -36,12 +36,12 @@ export interface ReadingProcessOptions extends Pick<WorkerClientOptions, 'onCras
 }
 
 export class ReadingProcess implements ArchiveReader {
-  readonly #traceIndex: ArchiveTraceIndex;
+  readonly traceIndex: ArchiveTraceIndex;
   readonly #worker: WorkerClient<ReaderRequest>;
   #isClosed = false;
 
   constructor({ location, duckdb, directory, onCrash }: ReadingProcessOptions) {
-    this.#traceIndex = new ArchiveTraceIndex(join(directory, 'filters'), (file) =>
+    this.traceIndex = new ArchiveTraceIndex(join(directory, 'filters'), (file) =>
       this.#request({ kind: 'filter', file }),
     );
     this.#worker = new WorkerClient({
@@ -55,7 +55,7 @@ export class ReadingProcess implements ArchiveReader {
   }
 
   locateTrace(...args: Parameters<ArchiveReader['locateTrace']>): Promise<readonly TraceLocation[]> {
-    return this.#traceIndex.locateTrace(...args);
+    return this.traceIndex.locateTrace(...args);
   }
 
   readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
@@ -73,7 +73,7 @@ export class ReadingProcess implements ArchiveReader {
   async verify(file: ArchivedFile): Promise<readonly FileFault[]> {
     const faults = await this.#request<readonly FileFault[]>({ kind: 'verify', file });
     // Either the Parquet file or its filter is enough to list the file's traces.
-    if (faults.length < 2) this.#traceIndex.clearFault(file);
+    if (faults.length < 2) this.traceIndex.clearFault(file);
     return faults;
   }
 
@@ -92,7 +92,7 @@ export class ReadingProcess implements ArchiveReader {
   async close(): Promise<void> {
     this.#isClosed = true;
     // Close the index first, or it would restart the worker to fetch the next filter.
-    const indexClosed = this.#traceIndex.close();
+    const indexClosed = this.traceIndex.close();
     void this.#worker.stop();
     await indexClosed;
   }

@@ -12,6 +12,7 @@ import {
 } from '../../common/archive-faults.ts';
 import { type ErrorCode, toError, QuorateError } from '../../common/errors.ts';
 import { PendingRequestTable } from '../../platform/pending-requests.ts';
+import { closeInheritedFiles } from './inherited-files.ts';
 
 type MessageToWorker<Request> =
   | { readonly kind: 'request'; readonly id: number; readonly request: Request }
@@ -168,6 +169,7 @@ export function serveRequests<Request, Source = never>(
   handle: RequestHandler<Request, Source>,
   onDisconnect: () => void,
 ): void {
+  closeInheritedFiles();
   const runningRequests = new Map<number, AbortController>();
   const inputWaiters = new Map<number, (input: unknown) => void>();
 

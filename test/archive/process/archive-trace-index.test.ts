@@ -13,14 +13,17 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, afterEach, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, expect, test } from 'vitest';
+import type { IndexPolicy } from '../../../src/archive/archive-reader.ts';
 import { ArchiveFileError } from '../../../src/common/archive-faults.ts';
 import { FilterBuilder, FilterReader } from '../../../src/archive/filter-file.ts';
 import { ArchiveTraceIndex } from '../../../src/archive/process/archive-trace-index.ts';
+import { computeRunBytes } from '../../../src/archive/process/index-run.ts';
+import { maxRunEntries, planMerge } from '../../../src/archive/process/merge-plan.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
+import { decodeJsonRecord, encodeJsonRecord } from '../../../src/store/record.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
-import { hangTimeoutMs } from '../../support/timeouts.ts';
 
 const root = createTestDirectory('trace-filters', afterAll);
 const opened: ArchiveTraceIndex[] = [];
@@ -102,37 +105,81 @@ test('finds each trace in its files as files are added, and after a restart', as
   expect(readdirSync(join(root, 'grows')).length).toBeLessThan(4);
 });
 
-test('does not return expired files, and eventually removes them from the index', async () => {
-  const fixture = open('expires');
-  const files = createFiles(1_100);
+const keepNone: IndexPolicy = { keepsRemovedFile: () => false, hasSpace: () => true };
+
+async function listOtherFiles({ index }: Fixture, file: number, files: readonly ArchivedFile[]): Promise<string[]> {
+  const names: string[] = [];
+  await index.locateTrace(toTraceId(3 * file + 1), files, (name) => names.push(name));
+  return names;
+}
+
+test.for(['this version', '1.0.0'])(
+  'drops the removed files that are not needed from an index of %s',
+  async (version) => {
+    const [files, before] = [createFiles(40), open(version)];
+    await before.index.update(files.slice(0, 30), keepNone);
+    const { sizeBytes } = before.index;
+    await before.index.close();
+    const path = join(root, version, 'table');
+    const { names, runs } = decodeJsonRecord(readFileSync(path), 'table') as Record<string, unknown>;
+    if (version === '1.0.0') writeFileSync(path, encodeJsonRecord({ names, runs }));
+
+    const fixture = open(version);
+    await fixture.index.update(files.slice(20, 30), { ...keepNone, keepsRemovedFile: (name) => name === 'file-7' });
+    expect(fixture.index.sizeBytes).toBe(sizeBytes - 19 * 4 * 8);
+    await fixture.index.update(files.slice(20), { ...keepNone, keepsRemovedFile: (name) => name === 'file-7' });
+    await fixture.index.close();
+    const reopened = open(version);
+    await expectAllFound(reopened, files.slice(20));
+    expect(await listOtherFiles(reopened, 7, files.slice(20))).toEqual(['file-7']);
+    expect(await listOtherFiles(reopened, 5, files.slice(20))).toEqual([]);
+    expect([fixture.fetched.length, reopened.fetched]).toEqual([10, []]);
+    // The new files have taken the numbers of dropped ones.
+    expect(decodeJsonRecord(readFileSync(path), 'table')).toHaveProperty('names.length', 30);
+  },
+);
+
+test('does not grow while the disk is low on space, and reports the files that it lacks', async () => {
+  const [files, fixture] = [createFiles(2), open('low')];
+  await fixture.index.update(files.slice(0, 1), keepNone);
+  await expect(fixture.index.update(files, { ...keepNone, hasSpace: () => false })).rejects.toThrow('disk space');
+  await expect(find(fixture, 0, files)).rejects.toMatchObject({
+    locations: [{ file: { name: 'file-0' } }],
+    unindexedFiles: [{ name: 'file-1' }],
+  });
+  await fixture.index.update(files, keepNone);
   await expectAllFound(fixture, files);
-  const remaining = files.slice(-20);
-  await expectAllFound(fixture, remaining);
-  const extended = [...remaining, ...createFiles(1_101).slice(-1)];
-  await expectAllFound(fixture, extended);
-  const readTable = (): string => readFileSync(join(root, 'expires/table'), 'utf8');
-  await vi.waitFor(() => expect(readTable().includes('"file-5"')).toBe(false), { timeout: hangTimeoutMs });
-  await expectAllFound(fixture, extended);
-  await fixture.index.close();
-  const reopened = open('expires');
-  await expectAllFound(reopened, extended);
-  // The files that expired last still show which traces are partly expired.
-  const otherNames: string[] = [];
-  await reopened.index.locateTrace(toTraceId(listRowGroups(1_075)[0]?.[0] ?? 0), extended, extended, (name) =>
-    otherNames.push(name),
-  );
-  expect(otherNames).toContain('file-1075');
-  expect([fixture.fetched.length, reopened.fetched]).toEqual([1_101, []]);
 });
 
-test('a lookup in a few files keeps the other live files in the index', async () => {
-  const fixture = open('subset');
-  const files = createFiles(1_102);
-  await expectAllFound(fixture, files.slice(0, 1_100));
-  // The second new file is indexed after the merge that the first one has started.
-  for (const file of files.slice(1_100)) await fixture.index.locateTrace(toTraceId(0), [file], files);
-  await expectAllFound(fixture, files);
-  expect(fixture.fetched).toHaveLength(files.length);
+test('a year with a long and a short period takes at most 32 bytes per live trace, in runs of bounded size', () => {
+  const [tracesPerHour, shortHours] = [1_800_000, 8 * 24];
+  let runs: { readonly hour: number; readonly isShort: boolean; readonly count: number }[][] = [];
+  let [writtenCount, maxBytesPerTrace] = [0, 0];
+  for (let hour = 0; hour < 365 * 24; hour += 1) {
+    const sum = (files: (typeof runs)[number]): number => files.reduce((total, { count }) => total + count, 0);
+    const selectYounger = (files: (typeof runs)[number], hours: number) =>
+      files.filter((file) => !file.isShort || hour - file.hour < hours);
+    runs.push([0.01, 0.99].map((share) => ({ hour, isShort: share > 0.5, count: share * tracesPerHour })));
+    for (;;) {
+      const plan = planMerge(
+        runs.map((run) => {
+          const kept = selectYounger(run, 2 * shortHours);
+          return { run, kept, keptCount: sum(kept), obsoleteCount: sum(run) - sum(kept) };
+        }),
+      );
+      if (plan.length === 0) break;
+      const merged = plan.flatMap(({ kept }) => kept);
+      runs = [...runs.filter((run) => !plan.some((source) => source.run === run)), merged];
+      writtenCount += sum(merged);
+      if (sum(merged) > maxRunEntries) expect.fail('a run is too large');
+    }
+    if (hour % 24 > 0 || hour === 0) continue;
+    const bytes = runs.reduce((total, run) => total + computeRunBytes(sum(run)), 0);
+    maxBytesPerTrace = Math.max(maxBytesPerTrace, bytes / sum(selectYounger(runs.flat(), shortHours)));
+  }
+  expect(maxBytesPerTrace).toBeLessThan(32);
+  expect(runs.length).toBeLessThan(20);
+  expect(writtenCount / (365 * 24 * tracesPerHour)).toBeLessThan(10);
 });
 
 test('deletes the leftovers of a crash, and keeps the previous index', async () => {

@@ -24,7 +24,6 @@ import { writeRangeFiles } from '../../../archive/process/range-writer.ts';
 import { hourMs, MiB } from '../../../common/units.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
 import { asIndex, type Entry, type LogIndex } from '../../../raft/types.ts';
-import { readRecordCount } from '../../../store/blocks/block-format.ts';
 import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
 import { readLogStream } from '../../../store/log/log-stream.ts';
@@ -141,8 +140,6 @@ async function archiveNextRange(url: string, store: ObjectStore, afterIndex: Log
   const download = new LogDownload(url, afterIndex);
   const { base, entries } = await readLogStream(download.chunks);
   let lastIndex = base.position.index;
-  /** The blocks with log records, buffered because the response can be read only once. */
-  const recordEntries: Entry[] = [];
   async function* readRangeEntries(): AsyncGenerator<Entry, void, undefined> {
     let [hour, bytes] = [0, 0];
     for await (const entry of entries) {
@@ -152,14 +149,9 @@ async function archiveNextRange(url: string, store: ObjectStore, afterIndex: Log
       bytes += entry.payload.length;
       lastIndex = entry.index;
       yield entry;
-      if (entry.kind === 'block' && readRecordCount(entry.payload) > 0) recordEntries.push(entry);
     }
   }
   const range = { epoch: getClusterEpoch(base.clusterId), keep: [], first: null, last: null, cleanTo: asIndex(0) };
-  const files = await writeRangeFiles(store, realCodec, {
-    ...range,
-    entries: readRangeEntries,
-    recordEntries: () => recordEntries,
-  });
+  const files = await writeRangeFiles(store, realCodec, { ...range, entries: readRangeEntries });
   return { files, lastIndex, commitIndex: download.commitIndex, mode: download.mode };
 }
