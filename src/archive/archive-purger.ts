@@ -13,7 +13,7 @@
 import { toError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import { Backoff } from '../platform/backoff.ts';
-import { minFormatLevelForFaultRecords } from '../raft/format-level.ts';
+import { minFormatLevelForFaultRecords, minFormatLevelForLeanArchiveFiles } from '../raft/format-level.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
@@ -234,8 +234,9 @@ export class ArchivePurger {
   ): Promise<Pick<PurgeStep, 'names' | 'files'>> {
     // The applied index is at or after the latest `archive` entry, as sweep.ts requires. It is read before the
     // deletions are loaded, so that the loaded list includes every deletion up to that index.
-    const purgedThrough = group.replica.status.applied;
+    const { applied: purgedThrough, formatLevel } = group.replica.status;
     const deletions = await this.#loadDeletions(group);
+    const copiesRowGroups = formatLevel >= minFormatLevelForLeanArchiveFiles;
     const names: string[] = [];
     const files: ArchivedFile[] = [];
     let failure: Error | null = null;
@@ -244,7 +245,12 @@ export class ArchivePurger {
       this.#faultyFiles.delete(file.name);
       const deletedTraces = collectDeletedIds(deletions, { afterIndex: previousWatermark, lastIndex: purgedThrough });
       try {
-        const rewrittenFiles = await this.#options.worker.purge({ file, deletedTraces, cleanTo: purgedThrough });
+        const rewrittenFiles = await this.#options.worker.purge({
+          file,
+          deletedTraces,
+          cleanTo: purgedThrough,
+          copiesRowGroups,
+        });
         if (rewrittenFiles[0]?.name === file.name) {
           this.#mayHaveDeletedTraces.set(file.name, false);
           continue;

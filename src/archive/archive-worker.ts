@@ -30,6 +30,7 @@ export interface WriteTask {
   readonly keep: readonly KeepRule[];
   /** Whether the files get a Merkle tree. */
   readonly proofs?: boolean;
+  readonly omitsAttributeFilter?: boolean;
   /**
    * True if the archive is lagging, so the worker runs at the node's CPU priority. By default it runs at a lower one.
    */
@@ -56,6 +57,8 @@ export interface PurgeTask {
   readonly retainedTraces?: readonly HeldTrace[];
   /** Present if an operator accepts contents that differ from the record in the log. */
   readonly accepted?: AcceptedContents;
+  /** Copies the row groups that have no deleted trace, which produces other bytes. Requires format level 15. */
+  readonly copiesRowGroups?: boolean;
 }
 
 export interface AcceptedContents {

@@ -26,6 +26,7 @@ import { Sleeper, withTimeout } from '../platform/timers.ts';
 import { type ArchiveState, asIndex, emptyLog, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts';
 import { isRecovered, isSameLineage } from '../raft/cluster-id.ts';
 import {
+  minFormatLevelForLeanArchiveFiles,
   minFormatLevelForProofs,
   minFormatLevelForTakeOver,
   minFormatLevelForTenants,
@@ -455,7 +456,11 @@ export class Archiver {
     const { links } = this.#node.context.archiveJournal;
     const { proofs = false, traceWindowMs, ...baseSettings } = this.#settings;
     const hasWindow = traceWindowMs !== undefined && replica.status.formatLevel >= minFormatLevelForTraceRetention;
-    const settings = hasWindow ? { ...baseSettings, traceWindowMs } : baseSettings;
+    const settings = {
+      ...baseSettings,
+      ...(hasWindow && { traceWindowMs }),
+      ...(replica.status.formatLevel >= minFormatLevelForLeanArchiveFiles && { omitsAttributeFilter: true }),
+    };
     // Enable proofs only once all nodes support them, because older nodes would write the same files without a Merkle
     // tree.
     const hasProofs = proofs && replica.status.formatLevel >= minFormatLevelForProofs;
@@ -535,7 +540,7 @@ export class Archiver {
       tombstones: tombstones.asOf(tombstones.newestIndex),
       leaderTerm: this.#leaderGroup?.replica.status.term ?? null,
     };
-    const { keep, proofs = false } = settings;
+    const { keep, proofs = false, omitsAttributeFilter = false } = settings;
     const pendingFiles = this.#worker.write({
       cluster: this.#node.context.log.clusterId ?? '',
       isNewArchive: this.#isNewArchive,
@@ -545,6 +550,7 @@ export class Archiver {
       cleanTo: snapshot.tombstones.newestIndex,
       keep,
       proofs,
+      omitsAttributeFilter,
       isUrgent,
       readBlocks: (fromIndex) => this.#rangeReader.readBlocks(fromIndex, last, snapshot),
       readAdjacentBlocks: () => this.#rangeReader.readAdjacentBlocks(range, snapshot),

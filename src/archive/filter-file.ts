@@ -1,13 +1,14 @@
 /**
  * The filter file that accompanies each archive file. It is a probabilistic index that reports which row groups may
- * contain a trace or an attribute, with false positives but no false negatives.
+ * contain a trace, with false positives but no false negatives.
  *
  *   checksum u32 | header length u32 | header | trace fingerprints of each row group | 16 parts
  *
  * The checksum covers the prefix, which is everything before the parts. Nodes load that prefix into their trace index
- * (archive-trace-index.ts). Each part consists of a checksum and one shard of every row group's value filter
- * (value-filter.ts), so that an attribute can be tested by reading a single part. Searches do not use the parts. If the
- * archive file has a Merkle tree, its leaves follow the last part.
+ * (archive-trace-index.ts). Each part consists of a checksum and one shard of every row group's attribute filter
+ * (value-filter.ts). Nothing reads the parts, and from format level 15 on, their shards are empty. Below that level,
+ * they are still written, because all nodes must produce the same bytes. If the archive file has a Merkle tree, its
+ * leaves follow the last part.
  */
 import { CorruptionError } from '../store/storage-errors.ts';
 import {
@@ -38,7 +39,7 @@ const maxValueFilterBytes = 131_072;
 const computeSalt = (rowGroupIndex: number): number => mix32(rowGroupIndex + 1);
 
 /** Hashes an attribute's key and value, as they appear in the queryable columns. */
-export const hashAttribute = (key: Uint8Array, value: Uint8Array): number =>
+const hashAttribute = (key: Uint8Array, value: Uint8Array): number =>
   mix32(hashFnv1a(value, hashFnv1a(key, 0x811c9dc5)));
 
 function hashFnv1a(bytes: Uint8Array, seed: number): number {
@@ -52,10 +53,15 @@ export class FilterBuilder {
   readonly #groups: { readonly header: RowGroupHeader; readonly traces: Uint8Array; readonly shards: Uint8Array }[] =
     [];
   #attributeHashes = new Set<number>();
+  readonly hasAttributes: boolean;
+
+  constructor({ hasAttributes = false } = {}) {
+    this.hasAttributes = hasAttributes;
+  }
 
   /** Adds an attribute to the current row group. */
   addAttribute(key: Uint8Array, value: Uint8Array): void {
-    this.#attributeHashes.add(hashAttribute(key, value));
+    if (this.hasAttributes) this.#attributeHashes.add(hashAttribute(key, value));
   }
 
   /** Finishes the current row group, which consists of these spans. */
@@ -65,13 +71,16 @@ export class FilterBuilder {
     const traces = new Uint8Array(fingerprintBytes * fingerprints.size);
     const view = toDataView(traces);
     for (let i = 0; i < fingerprints.size; i += 1) writeFingerprint(view, fingerprintBytes * i, fingerprints.at(i));
+    this.addRowGroup(rows.length, traces);
+  }
 
-    const shardBytes = computeShardBytes(this.#attributeHashes.size, maxValueFilterBytes);
+  addRowGroup(spans: number, traces: Uint8Array): void {
+    const shardBytes = this.hasAttributes ? computeShardBytes(this.#attributeHashes.size, maxValueFilterBytes) : 0;
     const shards = new Uint8Array(shardBytes * filterShardCount);
     const filter = new ValueFilter(shards, shardBytes, computeSalt(this.#groups.length));
     for (const hash of this.#attributeHashes) filter.add(getFilterShard(hash) * shardBytes, hash);
     this.#attributeHashes = new Set();
-    this.#groups.push({ header: { spans: rows.length, traceBytes: traces.length, shardBytes }, traces, shards });
+    this.#groups.push({ header: { spans, traceBytes: traces.length, shardBytes }, traces, shards });
   }
 
   finish(): Uint8Array {
@@ -139,22 +148,17 @@ export class FilterReader {
     return [...this.listTraces()].flatMap(([candidate, group]) => (candidate === fingerprint ? [group] : []));
   }
 
-  /** Returns the byte range of the part that covers this attribute hash. */
-  getPartRange(hash: number): { readonly start: number; readonly end: number } {
-    const partBytes = this.#groups.reduce((sum, { shardBytes }) => sum + shardBytes, checksumBytes);
-    const start = this.prefixBytes + getFilterShard(hash) * partBytes;
-    return { start, end: start + partBytes };
+  /** Returns the encoded fingerprints of a row group. */
+  getTraceBytes(group: number): Uint8Array {
+    const view = this.#fingerprintViews[group];
+    if (view === undefined) throw new CorruptionError(this.#errorContext, `row group ${group} is missing`);
+    return new Uint8Array(view.buffer, view.byteOffset, view.byteLength);
   }
 
-  /** Returns the row groups that may contain an attribute with this hash. Throws `CorruptionError`. */
-  findGroupsWithAttribute(hash: number, part: Uint8Array): number[] {
-    verifyChecksum(part, this.#errorContext);
-    let offset = checksumBytes;
-    return this.#groups.flatMap(({ shardBytes }, group) => {
-      offset += shardBytes;
-      const mayContain = new ValueFilter(part, shardBytes, computeSalt(group)).mayContain(offset - shardBytes, hash);
-      return mayContain ? [group] : [];
-    });
+  /** The offset of the Merkle leaves, which follow the last part. */
+  get leavesOffset(): number {
+    const partBytes = this.#groups.reduce((sum, { shardBytes }) => sum + shardBytes, checksumBytes);
+    return this.prefixBytes + filterShardCount * partBytes;
   }
 }
 

@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 14 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 15 };
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -36,6 +36,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   12: '1.1.0',
   13: '1.1.0',
   14: '1.1.0',
+  15: '1.1.0',
 };
 
 /** The lowest level that supports `ap` mode. */
@@ -83,6 +84,9 @@ export const minFormatLevelForTraceRetention = 11;
 /** The lowest level at which the archive journal may have snapshots (rule J12). An older binary cannot decode them. */
 export const minFormatLevelForJournalSnapshots = 11;
 
+/** The lowest level at which new archive files have no attribute filter, and a purge copies row groups (rule J1). */
+export const minFormatLevelForLeanArchiveFiles = 15;
+
 /** The lowest level that a node must support to receive whole packs from the leader. */
 export const minFormatLevelForPackTransfer = 10;
 
@@ -106,7 +110,7 @@ export const isBackupListEntry = ({ kind, payload }: Pick<Entry, 'kind' | 'paylo
  * The levels that add nothing to the log that the `backup` and `archive write` commands of 1.0.0 would misread or drop
  * (rule BK6 in docs/protocol.md). Those commands read up to level `announced`. Raise `newest` only after checking that.
  */
-export const copyCompatibleLevels = { announced: 11, newest: 14 } as const;
+export const copyCompatibleLevels = { announced: 11, newest: 15 } as const;
 
 /** The lowest level at which the log records the safety policy. */
 export const minFormatLevelForPolicy: number = entryKinds.policy.formatLevel;

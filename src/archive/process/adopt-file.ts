@@ -27,8 +27,7 @@ export async function inspectFile(store: ObjectStore, name: string): Promise<Fil
   const chunks: Uint8Array[] = [];
   for await (const chunk of readChunks(store, toFilterKey(name))) chunks.push(chunk);
   const filterFile = Buffer.concat(chunks);
-  // The Merkle tree leaves follow the filter's last part, which is the one for the highest attribute hash.
-  const leaves = filterFile.subarray(new FilterReader(filterFile, `filter file ${name}`).getPartRange(0xffff_ffff).end);
+  const leaves = filterFile.subarray(new FilterReader(filterFile, `filter file ${name}`).leavesOffset);
   const hash = createHash('sha256');
   let sizeBytes = 0;
   for await (const chunk of readChunks(store, toParquetKey(name))) {

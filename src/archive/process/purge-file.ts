@@ -7,7 +7,10 @@
  */
 import { openAsBlob } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
+import { ArchiveFileError } from '../../common/archive-faults.ts';
 import { toError } from '../../common/errors.ts';
+import { traceIdBytes } from '../../otlp/constants.ts';
+import { computeFingerprint, type Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { TraceSet } from '../../store/blocks/trace-removal.ts';
 import { toHeldTraceSet, toTraceSet } from '../../store/tombstone-set.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
@@ -22,7 +25,9 @@ import {
 } from '../file-name.ts';
 import { requireHeldTraces } from './accepted-holds.ts';
 import { ignoreLostFilter, readMerkleLeaves } from './merkle-leaves.ts';
-import { writeParquetFile } from './parquet/file-writer.ts';
+import { createLookupReader } from './file-reader.ts';
+import { writeWithoutTraces } from './parquet/copied-groups.ts';
+import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readStoredSpans } from './parquet/stored-spans.ts';
 import { toParquetObject, type VerifyingReader } from './verifying-reader.ts';
@@ -31,18 +36,15 @@ import { toParquetObject, type VerifyingReader } from './verifying-reader.ts';
 export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTask): Promise<readonly ArchivedFile[]> {
   const { file, retainedTraces, cleanTo: purgedThrough, accepted } = task;
   const { store } = verifyingReader;
-  const kind = getContentKind(file.name);
   const [sourcePath, path] = [await store.createTempPath(), await store.createTempPath()];
   try {
     const sourceExists = await downloadSource(verifyingReader, task, sourcePath);
-    const spanBatches = sourceExists
-      ? readStoredSpans(await openAsBlob(sourcePath), selectExcludedTraces(task), kind)
-      : null;
-    const writtenFile =
-      spanBatches &&
-      (await writeParquetFile(path, spanBatches, { kind, mode: store.tempFileMode }).catch((error: unknown) => {
-        throw new Error(`failed to rewrite archive file ${toParquetKey(file.name)}: ${toError(error).message}`);
-      }));
+    const writtenFile = !sourceExists
+      ? null
+      : await writeRemainder(verifyingReader, task, await openAsBlob(sourcePath), path).catch((error: unknown) => {
+          if (error instanceof ArchiveFileError) throw error;
+          throw new Error(`failed to rewrite archive file ${toParquetKey(file.name)}: ${toError(error).message}`);
+        });
     if (accepted !== undefined)
       await requireHeldTraces(verifyingReader, file, accepted, writtenFile && { path, filter: writtenFile.filter });
     if (writtenFile === null) return [];
@@ -56,6 +58,29 @@ export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTas
   } finally {
     for (const tempPath of [sourcePath, path]) await rm(tempPath, { force: true });
   }
+}
+
+async function writeRemainder(
+  verifyingReader: VerifyingReader,
+  task: PurgeTask,
+  source: Blob,
+  path: string,
+): Promise<WrittenFile | null> {
+  const { file, deletedTraces, retainedTraces, accepted, copiesRowGroups = false } = task;
+  const [kind, mode] = [getContentKind(file.name), verifyingReader.store.tempFileMode];
+  const excludedTraces = selectExcludedTraces(task);
+  // The filter does not describe accepted contents.
+  if (copiesRowGroups && accepted === undefined && retainedTraces === undefined) {
+    const filter = await createLookupReader(verifyingReader).readFilter(file);
+    const fingerprints = new Set<Fingerprint>();
+    for (const { traceIds } of deletedTraces)
+      for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
+        fingerprints.add(computeFingerprint(traceIds, offset));
+    const written = await writeWithoutTraces(path, { source, filter, excludedTraces, fingerprints, kind, mode });
+    if (written !== 'unsupported') return written;
+  }
+  const options = { kind, mode, omitsAttributeFilter: copiesRowGroups };
+  return writeParquetFile(path, readStoredSpans(source, excludedTraces, kind), options);
 }
 
 /** Downloads the file to be purged to `path`. Returns false if it does not exist and its loss was accepted. */

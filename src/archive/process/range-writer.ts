@@ -25,6 +25,7 @@ export interface LogRange {
   /** Retention rules. If empty, all traces are kept forever. */
   readonly keep: readonly KeepRule[];
   readonly proofs?: boolean;
+  readonly omitsAttributeFilter?: boolean;
   /** The purge watermark: the entries contain no trace that was deleted up to this log index. */
   readonly cleanTo: LogIndex;
   /** Streams the entries of the range. It is called only once. */
@@ -102,11 +103,16 @@ async function writePeriodFiles(
   scan: RangeScan,
   sources: Readonly<Record<FileContentKind, AsyncIterable<Uint8Array>>>,
 ): Promise<readonly ArchivedFile[]> {
-  const { epoch, cleanTo, proofs = false } = scan.range;
+  const { epoch, cleanTo, proofs = false, omitsAttributeFilter = true } = scan.range;
   const write = async (kind: FileContentKind): Promise<NamedFile | null> => {
     const path = await store.createTempPath();
     const spanBatches = readSpanBatches(sources[kind], { ...options, kind });
-    const written = await writeParquetFile(path, spanBatches, { kind, proofs, mode: store.tempFileMode });
+    const written = await writeParquetFile(path, spanBatches, {
+      kind,
+      proofs,
+      omitsAttributeFilter,
+      mode: store.tempFileMode,
+    });
     const { bounds } = scan;
     if (written === null || bounds === null) return null;
     const name = formatFileName({ kind, epoch, keep: formatRetention(days), ...bounds, cleanTo });

@@ -117,6 +117,8 @@ export interface ArchiveSettings {
   readonly traceWindowMs?: number;
   /** Whether files get a Merkle tree. Defaults to false. */
   readonly proofs?: boolean;
+  /** Present from format level 15 on. See src/archive/filter-file.ts. */
+  readonly omitsAttributeFilter?: boolean;
   /**
    * Present once the cluster has had tenants (format level 9). Proofs then do not disclose this entry's payload
    * (src/archive/proofs/entry-digest.ts).
@@ -135,6 +137,7 @@ const settings = shape({
   keep: keepRules,
   traceWindowMs: optional(wholeNumber),
   proofs: optional(boolean),
+  omitsAttributeFilter: optional(boolean),
   hasTenants: optional(boolean),
 } satisfies ReadersOf<ArchiveSettings>);
 

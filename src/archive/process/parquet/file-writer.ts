@@ -22,7 +22,7 @@ import {
 } from './row-groups.ts';
 import { type ScopeValues, toScopeValues, ScopeColumns } from './scope-columns.ts';
 import { RecordColumns } from './record-columns.ts';
-import { RowGroupJoiner } from './row-group-joiner.ts';
+import { type EncodedGroup, RowGroupJoiner } from './row-group-joiner.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
 import { SpanColumnDecoder } from './span-column-decoder.ts';
@@ -56,6 +56,16 @@ export interface WriteOptions extends RowGroupOptions {
   readonly proofs: boolean;
   /** Selects the schema. All rows must be of this kind. */
   readonly kind: FileContentKind;
+  /** See `ArchiveSettings`. */
+  readonly omitsAttributeFilter: boolean;
+}
+
+/** A row group of another file, which is written without being decoded. */
+export interface CopiedGroup extends Pick<WrittenFile, 'spans' | 'earliestNanos' | 'latestNanos'> {
+  readonly encoded: EncodedGroup;
+  readonly bytes: Uint8Array;
+  /** Its fingerprints in the filter. */
+  readonly traces: Uint8Array;
 }
 
 /**
@@ -67,7 +77,13 @@ export interface WriteOptions extends RowGroupOptions {
 export async function writeParquetFile(
   path: string,
   spans: AsyncIterable<SpanBatch>,
-  { proofs = false, kind = 'spans', mode = privateFileMode, ...options }: Partial<WriteOptions> = {},
+  {
+    proofs = false,
+    kind = 'spans',
+    mode = privateFileMode,
+    omitsAttributeFilter = false,
+    ...options
+  }: Partial<WriteOptions> = {},
 ): Promise<WrittenFile | null> {
   const groupLimits = { ...defaultGroupLimits, ...options };
   const groups = buildRowGroups(spans, groupLimits);
@@ -78,7 +94,7 @@ export async function writeParquetFile(
       yield nextGroup.value;
   }
   const write = (source: AsyncIterable<RowGroup>, hasProvenance: boolean): Promise<WrittenFile | null> =>
-    writeRowGroups(path, mode, source, new TableBuilder(kind, hasProvenance, proofs ? new LeafBuilder() : null));
+    writeRowGroups(path, mode, source, new TableBuilder({ kind, hasProvenance, proofs, omitsAttributeFilter }));
   try {
     const written = await write(
       takeGroupsWhile((group) => !needsProvenanceColumns(group)),
@@ -98,10 +114,18 @@ export async function writeParquetFile(
   }
 }
 
+/** Like `writeParquetFile`, but with a given schema, and without Merkle leaves. Rejects with `SchemaMismatchError`. */
+export const writeMixedGroups = (
+  path: string,
+  groups: AsyncIterable<RowGroup | CopiedGroup>,
+  { mode, ...options }: Pick<WriteOptions, 'mode' | 'kind'> & Pick<TableOptions, 'hasProvenance'>,
+): Promise<WrittenFile | null> =>
+  writeRowGroups(path, mode, groups, new TableBuilder({ ...options, proofs: false, omitsAttributeFilter: true }));
+
 async function writeRowGroups(
   path: string,
   mode: number,
-  groups: AsyncIterable<RowGroup>,
+  groups: AsyncIterable<RowGroup | CopiedGroup>,
   tableBuilder: TableBuilder,
 ): Promise<WrittenFile | null> {
   const [sha256, md5] = [createHash('sha256'), createHash('md5')];
@@ -115,7 +139,11 @@ async function writeRowGroups(
       sizeBytes += chunk.length;
     };
     const joiner = new RowGroupJoiner();
-    for await (const group of groups) await append(joiner.add(await encodeParquet(tableBuilder.buildTables(group))));
+    for await (const group of groups)
+      if ('encoded' in group) {
+        tableBuilder.addCopiedGroup(group);
+        await append(joiner.addGroup(group.encoded, group.bytes));
+      } else await append(await joiner.add(await encodeParquet(tableBuilder.buildTables(group))));
     await append(joiner.finish());
     // `parquet-wasm` ignores errors when it writes a batch.
     if (joiner.rowCount !== tableBuilder.spanCount)
@@ -144,12 +172,16 @@ async function writeRowGroups(
   };
 }
 
+type TableOptions = Pick<WriteOptions, 'kind' | 'proofs' | 'omitsAttributeFilter'> & {
+  readonly hasProvenance: boolean;
+};
+
 /** Converts row groups into Arrow tables, and collects the file's filter, Merkle leaves and time range. */
 class TableBuilder {
   spanCount = 0;
   earliestNanos = 2n ** 64n;
   latestNanos = 0n;
-  readonly filterBuilder = new FilterBuilder();
+  readonly filterBuilder: FilterBuilder;
   readonly leafBuilder: LeafBuilder | null;
   readonly #kind: FileContentKind;
   readonly #hasProvenance: boolean;
@@ -160,10 +192,17 @@ class TableBuilder {
   readonly #decoder = new SpanColumnDecoder(this.#spans);
   readonly #rebuilder = new SpanRebuilder();
 
-  constructor(kind: FileContentKind, hasProvenance: boolean, leafBuilder: LeafBuilder | null) {
+  constructor({ kind, hasProvenance, proofs, omitsAttributeFilter }: TableOptions) {
     this.#kind = kind;
     this.#hasProvenance = hasProvenance;
-    this.leafBuilder = leafBuilder;
+    this.filterBuilder = new FilterBuilder({ hasAttributes: !omitsAttributeFilter });
+    this.leafBuilder = proofs ? new LeafBuilder() : null;
+  }
+
+  addCopiedGroup({ spans, traces, earliestNanos, latestNanos }: CopiedGroup): void {
+    this.filterBuilder.addRowGroup(spans, traces);
+    this.spanCount += spans;
+    for (const ns of [earliestNanos, latestNanos]) this.#extendTimeRange(ns);
   }
 
   *buildTables(group: RowGroup): Generator<Uint8Array, void, undefined> {
@@ -184,7 +223,8 @@ class TableBuilder {
     const records = this.#kind === 'records' ? new RecordColumns(rows, spans) : null;
     for (const column of [spans.attributes, spans.eventAttributes, spans.linkAttributes]) {
       const { keys, values } = column;
-      for (let i = 0; i < keys.length; i += 1) this.filterBuilder.addAttribute(keys.at(i), values.at(i));
+      if (this.filterBuilder.hasAttributes)
+        for (let i = 0; i < keys.length; i += 1) this.filterBuilder.addAttribute(keys.at(i), values.at(i));
       // Rename repeated keys after adding them to the filter, which needs the original keys, and before
       // `#addFormOrRawBytes`, which then stores the span's raw bytes.
       column.makeKeysUnique();

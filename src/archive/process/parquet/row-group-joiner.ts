@@ -1,13 +1,14 @@
 /**
- * Concatenates Parquet files with one row group each into a single file. This is needed because `parquet-wasm` can
+ * Concatenates encoded row groups into a Parquet file. This is needed because `parquet-wasm` can
  * limit row groups only by row count, not by size.
  *
  *   magic | row groups | page indexes | footer | footer length u32 | magic
  */
+import type { FileBytes } from './file-bytes.ts';
 import { type ThriftList, encodeThrift, ThriftReader, type ThriftStruct } from './thrift.ts';
 
 /** IDs of the Thrift fields that hold file offsets, or that depend on the number of row groups (parquet.thrift). */
-const footerFields = { rows: 3, rowGroups: 4 };
+const footerFields = { schema: 2, rows: 3, rowGroups: 4 };
 const groupFields = { columns: 1, rows: 3, fileOffset: 5, ordinal: 7 };
 /** `offsetIndex` and `columnIndex` hold the file offsets of Parquet's two page indexes. */
 const columnFields = {
@@ -26,14 +27,46 @@ const pageOffsetField = 1;
 const magic = Buffer.from('PAR1');
 const trailerBytes = 4 + magic.length;
 
-interface InputFile {
-  /** The bytes after the row group: its page indexes and the footer. */
+/** A row group in the bytes [start, end) of its file. */
+export interface EncodedGroup {
+  readonly start: number;
+  readonly end: number;
+  readonly group: ThriftStruct;
+  readonly footer: ThriftStruct;
+  /** The bytes after the file's row groups: their page indexes and the footer. */
   readonly tail: Uint8Array;
   readonly tailOffset: number;
-  readonly footerOffset: number;
+}
+
+interface InputFile extends EncodedGroup {
   /** The amount to add to this file's offsets to get offsets in the joined file. */
   readonly offsetShift: number;
 }
+
+export class SchemaMismatchError extends Error {}
+
+/** Reads only the page indexes and the footer. Each group can be added to one joiner, which changes its metadata. */
+export async function listEncodedGroups(file: FileBytes): Promise<EncodedGroup[]> {
+  const trailerOffset = file.byteLength - trailerBytes;
+  const footerOffset = trailerOffset - Buffer.from(await file.slice(trailerOffset)).readUInt32LE(0);
+  const footer = new ThriftReader(new Uint8Array(await file.slice(footerOffset)), 0).readStruct();
+  const groups = getStructs(footer, footerFields.rowGroups);
+  const findFirstOffset = (structs: readonly ThriftStruct[], fields: readonly number[]): number =>
+    structs
+      .flatMap((struct) => fields.map((field) => getNumber(struct, field)))
+      .reduce((first, offset) => (offset > 0 ? Math.min(first, offset) : first), footerOffset);
+  const columns = groups.map((group) => getStructs(group, groupFields.columns));
+  const tailOffset = findFirstOffset(columns.flat(), [columnFields.offsetIndex, columnFields.columnIndex]);
+  const tail = new Uint8Array(await file.slice(tailOffset));
+  const starts = columns.map((groupColumns) => findFirstOffset(groupColumns.map(getChunk), chunkOffsetFields));
+  return groups.map((group, position) => {
+    const [start = tailOffset, end = tailOffset] = starts.slice(position, position + 2);
+    return { start, end, group, footer, tail, tailOffset };
+  });
+}
+
+const encodeSchema = ({ footer }: EncodedGroup): Buffer =>
+  Buffer.from(encodeThrift(new Map([...footer].filter(([field]) => field === footerFields.schema))));
 
 export class RowGroupJoiner {
   readonly #inputs: InputFile[] = [];
@@ -42,24 +75,21 @@ export class RowGroupJoiner {
   rowCount = 0;
 
   /** Adds a file with one row group, and returns the next bytes of the joined file. */
-  add(file: Buffer): Uint8Array {
-    const footerOffset = file.length - trailerBytes - file.readUInt32LE(file.length - trailerBytes);
-    const pageIndexOffsets = getStructs(new ThriftReader(file, footerOffset).readStruct(), footerFields.rowGroups)
-      .flatMap((group) => getStructs(group, groupFields.columns))
-      .flatMap((column) =>
-        [columnFields.offsetIndex, columnFields.columnIndex].map((field) => getNumber(column, field)),
-      )
-      .filter((offset) => offset > 0);
-    const tailOffset = Math.min(footerOffset, ...pageIndexOffsets);
-    const start = this.#inputs.length === 0 ? 0 : magic.length;
-    this.#inputs.push({
-      tail: Uint8Array.from(file.subarray(tailOffset)),
-      tailOffset,
-      footerOffset,
-      offsetShift: this.#outputBytes - start,
-    });
-    this.#outputBytes += tailOffset - start;
-    return file.subarray(start, tailOffset);
+  async add(file: Buffer): Promise<Uint8Array> {
+    const slice = async (start: number, end?: number) => Uint8Array.from(file.subarray(start, end)).buffer;
+    const [group] = await listEncodedGroups({ byteLength: file.length, slice });
+    return group === undefined ? new Uint8Array(0) : this.addGroup(group, file.subarray(group.start, group.end));
+  }
+
+  /** Returns the next bytes of the joined file. Throws `SchemaMismatchError`. */
+  addGroup(group: EncodedGroup, bytes: Uint8Array): Uint8Array {
+    const [first] = this.#inputs;
+    if (first !== undefined && !encodeSchema(first).equals(encodeSchema(group)))
+      throw new SchemaMismatchError('the row groups have different schemas');
+    const output = first === undefined ? Buffer.concat([magic, bytes]) : bytes;
+    this.#outputBytes += output.length;
+    this.#inputs.push({ ...group, offsetShift: this.#outputBytes - group.end });
+    return output;
   }
 
   /** Returns the final bytes of the joined file, or no bytes if no row group was added. */
@@ -70,12 +100,9 @@ export class RowGroupJoiner {
       this.#outputBytes += index.length;
       return this.#outputBytes - index.length;
     };
-    const footers = this.#inputs.map(({ tail, tailOffset, footerOffset }) =>
-      new ThriftReader(tail, footerOffset - tailOffset).readStruct(),
-    );
-    const [footer] = footers;
+    const footer = this.#inputs[0]?.footer;
     if (footer === undefined) return new Uint8Array(0);
-    const groups = footers.flatMap((inputFooter) => getStructs(inputFooter, footerFields.rowGroups));
+    const groups = this.#inputs.map(({ group }) => group);
     const columns = groups.flatMap((group, ordinal) => {
       const input = this.#inputs[ordinal] as InputFile;
       return getStructs(group, groupFields.columns).map((column) => ({ column, input }));
@@ -108,8 +135,7 @@ function relocateColumn(
   append: AppendPageIndex,
 ): void {
   shiftOffset(column, columnFields.fileOffset, offsetShift);
-  const chunk = column.get(columnFields.chunk)?.value as ThriftStruct;
-  for (const field of chunkOffsetFields) shiftOffset(chunk, field, offsetShift);
+  for (const field of chunkOffsetFields) shiftOffset(getChunk(column), field, offsetShift);
   const start = getNumber(column, columnFields.columnIndex) - tailOffset;
   if (start < 0) return;
   const columnIndex = tail.subarray(start, start + getNumber(column, columnFields.columnIndexBytes));
@@ -130,6 +156,8 @@ function relocateOffsetIndex(
   setNumber(column, columnFields.offsetIndex, append(bytes));
   setNumber(column, columnFields.offsetIndexBytes, bytes.length);
 }
+
+const getChunk = (column: ThriftStruct): ThriftStruct => column.get(columnFields.chunk)?.value as ThriftStruct;
 
 const getStructs = (struct: ThriftStruct, field: number): readonly ThriftStruct[] =>
   ((struct.get(field)?.value as ThriftList | undefined)?.values ?? []) as readonly ThriftStruct[];

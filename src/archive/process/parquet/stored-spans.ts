@@ -21,16 +21,18 @@ const rowsPerBatch = 1024;
 
 type ExcludedTraces = Pick<TraceSet, 'has'>;
 
-/** Yields all rows of the file, except those of `excludedTraces`. */
+/** Yields all rows of the file, or of some row groups, except those of `excludedTraces`. */
 export async function* readStoredSpans(
   file: Blob,
   excludedTraces: ExcludedTraces,
   kind: FileContentKind = 'spans',
+  rowGroups?: number[],
 ): AsyncGenerator<SpanBatch, void, undefined> {
   const { ParquetFile } = await getParquetLibrary();
   const parquet = await ParquetFile.fromFile(file);
   const columns = kind === 'records' ? ['TraceId', ...rawColumnNames] : rebuildColumnNames;
-  const batches = (await parquet.stream({ batchSize: rowsPerBatch, concurrency: 1, columns })) as unknown;
+  const options = { batchSize: rowsPerBatch, concurrency: 1, columns, ...(rowGroups && { rowGroups }) };
+  const batches = (await parquet.stream(options)) as unknown;
   for await (const batch of batches as AsyncIterable<ParquetWasm.RecordBatch>)
     for (const rows of tableFromIPC(batch.intoIPCStream()).batches)
       yield new StoredBatch(rows).readRows(excludedTraces, kind);

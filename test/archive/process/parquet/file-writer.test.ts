@@ -1,10 +1,13 @@
 /** Every span in an archive file is read back byte for byte, and the same blocks always produce the same file. */
 import { openAsBlob, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
+import { parquetReadObjects } from 'hyparquet';
 import { afterAll, expect, test } from 'vitest';
-import { hashAttribute, FilterReader } from '../../../../src/archive/filter-file.ts';
+import { FilterReader } from '../../../../src/archive/filter-file.ts';
+import { writeWithoutTraces } from '../../../../src/archive/process/parquet/copied-groups.ts';
 import { writeParquetFile } from '../../../../src/archive/process/parquet/file-writer.ts';
-import type { FileBytes } from '../../../../src/archive/process/parquet/file-bytes.ts';
+import { compressors, type FileBytes } from '../../../../src/archive/process/parquet/file-bytes.ts';
 import { readTraceFromFile } from '../../../../src/archive/process/parquet/read-trace.ts';
 import { readStoredSpans } from '../../../../src/archive/process/parquet/stored-spans.ts';
 import { limits } from '../../../../src/common/limits.ts';
@@ -16,7 +19,7 @@ import { encodeSpanFields, encodeSpansAsExport, traceIdA } from '../../../otlp/b
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { OtlpWorkload } from '../../../support/otlp-workload.ts';
 import { bytesField, messageField } from '../../../support/protobuf-writer.ts';
-import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
+import { addProvenance, buildBlock, toSpanBatches } from '../block-fixtures.ts';
 
 const directory = createTestDirectory('archive-files', afterAll);
 
@@ -53,15 +56,6 @@ test('reads each trace back byte for byte from the row groups that the filter re
     expect(mergeTraceSync([trace ?? Buffer.alloc(0)], id)).toEqual(mergeTraceSync(bodies, id));
   }
   expect(await readTraceFromFile(file, Buffer.alloc(16, 1), [0, 1, 2])).toBeNull();
-
-  const findRowGroups = (key: string, value: string): number[] => {
-    const hash = hashAttribute(Buffer.from(key), Buffer.from(value));
-    const { start, end } = filter.getPartRange(hash);
-    return filter.findGroupsWithAttribute(hash, written?.filter.subarray(start, end) ?? Buffer.alloc(0));
-  };
-  expect(findRowGroups('db.system', 'postgresql')).toEqual([0, 1, 2]);
-  const falsePositives = Array.from({ length: 100 }, (_, n) => findRowGroups('db.system', `stranger${n}`).length);
-  expect(falsePositives.reduce((sum, groups) => sum + groups, 0)).toBeLessThan(30);
 });
 
 test('the same blocks produce the same bytes, and no spans produce no file', async () => {
@@ -130,5 +124,51 @@ test.each([
     await writeParquetFile(path, toSpanBatches(requests.map((body) => buildBlock(body))));
     const stored = await readTraceFromFile(readFileBytes(path), traceIdA, [0]);
     expect(Buffer.from(stored ?? []).equals(request)).toBe(true);
+  }
+});
+
+test.for([
+  ['one trace', 1, 1],
+  ['a whole row group', 1, Infinity],
+  ['one trace of the first row group', 0, 1],
+  ['the last row group', 3, Infinity],
+] as const)('copying row groups removes %s, like a full rewrite', async ([name, group, count]) => {
+  const workload = new OtlpWorkload({ seed: 10, batches: 4, spansPerBatch: 100, startMs: 1_797_516_000_000 });
+  const bodies = [0, 1, 2, 3].map((n) => addProvenance(workload.body(n), { tenant: 'default', writer: 'client' }));
+  const toPath = (suffix: string): string => join(directory, `${name} ${suffix}`);
+  const blocks = bodies.map((body, n) => buildBlock(body, n));
+  const original = await writeParquetFile(toPath('source'), toSpanBatches(blocks), { maxGroupSpans: 100 });
+  const ids = listTraceIds(Buffer.from(bodies[group] ?? [])).slice(0, count);
+  const [source, excludedTraces] = [await openAsBlob(toPath('source')), toTraceSet([{ traceIds: Buffer.concat(ids) }])];
+  const copied = await writeWithoutTraces(toPath('copied'), {
+    source,
+    excludedTraces,
+    filter: new FilterReader(original?.filter ?? Buffer.alloc(0), 'the filter'),
+    fingerprints: new Set(ids.map((id) => computeFingerprint(id))),
+    kind: 'spans',
+    mode: 0o600,
+  });
+  const rewritten = await writeParquetFile(toPath('rewritten'), readStoredSpans(source, excludedTraces));
+  if (copied === null || copied === 'unsupported' || rewritten === null) return expect.fail('no file');
+  const readRows = async (suffix: string): Promise<string[]> => {
+    const rows = await parquetReadObjects({ file: readFileBytes(toPath(suffix)), compressors, useOffsetIndex: true });
+    return rows.map((row) => inspect(row, { depth: null })).toSorted();
+  };
+  expect(await readRows('copied')).toEqual(await readRows('rewritten'));
+  expect(copied.spans).toBe(rewritten.spans);
+  for (const slackNs of [rewritten.earliestNanos - copied.earliestNanos, copied.latestNanos - rewritten.latestNanos])
+    expect(slackNs >= 0n && slackNs < 1_000n).toBe(true);
+  const filter = new FilterReader(copied.filter, 'the filter');
+  expect(filter.leavesOffset).toBe(copied.filter.length);
+  for (const id of ids) expect(readFileSync(toPath('copied')).includes(id.toString('hex'))).toBe(false);
+  for (const id of bodies.map((body) => listTraceIds(Buffer.from(body))[0] ?? Buffer.alloc(0))) {
+    const trace = await readTraceFromFile(
+      readFileBytes(toPath('copied')),
+      id,
+      filter.findGroupsWithTrace(computeFingerprint(id)),
+    );
+    expect(trace && mergeTraceSync([trace], id)).toEqual(
+      excludedTraces.has(id, 0, 'default') ? null : mergeTraceSync(bodies, id),
+    );
   }
 });

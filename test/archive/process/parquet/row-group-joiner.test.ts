@@ -16,14 +16,14 @@ function writeRows(from: number, to: number): Buffer {
   return Buffer.from(writeParquet(table, new WriterPropertiesBuilder().setMaxRowGroupSize(groupRows).build()));
 }
 
-test('the joined file is identical to one that the library writes with all row groups', () => {
+test('the joined file is identical to one that the library writes with all row groups', async () => {
   initSync({ module: readFileSync(parquetWasmUrl) });
   // Thrift encodes the length of a list differently above 14 elements.
   const rows = 16.5 * groupRows;
   const joiner = new RowGroupJoiner();
   const chunks: Uint8Array[] = [];
   for (let from = 0; from < rows; from += groupRows)
-    chunks.push(joiner.add(writeRows(from, Math.min(rows, from + groupRows))));
+    chunks.push(await joiner.add(writeRows(from, Math.min(rows, from + groupRows))));
   expect(Buffer.concat([...chunks, joiner.finish()]).equals(writeRows(0, rows))).toBe(true);
 });
 
