@@ -1,5 +1,7 @@
 /** Streams long or incremental output to stdout. */
-import { pipeline } from 'node:stream/promises';
+
+/** The callback of `write` gets the same error. */
+const ignoreError = (): void => undefined;
 
 /**
  * Prints each chunk as it arrives, with backpressure. Returns false without an error if the reader closes the pipe, as
@@ -7,7 +9,11 @@ import { pipeline } from 'node:stream/promises';
  */
 export async function printAll(chunks: Iterable<string> | AsyncIterable<string>): Promise<boolean> {
   try {
-    await pipeline(chunks, process.stdout, { end: false });
+    if (!process.stdout.listeners('error').includes(ignoreError)) process.stdout.on('error', ignoreError);
+    for await (const chunk of chunks)
+      await new Promise<void>((resolve, reject) => {
+        process.stdout.write(chunk, (error) => (error ? reject(error) : resolve()));
+      });
     return true;
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'EPIPE') return false;
