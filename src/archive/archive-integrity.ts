@@ -21,8 +21,9 @@ import {
   maskLegalHoldTraceId,
   maskLegalHoldFileNames,
 } from '../common/archive-faults.ts';
-import { toFilterKey, toParquetKey } from './file-name.ts';
+import { toParquetKey } from './file-name.ts';
 import { memoizeByJournal } from './journal-memo.ts';
+import { parseObjectKey } from './sweep.ts';
 
 export interface IntegrityOptions {
   /**
@@ -64,9 +65,8 @@ const minRecheckDelayMs = 10_000;
 const maxRecheckDelayMs = hourMs;
 const maxListedFaults = 20;
 
-const mapFilesByKey = memoizeByJournal(
-  (files: readonly ArchivedFile[]) =>
-    new Map(files.flatMap((file) => [toParquetKey, toFilterKey].map((toKey) => [toKey(file.name), file] as const))),
+const mapFilesByName = memoizeByJournal(
+  (files: readonly ArchivedFile[]) => new Map(files.map((file) => [file.name, file])),
 );
 
 export class ArchiveIntegrity {
@@ -111,7 +111,9 @@ export class ArchiveIntegrity {
   }
 
   get faults(): readonly FileFault[] {
-    return Array.from(this.#faults.values(), ({ fault }) => fault).filter(({ name }) => this.#filesByKey.has(name));
+    return Array.from(this.#faults.values(), ({ fault }) => fault).filter(
+      ({ name }) => this.#findFile(name) !== undefined,
+    );
   }
 
   get status(): IntegrityStatus {
@@ -139,7 +141,7 @@ export class ArchiveIntegrity {
       for (const file of filesByHash.get(hash) ?? []) {
         const faults = await reader.verify(file);
         if (faults.length > 0) await this.#refreshFiles();
-        page.faults.push(...faults.filter(({ name }) => this.#filesByKey.has(name)));
+        page.faults.push(...faults.filter(({ name }) => this.#findFile(name) !== undefined));
         page.files += 1;
         page.bytes += file.bytes + file.filterBytes;
       }
@@ -171,7 +173,7 @@ export class ArchiveIntegrity {
     const reader = this.#requireReader();
     await this.#options.archive.loadFiles();
     const key = /(?:spans|logs|filters)\/keep=.*$/.exec(pathOrName)?.[0] ?? toParquetKey(pathOrName);
-    const file = this.#filesByKey.get(key);
+    const file = this.#findFile(key);
     if (file === undefined)
       throw new QuorateError(
         'not-found',
@@ -196,8 +198,9 @@ export class ArchiveIntegrity {
     throw new QuorateError('conflict', 'this node cannot read the archive because it is running without --archive');
   }
 
-  get #filesByKey(): ReadonlyMap<string, ArchivedFile> {
-    return mapFilesByKey(this.#options.archive.files);
+  /** `key` is that of a Parquet file or of its filter. */
+  #findFile(key: string): ArchivedFile | undefined {
+    return mapFilesByName(this.#options.archive.files).get(parseObjectKey(key) ?? '');
   }
 
   #handleEvent(event: ArchiveEvent): void {
@@ -213,7 +216,7 @@ export class ArchiveIntegrity {
       if (!this.#faults.delete(name)) return;
       logger.info({ file: name }, 'archive file is intact again');
     } else {
-      if (!this.#filesByKey.has(name) || this.#faults.get(name)?.fault.problem === fault.problem) return;
+      if (this.#findFile(name) === undefined || this.#faults.get(name)?.fault.problem === fault.problem) return;
       this.#track(fault);
       void this.#logFault(name, fault);
     }
@@ -229,10 +232,9 @@ export class ArchiveIntegrity {
 
   /** The newest files come first. While the log still has their spans, no search would find their faults again. */
   #saveFaults(): void {
-    const filesByKey = this.#filesByKey;
     const faults = Array.from(this.#faults.values(), ({ fault }) => ({
       fault,
-      last: filesByKey.get(fault.name)?.last ?? 0,
+      last: this.#findFile(fault.name)?.last ?? 0,
     }));
     this.#node.context.knownFaults.setArchiveFaults(
       faults.toSorted((a, b) => b.last - a.last).map(({ fault }) => fault),
@@ -244,13 +246,13 @@ export class ArchiveIntegrity {
     if (this.faults.length === this.#faults.size) return;
     await this.#node.requireGroup().replica.linearize();
     await this.#options.archive.loadFiles();
-    for (const key of this.#faults.keys()) if (!this.#filesByKey.has(key)) this.#faults.delete(key);
+    for (const key of this.#faults.keys()) if (this.#findFile(key) === undefined) this.#faults.delete(key);
     this.#saveFaults();
   }
 
   async #logFault(name: string, { problem, reason }: FileFault): Promise<void> {
     if (problem === 'missing') await this.#refreshFiles().catch(() => undefined);
-    if (this.#isClosed || !this.#filesByKey.has(name)) return;
+    if (this.#isClosed || this.#findFile(name) === undefined) return;
     this.#node.context.logger.error({ file: name, problem, reason }, 'archive file failed verification');
   }
 
@@ -284,7 +286,7 @@ export class ArchiveIntegrity {
   async #verifyAll(keys: readonly string[]): Promise<void> {
     try {
       // The reader reports each outcome to `#handleEvent`.
-      for (const file of new Set(keys.flatMap((key) => this.#filesByKey.get(key) ?? [])))
+      for (const file of new Set(keys.flatMap((key) => this.#findFile(key) ?? [])))
         await this.#options.reader?.verify(file);
     } catch {
       // During an outage, the tracked faults remain unchanged.

@@ -15,15 +15,20 @@ import { getDeletionTenant } from '../store/log/tombstone-record.ts';
 import { toTraceSet } from '../store/tombstone-set.ts';
 import { getAppliedArchiveState } from './archive-state.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
-import { memoizeByJournal } from './journal-memo.ts';
+import { foldJournal } from './journal-memo.ts';
 import { getAddedFiles } from './live-files.ts';
 import type { LocationControl, PublishedState } from './location-control.ts';
 
 export const divergedMessage =
   "the archive has changes that are missing from this cluster's log, so its data directories are an old snapshot or a clone. If this cluster replaces the original, stop it, run `quorate recover`, restart it, and run `quorate archive take-over`";
 
-const collectFileKeys = memoizeByJournal(
-  (entries) => new Set(entries.flatMap(getAddedFiles).map(({ name, sha256 }) => `${name} ${sha256}`)),
+const mapHashesByName = foldJournal(
+  () => new Map<string, string[]>(),
+  (hashesByName, entry) => {
+    for (const { name, sha256 } of getAddedFiles(entry)) {
+      hashesByName.set(name, [...(hashesByName.get(name) ?? []), sha256]);
+    }
+  },
 );
 
 export class DivergenceGuard {
@@ -73,27 +78,31 @@ export class DivergenceGuard {
   async #isCurrent(control: LocationControl): Promise<boolean> {
     const { archiveJournal, log } = this.#node.context;
     const { replica } = this.#node.requireGroup();
-    const { keys, newStates, lastFileIndex } = await control.readOwnState({
-      epoch: getClusterEpoch(log.clusterId ?? ''),
-      knownKeys: this.#verifiedKeys,
-    });
-    if (newStates.length > 0 || lastFileIndex > replica.status.applied) {
-      // Catch up first, or a follower or a deposed leader would take its own lag for divergence.
-      await replica.linearize();
-      const archive = getAppliedArchiveState(this.#node);
-      if (archive !== null) await archiveJournal.loadThrough(archive);
-      if (lastFileIndex > replica.status.applied) return false;
-      for (const state of newStates) if (!(await this.#isInLog(state))) return false;
+    const epoch = getClusterEpoch(log.clusterId ?? '');
+    for (let knownKeys = this.#verifiedKeys; ;) {
+      const { keys, newStates, lastFileIndex, hasMore } = await control.readOwnState({ epoch, knownKeys });
+      if (newStates.length > 0 || lastFileIndex > replica.status.applied) {
+        // Catch up first, or a follower or a deposed leader would take its own lag for divergence.
+        await replica.linearize();
+        const archive = getAppliedArchiveState(this.#node);
+        if (archive !== null) await archiveJournal.loadThrough(archive);
+        if (lastFileIndex > replica.status.applied) return false;
+        for (const state of newStates) if (!(await this.#isInLog(state))) return false;
+      }
+      knownKeys = keys;
+      if (hasMore) continue;
+      this.#verifiedKeys = keys;
+      return true;
     }
-    this.#verifiedKeys = keys;
-    return true;
   }
 
   async #isInLog(state: PublishedState): Promise<boolean> {
     const { archiveJournal, tombstoneJournal } = this.#node.context;
     if (state.kind === 'holds') return this.#areHoldsInLog(state);
     if (state.kind === 'files')
-      return state.files.every(({ name, sha256 }) => collectFileKeys(archiveJournal.entries).has(`${name} ${sha256}`));
+      return state.files.every(
+        ({ name, sha256 }) => mapHashesByName(archiveJournal.entries).get(name)?.includes(sha256) === true,
+      );
     const { erased } = this.#node.requireGroup().metadata.current;
     const deletedTraces = toTraceSet(erased === undefined ? [] : await tombstoneJournal.loadThrough(erased));
     for (const part of decodeDeletions(state.list, 'published deletion list').parts)

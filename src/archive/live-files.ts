@@ -9,7 +9,7 @@ import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.
 import { formatHeldTraceKey } from '../store/log/hold-list.ts';
 import { countIndexesBelow } from '../store/log/sorted-indexes.ts';
 import { type FileNameRange, parseHeldTrace, parseHeldTraceId } from './file-name.ts';
-import { memoizeByJournal } from './journal-memo.ts';
+import { foldJournal, memoizeByJournal } from './journal-memo.ts';
 
 export function getAddedFiles(entry: JournalEntry): readonly ArchivedFile[] {
   if (entry.what === 'expire') return entry.held;
@@ -20,16 +20,19 @@ export function getAddedFiles(entry: JournalEntry): readonly ArchivedFile[] {
 const getRemovedNames = (entry: JournalEntry): readonly string[] =>
   entry.what === 'expire' || entry.what === 'clean' ? entry.names : [];
 
-/** Returns the files that are currently part of the archive, oldest first. */
-export const listLiveFiles = memoizeByJournal((entries): readonly ArchivedFile[] => {
-  // Replay in journal order, because a removed name can be added again.
-  const liveFiles = new Map<string, ArchivedFile>();
-  for (const entry of entries) {
+/** A removed name can be added again. */
+const mapLiveFiles = foldJournal(
+  () => new Map<string, ArchivedFile>(),
+  (liveFiles, entry) => {
     for (const name of 'names' in entry ? entry.names : []) liveFiles.delete(name);
     for (const file of getAddedFiles(entry)) liveFiles.set(file.name, file);
-  }
-  return [...liveFiles.values()].toSorted((a, b) => a.first - b.first);
-});
+  },
+);
+
+/** Returns the files that are currently part of the archive, oldest first. */
+export const listLiveFiles = memoizeByJournal((entries): readonly ArchivedFile[] =>
+  [...mapLiveFiles(entries).values()].sort((a, b) => a.first - b.first),
+);
 
 export interface UnpurgedFile {
   readonly file: ArchivedFile;
@@ -42,23 +45,33 @@ export const getPurgeWatermark = memoizeByJournal((entries): LogIndex =>
   asIndex(entries.reduce((max, entry) => (entry.what === 'clean' ? Math.max(max, entry.cleanTo) : max), 0)),
 );
 
-/** Returns every live file with its effective purge watermark, starting with the newest entry. */
-const listFileWatermarks = memoizeByJournal((entries): readonly UnpurgedFile[] => {
-  const liveFiles = new Set(listLiveFiles(entries));
-  const fileWatermarks: UnpurgedFile[] = [];
-  // The watermark of a `clean` entry applies to all files that were added before it.
-  let watermark = asIndex(0);
-  for (const entry of entries.toReversed()) {
-    if (entry.what === 'clean') watermark = asIndex(Math.max(watermark, entry.cleanTo));
-    for (const file of getAddedFiles(entry))
-      if (liveFiles.has(file)) fileWatermarks.push({ file, cleanTo: asIndex(Math.max(watermark, file.cleanTo)) });
-  }
-  return fileWatermarks;
-});
+/** Returns the live files that may still contain traces deleted up to `deletionIndex`, starting with the newest entry. */
+export function listUnpurgedFiles(entries: readonly JournalEntry[], deletionIndex: number): readonly UnpurgedFile[] {
+  const cache = getUnpurgedCache(entries);
+  const files = cache.get(deletionIndex) ?? findUnpurgedFiles(entries, deletionIndex);
+  // The purger asks about the newest deletion at every poll, and the progress of deletions about all.
+  if (cache.size > 2) cache.clear();
+  cache.set(deletionIndex, files);
+  return files;
+}
 
-/** Returns the live files that may still contain traces deleted up to `deletionIndex`. */
-export const listUnpurgedFiles = (entries: readonly JournalEntry[], deletionIndex: LogIndex): readonly UnpurgedFile[] =>
-  listFileWatermarks(entries).filter(({ cleanTo }) => cleanTo < deletionIndex);
+const getUnpurgedCache = memoizeByJournal(() => new Map<number, readonly UnpurgedFile[]>());
+
+function findUnpurgedFiles(entries: readonly JournalEntry[], deletionIndex: number): readonly UnpurgedFile[] {
+  const liveFiles = mapLiveFiles(entries);
+  const unpurgedFiles: UnpurgedFile[] = [];
+  // The watermark of a `clean` entry applies to all files that were added before it.
+  let watermark = 0;
+  for (let position = entries.length - 1; position >= 0 && watermark < deletionIndex; position -= 1) {
+    const entry = entries[position] as JournalEntry;
+    if (entry.what === 'clean') watermark = Math.max(watermark, entry.cleanTo);
+    for (const file of getAddedFiles(entry)) {
+      const cleanTo = asIndex(Math.max(watermark, file.cleanTo));
+      if (cleanTo < deletionIndex && liveFiles.get(file.name) === file) unpurgedFiles.push({ file, cleanTo });
+    }
+  }
+  return unpurgedFiles;
+}
 
 /** The progress of one deletion in the archive. These fields are part of the HTTP API. */
 export interface ArchivePurgeProgress {
@@ -87,7 +100,7 @@ const buildPurgeHistory = memoizeByJournal((entries) => {
     purgeIndexes: purgeEntries.map(({ index }) => index),
     completedThrough,
     purgedFileTotals,
-    fileWatermarks: listFileWatermarks(entries)
+    fileWatermarks: listUnpurgedFiles(entries, Infinity)
       .map(({ cleanTo }) => cleanTo)
       .toSorted((a, b) => a - b),
   };
@@ -181,6 +194,7 @@ export function listFilesToDelete(
       .filter(({ index }) => index > (afterIndex ?? 0))
       .flatMap(getRemovedNames),
   );
-  if (names.size > 0) for (const { name } of listLiveFiles(entries)) names.delete(name);
+  for (const name of names) if (mapLiveFiles(entries).has(name)) names.delete(name);
+  if (names.size === 0) return [];
   return entries.flatMap((entry) => getAddedFiles(entry).filter(({ name }) => names.has(name)));
 }

@@ -2,6 +2,7 @@
  * The operations on an archive's location that establish who owns it (rule J8 in docs/protocol.md). The writing process
  * implements them (process/writing-worker.ts).
  */
+import { dayMs } from '../common/units.ts';
 import type { ArchivedFile, Hold, SkippedFile } from '../store/log/archive-record.ts';
 
 /** Identifies the cluster on whose behalf the writing process changes the location. */
@@ -57,7 +58,27 @@ export interface OwnState {
   readonly newStates: readonly PublishedState[];
   /** The last log index that any file covers, even an unpublished one. Determined only if `knownKeys` is null, else 0. */
   readonly lastFileIndex: number;
+  /** Whether some objects were left for the next call, because a large message would block the node. */
+  readonly hasMore: boolean;
 }
+
+export interface PublishRequest {
+  readonly epoch: string;
+  readonly state: PublishedState;
+  /** The objects of this kind that stay as they are. */
+  readonly keptKeys?: readonly string[] | 'all';
+}
+
+export interface PublishResult {
+  /** The objects that have the state. For file records, there is one for each day, in the order of the files. */
+  readonly keys: readonly string[];
+  /** Whether one of `keptKeys` does not exist. Nothing has been removed then. */
+  readonly lacksKeptObject: boolean;
+}
+
+/** File records are published by day, so that a new file rewrites only one small object. */
+export const groupFilesByDay = (files: readonly ArchivedFile[]): Map<number, ArchivedFile[]> =>
+  Map.groupBy(files, ({ firstMs }) => Math.floor(firstMs / dayMs));
 
 /** The part of a file's record that can be derived from its bytes. */
 export type FileContents = Omit<ArchivedFile, 'name' | 'first' | 'last' | 'firstMs' | 'lastMs' | 'cleanTo'>;
@@ -87,7 +108,7 @@ export interface LocationOperations {
   /** Copies a file and its filter byte for byte, and then removes the originals. */
   readonly rename: (request: { readonly from: string; readonly to: string }) => Promise<void>;
   /** Replaces all published state of this kind, except objects that a repeated take-over needs. */
-  readonly publish: (request: { readonly epoch: string; readonly state: PublishedState }) => Promise<void>;
+  readonly publish: (request: PublishRequest) => Promise<PublishResult>;
 }
 
 export type LocationRequest = {

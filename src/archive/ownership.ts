@@ -4,8 +4,9 @@
  */
 import { getClusterEpoch } from '../store/epoch.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
+import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { parseFileRange, toStem } from './file-name.ts';
-import { memoizeByJournal } from './journal-memo.ts';
+import { foldJournal, memoizeByJournal } from './journal-memo.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { OwnerClaim } from './location-control.ts';
 import type { AdoptedFiles } from './sweep.ts';
@@ -45,10 +46,18 @@ export const listEpochs = (names: readonly string[]): readonly string[] => [
   ...new Set(names.flatMap((name) => parseFileRange(name)?.epoch ?? [])),
 ];
 
+const collectEpochs = foldJournal(
+  () => new Set<string>(),
+  (epochs, entry) => {
+    for (const epoch of listEpochs(getAddedFiles(entry).map(({ name }) => name))) epochs.add(epoch);
+  },
+);
+
 const collectClaimEvidence = memoizeByJournal((entries): Omit<OwnerClaim, 'cluster'> => {
-  const names = entries.flatMap(getAddedFiles).map(({ name }) => name);
-  const [newestFile] = listLiveFiles(entries).toSorted((a, b) => b.lastMs - a.lastMs);
-  return { isNew: names.length === 0, newestFileName: newestFile?.name ?? null, epochs: listEpochs(names) };
+  let newestFile: ArchivedFile | undefined;
+  for (const file of listLiveFiles(entries)) if (file.lastMs > (newestFile?.lastMs ?? -Infinity)) newestFile = file;
+  const epochs = [...collectEpochs(entries)];
+  return { isNew: !hasEverListedFiles(entries), newestFileName: newestFile?.name ?? null, epochs };
 });
 
 export function buildClaim(entries: readonly JournalEntry[], clusterId: string): OwnerClaim {

@@ -13,6 +13,7 @@ import { getClusterEpoch } from '../store/epoch.ts';
 import { encodeDeletions } from '../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
 import type { DivergenceGuard } from './divergence-guard.ts';
+import { FileRecordPublisher } from './file-record-publisher.ts';
 import { listLiveFiles } from './live-files.ts';
 import type { LocationControl, PublishedState } from './location-control.ts';
 import { hasEverListedFiles } from './ownership.ts';
@@ -22,6 +23,7 @@ export class StatePublisher {
   readonly #node: RaftNode;
   readonly #control: LocationControl;
   readonly #guard: DivergenceGuard;
+  readonly #fileRecords: FileRecordPublisher;
   /** For each kind of state, the log index of the version that was last published. */
   readonly #publishedIndexes = new Map<PublishedState['kind'], number>();
   #retryAtMs = 0;
@@ -32,6 +34,7 @@ export class StatePublisher {
     this.#guard = guard;
     this.#node = node;
     this.#control = control;
+    this.#fileRecords = new FileRecordPublisher(control);
   }
 
   /** The error of the last attempt, or null if it succeeded. */
@@ -79,7 +82,10 @@ export class StatePublisher {
     ): Promise<void> => {
       if (this.#publishedIndexes.get(kind) === index) return;
       await this.#guard.check();
-      await this.#control.publish({ epoch, state: buildState() });
+      const state = buildState();
+      await (state.kind === 'files'
+        ? this.#fileRecords.publish(epoch, state.files)
+        : this.#control.publish({ epoch, state }));
       this.#publishedIndexes.set(kind, index);
     };
     const asOf = { epoch, term: replica.status.term, index: holdsEntries.at(-1)?.index ?? 0 };

@@ -119,12 +119,12 @@ const selectCandidateFiles = (
   { expiredBlocks = [] }: TraceLookupPage,
   { after, firstIndexedEntry, maxIndex }: ArchiveLookupRequest,
 ): readonly ArchivedFile[] =>
-  files
-    .filter((file) => !isRaftCursor(after) || file.last > after.index)
-    .filter(
-      (file) =>
-        file.first <= (maxIndex ?? Infinity) && (file.first < firstIndexedEntry || coversAny(file, expiredBlocks)),
-    );
+  files.filter(
+    (file) =>
+      (!isRaftCursor(after) || file.last > after.index) &&
+      file.first <= (maxIndex ?? Infinity) &&
+      (file.first < firstIndexedEntry || coversAny(file, expiredBlocks)),
+  );
 
 const coversAny = ({ first, last }: ArchivedFile, blocks: readonly LogIndex[]): boolean =>
   blocks.some((block) => first <= block && block <= last);
@@ -168,14 +168,14 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
    * more spans.
    */
   let uncheckedFiles: readonly ArchivedFile[] | null = null;
+  const isSelected = ({ name }: ArchivedFile): boolean => isVisibleFile(name, visibility);
   try {
     const files = (await archive.files()).filter(({ first }) => first <= page.base);
     const removedFiles = archive.getRemovedFiles();
     if (files.length === 0 && removedFiles.size === 0)
       return { ...page, gaps: [...page.gaps, ...(await findUnadoptedGaps(page.trace, lookup, archive))] };
     const candidateFiles = selectCandidateFiles(files, page, lookup);
-    const isSelected = ({ name }: ArchivedFile): boolean => isVisibleFile(name, visibility);
-    uncheckedFiles = candidateFiles.filter(isSelected);
+    uncheckedFiles = candidateFiles;
     const otherNames: string[] = [];
     const allLocations = await withArchiveTimeout(
       catchUnindexedFiles(archive.reader.locateTrace(traceId, candidateFiles, (name) => otherNames.push(name))),
@@ -250,7 +250,8 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       throw error;
     }
     if (page.trace !== null && after === null)
-      return uncheckedFiles === null || selectFilesWithPossibleSpans(page.trace, uncheckedFiles, lookup).length > 0
+      return uncheckedFiles === null ||
+        selectFilesWithPossibleSpans(page.trace, uncheckedFiles.filter(isSelected), lookup).length > 0
         ? { ...page, gaps: [...page.gaps, { kind: 'archive-unreachable' }] }
         : page;
     page.release();
@@ -324,13 +325,12 @@ function findReadGaps(
   trace: Uint8Array | null,
   { traceLocations: { uncheckedFiles, error }, skipped, lookup }: MissingSpanInputs,
 ): readonly Gap[] {
-  const relevantFileNames = new Set(
-    selectFilesWithPossibleSpans(trace, uncheckedFiles, lookup).map(({ name }) => toParquetKey(name)),
-  );
-  if (error !== null && relevantFileNames.size > 0 && error.faults.length === 0) {
+  const relevantFiles = selectFilesWithPossibleSpans(trace, uncheckedFiles, lookup);
+  if (error !== null && relevantFiles.length > 0 && error.faults.length === 0) {
     if (trace === null) throw error;
     return [{ kind: 'archive-unreachable' }];
   }
+  const relevantFileNames = new Set(relevantFiles.map(({ name }) => toParquetKey(name)));
   const indexFaults = (error?.faults ?? []).filter(({ name }) => relevantFileNames.has(name));
   const faults = deduplicateFaults([...skipped, ...indexFaults]);
   if (faults.length === 0) return [];

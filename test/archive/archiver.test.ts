@@ -174,6 +174,35 @@ test('deletes a file when its retention period has elapsed, and not earlier', as
     );
 });
 
+test('deletes an expired file while a backlog is still being written', async () => {
+  const cluster = new ArchivingCluster(new MemoryWorker(), { tuning: { archiveExpireEveryMs: 1_000 } }, [
+    { service: '*', days: 2 },
+  ]);
+  const { worker } = cluster;
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  await cluster.writeFor(2, 1);
+  await cluster.runFor(2 * everyMs);
+  const oldFiles = [...worker.files.keys()];
+  worker.failureMessage = 'the store is down';
+  for (const { skew } of cluster.nodes) skew.offsetMs = 3 * 86_400_000;
+  await cluster.writeFor(200, 10);
+  worker.failureMessage = null;
+  worker.delay = () => new Promise((resolve) => void cluster.scheduler.after(1_000, resolve));
+  const replaceLeader = async (): Promise<void> => {
+    const leader = cluster.leader as ClusterNode;
+    leader.crash();
+    await cluster.runUntil(() => cluster.leader !== null && cluster.leader.runningStore.ready);
+    await cluster.start(leader);
+  };
+  await replaceLeader();
+  await cluster.runUntil(() => (cluster.leader?.runningStore.archive.files.length ?? 0) > oldFiles.length + 2);
+  // The expiry clock of a new leader starts at the newest archived span.
+  await replaceLeader();
+  await cluster.runUntil(() => oldFiles.every((name) => !worker.files.has(name)));
+  expect(cluster.leader?.runningStore.archive.status?.lagMs).toBeGreaterThan(10_000);
+});
+
 test('a leader with a wrong clock deletes no file, even while a voter is down', async () => {
   const cluster = new ArchivingCluster(new MemoryWorker(), {}, [{ service: '*', days: 400 }]);
   await cluster.start(...cluster.nodes);

@@ -11,7 +11,7 @@ import {
 } from '../../src/archive/process/published-state.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
-const createStateStore = (objects: Map<string, Uint8Array>): StateStore => ({
+export const createStateStore = (objects: Map<string, Uint8Array>): StateStore => ({
   async *list() {
     for (const [key, { length }] of objects) yield { key, bytes: length };
   },
@@ -48,7 +48,7 @@ export class MemoryLocation extends MemoryWorker {
       this.files.set(to, this.files.get(from) ?? []);
       this.files.delete(from);
     },
-    publish: ({ epoch, state }) => publishState(this.#stateStore, epoch, state),
+    publish: (request) => publishState(this.#stateStore, request),
   };
 
   override write(task: Parameters<MemoryWorker['write']>[0]): ReturnType<MemoryWorker['write']> {

@@ -266,10 +266,12 @@ export class ArchiveTraceIndex implements TraceIndex {
   /** Indexes a batch from the start of `unindexedFiles`. An unreadable file does not block the others. */
   async #addRun(unindexedFiles: readonly ArchivedFile[]): Promise<void> {
     const filters = new Map<string, FilterReader>();
+    // Each run rewrites the manifest, so a fixed batch would make a build quadratic.
+    const maxFiles = Math.max(maxFilesPerRun, this.#state.fileNumbers.size / 8);
     let prefixBytesTotal = 0;
     for (
       let start = 0;
-      start < unindexedFiles.length && filters.size < maxFilesPerRun && prefixBytesTotal < maxBytesPerRun;
+      start < unindexedFiles.length && filters.size < maxFiles && prefixBytesTotal < maxBytesPerRun;
       start += fetchConcurrency
     ) {
       this.#shutdownController.signal.throwIfAborted();
@@ -394,7 +396,7 @@ export class ArchiveTraceIndex implements TraceIndex {
     const openedRuns: CountedRun[] = [];
     try {
       const manifest = decodeJsonRecord(await readFile(join(this.#directory, 'table')), 'archive trace index');
-      const { names, runs, counts = [] } = manifest as Manifest;
+      const { names, runs, counts = [] } = manifest as unknown as Manifest;
       for (const [position, name] of runs.entries()) {
         const fileCounts = counts[position] ?? null;
         openedRuns.push({ ...(await openRun(this.#directory, name)), fileCounts: fileCounts && new Map(fileCounts) });

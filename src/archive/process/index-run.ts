@@ -74,11 +74,13 @@ export async function countEntriesByFile(run: BucketedEntries, signal: AbortSign
   const [counts, bucketsPerStep] = [new Map<number, number>(), computeBucketsPerStep([run])];
   for (let firstBucket = 0; firstBucket < bucketCount; firstBucket += bucketsPerStep) {
     signal.throwIfAborted();
-    for (const entries of await run.readBuckets(firstBucket, firstBucket + bucketsPerStep))
-      for (let [view, offset] = [toDataView(entries), 0]; offset < entries.length; offset += entryBytes) {
+    for (const entries of await run.readBuckets(firstBucket, firstBucket + bucketsPerStep)) {
+      const view = toDataView(entries);
+      for (let offset = 0; offset < entries.length; offset += entryBytes) {
         const fileNumber = Math.floor(view.getUint32(offset + 4) / maxRowGroups);
         counts.set(fileNumber, (counts.get(fileNumber) ?? 0) + 1);
       }
+    }
   }
   return counts;
 }

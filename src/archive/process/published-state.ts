@@ -1,13 +1,13 @@
 /**
  * Stores the owner's holds, deletions and file records under `state/` in the object store. An object is named
  * `EPOCH-KIND-CHECKSUM`, so it is written only when its content changes, and is verified when it is read. New objects
- * are written before old ones are removed. File records are split by day, so a new file rewrites only one small object.
+ * are written before old ones are removed.
  *
  * An object of a previous owner is kept while it is corrupt, or has a deletion that this cluster has not applied, so
  * that a repeated take-over still finds it.
  */
 import { toError } from '../../common/errors.ts';
-import { dayMs } from '../../common/units.ts';
+import { MiB } from '../../common/units.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { sha256Hex } from '../../platform/digest.ts';
 import { archivedFile, type SkippedFile, storedHold } from '../../store/log/archive-record.ts';
@@ -16,12 +16,21 @@ import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import { list, shape, string, wholeNumber } from '../../store/shape.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
 import { parquetPrefixes, parseFileRange } from '../file-name.ts';
-import type { LocationOperations, LocationSurvey, OwnState, PublishedState } from '../location-control.ts';
+import {
+  groupFilesByDay,
+  type LocationOperations,
+  type LocationSurvey,
+  type OwnState,
+  type PublishedState,
+  type PublishRequest,
+  type PublishResult,
+} from '../location-control.ts';
 import { parseObjectKey } from '../sweep.ts';
 import type { ObjectStore } from '../../object-store/object-store.ts';
 
 export type StateStore = Pick<ObjectStore, 'list' | 'read' | 'putBytes' | 'remove'>;
 
+const maxPageBytes = MiB;
 const statePrefix = 'state/';
 const keyPattern = /^state\/([\da-f]{8})-(holds|files|deletions)-([\da-f]{32})$/;
 
@@ -35,7 +44,7 @@ const encodeJson = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(va
 function encodeState(state: PublishedState): readonly Uint8Array[] {
   if (state.kind === 'holds') return [encodeJson({ holds: state.holds, asOf: state.asOf })];
   if (state.kind === 'deletions') return [state.list];
-  return [...Map.groupBy(state.files, ({ firstMs }) => Math.floor(firstMs / dayMs)).values()].map(encodeJson);
+  return [...groupFilesByDay(state.files).values()].map(encodeJson);
 }
 
 /** Throws if the object is corrupt. */
@@ -49,18 +58,26 @@ function decodeState(key: string, bytes: Uint8Array): PublishedState {
     : { kind: 'files', files: list(archivedFile)(value) };
 }
 
-export async function publishState(store: StateStore, epoch: string, state: PublishedState): Promise<void> {
+export async function publishState(
+  store: StateStore,
+  { epoch, state, keptKeys = [] }: PublishRequest,
+): Promise<PublishResult> {
   const oldSizesByKey = new Map<string, number>();
   for await (const { key, bytes } of store.list(statePrefix))
     if (keyPattern.exec(key)?.[2] === state.kind) oldSizesByKey.set(key, bytes);
+  const keys: string[] = [];
   for (const bytes of encodeState(state)) {
     const key = `${statePrefix}${epoch}-${state.kind}-${sha256Hex(bytes)}`;
     if (!oldSizesByKey.delete(key)) await store.putBytes(key, bytes);
+    keys.push(key);
   }
+  if (keptKeys === 'all') return { keys, lacksKeptObject: false };
+  if (!keptKeys.every((key) => oldSizesByKey.delete(key))) return { keys, lacksKeptObject: true };
   for (const [key, sizeBytes] of oldSizesByKey) {
     const foreignContent = keyPattern.exec(key)?.[1] === epoch ? null : await store.read(key, 0, sizeBytes + 1);
     if (foreignContent === null || isSuperseded(key, foreignContent, state)) await store.remove(key);
   }
+  return { keys, lacksKeptObject: false };
 }
 
 /** Whether `state` makes this object of a previous owner obsolete. Returns false if the object is corrupt. */
@@ -110,15 +127,19 @@ export async function readOwnState(
   const known = new Set(knownKeys);
   const keys: string[] = [];
   const newStates: PublishedState[] = [];
+  let [readBytes, hasMore] = [0, false];
   for await (const { key, bytes } of store.list(statePrefix)) {
     const [, keyEpoch, , checksum] = keyPattern.exec(key) ?? [];
     if (keyEpoch !== epoch) continue;
     if (!known.has(key)) {
+      hasMore = readBytes >= maxPageBytes;
+      if (hasMore) continue;
       const content = await store.read(key, 0, bytes + 1);
       if (content === null) throw new Error(`${key} was replaced while it was being read`);
       // A corrupt object is no evidence of another writer, and must not keep the owner from replacing it.
       if (sha256Hex(content) !== checksum) continue;
       newStates.push(decodeState(key, content));
+      readBytes += bytes;
     }
     keys.push(key);
   }
@@ -128,5 +149,5 @@ export async function readOwnState(
       const range = parseFileRange(parseObjectKey(key) ?? '');
       if (range?.epoch === epoch) lastFileIndex = Math.max(lastFileIndex, range.last);
     }
-  return { keys, newStates, lastFileIndex };
+  return { keys, newStates, lastFileIndex, hasMore };
 }

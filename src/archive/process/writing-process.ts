@@ -7,7 +7,7 @@ import { archiveWriterUrl } from '../../common/program-files.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveWorker, CopySource, PurgeTask, WriteTask } from '../archive-worker.ts';
-import type { FileNameRange } from '../file-name.ts';
+import { type FileNameRange, toFilterKey } from '../file-name.ts';
 import type { LocationControl, LocationRequest, OwnerClaim } from '../location-control.ts';
 import type { SweepResult, SweepTask } from '../sweep.ts';
 import type { BlockEntry } from './range-writer.ts';
@@ -19,7 +19,7 @@ type WriterCall =
   | { readonly kind: 'write'; readonly task: Omit<WriteTask, 'readBlocks' | 'readAdjacentBlocks'> }
   /** Purges deleted traces from a file. */
   | { readonly kind: 'clean'; readonly task: PurgeTask }
-  | { readonly kind: 'sweep'; readonly task: SweepTask; readonly files: readonly ArchivedFile[] }
+  | { readonly kind: 'sweep'; readonly task: SweepTask }
   | { readonly kind: 'find-shared'; readonly file: ArchivedFile; readonly otherFiles: readonly ArchivedFile[] }
   | { readonly kind: 'copy'; readonly file: CopySource; readonly traces: readonly HeldTrace[] }
   | { readonly kind: 'remove'; readonly files: readonly ArchivedFile[]; readonly copies: readonly string[] | null }
@@ -34,8 +34,11 @@ export type WriterRequest = WriterCall & { readonly claim: OwnerClaim | null };
 /** Starts the stream of the range's own blocks or of its adjacent blocks, or continues the current stream. */
 export type BlockStreamSelector = 'blocks' | 'adjacent' | 'next';
 
-/** Resolves with the next batch of blocks, or with null at the end of the stream. */
-type BlockBatchReader = (source: BlockStreamSelector) => Promise<readonly BlockEntry[] | null>;
+/** A sweep asks for the few file records that it needs, because sending all would block the node. */
+export type WriterInput = BlockStreamSelector | { readonly filterKey: string };
+
+/** Resolves with a file record or the next batch of blocks, or with null if there is none. */
+type InputReader = (input: WriterInput) => Promise<ArchivedFile | readonly BlockEntry[] | null>;
 
 export interface WritingProcessOptions extends Pick<WorkerClientOptions, 'onCrash'> {
   /** A directory, or `s3://BUCKET/PREFIX`. */
@@ -60,7 +63,7 @@ class WritingProcess implements ArchiveWorker {
     publish: (request) => this.#request({ kind: 'control', request: { operation: 'publish', ...request } }),
   };
   readonly #directory: string;
-  readonly #worker: WorkerClient<WriterRequest, BlockStreamSelector>;
+  readonly #worker: WorkerClient<WriterRequest, WriterInput>;
   #getClaim: () => OwnerClaim | null = () => null;
   /** Whether the worker runs at the node's priority rather than below it. */
   #isUrgent = false;
@@ -85,7 +88,7 @@ class WritingProcess implements ArchiveWorker {
       this.#isUrgent = isUrgent;
     }
     let batches: AsyncIterator<readonly Entry[]> | undefined;
-    const readBlocks: BlockBatchReader = async (stream) => {
+    const readBlocks: InputReader = async (stream) => {
       if (stream !== 'next')
         batches = (stream === 'blocks' ? writeTask.readBlocks(writeTask.first) : writeTask.readAdjacentBlocks())[
           Symbol.asyncIterator
@@ -106,7 +109,11 @@ class WritingProcess implements ArchiveWorker {
   }
 
   sweep(task: SweepTask, files: readonly ArchivedFile[] = []): Promise<SweepResult> {
-    return this.#request({ kind: 'sweep', task, files });
+    const findFile: InputReader = (input) =>
+      Promise.resolve(
+        files.find(({ name }) => typeof input === 'object' && toFilterKey(name) === input.filterKey) ?? null,
+      );
+    return this.#request({ kind: 'sweep', task }, findFile);
   }
 
   findSharedTraces(
@@ -140,7 +147,7 @@ class WritingProcess implements ArchiveWorker {
     return this.#worker.stop();
   }
 
-  async #request<Result>(call: WriterCall, readInput?: BlockBatchReader): Promise<Result> {
+  async #request<Result>(call: WriterCall, readInput?: InputReader): Promise<Result> {
     await createDataSubdirectory(this.#directory);
     return this.#worker.request({ ...call, claim: this.#getClaim() }, { readInput });
   }

@@ -4,7 +4,7 @@ import { setPriority } from 'node:os';
 import { realCodec } from '../../platform/real/codec.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { ArchiveFileError } from '../../common/archive-faults.ts';
-import { parquetPrefixes, toFilterKey } from '../file-name.ts';
+import { parquetPrefixes } from '../file-name.ts';
 import type { LocationRequest, LocationSurvey } from '../location-control.ts';
 import { removeRanges, sweepOrphans, type SweepStore } from '../sweep.ts';
 import { inspectFile, renameFile } from './adopt-file.ts';
@@ -27,7 +27,7 @@ import { findSharedTraces } from './shared-traces.ts';
 import { removeFiles } from './remove-files.ts';
 import { VerifyingReader } from './verifying-reader.ts';
 import { emitEvent, reportFatalError, type RequestContext, serveRequests } from './worker-rpc.ts';
-import type { BlockStreamSelector, WriterRequest } from './writing-process.ts';
+import type { BlockStreamSelector, WriterInput, WriterRequest } from './writing-process.ts';
 
 const niceness = 10;
 const [, , location = '', scratchDirectory = '', urgentFlag] = process.argv;
@@ -42,7 +42,7 @@ try {
   // Changing the priority may be forbidden, as in the systemd unit. The process then keeps the node's priority.
 }
 
-type Context = RequestContext<BlockStreamSelector>;
+type Context = RequestContext<WriterInput>;
 
 async function* pullBlocks(
   { pull }: Context,
@@ -69,15 +69,15 @@ async function selectIntactFiles(store: ObjectStore, files: readonly ArchivedFil
  * Adapts the store for a sweep. A filter file that can be neither verified nor rebuilt counts as absent, so the sweep
  * keeps any copies of held traces that may come from its Parquet file.
  */
-function createSweepStore(store: ObjectStore, files: readonly ArchivedFile[]): SweepStore {
+function createSweepStore(store: ObjectStore, { pull }: Context): SweepStore {
   return {
     list: (prefix) => store.list(prefix),
     remove: (key) => store.remove(key),
     removeStaleTempFiles: (includeRecent) => store.removeStaleTempFiles(includeRecent),
     removeVersions: async (matches, recentKey) => store.removeVersions?.(matches, recentKey),
     async read(key, start, end) {
-      const file = files.find((candidate) => toFilterKey(candidate.name) === key);
-      if (file === undefined) return null;
+      const file = (await pull({ filterKey: key })) as ArchivedFile | null;
+      if (file === null) return null;
       try {
         return (await createLookupReader(createVerifyingReader(store)).readFilterPrefix(file)).subarray(start, end);
       } catch (error) {
@@ -106,7 +106,7 @@ async function handleRequest(request: WriterRequest, context: Context): Promise<
     case 'clean':
       return purgeFile(createVerifyingReader(store), request.task);
     case 'sweep':
-      return sweepOrphans(createSweepStore(store, request.files), request.task);
+      return sweepOrphans(createSweepStore(store, context), request.task);
     case 'remove-ranges':
       return removeRanges(store, request.ranges);
     case 'copy':
@@ -145,7 +145,7 @@ function controlLocation(store: ObjectStore, request: LocationRequest): Promise<
   if (request.operation === 'fence') return fenceStore(unguardedStore, request);
   if (request.operation === 'inspect') return inspectFile(store, request.name);
   if (request.operation === 'rename') return renameFile(store, request.from, request.to);
-  return publishState(store, request.epoch, request.state);
+  return publishState(store, request);
 }
 
 async function surveyLocation(store: ObjectStore, epoch: string): Promise<LocationSurvey> {

@@ -121,7 +121,7 @@ test.for(['this version', '1.0.0'])(
     const { sizeBytes } = before.index;
     await before.index.close();
     const path = join(root, version, 'table');
-    const { names, runs } = decodeJsonRecord(readFileSync(path), 'table') as Record<string, unknown>;
+    const { names, runs } = decodeJsonRecord(readFileSync(path), 'table');
     if (version === '1.0.0') writeFileSync(path, encodeJsonRecord({ names, runs }));
 
     const fixture = open(version);

@@ -133,8 +133,10 @@ test.for([
   ['one trace of the first row group', 0, 1],
   ['the last row group', 3, Infinity],
 ] as const)('copying row groups removes %s, like a full rewrite', async ([name, group, count]) => {
-  const workload = new OtlpWorkload({ seed: 10, batches: 4, spansPerBatch: 100, startMs: 1_797_516_000_000 });
-  const bodies = [0, 1, 2, 3].map((n) => addProvenance(workload.body(n), { tenant: 'default', writer: 'client' }));
+  // The batches of one workload share traces.
+  const bodies = [10, 11, 12, 13]
+    .map((seed) => new OtlpWorkload({ seed, batches: 1, spansPerBatch: 100, startMs: 1_797_516_000_000 }).body(0))
+    .map((body) => addProvenance(body, { tenant: 'default', writer: 'client' }));
   const toPath = (suffix: string): string => join(directory, `${name} ${suffix}`);
   const blocks = bodies.map((body, n) => buildBlock(body, n));
   const original = await writeParquetFile(toPath('source'), toSpanBatches(blocks), { maxGroupSpans: 100 });
@@ -149,7 +151,7 @@ test.for([
     mode: 0o600,
   });
   const rewritten = await writeParquetFile(toPath('rewritten'), readStoredSpans(source, excludedTraces));
-  if (copied === null || copied === 'unsupported' || rewritten === null) return expect.fail('no file');
+  if (copied === null || copied === 'unsupported' || rewritten === null) throw new Error('expected two files');
   const readRows = async (suffix: string): Promise<string[]> => {
     const rows = await parquetReadObjects({ file: readFileBytes(toPath(suffix)), compressors, useOffsetIndex: true });
     return rows.map((row) => inspect(row, { depth: null })).toSorted();
