@@ -23,6 +23,7 @@ const config: KnipConfig = {
     'bench/backup-age.ts',
     'bench/failover.ts',
     'bench/journal-age.ts',
+    'bench/archive-files.ts',
     'bench/log-records.ts',
     'bench/hidden-faults/detect-in-ui.ts',
     'bench/hidden-faults/detect-in-api.ts',

@@ -15,6 +15,7 @@ import { measureAlerts, renderAlerts } from './sections/alerts.ts';
 import { measureArchive, renderArchive } from './sections/archive.ts';
 import { measureAuthorization, renderAuthorization } from './sections/authorization.ts';
 import { measureBadSearch, renderBadSearch } from './sections/bad-search.ts';
+import { measureArchiveBacklog, renderArchiveBacklog } from './sections/archive-backlog.ts';
 import { measureBesideArchive, renderBesideArchive } from './sections/beside-archive.ts';
 import { measureCells, renderCells } from './sections/cells.ts';
 import { measureDeletion, renderDeletion } from './sections/deletion.ts';
@@ -125,6 +126,11 @@ export const standaloneSections = {
     measure: measureLatency,
     render: renderLatency,
     getWorkload: ({ bytesPerSpan }) => ({ bytesPerSpan }),
+  }),
+  archiveBacklog: defineStandalone({
+    name: 'archive-backlog',
+    measure: measureArchiveBacklog,
+    render: renderArchiveBacklog,
   }),
   besideArchive: defineStandalone({
     name: 'beside-archive',

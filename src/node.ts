@@ -174,7 +174,11 @@ async function startOnPlatform(
     packAfterMs: config.packAfterMs,
     columnCacheBytes: config.columnCacheBytes ?? computeColumnCacheBytes(readAvailableMemoryBytes()),
     freeSpaceMin: config.freeSpaceMin,
-    archive: config.archive && { ...createArchiveOptions(config.archive, config.data, logger), hasTenants },
+    archive: config.archive && {
+      ...createArchiveOptions(config.archive, config.data, logger),
+      hasTenants,
+      queryRules: apiResources.archiveRules,
+    },
     archiveReader: config.archive && createArchiveReader(config.archive, config.data, logger),
     redactor,
     hasAuth: config.auth !== null,

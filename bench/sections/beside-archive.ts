@@ -78,7 +78,7 @@ export async function measureBesideArchive({ testbed, rounds, seconds }: Section
   return { byTurns: alternating, together: concurrent, archived: archivedSpanCount };
 }
 
-async function fetchArchivedSpanCount({ cluster }: QuorateUnderTest): Promise<number> {
+export async function fetchArchivedSpanCount({ cluster }: QuorateUnderTest): Promise<number> {
   const status = await getJson<{ archive: ArchiveStatus | null }>(`${cluster.node('n1').http}/api/v1/cluster`);
   return status.archive?.spans ?? 0;
 }

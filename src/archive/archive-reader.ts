@@ -3,6 +3,9 @@
  * child process for everything that needs the files. Searches never share a process with the writer.
  */
 import { QuorateError } from '../common/errors.ts';
+import type { PortableCondition } from '../query/tasks/portable-condition.ts';
+import type { SpanBatch } from '../query/tasks/span-batch.ts';
+import type { TimeRangeNs } from '../query/time-range.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import type { RemovedFile } from './coverage.ts';
@@ -65,6 +68,29 @@ export interface CandidateQuery {
   readonly signal: AbortSignal;
 }
 
+/** Divides a time range into buckets, the first of which starts at the microsecond of `time.fromNs`. */
+export interface TimeBuckets {
+  readonly time: TimeRangeNs;
+  readonly widthUs: bigint;
+}
+
+export interface RowQuery {
+  readonly file: ArchivedFile;
+  readonly group: number;
+  readonly time: TimeRangeNs;
+  /** Must be exact. */
+  readonly condition: PortableCondition;
+  /** The fingerprints of the traces whose log records can make a span meet the condition. */
+  readonly joinedTraces: Float64Array;
+}
+
+export interface ArchiveScanner {
+  /** Returns the buckets in which the rows of each row group start. */
+  listBuckets(file: ArchivedFile, buckets: TimeBuckets): Promise<readonly Uint32Array[]>;
+  /** Returns the rows that may match, including deleted ones. Null if the file has no such row group. */
+  readRows(query: RowQuery): Promise<SpanBatch | null>;
+}
+
 export interface IndexPolicy {
   /** Whether lookups still need a file that has left the archive. */
   readonly keepsRemovedFile: (name: string) => boolean;
@@ -86,6 +112,8 @@ export interface TraceIndex {
 export interface ArchiveReader {
   /** Absent if the reader needs no maintenance. */
   readonly traceIndex?: TraceIndex;
+  /** Absent if the reader serves only lookups and searches. */
+  readonly scanner?: ArchiveScanner;
   /**
    * Returns the files and row groups that may contain the trace. This uses the node's local trace index, so a miss
    * causes no remote request. Rejects with `UnindexedFilesError` if some files are missing from the index.

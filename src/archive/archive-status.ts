@@ -7,6 +7,7 @@ import type { LogIndex } from '../raft/types.ts';
 import type { ArchiveSettings, KeepRule } from '../store/log/archive-record.ts';
 import type { WindowInfo } from '../store/index/window-list.ts';
 import type { FileFault } from '../common/archive-faults.ts';
+import type { QueryRuleStatus } from './query-rule-settings.ts';
 
 /** The part of the status that is available only on the leader. */
 export interface ArchiverProgress {
@@ -34,8 +35,10 @@ export interface ArchiveStatus extends ArchiverProgress, Partial<IntegrityStatus
   /** This node's --archive location, or null if the flag is not set. */
   readonly place: string | null;
   /** This node's --archive-every and --archive-keep, or null without --archive. */
-  readonly settings: Omit<ArchiveSettings, 'hasTenants'> | null;
-  /** True if `settings` omits another tenant's rule for a specific service. Gateways then still route by trace ID. */
+  readonly settings: Pick<ArchiveSettings, 'everyMs' | 'keep' | 'traceWindowMs' | 'proofs'> | null;
+  /** The rules of --archive-rules that are in force. Absent if there are none. */
+  readonly queryRules?: readonly QueryRuleStatus[];
+  /** True if there are query rules, or `settings` omits another tenant's rule for a service. Gateways then route by trace ID. */
   readonly hasHiddenServiceRules?: boolean;
   /** Whether retention is held back until spans are archived. */
   readonly holdsBack: boolean;
@@ -63,10 +66,16 @@ export function hideOtherTenantsRules<Status extends ArchiveStatus>(
   grantedTenants: ReadonlySet<string> | undefined,
 ): Status {
   const { settings } = status;
-  if (settings === null || grantedTenants === undefined || grantedTenants.has(anyTenant)) return status;
+  if (grantedTenants === undefined || grantedTenants.has(anyTenant)) return status;
+  // The matches of a rule for all tenants include those of others.
+  const queryRules = status.queryRules?.flatMap((rule) =>
+    rule.tenant === anyTenant ? { ...rule, matchedTraces: null } : grantedTenants.has(rule.tenant) ? rule : [],
+  );
+  const visibleStatus = { ...status, ...(queryRules && { queryRules }) };
+  if (settings === null) return visibleStatus;
   const isVisible = ({ tenant }: KeepRule): boolean => tenant === undefined || grantedTenants.has(tenant);
   return {
-    ...status,
+    ...visibleStatus,
     settings: { ...settings, keep: settings.keep.filter(isVisible) },
     ...(settings.keep.some((rule) => !isVisible(rule) && rule.service !== '*') && { hasHiddenServiceRules: true }),
   };

@@ -3,7 +3,7 @@
  * and its log records which files exist. The process handles Parquet and the object store, and has no knowledge of the
  * cluster.
  */
-import type { Entry, LogIndex } from '../raft/types.ts';
+import type { Entry, LogIndex, QueryRule } from '../raft/types.ts';
 import type { ArchivedFile, KeepRule } from '../store/log/archive-record.ts';
 import type { TenantTraceIds } from '../store/log/tombstone-record.ts';
 import type { ArchiveListener } from '../common/archive-faults.ts';
@@ -28,6 +28,7 @@ export interface WriteTask {
   readonly cleanTo: LogIndex;
   /** Retention rules. If empty, all traces are kept forever, under `keep=always/`. */
   readonly keep: readonly KeepRule[];
+  readonly queryRules?: readonly QueryRule[];
   /** Whether the files get a Merkle tree. */
   readonly proofs?: boolean;
   readonly omitsAttributeFilter?: boolean;

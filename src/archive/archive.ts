@@ -3,6 +3,7 @@
  */
 import { maskLegalHoldFileNames } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
+import type { TimeRangeNs } from '../query/time-range.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
@@ -38,6 +39,7 @@ import {
 } from './archive-status.ts';
 import type { ArchiveReader } from './archive-reader.ts';
 import { findCompleteFromMs, hasAllSpansSince } from './coverage.ts';
+import { type ArchiveFileList, listArchiveFiles } from './file-list.ts';
 import { HoldGuard } from './hold-guard.ts';
 import { IndexUpdater } from './index-updater.ts';
 import { memoizeByJournal } from './journal-memo.ts';
@@ -48,6 +50,7 @@ import { type ArchiveOptions, Archiver } from './archiver.ts';
 import { type Ownership, countUnadoptedFiles, getOwnership, isBehindArchive } from './ownership.ts';
 import { divergedMessage } from './divergence-guard.ts';
 import { Prover } from './prover.ts';
+import { describeQueryRules } from './query-rule-settings.ts';
 import { TakeOverService } from './take-over-service.ts';
 import { countRows } from './file-name.ts';
 
@@ -140,6 +143,14 @@ export class Archive {
     return archive === null ? [] : this.files;
   }
 
+  /** Lists the live files that have rows in a range of start times, for outside query engines. */
+  async listFiles(time: TimeRangeNs): Promise<ArchiveFileList> {
+    await this.loadFiles();
+    const { newestIndex } = this.#node.requireGroup().tombstones;
+    const list = listArchiveFiles(this.#node.context.archiveJournal.entries, time, newestIndex);
+    return { place: this.#location, ...list };
+  }
+
   /** The time since which every span is in the archive or the log, or 0 if all are. Call `loadFiles` first. */
   get completeFromMs(): number {
     const { archiveJournal, log } = this.#node.context;
@@ -211,10 +222,12 @@ export class Archive {
     };
     const { entries } = context.archiveJournal;
     const ownership = getOwnership(entries);
+    const queryRules = describeQueryRules(group.settings.queryRules, this.files);
     const isAwaitingTakeOver = ownership === 'inherited' && this.#archiver !== null;
     return {
       place: this.#location,
       settings: this.#settings,
+      ...(queryRules.length > 0 && { queryRules, hasHiddenServiceRules: true }),
       holdsBack: archive?.holdsBack ?? false,
       ...computeFileTotals(this.files),
       archivedTo: archive?.to ?? emptyLog.index,

@@ -23,11 +23,20 @@ import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { Sleeper, withTimeout } from '../platform/timers.ts';
-import { type ArchiveState, asIndex, emptyLog, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts';
+import {
+  type ArchiveState,
+  asIndex,
+  emptyLog,
+  type LogIndex,
+  type NodeId,
+  type QueryRule,
+  toNodeId,
+} from '../raft/types.ts';
 import { isRecovered, isSameLineage } from '../raft/cluster-id.ts';
 import {
   minFormatLevelForLeanArchiveFiles,
   minFormatLevelForProofs,
+  minFormatLevelForQueryRules,
   minFormatLevelForTakeOver,
   minFormatLevelForTenants,
   minFormatLevelForTraceRetention,
@@ -37,6 +46,7 @@ import { getClusterEpoch } from '../store/epoch.ts';
 import { type ArchivedFile, type ArchiveSettings, hasTenantRules } from '../store/log/archive-record.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { mergeKeepRules } from '../store/log/keep-rules.ts';
+import { mergeQueryRules } from '../store/log/query-rules.ts';
 import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type ArchiverProgress, idleProgress } from './archive-status.ts';
@@ -49,6 +59,7 @@ import { FileExpirer } from './file-expirer.ts';
 import { countRows } from './file-name.ts';
 import { JournalCompactor } from './journal-compactor.ts';
 import type { LocationControl } from './location-control.ts';
+import { findQueryRules, recordQueryRules } from './query-rule-settings.ts';
 import { RangeReader } from './range-reader.ts';
 import { type ArchiveRange, RangeSplitter } from './range-splitter.ts';
 import { buildClaim, hasEverListedFiles, getOwnership } from './ownership.ts';
@@ -61,6 +72,8 @@ export interface ArchiveOptions extends Pick<PurgerOptions, 'fileAcceptor'> {
   readonly location: string;
   /** This node's flags. The retention rules and the trace window are subject to the other voters (rule SP7). */
   readonly settings: ArchiveSettings;
+  /** This node's `--archive-rules`, which are subject to the other voters too. */
+  readonly queryRules?: readonly QueryRule[];
   /** Whether this node is configured with tenants. The result can change when the `--auth` file is reloaded. */
   readonly hasTenants?: () => boolean;
   /** Without `worker.control`, the location has no owner, and cannot be taken over. */
@@ -251,6 +264,10 @@ export class Archiver {
     if (hasTenantRules(this.#settings) && group.replica.status.formatLevel < minFormatLevelForTenants)
       throw new Error(
         `--archive-keep rules for a tenant require format level ${minFormatLevelForTenants}: upgrade all members, or remove these rules`,
+      );
+    if (group.settings.queryRules.length > 0 && group.replica.status.formatLevel < minFormatLevelForQueryRules)
+      throw new Error(
+        `--archive-rules requires format level ${minFormatLevelForQueryRules}: upgrade all members, or remove the flag`,
       );
     const archive = getArchiveState(group.metadata.current, this.#node.context.log.clusterId);
     // Archiving has not begun yet, or an operator has stopped it.
@@ -452,13 +469,23 @@ export class Archiver {
     return { ...settings, keep, ...(traceWindowMs !== getWindowMs(settings) && { traceWindowMs }) };
   }
 
-  #propose({ replica }: LogGroup, archive: ArchiveState | null, step: ArchiveStep): boolean {
-    const { links } = this.#node.context.archiveJournal;
+  /** Until the voters have reported, as after a restore, the rules of the journal stay. */
+  #getQueryRules({ settings }: LogGroup): readonly QueryRule[] {
+    const { entries } = this.#node.context.archiveJournal;
+    const previous = settings.archiveRetention === null ? entries.at(-1)?.settings : undefined;
+    return mergeQueryRules(previous === undefined ? [] : findQueryRules(entries, previous), settings.queryRules);
+  }
+
+  #propose(group: LogGroup, archive: ArchiveState | null, step: ArchiveStep): boolean {
+    const [{ replica }, { links, entries }] = [group, this.#node.context.archiveJournal];
+    const previous = step.what === 'begin' ? undefined : entries.at(-1)?.settings;
+    const queryRules = recordQueryRules(this.#getQueryRules(group), previous);
     const { proofs = false, traceWindowMs, ...baseSettings } = this.#settings;
     const hasWindow = traceWindowMs !== undefined && replica.status.formatLevel >= minFormatLevelForTraceRetention;
     const settings = {
       ...baseSettings,
       ...(hasWindow && { traceWindowMs }),
+      ...(queryRules && { queryRules }),
       ...(replica.status.formatLevel >= minFormatLevelForLeanArchiveFiles && { omitsAttributeFilter: true }),
     };
     // Enable proofs only once all nodes support them, because older nodes would write the same files without a Merkle
@@ -532,7 +559,7 @@ export class Archiver {
     return !hasEverListedFiles(this.#node.context.archiveJournal.entries);
   }
 
-  #write(range: Omit<ArchiveRange, 'dueAtMs'>, isUrgent: boolean): Promise<readonly ArchivedFile[]> {
+  async #write(range: Omit<ArchiveRange, 'dueAtMs'>, isUrgent: boolean): Promise<readonly ArchivedFile[]> {
     const { first, last, settings } = range;
     const { tombstones } = this.#node.requireGroup();
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
@@ -549,6 +576,7 @@ export class Archiver {
       last,
       cleanTo: snapshot.tombstones.newestIndex,
       keep,
+      queryRules: findQueryRules(this.#node.context.archiveJournal.entries, settings),
       proofs,
       omitsAttributeFilter,
       isUrgent,

@@ -2,7 +2,7 @@
 import type { LogBase } from '../raft/types.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import { memoizeByJournal } from './journal-memo.ts';
+import { foldJournal, memoizeByJournal } from './journal-memo.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
 
 /** A file that has left the archive, and whose spans were neither deleted nor all moved to another file. */
@@ -11,11 +11,9 @@ export interface RemovedFile {
   readonly reason: 'expired' | 'lost';
 }
 
-/** Returns the removed files by name. */
-export const mapRemovedFiles = memoizeByJournal((entries): ReadonlyMap<string, RemovedFile> => {
-  const filesByName = new Map<string, ArchivedFile>();
-  const removedFiles = new Map<string, RemovedFile>();
-  for (const entry of entries) {
+const replayRemovals = foldJournal(
+  () => ({ filesByName: new Map<string, ArchivedFile>(), removedFiles: new Map<string, RemovedFile>() }),
+  ({ filesByName, removedFiles }, entry) => {
     const reason = getRemovalReason(entry);
     if (reason !== null && 'names' in entry)
       for (const file of entry.names.flatMap((name) => filesByName.get(name) ?? []))
@@ -24,9 +22,13 @@ export const mapRemovedFiles = memoizeByJournal((entries): ReadonlyMap<string, R
       filesByName.set(file.name, file);
       removedFiles.delete(file.name);
     }
-  }
-  return removedFiles;
-});
+  },
+);
+
+/** Returns the removed files by name. */
+export const mapRemovedFiles = memoizeByJournal(
+  (entries): ReadonlyMap<string, RemovedFile> => new Map(replayRemovals(entries).removedFiles),
+);
 
 export const listLostFiles = memoizeByJournal((entries): readonly ArchivedFile[] =>
   [...mapRemovedFiles(entries).values()].flatMap(({ file, reason }) => (reason === 'lost' ? [file] : [])),
@@ -67,6 +69,13 @@ export function findCompleteFromMs(
 ): number {
   const hasExpiredUnarchived = base.position.index > (entries.at(-1)?.to ?? Infinity);
   return hasExpiredUnarchived ? base.timeMs : Math.min(base.timeMs, findGapEndMs(entries));
+}
+
+/** Like `findCompleteFromMs`, but without the spans in the log. Infinity if no file follows the newest gap. */
+export function findFilesCompleteFromMs(entries: readonly JournalEntry[]): number {
+  const beginsAfterExpiry = (entries[0]?.to ?? 0) > 0;
+  const oldestMs = listLiveFiles(entries).reduce((earliestMs, { firstMs }) => Math.min(earliestMs, firstMs), Infinity);
+  return Math.max(findGapEndMs(entries), beginsAfterExpiry ? oldestMs : 0);
 }
 
 /**

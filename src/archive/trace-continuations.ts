@@ -14,6 +14,7 @@ import type { HeldTrace } from '../store/log/hold-list.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { hasRange, parseFileRange, parseHeldTraceId } from './file-name.ts';
 import { getRetentionMs, listLiveFiles } from './live-files.ts';
+import { hasSelectiveRules } from './query-rule-settings.ts';
 import { RangeReader } from './range-reader.ts';
 
 export interface Continuations {
@@ -44,8 +45,8 @@ export async function findContinuations(
   const allSettings = [settings, findArchiveSettings(entries, file.first) ?? settings];
   const windowMs = Math.max(...allSettings.map(({ traceWindowMs = limits.archiveTraceWindowMs }) => traceWindowMs));
   const [fromMs, toMs] = [file.firstMs - windowMs, file.lastMs + windowMs];
-  const hasServiceRules = allSettings.some(({ keep }) => keep.some(({ service }) => service !== '*'));
-  if (hasServiceRules && (timeMs < toMs || (await hasUnarchivedBlockUntil(node, toMs)))) return null;
+  const mayDiffer = [...allSettings, entries.at(-1)?.settings ?? settings].some(hasSelectiveRules);
+  if (mayDiffer && (timeMs < toMs || (await hasUnarchivedBlockUntil(node, toMs)))) return null;
 
   const ownRanges = [parseFileRange(file.name)].filter((range) => range !== null);
   const getEndMs = (other: ArchivedFile): number => other.lastMs + getRetentionMs(other);

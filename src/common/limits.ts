@@ -497,6 +497,18 @@ export const limits = {
   /** Probe timeout. A member that exceeds it is marked down, and its pending requests go to another member. */
   memberAnswerMs: 1_000,
 
+  /** Maximum number of spans whose keys an aggregation or export of the archive keeps at a time, to recognize copies. */
+  archiveScanSpansMax: 2_000_000,
+  /** Maximum memory for the log records that an aggregation or export joins with archived spans. */
+  archiveScanRecordBytesMax: 128 * MiB,
+  /** The number of live archive files above which `quorate archive` warns. */
+  archiveFilesTested: 100_000,
+  /** Maximum number of rules in an `--archive-rules` file. */
+  archiveRulesMax: 16,
+  /** Maximum total size of the names and queries in an `--archive-rules` file. */
+  archiveRuleBytesMax: 2 * KiB,
+  /** Maximum number of different periods in an `--archive-rules` file. */
+  archiveRulePeriodsMax: 4,
   /** Maximum number of rules in an `--alert-rules` file. */
   alertRulesMax: 100,
   /** Maximum number of traces that an alert rule tracks individually. One overflow alert represents the rest. */
@@ -707,6 +719,8 @@ export const documentedLimits = [
   'aggregateMeasuresMax',
   'queryMemoryBytes',
   'queryPartitionsMax',
+  'archiveScanSpansMax',
+  'archiveScanRecordBytesMax',
 
   'tempoTraceBytesMax',
   'decodedSpansMax',

@@ -3,10 +3,24 @@ import { defineSettings } from './settings.ts';
 import { parseDestination } from './archive-flags.ts';
 import { connectionSettings, ticketSetting } from './client-flags.ts';
 import { createBooleanSetting, parseFile } from './flag-values.ts';
+import { reportRangeSettings } from './trace-command-flags.ts';
 
 /** Settings of the commands that change the archive and require `--yes`. */
 export const archiveChangeSettings = defineSettings({
   yes: createBooleanSetting('Applies the change. Without --yes, the command is a dry run.'),
+  ...connectionSettings,
+});
+
+/** Settings of `quorate archive files`. */
+export const archiveFilesSettings = defineSettings({
+  ...reportRangeSettings,
+  from: { ...reportRangeSettings.from, default: '<the oldest span>' },
+  to: { ...reportRangeSettings.to, default: '<the newest span>' },
+  logs: {
+    ...createBooleanSetting('Lists the files of log records instead of those of spans.'),
+    variableStem: 'archive-files-logs',
+  },
+  json: createBooleanSetting('Prints one JSON object that describes the files of both kinds.'),
   ...connectionSettings,
 });
 

@@ -15,6 +15,8 @@ export interface ArchiveConfig {
    * without a tenant applies to all tenants. If the list is empty, traces are kept forever.
    */
   readonly keep: readonly { readonly service: string; readonly days: number; readonly tenant?: string }[];
+  /** The path of the `--archive-rules` file. */
+  readonly rulesFile?: string;
   /** Spans of a trace that arrive within this time share its longest retention period. */
   readonly traceWindowMs?: number;
   /** Whether to record the hashes that proofs need. */

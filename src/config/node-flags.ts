@@ -300,6 +300,9 @@ const storageSettings = {
     isFullOverride: hasAllRetentionRules,
     default: '<forever>',
   },
+  'archive-rules': createFileSetting(
+    'YAML file of rules that keep archived traces for longer than --archive-keep if they match a query or fall into a sample. It is read at startup. Removing, editing or shortening a rule requires --confirm-policy-change. See archive.md.',
+  ),
   'archive-trace-window': {
     kind: 'scalar',
     placeholder: 'AGE',

@@ -144,6 +144,11 @@ export const reportRangeSettings = defineSettings({
   },
 });
 
+const archiveReportSetting = {
+  ...searchSettings.archive,
+  description: 'Also reads the archive, which is much slower. Prints the size of the files first.',
+};
+
 const exportFileSettings = defineSettings({
   output: createFileSetting(
     'Writes to this file instead of stdout. Until the export is complete, the name ends in `.incomplete`.',
@@ -168,6 +173,7 @@ export const traceExportSettings = defineSettings({
     '<otlp if --output ends in .jsonl or .json, and otherwise csv>',
     'Output format: `csv`, or `otlp` for JSON lines that `quorate import` reads.',
   ),
+  archive: archiveReportSetting,
   ...exportFileSettings,
   ...reportRangeSettings,
   ...connectionSettings,
@@ -222,6 +228,7 @@ export const aggregateSettings = defineSettings({
     parse: parseSingleValue,
     default: '<none>',
   },
+  archive: archiveReportSetting,
   estimate: createBooleanSetting('Estimates distinct counts, for a query whose exact result needs too much memory.'),
   ...reportRangeSettings,
   from: { ...reportRangeSettings.from, default: '<one hour before --to>' },

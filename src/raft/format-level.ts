@@ -87,6 +87,9 @@ export const minFormatLevelForJournalSnapshots = 11;
 /** The lowest level at which new archive files have no attribute filter, and a purge copies row groups (rule J1). */
 export const minFormatLevelForLeanArchiveFiles = 15;
 
+/** The lowest level at which every writer applies `--archive-rules`. Any change of their meaning needs a new level. */
+export const minFormatLevelForQueryRules = 15;
+
 /** The lowest level that a node must support to receive whole packs from the leader. */
 export const minFormatLevelForPackTransfer = 10;
 

@@ -208,12 +208,25 @@ export interface SafetyPolicy {
   readonly redaction: RecordedRedaction;
 }
 
+/** A rule of `--archive-rules`: the traces that have a matching span, and fall into the sample, are kept for `days`. */
+export interface QueryRule {
+  readonly name: string;
+  /** `*` stands for all tenants. */
+  readonly tenant: string;
+  /** A condition on one span, in the query language. Empty for all spans. */
+  readonly query: string;
+  /** The share of the trace IDs, in parts per million. */
+  readonly samplePpm: number;
+  readonly days: number;
+}
+
 /** The values of the flags that determine when data expires, in milliseconds or bytes. Null is unlimited. */
 export interface RetentionValues {
   readonly retention: number | null;
   readonly 'retention-bytes': number | null;
   readonly 'archive-keep': readonly { readonly service: string; readonly days: number; readonly tenant?: string }[];
   readonly 'archive-trace-window': number;
+  readonly 'archive-rules': readonly QueryRule[];
 }
 
 export interface RecordedSetting<Value> {

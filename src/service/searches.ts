@@ -20,6 +20,7 @@ import { type RankedSummary, search, type SearchOptions, type SearchResults } fr
 import { getStartUpperBound, type TimeRangeNs, toRecordTimeRange } from '../query/time-range.ts';
 import { emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
+import { withArchive } from './archive-scan/archive-view.ts';
 import { createArchiveFinder, estimateArchiveScan } from './archive-finder.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
 import { decodePageToken, encodePageToken, type SearchContinuation } from './page-token.ts';
@@ -167,10 +168,27 @@ export class SearchService {
     timeBudgetMs: number,
     consistency: Consistency | null,
     read: (options: SearchOptions) => Promise<Result>,
+    includesArchive = false,
   ): Promise<Result & Freshness> {
-    return this.#views.withView(consistency, { kind: 'search', timeBudgetMs }, (view) =>
-      read({ ...view, findRangeGaps: (time) => this.#findRangeGaps([], time) }),
+    return this.#views.withView(consistency, { kind: 'search', timeBudgetMs }, async (view) =>
+      read(
+        includesArchive
+          ? await this.#addArchive(view)
+          : { ...view, findRangeGaps: (time) => this.#findRangeGaps([], time) },
+      ),
     );
+  }
+
+  #addArchive(view: ReadView): Promise<SearchOptions> {
+    const { log } = this.#views.node.context;
+    const hasExpired = (): boolean => this.#baseIndex > emptyLog.index;
+    return withArchive(view, {
+      archive: this.#archiveDeps.archive,
+      getBase: () => (hasExpired() ? { index: this.#baseIndex, timeMs: log.base?.timeMs ?? 0 } : null),
+      findRangeGaps: (files, time) => this.#findRangeGaps(files, time),
+      findUnadoptedFaults: (time) => this.#findUnadoptedFaults(time),
+      getOldestCoveredMs: (files) => (hasExpired() ? this.#getOldestCoveredMs(files) : 0),
+    });
   }
 
   /**

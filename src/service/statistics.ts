@@ -196,13 +196,15 @@ export class StatisticsService {
 
   /** Returns the mergeable state of an aggregation. `measureSpans` turns it into a result. */
   tabulateSpans(consistency: Consistency | null, query: MeasureQuery): Promise<AggregationResult<RetainedTabulation>> {
-    return this.#searchService.withSearchView(limits.searchStreamMs, consistency, async (view) => {
+    const read = async (view: SearchOptions) => {
       const { gaps = [], ...tabulation } = await tabulateSpans(view, query);
+      const rangeGaps = view.archive && view.findRangeGaps?.(query.time);
       return {
-        result: { ...tabulation, retainedFromMs: this.#retainedFromMs },
-        gaps: mergeGaps(this.#findExpiryGaps(query.time), gaps),
+        result: { ...tabulation, retainedFromMs: view.archive?.getRetainedFromMs() ?? this.#retainedFromMs },
+        gaps: mergeGaps(rangeGaps ?? this.#findExpiryGaps(query.time), gaps),
       };
-    });
+    };
+    return this.#searchService.withSearchView(limits.searchStreamMs, consistency, read, query.includesArchive);
   }
 
   get #retainedFromMs(): number {
@@ -210,7 +212,7 @@ export class StatisticsService {
     return base !== null && base.position.index > emptyLog.index ? base.timeMs : 0;
   }
 
-  /** Aggregations never read the archive. Call this after the read, which can miss entries that expire meanwhile. */
+  /** Call this after a read of the log, which can miss entries that expire meanwhile. */
   #findExpiryGaps({ fromNs }: TimeRangeNs): Gap[] {
     return this.#retainedFromMs > Number(fromNs / nsPerMs) ? [{ kind: 'expired' }] : [];
   }

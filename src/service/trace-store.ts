@@ -232,7 +232,9 @@ export class TraceStore {
     const node = await RaftNode.open({
       ...options,
       getPolicyFlags,
-      archiveRetention: options.archive?.settings ?? null,
+      archiveRetention: options.archive
+        ? { ...options.archive.settings, rules: options.archive.queryRules ?? [] }
+        : null,
     });
     const store = new TraceStore(node, options);
     await node.start(store.#ingest);

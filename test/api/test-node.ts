@@ -3,7 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type NodeConfig, readNodeConfig } from '../../src/config/node-config.ts';
-import { type ClientLimits, defaultFreeSpaceThreshold, limits, type RetentionLimits } from '../../src/common/limits.ts';
+import {
+  type ClientLimits,
+  defaultFreeSpaceThreshold,
+  type Limits,
+  limits,
+  type RetentionLimits,
+} from '../../src/common/limits.ts';
 import type { Logger } from '../../src/common/logger.ts';
 import { type RunningNode, startNode } from '../../src/node.ts';
 import type { Mode } from '../../src/raft/types.ts';
@@ -62,6 +68,7 @@ export class TestNode {
       ...clientLimits
     }: Partial<
       ClientLimits &
+        Pick<Limits, 'archiveMarginMs'> &
         Pick<
           NodeConfig,
           | 'alertRules'

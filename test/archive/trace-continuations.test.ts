@@ -1,5 +1,6 @@
 /** A trace whose spans are in files with different retention periods stays whole (rule J11 in docs/protocol.md). */
 import { expect, test } from 'vitest';
+import { dayMs } from '../../src/common/units.ts';
 import { minFormatLevelForTraceRetention, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import type { ArchiveSettings } from '../../src/store/log/archive-record.ts';
 import { everyMs, HoldCluster } from './hold-cluster.ts';
@@ -84,3 +85,18 @@ test('the whole file is kept until the last member has been upgraded', async () 
   await cluster.advanceDays(1, 11);
   expect(countParts(cluster)).toEqual([2, 0]);
 });
+
+test.each([
+  { queryRules: [], parts: 0 },
+  { queryRules: [{ name: 'errors', tenant: 'default', query: 'error', samplePpm: 1e6, days: 400 }], parts: 1 },
+])(
+  'without service rules, expiry waits for the trace window only under query rules: $queryRules',
+  async ({ queryRules, parts }) => {
+    const worker = new MemoryWorker();
+    const settings = { everyMs, keep: keep.slice(0, 1), traceWindowMs: 4 * dayMs };
+    const cluster = new HoldCluster(worker, { archive: { location: 'memory', settings, queryRules, worker } });
+    await archiveParts(cluster, [2], 70_000);
+    await cluster.advanceDays(3, 10);
+    expect(countParts(cluster)).toEqual([parts, parts]);
+  },
+);

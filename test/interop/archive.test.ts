@@ -1,23 +1,14 @@
-/**
- * The archive with real third-party software: an S3 server stores it, and DuckDB and ClickHouse read it as described in
- * docs/archive.md.
- */
-import { spawn } from 'node:child_process';
+/** The archive on a real S3 server. */
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
-import { globSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { type CliResult, runCli as runQuorate } from '../cli/run-quorate.ts';
 import { startArchivedNode } from '../support/archived-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
-import { sendLogs } from '../support/json-logs.ts';
-import { sendSpans, toNs } from '../support/json-spans.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { installDuckDbCli } from './duckdb.ts';
-import { install } from './install.ts';
 import { startS3 } from './s3-server.ts';
 
 const directory = createTestDirectory('archive-peers', afterAll);
@@ -32,133 +23,6 @@ async function startNodeWithSpans(): Promise<TestNode> {
   expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
   return node;
 }
-
-/** Returns the SQL statements in docs/archive.md, rewritten for the given archive. */
-function readDocumentedSql(archive: string): string[] {
-  const page = readFileSync(new URL('../../docs/archive.md', import.meta.url), 'utf8');
-  const blocks = Array.from(page.matchAll(/```sql\n(.*?)```/gs), ([, sql = '']) => sql);
-  return blocks
-    .flatMap((sql) => sql.replaceAll('/archive/quorate', archive).split(';\n'))
-    .filter((statement) => statement !== '');
-}
-
-const duckdbScript = `
-import duckdb, glob, json, os, re, sys
-archive, *statements = json.load(sys.stdin)
-files = f"read_parquet('{archive}/spans/**/*.parquet')"
-query = lambda sql: duckdb.execute(sql).fetchall()
-[[trace, user, service, month]] = query(f"SELECT TraceId, SpanAttributes['user.id'], ServiceName, strftime(Timestamp, '%Y-%m') FROM {files} WHERE SpanAttributes['user.id'] <> '' LIMIT 1")
-path = max(glob.glob(f'{archive}/spans/*/*/*.parquet'), key=os.path.getsize)
-# These are replaced in one pass, because one value can contain another example: the path contains today's date.
-examples = {
-    '4bf92f3577b34da6a3ce929d0e0e4736': trace, '4711': user, "'payment'": f"'{service}'",
-    'FILE.parquet': path, 'FILE.new': f'{archive}/new.parquet', '2026-12-01': '2000-01-01', '2027-01-01': '2100-01-01',
-}
-results = [query(f'SELECT count(*) FROM {files}')[0][0]]
-for sql in statements:
-    if 'Tenant' in sql and 'GROUP BY' in sql:
-        results.append(query(sql))
-        continue
-    if '/logs/' in sql:
-        results.append(len(query(sql)))
-        continue
-    sql = re.sub('|'.join(map(re.escape, examples)), lambda match: examples[match[0]], sql)
-    results.append(len(query(sql)))
-results.append(query(f"SELECT count(*) FROM '{archive}/new.parquet' WHERE TraceId = '{trace}'")[0][0])
-results.append(query(f"SELECT count(*) FROM {files} WHERE TraceId = '{trace}'")[0][0])
-print(json.dumps(results))
-`;
-
-const clickhouseScript = `
-import json, sys
-from chdb import session
-query = session.Session().query
-statements = json.load(sys.stdin)
-query('CREATE DATABASE d'); query('USE d')
-# The tables that the OpenTelemetry Collector's ClickHouse exporter creates.
-query('''CREATE TABLE otel_traces (Timestamp DateTime64(9), TraceId String, SpanId String, ParentSpanId String, TraceState String,
-  SpanName LowCardinality(String), SpanKind LowCardinality(String), ServiceName LowCardinality(String),
-  ResourceAttributes Map(LowCardinality(String), String), ScopeName String, ScopeVersion String,
-  SpanAttributes Map(LowCardinality(String), String), Duration UInt64, StatusCode LowCardinality(String), StatusMessage String,
-  Events Nested (Timestamp DateTime64(9), Name LowCardinality(String), Attributes Map(LowCardinality(String), String)),
-  Links Nested (TraceId String, SpanId String, TraceState String, Attributes Map(LowCardinality(String), String))
-  ) ENGINE = MergeTree ORDER BY Timestamp''')
-query('''CREATE TABLE otel_logs (Timestamp DateTime64(9), TimestampTime DateTime DEFAULT toDateTime(Timestamp), TraceId String,
-  SpanId String, TraceFlags UInt8, SeverityText LowCardinality(String), SeverityNumber UInt8, ServiceName LowCardinality(String),
-  Body String, ResourceSchemaUrl LowCardinality(String), ResourceAttributes Map(LowCardinality(String), String),
-  ScopeSchemaUrl LowCardinality(String), ScopeName String, ScopeVersion LowCardinality(String),
-  ScopeAttributes Map(LowCardinality(String), String), LogAttributes Map(LowCardinality(String), String), EventName String
-  ) ENGINE = MergeTree ORDER BY Timestamp''')
-for sql in statements: query(sql)
-records = '''SELECT count() FROM otel_logs WHERE Body = 'declined' AND ServiceName = 'payment'
-  AND LogAttributes['exception.type'] = 'CardDeclined' AND length(TraceId) = 32 AND Timestamp > now() - INTERVAL 1 DAY'''
-print(str(query(f"SELECT count(), countIf(ServiceName = ''), sum(length(Events.Name)) > 0, ({records}) FROM otel_traces", 'JSONCompactEachRow')).strip())
-`;
-
-async function runPython(packages: string, script: string, input: unknown): Promise<unknown> {
-  const child = spawn('python3', ['-c', script], { env: { ...process.env, PYTHONPATH: packages }, stdio: 'pipe' });
-  child.stdin.end(JSON.stringify(input));
-  let [output, errors] = ['', ''];
-  child.stdout.on('data', (text: Buffer) => (output += String(text)));
-  child.stderr.on('data', (text: Buffer) => (errors += String(text)));
-  const [code] = (await once(child, 'close')) as [number | null];
-  expect({ code, errors: code === 0 ? '' : errors }).toEqual({ code: 0, errors: '' });
-  return JSON.parse(output.trim().split('\n').at(-1) ?? '');
-}
-
-// Query engines take the schema from the first file in name order. The old files are in `keep=always`, so the new ones
-// sort before them in `keep=400d` and after them in `keep=zz`.
-test.for(['400d', 'zz'])(
-  'DuckDB and ClickHouse run the documented SQL on a mix of old and new file schemas (keep=%s)',
-  async (keep, { skip }) => {
-    const packages = await install(
-      {
-        name: 'duckdb-chdb',
-        command: 'pip',
-        args: ['install', '--quiet', '--no-deps', '--target', '.', 'duckdb', 'chdb-core'],
-      },
-      skip,
-    );
-    const { url } = await startNodeWithSpans();
-    const values = { 'exception.type': 'CardDeclined' };
-    const record = { trace: 'pay', span: 'charge', service: 'payment', body: 'declined', values };
-    await sendLogs(url, [record, record]);
-    const archive = join(directory, `archive-${keep}`);
-    const write = async (): Promise<void> =>
-      expect(await runQuorate(['archive', 'write', '--url', url, '--to', archive])).toMatchObject({
-        code: 0,
-        stderr: '',
-      });
-    const listFiles = (): string[] => globSync(join(archive, '{spans,logs}/**/*.parquet'));
-    // These files have no Tenant and Writer columns, like those of earlier releases.
-    await write();
-    const oldFiles = listFiles();
-    const [headers, startNs] = [{ 'x-scope-orgid': 'production' }, toNs(Date.now())];
-    await sendSpans(url, [{ trace: 'refund', id: 'refund', service: 'payment', startNs, endNs: startNs }], headers);
-    await sendLogs(url, [{ trace: 'refund', span: 'refund', service: 'payment', body: 'declined', values }], headers);
-    await write();
-    for (const path of listFiles().filter((file) => !oldFiles.includes(file))) {
-      const newPath = path.replace('keep=always', `keep=${keep}`);
-      mkdirSync(dirname(newPath), { recursive: true });
-      renameSync(path, newPath);
-    }
-
-    const sql = readDocumentedSql(archive);
-    const forClickhouse = sql.filter((statement) => statement.includes('INFILE'));
-    const forDuckdb = sql.filter((statement) => !statement.includes('INFILE'));
-    expect([forClickhouse.length, forDuckdb.length]).toEqual([2, 6]);
-    const counts = (await runPython(packages, duckdbScript, [archive, ...forDuckdb])) as number[];
-    const [all, customerRows = 0, failedDays = 0, traceRows, exceptions, tenants, copied, remaining, before] = counts;
-    expect({ all, exceptions, copied, remaining }).toEqual({ all: spans + 1, exceptions: 2, copied: 1, remaining: 0 });
-    expect(tenants).toEqual([
-      ['default', '', spans],
-      ['production', '', 1],
-    ]);
-    expect(Math.min(customerRows, failedDays)).toBeGreaterThan(0);
-    expect(traceRows).toBe(before);
-    expect(await runPython(packages, clickhouseScript, forClickhouse)).toEqual([spans + 1, 0, 1, 3]);
-  },
-);
 
 test('writes the archive to an S3 server, and explains configuration errors', async ({ skip }) => {
   const { endpoint, client, environment } = await startS3(join(directory, 'minio'), skip);

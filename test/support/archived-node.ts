@@ -31,12 +31,8 @@ export async function startArchivedNode(
   return { node: await restartWithArchiveOnly(node, { archive }, spansPerTrace * traces), traceIds };
 }
 
-/** Waits until the archive has `itemCount` spans and log records, and restarts the node without them in its log. */
-export async function restartWithArchiveOnly(
-  node: TestNode,
-  options: Parameters<typeof TestNode.start>[0],
-  itemCount: number,
-): Promise<TestNode> {
+/** Waits until the archive has `itemCount` spans and log records, and returns the last archived log index. */
+export async function waitUntilArchived(node: Pick<TestNode, 'url'>, itemCount: number): Promise<number> {
   let archivedIndex = 0;
   const isArchived = async (): Promise<boolean> => {
     const status = (await (await fetch(`${node.url}/api/v1/cluster`)).json()) as {
@@ -46,6 +42,16 @@ export async function restartWithArchiveOnly(
     return status.archive.spans + (status.archive.logRecords ?? 0) >= itemCount;
   };
   await eventually('the archive has the traces', isArchived);
+  return archivedIndex;
+}
+
+/** Waits until the archive has `itemCount` spans and log records, and restarts the node without them in its log. */
+export async function restartWithArchiveOnly(
+  node: TestNode,
+  options: Parameters<typeof TestNode.start>[0],
+  itemCount: number,
+): Promise<TestNode> {
+  const archivedIndex = await waitUntilArchived(node, itemCount);
   await node.stopAndKeepData();
   await trimLog(node.dataDir, archivedIndex);
   return TestNode.start(options, node.dataDir);

@@ -4,7 +4,9 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
+import { maxTimestampNs } from '../../query/time-range.ts';
 import type { StatusOptions } from '../api-options.ts';
+import { resolveAggregationRange } from '../query/time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { getActorName } from './ticket.ts';
@@ -20,6 +22,13 @@ export async function archiveRoutes(server: FastifyInstance, { archive, clock, c
   serve(routes.changeArchive, async ({ body }) => {
     await archive.requestChange(body);
     return archive.status;
+  });
+
+  serve(routes.listArchiveFiles, async ({ query: { from, to }, nowMs }) => {
+    if (archive.status === null) throw new QuorateError('conflict', 'this cluster has no archive');
+    const time = resolveAggregationRange({ from: from ?? 0n, to: to ?? maxTimestampNs + 1n }, nowMs);
+    await cluster.linearize();
+    return archive.listFiles(time);
   });
 
   serve(routes.downloadArchiveJournal, async ({ query }, reply) => {

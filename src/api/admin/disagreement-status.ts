@@ -27,8 +27,9 @@ export function formatDisagreement({ setting, nodes, pending }: Disagreement): D
     confirmation === null
       ? ', and upgrade the nodes that run an older version'
       : `, or restart one that has it with --confirm-policy-change ${confirmation}`;
-  return {
-    ...status,
-    message: `a change of --${setting} is pending (${list}). ${effect}: start all voters with the intended value${alternative}`,
-  };
+  const advice =
+    setting === 'archive-rules' && confirmation !== null
+      ? `give all voters the same file. To remove, edit or shorten a rule, also restart one of them with --confirm-policy-change ${confirmation}`
+      : `start all voters with the intended value${alternative}`;
+  return { ...status, message: `a change of --${setting} is pending (${list}). ${effect}: ${advice}` };
 }

@@ -2,11 +2,8 @@
  * Parses a file of alert rules (docs/alerts.md). Anything that would be ignored is an error, because a rule that
  * silently differs from its author's intent fails only when it is needed.
  */
-import { type Document, isMap, isNode, isScalar, LineCounter, parseDocument } from 'yaml';
 import { type AlertGroupKey, alertGroupKeys } from '../../common/alert-types.ts';
-import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { findNearestName } from '../../common/nearest-name.ts';
 import { defaultTenant, invalidTenantNameMessage, isTenantName } from '../../common/tenants.ts';
 import { dayMs, minuteMs } from '../../common/units.ts';
 import { parseCount, parseDurationMs, parseUrl } from '../../config/flag-values.ts';
@@ -23,15 +20,13 @@ import {
   type Threshold,
 } from '../../service/alerts/alert-rule.ts';
 import { needsMinCount } from '../../service/alerts/window-measurement.ts';
-import { isObject } from '../json/json-fields.ts';
+import { FieldError, Mapping, parseYamlFile } from '../yaml-file.ts';
 import { parseThreshold } from './parse-threshold.ts';
 
 export interface RulesFile extends RuleSet {
   /** The rules that have no `tenant` key. */
   readonly implicitTenantRules: ReadonlySet<AlertRule>;
 }
-
-type Path = readonly (string | number)[];
 
 const commonKeys = ['alert', 'tenant', 'query', 'after', 'labels', 'annotations'];
 const traceKeys = ['expire_after'];
@@ -40,89 +35,9 @@ const reservedLabels = ['alertname', 'tenant', 'cluster', 'trace_id', 'overflow'
 /** Each event repeats the labels and annotations of its rules, and should fit in a NATS message. */
 const maxMapBytes = 2_048;
 
-class FieldError extends Error {
-  readonly path: Path;
-
-  constructor(path: Path, message: string) {
-    super(message);
-    this.path = path;
-  }
-}
-
-/** A YAML mapping whose errors carry their location. */
-class Mapping {
-  readonly values: Readonly<Record<string, unknown>>;
-  readonly path: Path;
-
-  constructor(value: unknown, path: Path, expectation: string) {
-    if (!isObject(value)) throw new FieldError(path, expectation);
-    this.values = value;
-    this.path = path;
-  }
-
-  createError(key: string, message: string): FieldError {
-    return new FieldError([...this.path, key], message);
-  }
-
-  requireKnownKeys(knownKeys: readonly string[]): void {
-    const key = Object.keys(this.values).find((name) => !knownKeys.includes(name));
-    if (key === undefined) return;
-    const nearest = findNearestName(key, knownKeys);
-    const advice = nearest === undefined ? `use ${knownKeys.join(', ')}` : `did you mean ${nearest}?`;
-    throw this.createError(key, `unknown key ${JSON.stringify(key.slice(0, 64))}: ${advice}`);
-  }
-
-  rejectKeys(keys: readonly string[], reason: string): void {
-    const key = keys.find((name) => name in this.values);
-    if (key !== undefined) throw this.createError(key, `${key} ${reason}`);
-  }
-
-  /** Without `defaultText`, the key is required. */
-  read<Value>(key: string, parse: (text: string) => Value | InvalidValue, defaultText?: string): Value {
-    const { [key]: text = defaultText } = this.values;
-    if (text === undefined) throw this.createError(key, `${key} is required`);
-    if (typeof text !== 'string') throw this.createError(key, `${key} must be a string: put it in single quotes`);
-    try {
-      const value = parse(text.trim());
-      if (value instanceof InvalidValue) throw new Error(`${JSON.stringify(text.slice(0, 64))} ${value.reason}`);
-      return value;
-    } catch (error) {
-      throw this.createError(key, `${key}: ${toError(error).message}`);
-    }
-  }
-}
-
 /** Rules without a tenant get `implicitTenant`. Throws an error whose message starts with the line number. */
-export function parseRulesFile(content: string, implicitTenant = defaultTenant): RulesFile {
-  const lineCounter = new LineCounter();
-  // In the failsafe schema every scalar is a string, so a label such as `1.10` or `no` keeps its spelling.
-  const options = { lineCounter, schema: 'failsafe', merge: true, prettyErrors: false, logLevel: 'error' } as const;
-  const document = parseDocument(content.replaceAll(/\r\n?/g, '\n'), options);
-  const createError = (offset: number, message: string): Error =>
-    new Error(`line ${Math.max(1, lineCounter.linePos(offset).line)}: ${message}`);
-  const [problem] = [...document.errors, ...document.warnings];
-  if (problem?.code === 'MULTIPLE_DOCS') throw createError(problem.pos[0], 'the file must be a single YAML document');
-  if (problem !== undefined)
-    throw createError(
-      problem.pos[0],
-      `invalid YAML: ${problem.message}. Check the indentation, and put queries in single quotes`,
-    );
-  try {
-    return readRuleSet(document.toJS(), implicitTenant);
-  } catch (error) {
-    throw createError(error instanceof FieldError ? findOffset(document, error.path) : 0, toError(error).message);
-  }
-}
-
-/** Returns the position of a key or list item or, if it is missing, of its nearest ancestor. */
-function findOffset(document: Document, path: Path): number {
-  if (path.length === 0) return 0;
-  const parent = document.getIn(path.slice(0, -1), true);
-  const node = isMap(parent)
-    ? parent.items.find(({ key }) => isScalar(key) && key.value === path.at(-1))?.key
-    : document.getIn(path, true);
-  return (isNode(node) ? node.range?.[0] : undefined) ?? findOffset(document, path.slice(0, -1));
-}
+export const parseRulesFile = (content: string, implicitTenant = defaultTenant): RulesFile =>
+  parseYamlFile(content, (value) => readRuleSet(value, implicitTenant));
 
 function readRuleSet(value: unknown, implicitTenant: string): RulesFile {
   const file = new Mapping(value, [], 'the file must have a `rules` key: use `rules: []` for no rules');

@@ -47,7 +47,7 @@ export async function exportRoutes(
   };
 
   serve(routes.exportSpans, async ({ query, nowMs }, reply) => {
-    const { q, format, consistency } = query;
+    const { q, format, consistency, archive: includesArchive } = query;
     const isCsv = format === 'csv';
     if (!isCsv && query.column.length > 0) throw badRequest('column applies only to CSV: omit it, or use format=csv');
     const columns = query.column.length > 0 ? query.column : defaultExportColumns;
@@ -60,7 +60,14 @@ export async function exportRoutes(
     async function* listParts(run: RunQuery): AsyncGenerator<ExportPart> {
       // The header follows the first page, so that an invalid query fails before the response starts.
       let header = isCsv ? formatCsv([columns]) : '';
-      for await (const page of listSpanPages(run, { traces, time, createEncoding, consistency, nowMs })) {
+      for await (const page of listSpanPages(run, {
+        traces,
+        time,
+        createEncoding,
+        consistency,
+        nowMs,
+        includesArchive,
+      })) {
         const { fraction, gaps, copyCount, warnings } = page;
         yield {
           data: header,

@@ -23,6 +23,7 @@ export interface SpanExportRequest {
   readonly createEncoding: () => SpanEncoding;
   readonly consistency: Consistency | null;
   readonly nowMs: number;
+  readonly includesArchive: boolean;
 }
 
 interface Slice extends TimeRangeNs {
@@ -38,6 +39,9 @@ export async function* listSpanPages(
   // Few spans lie in the future, so an open end is not divided.
   const past = intersectTimeRanges(time, { fromNs: 0n, toNs: BigInt(Math.floor(nowMs)) * nsPerMs });
   const steps = past.fromNs < past.toNs ? await countSteps(run, request, past) : [];
+  // Only a count is refused by a gateway that cannot read the archive.
+  if (steps.length === 0 && request.includesArchive)
+    await countSteps(run, request, { ...time, toNs: time.fromNs + 1n });
   const restFromNs = steps.length === 0 ? time.fromNs : past.toNs + 1n;
   if (restFromNs <= time.toNs) steps.push({ fromNs: restFromNs, toNs: time.toNs, count: 0 });
   const totalCount = Math.max(
@@ -58,12 +62,12 @@ export async function* listSpanPages(
 /** Counts the whole query, because each slice repeats its join. A join with few results then needs only one slice. */
 async function countSteps(
   run: RunQuery,
-  { traces, consistency }: SpanExportRequest,
+  { traces, consistency, includesArchive }: SpanExportRequest,
   time: TimeRangeNs,
 ): Promise<Slice[]> {
   const steps = { time, ...resolveMeasureSteps(1_000, time, null) };
   const { result } = await run((reads) =>
-    measureSpans(reads, consistency, { traces, measures: [{ kind: 'count' }], ...steps }),
+    measureSpans(reads, consistency, { traces, includesArchive, measures: [{ kind: 'count' }], ...steps }),
   );
   const grid = createMeasureGrid(steps);
   return Array.from({ length: grid.count }, (_, step) => ({
@@ -86,14 +90,17 @@ async function* listSlices(run: RunQuery, request: SpanExportRequest, steps: rea
 }
 
 async function* readSlice(run: RunQuery, request: SpanExportRequest, slice: TimeRangeNs): AsyncGenerator<SpanPage> {
-  const { createEncoding, consistency } = request;
+  const { createEncoding, consistency, includesArchive } = request;
   let after: string | null = null;
   for (let fromNs = slice.fromNs, lengthNs = slice.toNs - fromNs + 1n; fromNs <= slice.toNs;) {
     const time = intersectTimeRanges(slice, { fromNs, toNs: fromNs + lengthNs });
     const pageRequest = { time, after };
     const page: SpanPage = await run(({ searches }) =>
-      searches.withSearchView(limits.searchStreamMs, consistency, (view) =>
-        readSpanPage(view, { ...pageRequest, encoding: createEncoding() }),
+      searches.withSearchView(
+        limits.searchStreamMs,
+        consistency,
+        (view) => readSpanPage(view, { ...pageRequest, encoding: createEncoding() }),
+        includesArchive,
       ),
     );
     yield page;

@@ -24,7 +24,7 @@ export async function aggregateRoutes(
   const serve = createRouter(server, clock);
   serve(routes.aggregateSpans, async ({ query, nowMs, principal }, reply) => {
     const request = { ...resolveMeasureRequest(query, nowMs), estimateCost: prices.computeCost.bind(prices) };
-    const timeoutMs = query.timeout ?? (acceptsLines(reply) ? Infinity : null);
+    const timeoutMs = query.timeout ?? (acceptsLines(reply) || query.archive ? Infinity : null);
     return serveLongQuery(reply, store.getScopedReadApi(principal), timeoutMs, async (reads, headers) => {
       if (!query.mergeable) {
         const { result, ...freshness } = await measureSpans(reads, query.consistency, request);
@@ -70,6 +70,7 @@ export function resolveMeasureRequest(
   return {
     traces: durations === null ? q.traces : narrowQuery(q.traces, durations),
     time,
+    includesArchive: query.archive,
     measures,
     by,
     stepMs,

@@ -18,6 +18,7 @@ import type { Logger } from '../../common/logger.ts';
 import { openCertificates } from '../auth/node-certificates.ts';
 import { AuditFile } from '../../platform/real/audit-file.ts';
 import type { WatchedFile } from '../watched-file.ts';
+import type { QueryRule } from '../../raft/types.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { PeerTls } from '../../platform/real/peer-tls.ts';
 import { openTeamSettings, type TeamSettingsLookup } from '../ui/team-settings.ts';
@@ -30,6 +31,7 @@ export interface ApiResources extends Pick<ServerOptions, 'audit' | 'metrics' | 
   readonly webhook: Webhook | null;
   readonly alerting: Alerting | null;
   readonly ruleChecker: RuleChecker;
+  readonly archiveRules: readonly QueryRule[];
   readonly prices: PriceList | undefined;
   readonly getTeamSettings: TeamSettingsLookup | undefined;
   /** Files that are reloaded while the node runs. The caller starts and stops watching them. */
@@ -61,8 +63,16 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
       : await (
           await import('../alerts/alerting.ts')
         ).openAlerting(config.alertRules, config, { ...deps, clients, ruleChecker });
+  const { archive } = config;
+  const archiveRules =
+    archive?.rulesFile === undefined
+      ? []
+      : await (
+          await import('../archive/query-rules-file.ts')
+        ).loadQueryRules(archive.rulesFile, { ...config, archive });
   return {
     metrics,
+    archiveRules,
     alerting,
     ruleChecker,
     warnings,

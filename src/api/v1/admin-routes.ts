@@ -17,6 +17,7 @@ import {
   optionalString,
   pathSegmentField,
   stringField,
+  timeField,
   traceId,
   ignoredField,
 } from './fields.ts';
@@ -217,6 +218,18 @@ export const adminRoutes = {
       cell,
     },
     response: { description: 'The result of a few seconds of verification.', json: 'verificationPage' },
+  },
+  listArchiveFiles: {
+    ...adminReadDefaults,
+    path: '/api/v1/cluster/archive/files',
+    summary: 'List the archive files that have the spans and log records of a time range',
+    requiresAllServices: allServicesReasons.archiveFiles,
+    query: {
+      from: timeField('The start of the time range. By default, there is no lower bound.'),
+      to: timeField('The exclusive end of the time range. By default, there is no upper bound.'),
+      cell,
+    },
+    response: { description: 'The live files, and what they may lack.', json: 'archiveFileList' },
   },
   acceptArchiveFile: {
     ...adminWriteDefaults,

@@ -21,6 +21,7 @@ import {
   q,
   queryTimeout,
   readHeaders,
+  strictBooleanField,
   stringField,
 } from './fields.ts';
 import type { Route, RouteField } from './route.ts';
@@ -93,6 +94,10 @@ export const aggregateRoute = {
     heatmap: stringField('Also return the distribution of `duration` or of a numeric attribute in each step.'),
     ...durationRange,
     timeout: queryTimeout,
+    archive: strictBooleanField(
+      false,
+      'Also read the archive, which is much slower. `timeout` then defaults to `max`. Only conditions, keys and measures of single spans are supported. `/api/v1/traces/archived` estimates the size.',
+    ),
     estimate: booleanField(
       'Estimate distinct counts above 10,000, with a standard error of 1%. This works for any number of values. An error has `canEstimate: true` if this would avoid it.',
     ),

@@ -19,7 +19,7 @@ export const defaultExportColumns = ['start', 'service', 'operation', 'duration_
 const exportDefaults = { method: 'GET', role: 'read', gateway: 'merge', isExport: true } as const;
 const streamDescription =
   'If it is incomplete, its last line says so and the connection is aborted. With `Accept: application/x-ndjson`, the file is wrapped in lines of progress, and the last line has the verdict.';
-const { measure, by, sort, order, from, to, step, estimate } = aggregateRoute.query;
+const { measure, by, sort, order, from, to, step, estimate, archive } = aggregateRoute.query;
 
 export const exportRouteDeclarations = {
   exportSpans: {
@@ -41,6 +41,7 @@ export const exportRouteDeclarations = {
       to: timeField('Only spans that started before this time match. By default, there is no upper bound.'),
       ...calendarFields,
       ...durationRange,
+      archive,
       consistency,
     },
     response: {
@@ -54,7 +55,21 @@ export const exportRouteDeclarations = {
     ...exportDefaults,
     path: '/api/v1/export/groups',
     summary: 'Export all groups and steps of an aggregation as CSV',
-    query: { q, measure, by, sort, order, from, to, ...calendarFields, step, ...durationRange, estimate, consistency },
+    query: {
+      q,
+      measure,
+      by,
+      sort,
+      order,
+      from,
+      to,
+      ...calendarFields,
+      step,
+      ...durationRange,
+      estimate,
+      archive,
+      consistency,
+    },
     response: {
       description: `A row for each step and group that has spans. ${streamDescription}`,
       binary: 'text/csv',

@@ -8,10 +8,18 @@ import { parquetMetadataAsync } from 'hyparquet';
 import { KiB, MiB, nsPerUs } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { createMutex } from '../../platform/semaphore.ts';
+import type { SpanBatch } from '../../query/tasks/span-batch.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { HeldTrace } from '../../store/log/hold-list.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { CandidateResult, CandidateQuery, StoredContents, TraceLocation } from '../archive-reader.ts';
+import type {
+  CandidateResult,
+  CandidateQuery,
+  RowQuery,
+  StoredContents,
+  TimeBuckets,
+  TraceLocation,
+} from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
 import { getContentKind, parquetPrefixes } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
@@ -30,6 +38,9 @@ const maxCacheBytes = 48 * MiB;
 /** Every cached range counts as at least this large. Otherwise, replaced small files would stay cached for hours. */
 const minCacheEntryBytes = 512 * KiB;
 
+/** Loaded on demand, because lookups need neither Arrow nor the query engine. */
+const loadGroupScan = () => import('./parquet/group-scan.ts');
+
 export interface FileReaderOptions {
   readonly verifyingReader: VerifyingReader;
   /** The path of the DuckDB executable, or null to find one automatically. */
@@ -46,6 +57,8 @@ export class FileReader {
   readonly #options: FileReaderOptions;
   readonly #cache = new BoundedCache<string, Promise<Uint8Array>>(maxCacheBytes);
   readonly #lookupMutex = createMutex();
+  /** Bounds the memory for decoded row groups. */
+  readonly #scanMutex = createMutex();
 
   constructor(options: FileReaderOptions) {
     this.#options = options;
@@ -91,6 +104,16 @@ export class FileReader {
       ),
     );
     return messages.filter((message) => message !== null);
+  }
+
+  async listBuckets(file: ArchivedFile, buckets: TimeBuckets): Promise<readonly Uint32Array[]> {
+    return (await loadGroupScan()).listGroupBuckets(this.#openBytes(file, false), buckets);
+  }
+
+  async readRows(query: RowQuery): Promise<SpanBatch | null> {
+    const { readGroupRows } = await loadGroupScan();
+    await this.#options.verifyingReader.ensureVerified(toParquetObject(query.file));
+    return this.#scanMutex(() => readGroupRows(this.#openBytes(query.file, false), query));
   }
 
   readLeaves(file: ArchivedFile): Promise<Uint8Array | null> {

@@ -54,7 +54,8 @@ export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTas
     const leaves = await readMerkleLeaves(verifyingReader, file).catch(ignoreLostFilter);
     const fileMetadata = { ...file, name: buildNextRevisionName(task), cleanTo: purgedThrough };
     const newFile = await storeFile(store, fileMetadata, { path, written: { ...writtenFile, leaves } });
-    return [file.keepUntilMs === undefined ? newFile : { ...newFile, keepUntilMs: file.keepUntilMs }];
+    const { keepUntilMs, ruleMatches } = file;
+    return [{ ...newFile, ...(keepUntilMs !== undefined && { keepUntilMs }), ...(ruleMatches && { ruleMatches }) }];
   } finally {
     for (const tempPath of [sourcePath, path]) await rm(tempPath, { force: true });
   }

@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises';
 import type { Codec } from '../../platform/codec.ts';
 import { fullSha256 } from '../../platform/digest.ts';
-import type { Entry, LogIndex } from '../../raft/types.ts';
+import type { Entry, LogIndex, QueryRule } from '../../raft/types.ts';
 import { readRecordCount } from '../../store/blocks/block-format.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile, KeepRule } from '../../store/log/archive-record.ts';
@@ -24,6 +24,7 @@ export interface LogRange {
   readonly last: LogIndex | null;
   /** Retention rules. If empty, all traces are kept forever. */
   readonly keep: readonly KeepRule[];
+  readonly queryRules?: readonly QueryRule[];
   readonly proofs?: boolean;
   readonly omitsAttributeFilter?: boolean;
   /** The purge watermark: the entries contain no trace that was deleted up to this log index. */
@@ -52,7 +53,7 @@ export async function writeRangeFiles(
       const sources = { spans: spoolRecords(), records: spool.read() };
       return await writePeriodFiles(store, { codec, includesTrace: null, days: Infinity }, scan, sources);
     }
-    const retention = new TraceRetention(range.keep);
+    const retention = new TraceRetention(range.keep, range.queryRules);
     for await (const payload of scan.readBlocks()) {
       retention.addBlock(payload, codec);
       await spool.append(payload);
@@ -65,7 +66,11 @@ export async function writeRangeFiles(
       const sources = { spans: spool.read(), records: spool.read() };
       files.push(...(await writePeriodFiles(store, { codec, includesTrace, days }, scan, sources)));
     }
-    return files;
+    const { ruleMatches } = retention;
+    // The last file has the longest period.
+    return files.map((file, position) =>
+      position === files.length - 1 && ruleMatches !== null ? { ...file, ruleMatches } : file,
+    );
   } finally {
     await spool.remove();
   }

@@ -9,9 +9,12 @@ import { archiveReaderUrl } from '../../common/program-files.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type {
   ArchiveReader,
+  ArchiveScanner,
   CandidateResult,
   CandidateQuery,
+  RowQuery,
   StoredContents,
+  TimeBuckets,
   TraceLocation,
 } from '../archive-reader.ts';
 import { ArchiveTraceIndex } from './archive-trace-index.ts';
@@ -20,6 +23,8 @@ import { WorkerClient, type WorkerClientOptions } from './worker-rpc.ts';
 export type ReaderRequest =
   | { readonly kind: 'filter' | 'leaves' | 'verify' | 'inspect'; readonly file: ArchivedFile }
   | { readonly kind: 'sizes' }
+  | { readonly kind: 'buckets'; readonly file: ArchivedFile; readonly buckets: TimeBuckets }
+  | { readonly kind: 'rows'; readonly query: RowQuery }
   | { readonly kind: 'trace'; readonly traceId: Uint8Array; readonly locations: readonly TraceLocation[] }
   | ({ readonly kind: 'candidates' } & Omit<CandidateQuery, 'signal'>);
 
@@ -37,6 +42,10 @@ export interface ReadingProcessOptions extends Pick<WorkerClientOptions, 'onCras
 
 export class ReadingProcess implements ArchiveReader {
   readonly traceIndex: ArchiveTraceIndex;
+  readonly scanner: ArchiveScanner = {
+    listBuckets: (file, buckets) => this.#request({ kind: 'buckets', file, buckets }),
+    readRows: (query) => this.#request({ kind: 'rows', query }),
+  };
   readonly #worker: WorkerClient<ReaderRequest>;
   #isClosed = false;
 

@@ -40,6 +40,10 @@ function handleRequest(request: ReaderRequest, { signal }: RequestContext): Prom
       return reader.inspect(request.file);
     case 'sizes':
       return reader.listSizes();
+    case 'buckets':
+      return reader.listBuckets(request.file, request.buckets);
+    case 'rows':
+      return reader.readRows(request.query);
     case 'trace':
       return reader.readTrace(request.traceId, request.locations);
     default:

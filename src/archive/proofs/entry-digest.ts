@@ -2,8 +2,8 @@
  * The digest that represents an `archive` entry in the checkpoint hash chain.
  *
  * Without tenants, it is the SHA-256 of the payload, and a proof includes the payload. With tenants, the payload can
- * reveal the retention rules and held traces of other tenants. The digest is then the root of a Merkle tree whose
- * leaves are the payload's hash and one summary per provable file, so that a proof needs to include only one summary.
+ * reveal the retention rules and held traces of other tenants, and with `--archive-rules`, their queries. The digest is
+ * then the root of a Merkle tree whose leaves are the payload's hash and one summary per provable file, so that a proof needs to include only one summary.
  *
  * The two forms are domain-separated: a payload is JSON, whereas the input of a Merkle hash starts with byte 0 or 1.
  */
@@ -49,7 +49,7 @@ const hashSummary = ({ epoch, root, leaves, firstMs, lastMs }: FileSummary): Buf
 
 /** Returns null if the entry's digest is the hash of its payload. */
 function computeEntryLeaves(payload: Uint8Array, record: ArchiveRecord): Buffer | null {
-  if (record.settings.hasTenants !== true) return null;
+  if (record.settings.hasTenants !== true && record.settings.queryRules === undefined) return null;
   return Buffer.concat([hashLeaf(fullSha256(payload)), ...summarizeFiles(record).map(hashSummary)]);
 }
 

@@ -5,7 +5,7 @@
  */
 import { type CellTabulation, decodeCellTabulation } from '../../api/query/cell-tabulation.ts';
 import { routes } from '../../api/v1/routes.ts';
-import { QuorateError } from '../../common/errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { formatMeasure } from '../../common/measures.ts';
 import type { Executor } from '../../platform/executor.ts';
@@ -52,6 +52,10 @@ export async function tabulateCells(
   consistency: Consistency | null,
   query: MeasureQuery,
 ): Promise<AggregationResult<RetainedTabulation>> {
+  if (query.includesArchive === true)
+    throw badRequest(
+      'a gateway with several cells cannot aggregate or export their archives: send the request to a node of each cell, or query the files with SQL',
+    );
   const memory = options.memoryBudget.open();
   const plan = planMeasures(query);
   if (hasOnlySpanConditions(query.traces) && !needsWholeTraces(plan)) {

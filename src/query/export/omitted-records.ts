@@ -8,7 +8,7 @@ import type { TraceSink } from '../join/join-source.ts';
 import { getJoinSource } from '../join/trace-join.ts';
 import { createRowSink, toTraceIdSet } from '../join/trace-table.ts';
 import { hasAttribute } from '../language/record-condition.ts';
-import type { ReadView } from '../read-view.ts';
+import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 
 /** Selects every log record. Unlike `everyRecord`, it has a form in the query language, so a gateway can send it. */
@@ -19,7 +19,7 @@ const formatWarning = (verb: string): string =>
 
 /** `traceIds` are concatenated, and `time` covers the starts of the exported spans. Resolves with at most one warning. */
 export async function describeOmittedRecords(
-  view: ReadView,
+  view: SearchOptions,
   traceIds: Uint8Array,
   time: TimeRangeNs,
 ): Promise<string[]> {
@@ -33,5 +33,5 @@ export async function describeOmittedRecords(
     if (sink.isFull) return [formatWarning('have')];
     if (state !== 'complete') return [formatWarning('may have')];
   }
-  return [];
+  return traceIds.length > 0 && view.archive?.mayHaveRecords(time) === true ? [formatWarning('may have')] : [];
 }

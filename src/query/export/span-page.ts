@@ -9,11 +9,12 @@ import { readTenant } from '../../otlp/provenance.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { compareStrings } from '../aggregate/merge.ts';
+import { requireArchiveSupport } from '../archive-support.ts';
 import { decodeServiceName } from '../filter/string-predicates.ts';
 import { type MatchingSpanRequest, scanMatchingSpans } from '../join/scan-matching-spans.ts';
 import { describeSharedSpanId } from '../joined-records.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
-import { scanSpans } from '../scan/span-scan.ts';
+import { scanDistinctSpans } from '../scan/span-scan.ts';
 import type { SpanVisitor } from '../scan/span-slice.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -76,6 +77,7 @@ const listTraceIds = (spans: readonly ExportedSpan[]): Buffer =>
 export async function readSpanPage(view: SearchOptions, request: SpanPageRequest): Promise<SpanPage> {
   const { time, encoding } = request;
   const { traces, visitedRecords, roots } = encoding;
+  if (view.archive !== undefined) requireArchiveSupport(traces, roots !== undefined);
   const collector = new PageCollector(request);
   const [condition, sink] = [getPrimarySpanCondition(traces), { addSpan: collector.add }];
   let oddTraceId: string | undefined;
@@ -83,7 +85,7 @@ export async function readSpanPage(view: SearchOptions, request: SpanPageRequest
   // A gateway joins even a simple query, because only a join fetches the spans of cells.
   const end =
     view.remote === undefined && roots === undefined && hasOnlySpanConditions(traces)
-      ? { ...(await scanSpans({ condition, time, visitedRecords, isDistinct: true }, scanView, sink)), gaps: [] }
+      ? { ...(await scanDistinctSpans({ condition, time, visitedRecords }, scanView, sink)), gaps: [] }
       : await scanMatchingSpans({ traces, time, visitedRecords, roots }, scanView, sink);
   const timeouts: Gap[] = end.searchedToNs === null ? [] : [{ kind: 'not-searched', reason: 'time' }];
   const page = collector.finish(end.maxCopies > 0);

@@ -30,6 +30,7 @@ export interface MeasureQuery {
   /** The measured spans are those that meet its primary span condition, in traces that match it. */
   readonly traces: TraceCondition;
   readonly time: TimeRangeNs;
+  readonly includesArchive?: boolean;
   readonly measures: readonly SpanMeasure[];
   /** The grouping keys, as `parseGroupKey` accepts them. */
   readonly by?: readonly string[];

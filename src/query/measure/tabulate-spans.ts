@@ -7,6 +7,7 @@ import { MiB, nsPerMs } from '../../common/units.ts';
 import { type Aggregated, aggregateRollups } from '../aggregate/aggregate.ts';
 import { getMaxDuplicates } from '../aggregate/count-bounds.ts';
 import { mergeProgress } from '../aggregate/merge.ts';
+import { requireArchiveSupport } from '../archive-support.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { RootValues } from '../join/root-values.ts';
 import { getRootKey, selectKeyRecords } from '../language/group-key.ts';
@@ -15,10 +16,11 @@ import { combineOperands, type SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { hasDifferingCopies, mayMatchDifferingCopies } from '../scan/differing-copies.ts';
 import { computeCompleteFromMs } from '../scan/rollups.ts';
-import { scanSpans } from '../scan/span-scan.ts';
+import { scanDistinctSpans } from '../scan/span-scan.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
 import { listStepStartsMs } from '../scan/step-grid.ts';
 import { computeCoveringStepMs, createStepsWithin } from '../scan/time-steps.ts';
+import type { SearchOptions } from '../search/search.ts';
 import { estimateScanBytes } from '../traceql/metrics.ts';
 import { widenQuery } from './amount-conditions.ts';
 import { caveats, createHashDescriber, toOmittedRecordsCaveat } from './caveats.ts';
@@ -57,10 +59,12 @@ export interface Tabulation {
 const maxCheapValueBytes = MiB;
 
 /** A gateway's view suffices only if the query has conditions on several spans, or the plan needs whole traces. Throws `bad-request`. */
-export async function tabulateSpans(view: ReadView, query: TabulationRequest): Promise<Tabulation> {
+export async function tabulateSpans(view: SearchOptions, query: TabulationRequest): Promise<Tabulation> {
   const plan = planMeasures(query);
   const isSpanQuery = hasOnlySpanConditions(query.traces);
+  if (view.archive !== undefined) requireArchiveSupport(query.traces, needsWholeTraces(plan));
   const prefersRollups =
+    view.archive === undefined &&
     isSpanQuery &&
     !needsWholeTraces(plan) &&
     canMeasureRollups(query, plan) &&
@@ -144,8 +148,8 @@ async function scanIntoTable(
   const end =
     hasOnlySpanConditions(traces) && roots === undefined && view.remote === undefined
       ? {
-          ...(await scanSpans(
-            { condition: getPrimarySpanCondition(traces), time, visitedRecords, isDistinct: true },
+          ...(await scanDistinctSpans(
+            { condition: getPrimarySpanCondition(traces), time, visitedRecords },
             view,
             sink,
             isDone,
@@ -153,6 +157,7 @@ async function scanIntoTable(
           gaps: [],
         }
       : await scanMatchingSpans({ traces, time, visitedRecords, roots, onTrace }, view, sink, isDone);
+  if ('hasDifferingCopies' in end && end.hasDifferingCopies) table.caveats.add(caveats.differingCopies);
   const cost = measuresCost(plan) ? await tabulateCost(view, query, table, { estimateCost, roots }) : null;
   return {
     table,

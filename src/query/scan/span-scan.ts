@@ -314,14 +314,40 @@ export interface ScanEnd {
   readonly hasUnresolvedCopies: boolean;
   /** An upper bound, possibly infinite, on the visited spans that have a copy here or in another cell. */
   readonly maxCopies: number;
+  /** Whether a visited span has another version. Only a scan of the archive reports this. */
+  readonly hasDifferingCopies?: boolean;
 }
+
+/** Extends a view with the spans that have moved to the archive. */
+export interface ArchivedSpans {
+  /** Like a distinct `scanSpans` of the log and the archive. */
+  readonly scanSpans: (
+    selection: SpanSelection,
+    view: ReadView,
+    sink: SpanSink,
+    isDone?: () => boolean,
+  ) => Promise<ScanEnd>;
+  /** Some spans that arrived before this time have expired from both. 0 if none has. */
+  readonly getRetainedFromMs: () => number;
+  readonly mayHaveRecords: (spanTime: TimeRangeNs) => boolean;
+}
+
+/** Visits each matching span once, in the log and in the view's archive, if it has one. */
+export const scanDistinctSpans = (
+  selection: SpanSelection,
+  view: ReadView & { readonly archive?: ArchivedSpans },
+  sink: SpanSink,
+  isDone?: () => boolean,
+): Promise<ScanEnd> =>
+  view.archive?.scanSpans(selection, view, sink, isDone) ??
+  scanSpans({ ...selection, isDistinct: true }, view, sink, isDone);
 
 /**
  * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called at least once for each
  * wave, returns true.
  */
 export async function scanSpans(
-  { condition, time, ...options }: SpanSelection & Pick<SpanScanOptions, 'isDistinct'>,
+  { condition, time, ...options }: SpanSelection & Pick<SpanScanOptions, 'isDistinct' | 'contents'>,
   view: ReadView,
   sink: SpanVisitor | SpanSink,
   isDone: () => boolean = () => false,

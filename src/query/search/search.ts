@@ -29,7 +29,7 @@ import { BestFirstQueue, type BoundedItem } from '../scan/best-first-queue.ts';
 import { type CandidateBlock, findHighestBound, findSegment, groupBlocks } from '../scan/candidate-blocks.ts';
 import { OpenBlockCache } from '../scan/block-cache.ts';
 import { listRecordWindows } from '../scan/record-windows.ts';
-import { SpanScan } from '../scan/span-scan.ts';
+import { type ArchivedSpans, SpanScan } from '../scan/span-scan.ts';
 import { readTraceSpans } from '../scan/trace-spans.ts';
 import type { SpanSlice, SpanVisitor } from '../scan/span-slice.ts';
 import {
@@ -70,6 +70,8 @@ export interface SearchRequest {
 
 /** A search ends its page at `deadlineMs`, provided that it has advanced beyond the previous page. */
 export interface SearchOptions extends ReadView {
+  /** Present if an aggregation or an export includes the archive. */
+  readonly archive?: ArchivedSpans;
   /** If no further page will be requested, the search can stop at its deadline without having made progress. */
   readonly isOnlyPage?: boolean;
   /**

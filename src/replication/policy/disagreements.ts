@@ -11,7 +11,7 @@ import {
   type RetentionSetting,
   retentionSettings,
 } from '../../common/safety-policy.ts';
-import type { NodeId, RecordedSetting, RetentionRecord, RetentionValues } from '../../raft/types.ts';
+import type { NodeId, QueryRule, RecordedSetting, RetentionRecord, RetentionValues } from '../../raft/types.ts';
 import { isSameRetention, type VoterRetention } from './retention-plan.ts';
 
 /** Limits are in milliseconds or bytes, and Infinity if there is none. Other values are described in text. */
@@ -34,11 +34,43 @@ export const listDisagreements = (
   inForce: RetentionRecord,
   canConfirm: boolean,
 ): Disagreement[] => [
-  ...retentionSettings.flatMap((setting) => findPendingChange(setting, inForce[setting], voters, canConfirm) ?? []),
+  ...retentionSettings.flatMap(
+    (setting) =>
+      (setting === 'archive-rules'
+        ? findPendingRules(inForce[setting], voters, canConfirm)
+        : findPendingChange(setting, inForce[setting], voters, canConfirm)) ?? [],
+  ),
   ...leaderSettings.flatMap((setting) => findLeaderDisagreement(setting, voters) ?? []),
 ];
 
-function findPendingChange<Setting extends RetentionSetting>(
+function findPendingRules(
+  { version, value: inForce = [] }: RetentionRecord['archive-rules'],
+  voters: readonly VoterSettings[],
+  canConfirm: boolean,
+): Disagreement | null {
+  const setting = 'archive-rules';
+  const values = voters.map(({ flags }) => flags?.[setting]);
+  if (values.every((rules) => rules === undefined || isSameRetention(setting, rules, inForce))) return null;
+  const getLabel = createLabeler();
+  const describe = (rules: readonly QueryRule[]): string =>
+    rules.length === 0
+      ? 'no rules'
+      : `variant ${getLabel(
+          rules
+            .map((rule) => JSON.stringify(rule))
+            .toSorted()
+            .join(),
+        )}`;
+  return {
+    setting,
+    pending: { inForce: describe(inForce), confirmation: canConfirm ? formatConfirmation(setting, version) : null },
+    nodes: voters.map(({ node }, position) => ({ node, value: values[position] ? describe(values[position]) : null })),
+  };
+}
+
+type PeriodSetting = Exclude<RetentionSetting, 'archive-rules'>;
+
+function findPendingChange<Setting extends PeriodSetting>(
   setting: Setting,
   { version, value: inForce }: RecordedSetting<RetentionValues[Setting]>,
   voters: readonly VoterSettings[],
@@ -50,7 +82,7 @@ function findPendingChange<Setting extends RetentionSetting>(
     value !== undefined && (inForce === undefined ? value !== null : !isSameRetention(setting, value, inForce));
   if (!values.some(isPending)) return null;
   const getLabel = createLabeler();
-  const describe = (value: RetentionValues[RetentionSetting] | undefined): SettingValue | null => {
+  const describe = (value: RetentionValues[PeriodSetting] | undefined): SettingValue | null => {
     if (value === undefined) return null;
     if (value === null || typeof value === 'number') return value ?? Infinity;
     const rules = value.flatMap(({ service, days, tenant }) => (tenant === undefined ? `${service}=${days}d` : []));

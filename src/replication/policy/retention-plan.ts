@@ -2,7 +2,7 @@
  * Derives the cluster's retention from its record and from the flags that the voters report (rule SP7 in
  * docs/protocol.md). Each setting is decided separately:
  *
- * - A value that all voters report applies, as does one that a voter has confirmed.
+ * - A value that a voter has confirmed applies. So does one that all voters report, unless it weakens `--archive-rules`.
  * - Otherwise the longest of the recorded and the reported values applies.
  * - Without a record, nothing is decided until enough voters have reported.
  */
@@ -10,6 +10,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { formatConfirmation, type RetentionSetting } from '../../common/safety-policy.ts';
 import type { NodeId, RecordedSetting, RetentionRecord, RetentionValues } from '../../raft/types.ts';
 import { isKeptAsLong, mergeKeepRules } from '../../store/log/keep-rules.ts';
+import { hasAllQueryRules, mergeQueryRules } from '../../store/log/query-rules.ts';
 
 export interface VoterRetention {
   readonly node: NodeId;
@@ -32,6 +33,8 @@ interface ValueOrder<Value> {
   readonly getLongest: (a: Value, b: Value) => Value;
   /** The value that is not recorded at first, so that a cluster without retention writes no entry. */
   readonly unlimited?: Value;
+  /** Marks a setting that only a confirmation can weaken, and identifies its weakest value, which needs no record. */
+  readonly isEmpty?: (value: Value) => boolean;
 }
 
 const limitOrder: ValueOrder<number | null> = {
@@ -48,6 +51,7 @@ const orders: { readonly [Setting in RetentionSetting]: ValueOrder<RetentionValu
     getLongest: (a, b) => (isDeepStrictEqual(a, b) ? a : mergeKeepRules(a, b)),
   },
   'archive-trace-window': { isAsLong: (value, other) => value >= other, getLongest: (a, b) => Math.max(a, b) },
+  'archive-rules': { isAsLong: hasAllQueryRules, getLongest: mergeQueryRules, isEmpty: (rules) => rules.length === 0 },
 };
 
 type Records = { readonly [Setting in RetentionSetting]: RecordedSetting<RetentionValues[Setting]> };
@@ -59,6 +63,7 @@ const buildRecord = (
   'retention-bytes': build('retention-bytes'),
   'archive-keep': build('archive-keep'),
   'archive-trace-window': build('archive-trace-window'),
+  'archive-rules': build('archive-rules'),
 });
 
 export const emptyRetentionRecord = buildRecord(() => ({ version: 0 }));
@@ -94,7 +99,7 @@ function planSetting<Setting extends RetentionSetting>(
   { voters, canRecord, isSufficient }: RetentionReports,
 ): RecordedSetting<RetentionValues[Setting]> {
   type Value = RetentionValues[Setting];
-  const { isAsLong, getLongest, unlimited }: ValueOrder<Value> = orders[setting];
+  const { isAsLong, getLongest, unlimited, isEmpty }: ValueOrder<Value> = orders[setting];
   const { version, value: current, confirmedBy } = recorded;
   const reports = voters.flatMap(({ node, flags, confirmations }) => {
     const value: Value | undefined = flags?.[setting];
@@ -109,7 +114,10 @@ function planSetting<Setting extends RetentionSetting>(
   };
   const longest = findLongest(reports);
   const hasAllReports = reports.length === voters.length;
-  if (hasAllReports && reports.every(({ value }) => isAsLong(value, longest))) return changeTo(longest);
+  if (isEmpty !== undefined && current === undefined) return isEmpty(longest) ? recorded : changeTo(longest);
+  const needsConfirmation = isEmpty !== undefined && current !== undefined && !isAsLong(longest, current);
+  if (hasAllReports && !needsConfirmation && reports.every(({ value }) => isAsLong(value, longest)))
+    return changeTo(longest);
 
   const confirmed = reports.filter(
     ({ value, confirmations }) =>

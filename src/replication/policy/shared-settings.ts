@@ -9,7 +9,7 @@ import type { Clock } from '../../platform/clock.ts';
 import { getVoterSets, listVoters } from '../../raft/configuration.ts';
 import { type FormatRange, minFormatLevelForRetentionPolicy } from '../../raft/format-level.ts';
 import { getQuorumSize } from '../../raft/quorum.ts';
-import { type NodeId, type ReplicaId, type RetentionRecord, toNodeId } from '../../raft/types.ts';
+import { type NodeId, type QueryRule, type ReplicaId, type RetentionRecord, toNodeId } from '../../raft/types.ts';
 import { getClusterEpoch } from '../../store/epoch.ts';
 import type { ArchiveSettings } from '../../store/log/archive-record.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
@@ -29,7 +29,9 @@ import {
   withoutRetentionValues,
 } from './retention-plan.ts';
 
-export type ArchiveRetention = Pick<ArchiveSettings, 'keep' | 'traceWindowMs'>;
+export interface ArchiveRetention extends Pick<ArchiveSettings, 'keep' | 'traceWindowMs'> {
+  readonly rules?: readonly QueryRule[];
+}
 
 export interface SharedSettingsOptions {
   readonly self: ReplicaId;
@@ -84,6 +86,7 @@ export class SharedSettings {
       'archive-keep': archiveRetention?.keep,
       'archive-trace-window':
         archiveRetention === null ? undefined : (archiveRetention.traceWindowMs ?? limits.archiveTraceWindowMs),
+      'archive-rules': archiveRetention === null ? undefined : (archiveRetention.rules ?? []),
     });
   }
 
@@ -104,10 +107,15 @@ export class SharedSettings {
   }
 
   /** The retention of new archive files, or null until enough voters with `--archive` have reported. */
-  get archiveRetention(): Required<ArchiveRetention> | null {
+  get archiveRetention(): Required<Omit<ArchiveRetention, 'rules'>> | null {
     const { 'archive-keep': keep, 'archive-trace-window': traceWindow } = this.#evaluation.inForce;
     if (keep.value === undefined || traceWindow.value === undefined) return null;
     return { keep: keep.value, traceWindowMs: traceWindow.value };
+  }
+
+  /** The rules of `--archive-rules` that are in force. */
+  get queryRules(): readonly QueryRule[] {
+    return this.#evaluation.inForce['archive-rules'].value ?? [];
   }
 
   /** Each retention setting with the value that is in force, and its recorded version. */

@@ -7,6 +7,7 @@
 import type { ArchiveState, Entry, LogIndex } from '../../raft/types.ts';
 import { parseJson, validateFields } from '../record.ts';
 import {
+  dictionary,
   list,
   logIndex,
   nullable,
@@ -21,6 +22,7 @@ import {
   wholeNumber,
   boolean,
 } from '../shape.ts';
+import { type RecordedQueryRules, recordedQueryRules } from './query-rules.ts';
 
 /** One Parquet file, and the filter file that lets a trace lookup skip it. */
 export interface ArchivedFile {
@@ -65,6 +67,8 @@ export interface ArchivedFile {
    * continue in other files, the first of which expires at this time.
    */
   readonly keepUntilMs?: number;
+  /** The number of traces of the range that each query rule matched. Only in the range's shortest-lived file. */
+  readonly ruleMatches?: Readonly<Record<string, number>>;
 }
 
 export interface MerkleTreeHead {
@@ -90,6 +94,7 @@ export const archivedFile: Reader<ArchivedFile> = shape({
   cleanTo: logIndex,
   tree: optional(shape({ root: string, leaves: wholeNumber } satisfies ReadersOf<MerkleTreeHead>)),
   keepUntilMs: optional(wholeNumber),
+  ruleMatches: optional(dictionary(string, wholeNumber)),
 } satisfies ReadersOf<ArchivedFile>);
 
 /** A retention rule from --archive-keep: traces that involve `service` are kept for `days`. */
@@ -113,6 +118,8 @@ export interface ArchiveSettings {
   readonly everyMs: number;
   /** The retention rules. If empty, all traces are kept indefinitely. */
   readonly keep: readonly KeepRule[];
+  /** The rules of --archive-rules, if there are any (format level 15). */
+  readonly queryRules?: RecordedQueryRules;
   /** The value of --archive-trace-window, if it is set (format level 11). */
   readonly traceWindowMs?: number;
   /** Whether files get a Merkle tree. Defaults to false. */
@@ -135,6 +142,7 @@ export const keepRules = list(
 const settings = shape({
   everyMs: wholeNumber,
   keep: keepRules,
+  queryRules: optional(recordedQueryRules),
   traceWindowMs: optional(wholeNumber),
   proofs: optional(boolean),
   omitsAttributeFilter: optional(boolean),

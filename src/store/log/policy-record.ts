@@ -24,8 +24,10 @@ import {
   storedEntryRef,
   string,
   wholeNumber,
+  withDefault,
 } from '../shape.ts';
 import { keepRules } from './archive-record.ts';
+import { queryRules } from './query-rules.ts';
 
 const recordedRedaction: Reader<RecordedRedaction> = shape({
   remove: list(string),
@@ -55,6 +57,7 @@ const retentionFields = {
   'retention-bytes': optional(nullable(wholeNumber)),
   'archive-keep': optional(keepRules),
   'archive-trace-window': optional(wholeNumber),
+  'archive-rules': optional(queryRules),
 } satisfies ReadersOf<Partial<RetentionValues>>;
 export const retentionFlags: Reader<Partial<RetentionValues>> = shape(retentionFields);
 
@@ -64,6 +67,7 @@ const retentionRecord: Reader<RetentionRecord> = shape({
   'retention-bytes': shape({ ...versionFields, value: retentionFields['retention-bytes'] }),
   'archive-keep': shape({ ...versionFields, value: retentionFields['archive-keep'] }),
   'archive-trace-window': shape({ ...versionFields, value: retentionFields['archive-trace-window'] }),
+  'archive-rules': withDefault(shape({ ...versionFields, value: retentionFields['archive-rules'] }), { version: 0 }),
 });
 
 const recordFields = {

@@ -141,6 +141,7 @@ test('every route and gRPC method declares the expected role', () => {
     'POST /api/v1/cluster/mode': 'admin',
     'POST /api/v1/cluster/archive': 'admin',
     'GET /api/v1/cluster/archive/verification': 'read',
+    'GET /api/v1/cluster/archive/files': 'admin',
     'POST /api/v1/cluster/archive/accept': 'admin',
     'GET /api/v1/cluster/archive/journal': 'admin',
     'GET /api/v1/cluster/archive/take-over': 'admin',

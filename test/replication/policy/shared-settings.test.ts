@@ -1,10 +1,14 @@
 /** No single node's flags expire data, and disagreements are reported (rules SP7 and SP8 in docs/protocol.md). */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { formatDisagreement } from '../../../src/api/admin/disagreement-status.ts';
 import type { RetentionLimits } from '../../../src/common/limits.ts';
 import { dayMs } from '../../../src/common/units.ts';
-import { minFormatLevelForPolicy, supportedFormatLevels } from '../../../src/raft/format-level.ts';
-import { asNodeId, modes } from '../../../src/raft/types.ts';
+import {
+  minFormatLevelForPolicy,
+  minFormatLevelForQueryRules,
+  supportedFormatLevels,
+} from '../../../src/raft/format-level.ts';
+import { asNodeId, modes, type QueryRule } from '../../../src/raft/types.ts';
 import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
 import type { ArchiveSettings } from '../../../src/store/log/archive-record.ts';
 import { MemoryWorker } from '../../archive/memory-worker.ts';
@@ -243,6 +247,67 @@ describe('archive', () => {
       await isKeptUnder(nodes[0]);
     }
     expect(listPeriods()).toEqual(['keep=400d']);
+  });
+
+  describe('--archive-rules', () => {
+    const payments = { name: 'payments', tenant: 'acme', query: 'payment.id=*', samplePpm: 1e6, days: 2_557 };
+    function createArchiveWithRules() {
+      const worker = new MemoryWorker();
+      const write = vi.spyOn(worker, 'write');
+      const settings = { everyMs: 1_000, keep: [{ service: '*', days: 8 }] };
+      const withRules = (...queryRules: QueryRule[]): Flags => ({
+        archive: { location: 'memory', worker, settings, queryRules },
+      });
+      return { withRules, listApplied: () => write.mock.calls.map(([task]) => task.queryRules ?? []) };
+    }
+
+    test.each([
+      ['removed', []],
+      ['edited', [{ ...payments, query: 'payment.ID=*' }]],
+      ['shortened', [{ ...payments, days: 30 }]],
+      ['sampled', [{ ...payments, samplePpm: 1 }]],
+      ['moved to another tenant', [{ ...payments, tenant: 'default' }]],
+    ])('a rule that is %s on all voters still applies until the change is confirmed', async (_, rules) => {
+      const { withRules, listApplied } = createArchiveWithRules();
+      const { nodes, restart, isKeptUnder } = await setUp(withRules(payments));
+      for (const node of nodes) {
+        await restart(node, withRules(...rules));
+        await isKeptUnder(node);
+      }
+      expect(listApplied().length).toBeGreaterThan(3);
+      for (const applied of listApplied()) expect(applied).toContainEqual(payments);
+      const [disagreement] = listDisagreements(nodes[1]) ?? [];
+      expect(disagreement).toMatchObject({ setting: 'archive-rules', isPending: true });
+      expect(JSON.stringify(disagreement)).not.toMatch(/payment|acme/);
+
+      await restart(nodes[0], confirming(disagreement?.confirmation ?? ''));
+      await isKeptUnder(nodes[1]);
+      expect([listApplied().at(-1), listDisagreements(nodes[1])]).toEqual([rules, []]);
+    });
+
+    test('a new or longer rule needs no confirmation', async () => {
+      const { withRules, listApplied } = createArchiveWithRules();
+      const { nodes, restart, isKeptUnder } = await setUp(withRules());
+      for (const rule of [{ ...payments, days: 30 }, payments]) {
+        for (const node of nodes) await restart(node, withRules(rule));
+        await isKeptUnder(nodes[0]);
+        expect([listApplied().at(-1), listDisagreements(nodes[0])]).toEqual([[rule], []]);
+      }
+    });
+
+    test('nothing is archived while a member is too old to apply the rules', async () => {
+      const { withRules, listApplied } = createArchiveWithRules();
+      const formats = { ...supportedFormatLevels, newest: minFormatLevelForQueryRules - 1 };
+      const { nodes, restart, isKeptUnder } = await setUp(({ id }) =>
+        id === 'n3' ? { formats } : withRules(payments),
+      );
+      await isKeptUnder(nodes[0]);
+      expect(listApplied()).toEqual([]);
+      expect(nodes[0].runningStore.archive.status?.failure).toContain('upgrade all members');
+      await restart(nodes[2], { ...withRules(payments), formats: supportedFormatLevels });
+      for (let round = 0; round < 3; round += 1) await isKeptUnder(nodes[0]);
+      expect(listApplied()[0]).toEqual([payments]);
+    });
   });
 
   test('a shorter trace window is pending, and the status does not reveal the rules of tenants', async () => {

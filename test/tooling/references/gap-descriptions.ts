@@ -32,8 +32,8 @@ export const readGapDescriptions: ReadGapDescriptions = {
     title: 'Expired',
     example: { kind: 'expired' },
     meaning:
-      '[Retention](retention.md) has deleted earlier spans of the trace or, for a search, list or statistic, part of the time range. In an archive search, this includes spans that were never archived, and spans that expired under the `--archive-keep` rule of any service or tenant.',
-    remedy: 'A retry does not help. If the search did not include the [archive](archive.md), add `archive=true`.',
+      '[Retention](retention.md) has deleted earlier spans of the trace or, for a search, list or statistic, part of the time range. With the archive, this includes spans that were never archived, and spans that expired under the `--archive-keep` rule of any service or tenant.',
+    remedy: 'A retry does not help. If the request did not include the [archive](archive.md), add `archive=true`.',
   },
   'expiry-unknown': {
     title: 'Possibly expired',

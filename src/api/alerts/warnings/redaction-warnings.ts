@@ -11,6 +11,7 @@ import {
   type RedactionRules,
 } from '../../../otlp/redaction/redaction-rules.ts';
 import { canEqualNonString } from '../../../query/filter/value-predicates.ts';
+import type { TraceCondition } from '../../../query/language/query.ts';
 import type { AlertRule } from '../../../service/alerts/alert-rule.ts';
 import {
   getAttributeKeys,
@@ -49,18 +50,22 @@ const minCardPatternDigits = 12;
 /** Bounds the work for a generated query. */
 const maxCheckedConditions = 500;
 
-export function listRedactionWarnings(rule: AlertRule, redaction: RedactionRules): string[] {
-  const conditions = listQueryLiterals(rule.traces)
+export const listRedactionWarnings = (rule: AlertRule, redaction: RedactionRules): string[] =>
+  listQueryRedactionWarnings(rule.traces, redaction, listThresholdUses(rule));
+
+export function listQueryRedactionWarnings(
+  traces: TraceCondition,
+  redaction: RedactionRules,
+  otherUses: readonly AttributeUse[] = [],
+): string[] {
+  const conditions = listQueryLiterals(traces)
     .map(({ condition }) => condition)
     .filter((condition) => 'test' in condition || 'text' in condition)
     .slice(0, maxCheckedConditions);
   const tests = conditions.flatMap(listConditionUses);
   // `key!=5` also tests that the key exists, which does not make it text.
   const valueKeys = new Set(tests.filter(({ needsValue }) => needsValue).map(({ key }) => key));
-  const uses = [
-    ...listThresholdUses(rule),
-    ...tests.filter(({ key, needsValue }) => needsValue || !valueKeys.has(key)),
-  ];
+  const uses = [...otherUses, ...tests.filter(({ key, needsValue }) => needsValue || !valueKeys.has(key))];
   const [removed, hashed] = [new AttributeNames(redaction.remove), new AttributeNames(redaction.hash)];
   const usesByEffect = Map.groupBy(uses, ({ key, needsValue, isText }): keyof typeof effects | null => {
     const name = Buffer.from(key);

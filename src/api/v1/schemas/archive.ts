@@ -2,6 +2,7 @@
 import { z } from 'zod';
 import type { FileInspection, VerificationPage } from '../../../archive/archive-integrity.ts';
 import type { Archive } from '../../../archive/archive.ts';
+import type { ArchiveFileList } from '../../../archive/file-list.ts';
 import type { TakeOverPreview } from '../../../archive/take-over-plan.ts';
 import type { FileFault } from '../../../common/archive-faults.ts';
 import { boolean, hexId, integer, nanoseconds, number, object, schemaFor, string, strings } from './object.ts';
@@ -30,6 +31,49 @@ const archiveSettings = object({
   proofs: [boolean.optional(), 'Whether new files get a Merkle tree.'],
 });
 
+const queryRule = object({
+  name: [string, 'The name of the rule.'],
+  tenant: [string, 'The tenant to which the rule applies, or `*` for all.'],
+  query: [string, 'The condition that a span of the trace must meet. Empty for all traces.'],
+  samplePpm: [integer, 'The share of the matching traces that is kept, in parts per million.'],
+  days: [integer, 'How long the traces are kept, in days.'],
+  matchedTraces: [
+    integer.nullable(),
+    'The traces that matched in the last archived day. Null if no file has used the rule yet, or if the client cannot read all its tenants.',
+  ],
+});
+
+export const archiveFileList = schemaFor<ArchiveFileList>()(
+  object({
+    place: [string.nullable(), 'The `--archive` location of this node, or null if it has none.'],
+    files: [
+      z.array(
+        object({
+          key: [string, 'The path of the Parquet file, relative to `place`.'],
+          kind: [z.enum(['spans', 'records']), 'Whether the rows are spans or log records.'],
+          rows: [integer, 'The number of rows.'],
+          bytes: [integer, 'The size of the file.'],
+          sha256: [string, 'The SHA-256 hash of the file, in hex.'],
+          earliestNanos: [nanoseconds, 'No row has an earlier timestamp.'],
+          latestNanos: [nanoseconds, 'No row has a later timestamp.'],
+        }),
+      ),
+      'The live files that may have rows in the time range, oldest first.',
+    ],
+    completeFromMs: [
+      number,
+      'Some spans that were stored before this time have expired from the archive, or were never archived. 0 if none is missing.',
+    ],
+    archivedToMs: [number.nullable(), 'When the last archived span was stored. Null if the archive is empty.'],
+    unpurgedFiles: [integer, 'How many of the files may still contain deleted traces.'],
+    lostFiles: [integer, 'How many files of the time range have been recorded as lost.'],
+    hasUnadoptedFiles: [
+      boolean,
+      'True if a take-over is pending or incomplete, so that files may be missing from the list.',
+    ],
+  }),
+);
+
 export const archiveStatus = schemaFor<NonNullable<Archive['status']>>()(
   object({
     place: [string.nullable(), 'The `--archive` location of this node, or null if it has none.'],
@@ -39,7 +83,11 @@ export const archiveStatus = schemaFor<NonNullable<Archive['status']>>()(
     ],
     hasHiddenServiceRules: [
       boolean.optional(),
-      "True if `settings` omits another tenant's rule for a specific service.",
+      "True if there are query rules, or if `settings` omits another tenant's rule for a specific service.",
+    ],
+    queryRules: [
+      z.array(queryRule).optional(),
+      'The rules of `--archive-rules` that are in force, except those for tenants that the client cannot read.',
     ],
     holdsBack: [boolean, 'Whether retention waits until spans are archived.'],
     files: [integer, 'The number of files.'],
@@ -94,6 +142,10 @@ const archivedFile = object({
   keepUntilMs: [
     number.optional(),
     'When the file expires, if it keeps only traces that continue in longer-lived files.',
+  ],
+  ruleMatches: [
+    z.record(z.string(), integer).optional(),
+    'The traces of its range that each rule of `--archive-rules` matched, by tenant, name and a digest of the rule. Only on the last file of a range.',
   ],
   tree: [
     object({ root: [hexId, 'The root hash.'], leaves: [integer, 'The number of leaves.'] }).optional(),

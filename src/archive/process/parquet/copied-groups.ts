@@ -1,9 +1,9 @@
 /** Removes traces from an archive file by encoding only the row groups that have them, and copying the others. */
-import { parquetMetadataAsync, type RowGroup as GroupMetadata } from 'hyparquet';
-import { nsPerUs } from '../../../common/units.ts';
+import { parquetMetadataAsync } from 'hyparquet';
 import type { Fingerprint } from '../../../store/blocks/fingerprint.ts';
 import type { TraceSet } from '../../../store/blocks/trace-removal.ts';
 import type { FilterReader } from '../../filter-file.ts';
+import { getTimeBounds, microsecondParsers } from './file-bytes.ts';
 import { type CopiedGroup, type WriteOptions, writeMixedGroups, type WrittenFile } from './file-writer.ts';
 import { hasProvenanceColumns } from './provenance-columns.ts';
 import { listEncodedGroups, SchemaMismatchError } from './row-group-joiner.ts';
@@ -20,14 +20,6 @@ export interface GroupRemoval extends Pick<WriteOptions, 'kind' | 'mode'> {
 
 const unlimitedGroups = { maxGroupSpans: Infinity, maxGroupBytes: Infinity };
 
-/** The column has microseconds, so the bounds are rounded outward. Returns null if the group has no statistics. */
-function getTimeBounds({ columns }: GroupMetadata): Pick<CopiedGroup, 'earliestNanos' | 'latestNanos'> | null {
-  const { min_value: minUs, max_value: maxUs } =
-    columns.find(({ meta_data: chunk }) => chunk?.path_in_schema[0] === 'Timestamp')?.meta_data?.statistics ?? {};
-  if (typeof minUs !== 'bigint' || typeof maxUs !== 'bigint') return null;
-  return { earliestNanos: minUs * nsPerUs, latestNanos: (maxUs + 1n) * nsPerUs - 1n };
-}
-
 /** Resolves with null if no row remains, and with `unsupported` if the whole file must be encoded again. */
 export async function writeWithoutTraces(
   path: string,
@@ -37,7 +29,7 @@ export async function writeWithoutTraces(
     byteLength: source.size,
     slice: (start: number, end?: number) => source.slice(start, end).arrayBuffer(),
   };
-  const metadata = await parquetMetadataAsync(file, { parsers: { timestampFromMicroseconds: (us: bigint) => us } });
+  const metadata = await parquetMetadataAsync(file, { parsers: microsecondParsers });
   const encodedGroups = await listEncodedGroups(file);
   const affectedGroups = new Set<number>();
   for (const [fingerprint, group] of filter.listTraces()) if (fingerprints.has(fingerprint)) affectedGroups.add(group);

@@ -1,6 +1,7 @@
 /** Random access to a Parquet file, and to its row groups and column chunks, for reading it with `hyparquet`. */
 import { zstdDecompressSync } from 'node:zlib';
-import type { ColumnMetaData, FileMetaData } from 'hyparquet';
+import type { ColumnMetaData, FileMetaData, RowGroup } from 'hyparquet';
+import { nsPerUs } from '../../../common/units.ts';
 import type { ObjectStore } from '../../../object-store/object-store.ts';
 
 export interface FileBytes {
@@ -27,4 +28,14 @@ export type ByteRange = readonly [start: number, end: number];
 export function getChunkRange(chunk: ColumnMetaData): ByteRange {
   const start = Number(chunk.dictionary_page_offset ?? chunk.data_page_offset);
   return [start, start + Number(chunk.total_compressed_size)];
+}
+
+export const microsecondParsers = { timestampFromMicroseconds: (us: bigint) => us };
+
+/** Needs `microsecondParsers`, and rounds outward. Returns null if the group has no statistics. */
+export function getTimeBounds({ columns }: RowGroup): { earliestNanos: bigint; latestNanos: bigint } | null {
+  const { min_value: minUs, max_value: maxUs } =
+    columns.find(({ meta_data: chunk }) => chunk?.path_in_schema[0] === 'Timestamp')?.meta_data?.statistics ?? {};
+  if (typeof minUs !== 'bigint' || typeof maxUs !== 'bigint') return null;
+  return { earliestNanos: minUs * nsPerUs, latestNanos: (maxUs + 1n) * nsPerUs - 1n };
 }

@@ -28,14 +28,49 @@ export async function* readStoredSpans(
   kind: FileContentKind = 'spans',
   rowGroups?: number[],
 ): AsyncGenerator<SpanBatch, void, undefined> {
+  for await (const batch of readBatches(file, listColumns(kind), rowGroups)) yield batch.readRows(excludedTraces, kind);
+}
+
+/**
+ * Visits the rows that have a scope in `scopesByRow`. The library would repeat each resource for every row, which takes
+ * longer than decoding all other columns.
+ */
+export async function visitSelectedRows(
+  file: Blob,
+  kind: FileContentKind,
+  scopesByRow: readonly (BlockScope | null)[],
+  visit: (scope: BlockScope, raw: Uint8Array) => void,
+): Promise<void> {
+  const columns = listColumns(kind).filter((name) => name !== 'ResourcePart' && name !== 'ScopePart');
+  let firstRow = 0;
+  for await (const batch of readBatches(file, columns)) {
+    let readRow: RowReader | undefined;
+    for (let row = 0; row < batch.rowCount; row += 1) {
+      const scope = scopesByRow[firstRow + row];
+      if (scope === undefined) throw new Error('the columns of a row group differ in length');
+      if (scope !== null) visit(scope, (readRow ??= batch.createRowReader(kind))(row));
+    }
+    firstRow += batch.rowCount;
+  }
+}
+
+/** Returns the encoded span or log record in a row. */
+type RowReader = (row: number) => Uint8Array;
+
+const listColumns = (kind: FileContentKind): readonly string[] =>
+  kind === 'records' ? ['TraceId', ...rawColumnNames] : rebuildColumnNames;
+
+async function* readBatches(
+  file: Blob,
+  columns: readonly string[],
+  rowGroups?: number[],
+): AsyncGenerator<StoredBatch, void, undefined> {
   const { ParquetFile } = await getParquetLibrary();
   const parquet = await ParquetFile.fromFile(file);
-  const columns = kind === 'records' ? ['TraceId', ...rawColumnNames] : rebuildColumnNames;
-  const options = { batchSize: rowsPerBatch, concurrency: 1, columns, ...(rowGroups && { rowGroups }) };
+  const options = { batchSize: rowsPerBatch, concurrency: 1, columns: [...columns], ...(rowGroups && { rowGroups }) };
   const batches = (await parquet.stream(options)) as unknown;
   for await (const batch of batches as AsyncIterable<ParquetWasm.RecordBatch>)
-    for (const rows of tableFromIPC(batch.intoIPCStream()).batches)
-      yield new StoredBatch(rows).readRows(excludedTraces, kind);
+    for (const rows of tableFromIPC(batch.intoIPCStream()).batches) yield new StoredBatch(rows);
   parquet.free();
 }
 
@@ -46,8 +81,13 @@ class StoredBatch {
     this.#rows = rows;
   }
 
-  /** Returns a function that returns the encoded span in a row. */
-  #createSpanReader(): (row: number) => Uint8Array {
+  get rowCount(): number {
+    return this.#rows.numRows;
+  }
+
+  createRowReader(kind: FileContentKind): RowReader {
+    const rawBytesColumn = this.#getStringColumn('Exact');
+    if (kind === 'records') return (row) => rawBytesColumn.at(row);
     const columns = new SpanColumns();
     for (const [name, field] of stringColumns) wrapStrings(columns[field], this.#getColumn(name));
     const attributes = this.#getColumn('SpanAttributes');
@@ -61,7 +101,7 @@ class StoredBatch {
       BigInt.asUintN(64, us * nsPerUs + BigInt(remainderNanos[row] ?? 0)),
     );
     columns.duration.valuesNs = BigUint64Array.from(this.#getColumn('Duration').values as BigInt64Array);
-    const [formColumn, rawBytesColumn] = [this.#getStringColumn('Form'), this.#getStringColumn('Exact')];
+    const formColumn = this.#getStringColumn('Form');
     const rebuilder = new SpanRebuilder();
     return (row) => {
       const form = formColumn.at(row).toString('latin1');
@@ -83,9 +123,9 @@ class StoredBatch {
   }
 
   *readRows(excludedTraces: ExcludedTraces, kind: FileContentKind): Generator<RawSpan, void, undefined> {
-    const [traceIds, rawBytesColumn] = [this.#getStringColumn('TraceId'), this.#getStringColumn('Exact')];
+    const traceIds = this.#getStringColumn('TraceId');
     const [resourceColumn, scopeColumn] = [this.#getStringColumn('ResourcePart'), this.#getStringColumn('ScopePart')];
-    const readRow = kind === 'records' ? (row: number) => rawBytesColumn.at(row) : this.#createSpanReader();
+    const readRow = this.createRowReader(kind);
     const scopeTable = new ScopeTable();
     const traceId = Buffer.alloc(16);
     for (let row = 0; row < this.#rows.numRows; row += 1) {

@@ -1,11 +1,13 @@
 /** Fetches and formats the status of the archive. */
-import { formatBytes, pluralize } from '../../../common/format.ts';
+import { formatBytes, formatCount, pluralize } from '../../../common/format.ts';
+import { limits } from '../../../common/limits.ts';
 import { describeFault, deduplicateFaults } from '../../../common/archive-faults.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
 import { fetchClusterResponse, fetchMemberStatus, type ClusterStatus } from '../../client/cluster-api.ts';
 import { archiveRepairHint, reportSkippedCells } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
+import { formatTable } from '../../output/table.ts';
 import { formatRowCounts } from './row-counts.ts';
 
 interface MemberReport {
@@ -101,7 +103,34 @@ export function formatArchiveStatus(archive: ArchiveStatus): string {
   else if (failure !== null) lines.push(`The last attempt failed and will be retried: ${failure}`);
   if (archive.versionsWarning != null)
     lines.push(`WARNING: expired files may not be erased: ${archive.versionsWarning}`);
-  return [...lines, ...describeFaultyFiles(archive)].join('\n');
+  if (archive.files > limits.archiveFilesTested)
+    lines.push(
+      `WARNING: more than ${formatCount(limits.archiveFilesTested)} files can cause elections: increase --archive-every, or add cells`,
+    );
+  return [...lines, ...describeQueryRules(archive), ...describeFaultyFiles(archive)].join('\n');
+}
+
+function describeQueryRules({ queryRules = [] }: ArchiveStatus): readonly string[] {
+  if (queryRules.length === 0) return [];
+  const rows = queryRules.map(({ name, tenant, query, samplePpm, days, matchedTraces }) => [
+    name,
+    tenant,
+    `${days}d`,
+    `${samplePpm / 10_000}%`,
+    matchedTraces === null ? '-' : formatCount(matchedTraces),
+    query,
+  ]);
+  const warnings = queryRules
+    .filter(({ matchedTraces }) => matchedTraces === 0)
+    .map(
+      ({ name }) =>
+        `WARNING: the rule ${name} matched no trace in the last day. Check its tenant, and try its query with \`quorate trace search\`.`,
+    );
+  if (new Set(queryRules.map(({ tenant, name }) => `${tenant}/${name}`)).size < queryRules.length)
+    warnings.push(
+      'An edited rule applies in both versions until the change is confirmed: see `quorate cluster status`.',
+    );
+  return ['', formatTable(['RULE', 'TENANT', 'KEEP', 'SAMPLE', 'LAST DAY', 'QUERY'], rows), ...warnings];
 }
 
 function describeFaultyFiles({ faults = [], faultyFiles = 0 }: ArchiveStatus): readonly string[] {

@@ -7,6 +7,7 @@ import { connectionSettings } from '../../../config/client-flags.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
 import { archiveTakeOver } from './archive-take-over.ts';
 import { archiveAccept } from './archive-accept.ts';
+import { archiveFiles } from './archive-files.ts';
 import { formatArchiveStatus, fetchArchiveStatus } from './archive-status.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
@@ -51,7 +52,7 @@ export const archiveCommand = defineCommand({
   describe: 'Show the status of the Parquet archive, or manage it',
   settings: connectionSettings,
   epilogue: `The archive consists of Parquet files that DuckDB, ClickHouse and other tools can read. See ${getManualPagePath('archive')} for details.`,
-  subcommands: [archiveWrite, archiveAccept, archiveSkip, archiveStop, archiveTakeOver],
+  subcommands: [archiveFiles, archiveWrite, archiveAccept, archiveSkip, archiveStop, archiveTakeOver],
   run: async ({ url }) => {
     const status = await fetchArchiveStatus(url, { isReadOnly: true });
     process.stdout.write(

@@ -15,6 +15,7 @@ import { isFailureGap } from '../../output/gap-report.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
 import { formatJsonLine, sanitizeForTerminal } from '../../output/terminal-text.ts';
+import { printArchiveScanEstimate } from './archive-estimate.ts';
 import { saveExport } from './export-file.ts';
 import { reportQueryError } from './query-error.ts';
 import { describeReportRange, type ReportRange, resolveReportRange, toBoundMs } from './report-range.ts';
@@ -51,6 +52,10 @@ async function printAggregate(q: string, settings: ResolvedSettings<typeof aggre
   for (const text of measure) query.append('measure', text);
   for (const key of by ?? []) query.append('by', key);
   if (settings.estimate) query.set('estimate', 'true');
+  if (settings.archive) {
+    await printArchiveScanEstimate(url, { q, from: range.from, to: range.to });
+    query.set('archive', 'true');
+  }
   if (settings.all) {
     if (settings.json || settings.format === 'json') throw new ConfigError('--all exports CSV: omit it to get JSON');
     const [{ output, bom }, path] = [settings, `/api/v1/export/groups?${query.toString()}`];

@@ -4,6 +4,7 @@ import { ConfigError } from '../../../config/settings.ts';
 import { traceExportSettings } from '../../../config/trace-command-flags.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { defineCommand, getArgumentValues } from '../../command.ts';
+import { printArchiveScanEstimate } from './archive-estimate.ts';
 import { saveExport } from './export-file.ts';
 import { reportQueryError } from './query-error.ts';
 import { describeReportRange, resolveReportRange } from './report-range.ts';
@@ -33,6 +34,10 @@ async function exportSpans(q: string, settings: ResolvedSettings<typeof traceExp
   const range = resolveReportRange(settings);
   const query = new URLSearchParams(formatQueryString({ q, format, ...range, consistency }));
   for (const column of columns ?? []) query.append('column', column);
+  if (settings.archive) {
+    await printArchiveScanEstimate(url, { q, from: range.from ?? '0', to: range.to });
+    query.set('archive', 'true');
+  }
   const path = `/api/v1/export/spans?${query.toString()}`;
   await saveExport({
     url,

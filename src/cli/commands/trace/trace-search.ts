@@ -1,5 +1,5 @@
 /** `quorate trace search`: prints the traces that match a query as they are found. */
-import { formatBytes, pluralize } from '../../../common/format.ts';
+import { pluralize } from '../../../common/format.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { hasGap, listFaults } from '../../../common/gaps.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
@@ -21,14 +21,10 @@ import {
   type SearchTableOptions,
 } from './search-table.ts';
 import { formatJsonLine, shouldUseColor } from '../../output/terminal-text.ts';
+import { printArchiveScanEstimate } from './archive-estimate.ts';
 import { showGroups } from './trace-groups.ts';
 import { showTrace } from './trace-get.ts';
-import {
-  fetchArchiveScanEstimate,
-  formatQueryString,
-  type SearchParameters,
-  TracePager,
-} from '../../client/trace-pages.ts';
+import { formatQueryString, type SearchParameters, TracePager } from '../../client/trace-pages.ts';
 
 /** How long the first row waits for the histogram, which is printed above it. */
 const histogramTimeoutMs = 300;
@@ -78,18 +74,6 @@ export const traceSearch = defineCommand({
 });
 
 type SearchSettings = ResolvedSettings<typeof searchSettings>;
-
-/** Reports how much will be read, so that the user can still cancel. */
-async function printArchiveScanEstimate(url: string, parameters: SearchParameters): Promise<void> {
-  const { hasArchive, files: fileCount, bytes, sizeHidden } = await fetchArchiveScanEstimate(url, parameters);
-  if (!hasArchive) throw new CommandError('this cluster has no archive: omit --archive');
-  if (sizeHidden === true) return void process.stderr.write('Searching the archive.\n');
-  process.stderr.write(
-    fileCount === 0
-      ? 'No archive files need to be searched.\n'
-      : `Searching ${pluralize(fileCount, 'archive file')} (up to ${formatBytes(bytes)}).\n`,
-  );
-}
 
 /** Yields the next traces, and shows a status line on stderr while the search continues without results. */
 async function* fetchWithProgress(pager: TracePager, limit: number, bar: ProgressBar): AsyncGenerator<TraceOverview> {
