@@ -25,7 +25,7 @@ const pythonPackages = ['urllib3', 'python-dateutil', 'pydantic'];
 
 /** The generator logs these for any 3.1 document, any inline schema, and query parameters named like keywords. */
 const unavoidableNotices =
-  /3\.1 support is still in beta|Failed to get the schema name: null|(?:From|Index) \(reserved word\)/;
+  /3\.1 support is still in beta|Failed to get the schema name: null|(?:From|Index|range) \(reserved word\)/;
 
 /** Each program prints the start of a trace, the start of a histogram, and its accuracy, which is a union type. */
 const clients = [
