@@ -16,9 +16,9 @@ export const archiveFilesSettings = defineSettings({
   ...reportRangeSettings,
   from: { ...reportRangeSettings.from, default: '<the oldest span>' },
   to: { ...reportRangeSettings.to, default: '<the newest span>' },
-  logs: {
+  records: {
     ...createBooleanSetting('Lists the files of log records instead of those of spans.'),
-    variableStem: 'archive-files-logs',
+    variableStem: 'archive-files-records',
   },
   json: createBooleanSetting('Prints one JSON object that describes the files of both kinds.'),
   ...connectionSettings,

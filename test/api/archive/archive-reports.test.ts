@@ -142,7 +142,7 @@ test('`archive files` selects files by the start of their spans, however late th
   expect(paths.toSorted()).toEqual(globSync(join(archive.location, 'spans/**/*.parquet')).toSorted());
   expect(await listPaths('--to', new Date(startMs - dayMs).toISOString())).toEqual(paths.slice(-1));
   expect(await listPaths('--to', range.from)).toEqual([]);
-  expect((await listPaths('--logs')).toSorted()).toEqual(
+  expect((await listPaths('--records')).toSorted()).toEqual(
     globSync(join(archive.location, 'logs/**/*.parquet')).toSorted(),
   );
 });

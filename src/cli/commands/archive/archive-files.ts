@@ -24,7 +24,7 @@ export const archiveFiles = defineCommand({
     if (place === null)
       throw new CommandError('this node runs without --archive, so it does not know where the files are');
     const files = list.files.map((file) => ({ path: `${place}/${file.key}`, ...file }));
-    const selected = files.filter(({ kind }) => kind === (settings.logs ? 'records' : 'spans'));
+    const selected = files.filter(({ kind }) => kind === (settings.records ? 'records' : 'spans'));
     await printAll(settings.json ? [formatJsonLine({ ...list, files })] : selected.map((file) => `${file.path}\n`));
     if (archivedToMs === null) printWarning('nothing has been archived yet');
     else if (to === null || toBoundMs(to) > archivedToMs)
