@@ -11,7 +11,7 @@ import type { BlockScope } from '../../../store/blocks/scope-table.ts';
 import type { RowQuery, TimeBuckets } from '../../archive-reader.ts';
 import { getContentKind } from '../../file-name.ts';
 import { compressors, type FileBytes, getTimeBounds, listRowRanges, microsecondParsers } from './file-bytes.ts';
-import { listEncodedGroups, RowGroupJoiner } from './row-group-joiner.ts';
+import { type EncodedGroup, listEncodedGroups, RowGroupJoiner } from './row-group-joiner.ts';
 import { visitSelectedRows } from './stored-spans.ts';
 
 /** Implements `ArchiveScanner.listBuckets`. */
@@ -41,10 +41,14 @@ export async function listGroupBuckets(file: FileBytes, { time, widthUs }: TimeB
   return result;
 }
 
+/** The row groups of the file that is being scanned, whose footer would otherwise be parsed once per group. */
+let lastFile: { readonly sha256: string; readonly groups: readonly EncodedGroup[] } | null = null;
+
 /** Implements `ArchiveScanner.readRows`. */
 export async function readGroupRows(bytes: FileBytes, query: RowQuery): Promise<SpanBatch | null> {
   const { file, group, time, joinedTraces } = query;
-  const encoded = (await listEncodedGroups(bytes))[group];
+  if (lastFile?.sha256 !== file.sha256) lastFile = { sha256: file.sha256, groups: await listEncodedGroups(bytes) };
+  const encoded = lastFile.groups[group];
   if (encoded === undefined) return null;
   const [condition, fingerprints] = [fromPortableCondition(query.condition), new Set(joinedTraces)];
   const matcher = compileSpanCondition(condition);

@@ -45,7 +45,7 @@ interface InputFile extends EncodedGroup {
 
 export class SchemaMismatchError extends Error {}
 
-/** Reads only the page indexes and the footer. Each group can be added to one joiner, which changes its metadata. */
+/** Reads only the page indexes and the footer. */
 export async function listEncodedGroups(file: FileBytes): Promise<EncodedGroup[]> {
   const trailerOffset = file.byteLength - trailerBytes;
   const footerOffset = trailerOffset - Buffer.from(await file.slice(trailerOffset)).readUInt32LE(0);
@@ -88,7 +88,14 @@ export class RowGroupJoiner {
       throw new SchemaMismatchError('the row groups have different schemas');
     const output = first === undefined ? Buffer.concat([magic, bytes]) : bytes;
     this.#outputBytes += output.length;
-    this.#inputs.push({ ...group, offsetShift: this.#outputBytes - group.end });
+    // `finish` changes the offsets in the metadata.
+    const footer = new Map(Array.from(group.footer, ([field, entry]) => [field, { ...entry }]));
+    this.#inputs.push({
+      ...group,
+      footer,
+      group: structuredClone(group.group),
+      offsetShift: this.#outputBytes - group.end,
+    });
     return output;
   }
 

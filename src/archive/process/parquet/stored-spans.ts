@@ -97,15 +97,20 @@ class StoredBatch {
     wrapStrings(columns.attributes.values, values);
     const micros = this.#getColumn('Timestamp').values as BigInt64Array;
     const remainderNanos = this.#getColumn('StartNanos').values as Int32Array;
-    columns.start.valuesNs = BigUint64Array.from(micros, (us, row) =>
-      BigInt.asUintN(64, us * nsPerUs + BigInt(remainderNanos[row] ?? 0)),
+    const durations = this.#getColumn('Duration').values as BigInt64Array;
+    columns.start.valuesNs = new BigUint64Array(micros.length);
+    columns.duration.valuesNs = new BigUint64Array(
+      durations.buffer as ArrayBuffer,
+      durations.byteOffset,
+      durations.length,
     );
-    columns.duration.valuesNs = BigUint64Array.from(this.#getColumn('Duration').values as BigInt64Array);
     const formColumn = this.#getStringColumn('Form');
     const rebuilder = new SpanRebuilder();
     return (row) => {
       const form = formColumn.at(row).toString('latin1');
-      return form === '' ? rawBytesColumn.at(row) : Buffer.from(rebuilder.rebuild(form, columns, row));
+      if (form === '') return rawBytesColumn.at(row);
+      columns.start.valuesNs[row] = (micros[row] ?? 0n) * nsPerUs + BigInt(remainderNanos[row] ?? 0);
+      return Buffer.from(rebuilder.rebuild(form, columns, row));
     };
   }
 
