@@ -1,16 +1,23 @@
 /** Streams long or incremental output to stdout. */
-import { pipeline } from 'node:stream/promises';
+import { once } from 'node:events';
+
+let writeError: Error | null = null;
+
+/** Stays registered, because a write can fail after `printAll` has returned. */
+const recordWriteError = (error: Error): void => void (writeError ??= error);
 
 /**
  * Prints each chunk as it arrives, with backpressure. Returns false without an error if the reader closes the pipe, as
- * `head` does.
+ * `head` does. It avoids `pipeline`, which leaves listeners on stdout after every call.
  */
 export async function printAll(chunks: Iterable<string> | AsyncIterable<string>): Promise<boolean> {
-  try {
-    await pipeline(chunks, process.stdout, { end: false });
-    return true;
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'EPIPE') return false;
-    throw error;
+  const { stdout } = process;
+  stdout.off('error', recordWriteError).on('error', recordWriteError);
+  for await (const chunk of chunks) {
+    if (writeError === null && !stdout.write(chunk)) await once(stdout, 'drain').catch(recordWriteError);
+    if (writeError === null) continue;
+    if ('code' in writeError && writeError.code === 'EPIPE') return false;
+    throw writeError;
   }
+  return true;
 }
