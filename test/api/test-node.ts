@@ -68,7 +68,7 @@ export class TestNode {
       ...clientLimits
     }: Partial<
       ClientLimits &
-        Pick<Limits, 'archiveMarginMs'> &
+        Pick<Limits, 'archiveMarginMs' | 'archiveExpireEveryMs'> &
         Pick<
           NodeConfig,
           | 'alertRules'

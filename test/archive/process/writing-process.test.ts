@@ -4,7 +4,7 @@ import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from
 import { getPriority } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, test, vi } from 'vitest';
 import type { WriteTask } from '../../../src/archive/archive-worker.ts';
 import { createWritingProcess } from '../../../src/archive/process/writing-process.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
@@ -96,6 +96,27 @@ test('a repeated task produces the same files, and retention rules assign whole 
   } finally {
     await worker.close();
   }
+});
+
+test('under query rules, two nodes write identical files, and each reads the range once', async () => {
+  const queryRules = [
+    { name: 'errors', tenant: 'default', query: 'error', samplePpm: 1_000_000, days: 400 },
+    { name: 'baseline', tenant: '*', query: '', samplePpm: 300_000, days: 90 },
+  ];
+  const write = async (node: string) => {
+    const location = join(directory, node);
+    const worker = createWritingProcess({ location, directory: join(directory, `${node}-scratch`) });
+    const readBlocks = vi.fn(task.readBlocks);
+    const files = await worker
+      .write({ ...task, keep: [{ service: '*', days: 8 }], queryRules, readBlocks })
+      .finally(() => worker.close());
+    expect(readBlocks).toHaveBeenCalledOnce();
+    const names = listFiles(location).filter((name) => name.includes('keep='));
+    return { files, contents: names.map((name) => readFileSync(join(location, name), 'base64')) };
+  };
+  const written = await write('n1');
+  expect(written.files.map(({ name }) => name.split('/')[0])).toEqual(['keep=8d', 'keep=90d', 'keep=400d']);
+  expect(await write('n2')).toEqual(written);
 });
 
 deepTest("a task fails with a clear error if the archive's disk is not mounted or the log is unreadable", async () => {
