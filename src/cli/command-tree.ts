@@ -16,6 +16,7 @@ import { devCommand } from './commands/server/dev.ts';
 import { exportCommand } from './commands/data/export.ts';
 import { gatewayCommand } from './commands/server/gateway.ts';
 import { importCommand } from './commands/data/import.ts';
+import { initCommand } from './commands/server/init.ts';
 import { loginCommand, logoutCommand } from './commands/auth/login.ts';
 import { proofVerify } from './commands/archive/proof-verify.ts';
 import { readyCommand } from './commands/cluster/ready.ts';
@@ -79,6 +80,7 @@ const defineGroup = (
 
 export const commands: readonly CommandModule[] = [
   devCommand,
+  initCommand,
   startCommand,
   gatewayCommand,
   readyCommand,

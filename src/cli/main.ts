@@ -68,6 +68,7 @@ parser.getInternalMethods().getUsageInstance().cacheHelpMessage = () => undefine
 // There is no default command: `quorate` is also the client, and an omitted argument must not create a store.
 if (process.argv.length <= 2) {
   process.stderr.write(`quorate dev       run a local three-node cluster with the web UI
+quorate init      create the settings of a secured cluster
 quorate start     run one node of a cluster
 quorate --help    list all commands
 `);

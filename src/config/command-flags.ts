@@ -10,6 +10,7 @@ import * as archiveTables from './archive-command-flags.ts';
 import * as authTables from './auth-command-flags.ts';
 import * as clusterTables from './cluster-command-flags.ts';
 import * as dataTables from './data-command-flags.ts';
+import { initSettings } from './init-command-flags.ts';
 import * as traceTables from './trace-command-flags.ts';
 
 /** The settings of all commands. Every export of a `*-command-flags.ts` file is the table of a command. */
@@ -17,6 +18,7 @@ export const settingTables: readonly Settings[] = [
   devSettings,
   nodeSettings,
   gatewaySettings,
+  initSettings,
   connectionSettings,
   ...Object.values({
     ...traceTables,
@@ -30,10 +32,10 @@ export const settingTables: readonly Settings[] = [
 
 /**
  * Whether `argument` is a flag that takes no value, such as `--yes`. This depends on the command: `--archive` takes a
- * value for `quorate start`, but not for a search.
+ * value for `quorate start` and `init`, but not for a search.
  */
 export const isBooleanFlag = (argument: string, command: string | undefined): boolean =>
-  (command === 'start' ? [nodeSettings as Settings] : settingTables).some(
+  (command === 'start' || command === 'init' ? [nodeSettings as Settings] : settingTables).some(
     (settings) => argument.startsWith('--') && settings[argument.slice(2)]?.placeholder === '',
   );
 

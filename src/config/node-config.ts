@@ -100,6 +100,8 @@ export interface NodeConfig
   readonly limits: ClientLimits;
 }
 
+const setupHint = '`quorate init` creates all settings of a new cluster, and `quorate dev` runs one to try out.';
+
 /** Returns the configuration of a node, and warnings about settings that are valid but risky. Throws ConfigError. */
 export function readNodeConfig(sources: SettingSources): { config: NodeConfig; warnings: string[] } {
   const { values, origins: valueOrigins } = readSettings(nodeSettings, sources, configFileSetting);
@@ -119,14 +121,16 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     const value = values[name];
     if (value !== undefined) return value as Exclude<typeof value, undefined>;
     const { placeholder } = nodeSettings[name];
-    throw new ConfigError(`--${name} is required. Specify --${name} ${placeholder} or set ${toVariableName(name)}.`);
+    throw new ConfigError(
+      `--${name} is required. Specify --${name} ${placeholder} or set ${toVariableName(name)}. ${setupHint}`,
+    );
   };
   const id = getRequired('id');
   const data = getRequired('data');
   const { cluster, join = null } = values;
   if (cluster === undefined && join === null) {
     throw new ConfigError(
-      `--cluster or --join is required. To start a new cluster, specify the same --cluster ${nodeSettings.cluster.placeholder} (or ${toVariableName('cluster')}) on every node. To add this node to a running cluster, specify --join HOST:PORT.`,
+      `--cluster or --join is required. To start a new cluster, specify the same --cluster ${nodeSettings.cluster.placeholder} (or ${toVariableName('cluster')}) on every node. To add this node to a running cluster, specify --join HOST:PORT. ${setupHint}`,
     );
   }
   if (cluster !== undefined && join !== null)

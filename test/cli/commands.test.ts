@@ -707,7 +707,9 @@ describe('a usage error prints one message and exits with 1, or with 78 (EX_CONF
     const warning = 'Warning: QUORATE_IDD is not a known setting and is ignored. Did you mean QUORATE_ID?';
     expect({ code, stderr }).toEqual({
       code: 78,
-      stderr: `${warning}\n--id is required. Specify --id ID or set QUORATE_ID.\n`,
+      stderr: expect.stringMatching(
+        `^${RegExp.escape(warning)}\n--id is required.*quorate init.*quorate dev.*\n$`,
+      ) as string,
     });
   });
 

@@ -353,7 +353,7 @@ describe('an error names the invalid value and what is allowed', () => {
     [
       'a missing required setting',
       { flags: { id: 'n1', cluster } },
-      '--data is required. Specify --data DIR or set QUORATE_DATA.',
+      '--data is required. Specify --data DIR or set QUORATE_DATA. `quorate init` creates all settings of a new cluster, and `quorate dev` runs one to try out.',
     ],
     [
       'a missing file',

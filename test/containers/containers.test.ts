@@ -3,16 +3,20 @@
  * upgrades (docs/containers.md).
  */
 import { execFileSync, spawnSync } from 'node:child_process';
+import { chmodSync, existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { allocateNodePorts } from '../../cluster/local-ports.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import { archiveSettings, checkArchiveSearch } from '../packages/archive-search.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
 import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
-import { BootstrapProcess } from '../system/bootstrap-process.ts';
+import { BootstrapProcess, findFreeBasePort } from '../system/bootstrap-process.ts';
 import { ContainerCluster } from './container-cluster.ts';
 import { buildImage, buildPrometheusImage, buildReleaseImage } from './images.ts';
 
@@ -74,6 +78,32 @@ describe.skipIf(!canRun)('containers', () => {
     const name = execFileSync('docker', args, { encoding: 'utf8' }).trim();
     onTestFinished(() => void spawnSync('docker', ['rm', '--force', '--volumes', name]));
     await checkArchiveSearch(`http://127.0.0.1:${ports?.http}`);
+  });
+
+  // The script uses fixed names, which must not belong to a real installation.
+  const hasInstallation = (): boolean =>
+    existsSync('/etc/quorate') ||
+    ['quorate', 'quorate-backup'].some((name) =>
+      ['container', 'volume'].some((kind) => spawnSync('docker', [kind, 'inspect', name]).status === 0),
+    );
+
+  test('the directory of `quorate init` runs a healthy node and its backup', async ({ skip }) => {
+    skip(hasInstallation(), 'Quorate is installed on this machine');
+    const directory = createTestDirectory('init');
+    chmodSync(directory, 0o755);
+    const [output, backup] = [join(directory, 'cluster'), join(directory, 'backup')];
+    const flags = ['--retention', '7d', '--backup', backup, '--base-port', String(await findFreeBasePort())];
+    expect(await runCli(['init', '127.0.0.1', ...flags, '--output', output])).toMatchObject({ code: 0 });
+    onTestFinished(() => {
+      spawnSync('docker', ['rm', '--force', 'quorate', 'quorate-backup']);
+      spawnSync('docker', ['volume', 'rm', 'quorate', 'quorate-backup']);
+      rmSync('/etc/quorate', { recursive: true, force: true });
+    });
+    for (let attempt = 0; attempt < 2; attempt += 1)
+      execFileSync(join(output, 'n1/start'), ['docker'], { env: { ...process.env, IMAGE: image } });
+    const runInNode = (...args: string[]) => spawnSync('docker', ['exec', 'quorate', 'quorate', ...args]);
+    await eventually('the health check', async () => runInNode('ready').status === 0);
+    await eventually('the backup', async () => runInNode('cluster', 'status').stdout.includes(`in ${backup}`));
   });
 
   test('`quorate dev` runs with a read-only root, and its published ports are reachable', async () => {

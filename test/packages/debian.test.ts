@@ -8,6 +8,7 @@ import { DebianMachine } from './debian-machine.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
+import { findFreeBasePort } from '../system/bootstrap-process.ts';
 import { distDir, runSmokeTest, createTempDirectory } from './packages.ts';
 
 const ids = ['n1', 'n2', 'n3'];
@@ -140,3 +141,30 @@ test.skipIf(!isRoot)('the service writes and searches an archive, and only root 
   expect(installed).toMatchObject({ code: 0, text: '600 root\n' });
   await checkArchiveSearch(`http://127.0.0.1:${http}`);
 });
+
+test.skipIf(!isRoot)(
+  'the directory of `quorate init` starts the services, and replaces no other settings',
+  async () => {
+    const machine = await DebianMachine.boot({ '/old': distDir });
+    const flags = `--retention 7d --archive /mnt/archive --backup /mnt/backup --base-port ${await findFreeBasePort()}`;
+    const setup = await machine.run(`set -e; dpkg --install ${oldPackage}; cd /root
+    quorate init localhost ${flags}; quorate-cluster/n1/start systemd; quorate-cluster/n1/start systemd`);
+    expect(setup.code, setup.text).toBe(0);
+    await eventually('the backup', async () =>
+      (await machine.run('. /root/quorate-cluster/cli.env && quorate cluster status')).text.includes('in /mnt/backup'),
+    );
+    await eventually('the archive', async () =>
+      (await machine.run('ls /mnt/archive')).text.includes('quorate-archive'),
+    );
+    const listReadable = (user: string) => machine.run(`runuser -u ${user} -- find /etc/quorate -type f -readable`);
+    expect((await listReadable('nobody')).text).not.toMatch(/^\/etc/m);
+    expect((await listReadable('quorate')).text).not.toContain('.env');
+    const other = await machine.run(
+      `cd /root; quorate init localhost --retention 1d --output other; other/n1/start systemd`,
+    );
+    expect([other.code, other.text]).toEqual([1, expect.stringContaining('already exists with other contents')]);
+    expect((await machine.run('cmp /etc/quorate/auth.json /root/quorate-cluster/n1/auth.json')).code).toBe(0);
+    // The upgrade check finds its token and CA in the settings.
+    expect((await machine.run(`dpkg --install ${oldPackage}`)).text).toMatch(/n1 (may stop|is waiting)/);
+  },
+);

@@ -26,10 +26,15 @@ export const tokenCreate = defineCommand({
     const permissions = { roles, ...(tenants && { tenants }), ...(writes && { writes }) };
     // Reject an entry that would make the whole file invalid.
     parsePermissions(permissions, 'the entry', (path, problem) => printWarning(`${path} ${problem}`));
-    const token = tokenPrefix + randomBytes(tokenSizeBytes).toString('base64url');
-    const entry = { name, sha256: createHash('sha256').update(token).digest('hex'), ...permissions };
+    const { token, entry } = createToken(name, permissions);
     process.stderr.write(`Add this entry to "tokens" in the --auth file:\n${JSON.stringify(entry)}\n`);
     if (process.stdout.isTTY) process.stderr.write('Token (it cannot be shown again):\n');
     process.stdout.write(`${token}\n`);
   },
 });
+
+/** Returns a new token, and its entry for the `--auth` file. */
+export function createToken(name: string, permissions: object): { readonly token: string; readonly entry: object } {
+  const token = tokenPrefix + randomBytes(tokenSizeBytes).toString('base64url');
+  return { token, entry: { name, sha256: createHash('sha256').update(token).digest('hex'), ...permissions } };
+}

@@ -1,0 +1,76 @@
+/** The flags of `quorate init`. */
+import { parseRetentionRules } from './archive-flags.ts';
+import { backupSettings } from './data-command-flags.ts';
+import { createBooleanSetting, parseCount, parseDirectory } from './flag-values.ts';
+import { nodeSettings } from './node-flags.ts';
+import { defineSettings, InvalidValue } from './settings.ts';
+
+/** systemd and Docker disagree about quotes and escapes in an environment file, so values must need neither. */
+const rejectSpecialCharacters = (text: string): InvalidValue | null =>
+  /^[\w./:@+=,*-]*$/.test(text)
+    ? null
+    : new InvalidValue('contains a space or a special character. Use letters, digits and ./:@+=,*-_');
+
+/** A relative path would refer to the working directory of `init`, which the hosts do not have. */
+const parseLocationWith =
+  (parse: (text: string) => string | InvalidValue) =>
+  (text: string): string | InvalidValue => {
+    const location = parse(text);
+    if (location instanceof InvalidValue) return location;
+    if (!/^(?:s3:\/)?\/./.test(text))
+      return new InvalidValue('is neither an absolute path nor a bucket. Use /srv/DIRECTORY or s3://BUCKET/PREFIX');
+    return rejectSpecialCharacters(location) ?? location;
+  };
+
+export const initSettings = defineSettings({
+  retention: {
+    ...nodeSettings.retention,
+    description: 'How long the nodes keep spans, for example 30d.',
+    default: '<required>',
+    requiredHint: 'AGE, the time for which the nodes keep spans, for example 30d',
+  },
+  archive: {
+    ...nodeSettings.archive,
+    description: 'Archives spans as Parquet files in an S3 bucket, or in a directory that all hosts share.',
+    parse: parseLocationWith(nodeSettings.archive.parse),
+  },
+  'archive-keep': {
+    ...nodeSettings['archive-keep'],
+    description: 'Archive retention period for each service, in whole days, for example payment=400d,*=90d.',
+    parse: (text: string) => {
+      const rules = parseRetentionRules(text);
+      return rules instanceof InvalidValue ? rules : (rejectSpecialCharacters(text) ?? { text, rules });
+    },
+  },
+  'archive-proofs': createBooleanSetting(
+    'Records the hashes that `quorate trace prove` needs. They cannot be added to existing archive files later.',
+  ),
+  backup: {
+    kind: 'scalar',
+    placeholder: backupSettings.to.placeholder,
+    description: 'Backs up the cluster every minute, to a bucket or to a directory on the last host.',
+    parse: parseLocationWith(backupSettings.to.parse),
+    default: '<none>',
+  },
+  'backup-keep': {
+    kind: 'scalar',
+    placeholder: 'AGE',
+    description: 'How long the backup keeps spans. It must be at least --retention.',
+    parse: backupSettings.keep.parse,
+    default: '<28 days longer than --retention>',
+  },
+  output: {
+    kind: 'scalar',
+    placeholder: 'DIR',
+    description: 'Directory to create. It must not exist yet.',
+    parse: parseDirectory,
+    default: 'quorate-cluster',
+  },
+  'base-port': {
+    kind: 'scalar',
+    placeholder: 'PORT',
+    description: 'gRPC port of every node. HTTP, the peers and the metrics of the backup use the next three ports.',
+    parse: (text: string) => parseCount(text, { min: 1_024, max: 65_532 }),
+    default: '4317',
+  },
+});

@@ -1,0 +1,99 @@
+/** `quorate init` accepts consistent settings only, and the commands that they configure accept its output. */
+import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { planDeployment } from '../../../src/cli/init/deployment.ts';
+import { dayMs } from '../../../src/common/units.ts';
+import { parseAuthFile } from '../../../src/config/auth-file.ts';
+import { listVariableWarnings, readCommandSettings } from '../../../src/config/command-flags.ts';
+import { backupSettings } from '../../../src/config/data-command-flags.ts';
+import { initSettings } from '../../../src/config/init-command-flags.ts';
+import { readNodeConfig } from '../../../src/config/node-config.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { runCli } from '../run-quorate.ts';
+
+type Flags = Readonly<Record<string, string | undefined>>;
+
+const plan = (hosts: string, flags: Flags = {}) =>
+  planDeployment(
+    hosts.split(' '),
+    readCommandSettings(initSettings, { flags: { retention: '30d', ...flags }, environment: {} }),
+  );
+
+test.each<[string, Flags, string]>([
+  ['', {}, 'got 0'],
+  ['a b', {}, 'got 2'],
+  ['a b c d', {}, 'got 4'],
+  ['a b A', {}, 'repeats'],
+  ['localhost 127.0.0.1 127.0.0.2', {}, 'repeats'],
+  ['localhost b c', {}, 'cannot reach'],
+  ['a:4318', {}, 'not a valid host'],
+  ['https://a', {}, 'not a valid host'],
+  ['0.0.0.0', {}, 'wildcard'],
+  ['root@a', {}, 'not a valid host'],
+  ['*.example.com', {}, 'not a valid host'],
+  ['a', { retention: undefined }, '--retention is required'],
+  ['a', { 'archive-keep': '*=90d' }, 'requires --archive'],
+  ['a', { 'archive-proofs': '' }, 'requires --archive'],
+  ['a', { 'backup-keep': '90d' }, 'requires --backup'],
+  ['a', { archive: '/a', 'archive-keep': 'pay=400d,*=30d' }, '*=30d is not longer'],
+  ['a', { archive: '/a', 'archive-keep': 'my shop=400d' }, 'special character'],
+  ['a', { backup: '/b', 'backup-keep': '29d' }, 'shorter than --retention'],
+  ['a', { backup: '/b', retention: '1m' }, 'before the next backup'],
+  ['a', { archive: '/a', backup: '/a/' }, 'overlap'],
+  ['a', { archive: 's3://traces', backup: 's3://traces/backup' }, 'overlap'],
+  ['a', { archive: '/b/archive', backup: '/b' }, 'overlap'],
+  ['a', { backup: 'backup' }, 'absolute path'],
+  ['a', { backup: 'nas:/backup' }, 'absolute path'],
+  ['a', { archive: '/mnt/my traces' }, 'special character'],
+])('rejects the hosts "%s" with %j', (hosts, flags, message) => {
+  expect(() => plan(hosts, flags)).toThrow(message);
+});
+
+test.each([
+  'a.example,b.example,c.example',
+  '10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.5',
+  'fd00::1 [fd00::2] fd00::3',
+])('the nodes and the backup of %s accept their settings without a warning', (hostList) => {
+  const flags = { archive: 's3://traces/a', 'archive-keep': '*=31d', backup: 's3://traces/ab', 'backup-keep': '30d' };
+  const hosts = plan(hostList, flags);
+  for (const { id, node: environment } of hosts) {
+    const { config, warnings } = readNodeConfig({ flags: { data: '/data' }, environment, readFile: () => '' });
+    expect([...warnings, ...listVariableWarnings(environment, 'start')]).toEqual([]);
+    expect(config).toMatchObject({ id, retention: { ageMs: 30 * dayMs }, archive: { keep: [{ days: 31 }] } });
+    expect([config.cluster.size, config.tls?.mode, config.peerTls?.mode]).toEqual([hosts.length, 'require', 'require']);
+  }
+  const backups = hosts.flatMap(({ backup }) => backup ?? []);
+  expect(backups.map((environment) => readCommandSettings(backupSettings, { flags: {}, environment }))).toMatchObject([
+    { to: 's3://traces/ab', keep: 30 * dayMs, every: 60_000 },
+  ]);
+});
+
+test('secrets are private, a host has only its own, and nothing is overwritten', async () => {
+  const output = join(createTestDirectory('init'), 'new/cluster');
+  const args = ['init', 'a', 'b', 'c', '--archive', '/srv/archive', '--retention', '7d', '--output', output];
+  const { code, stdout } = await runCli(args);
+  expect(code).toBe(0);
+  const listPaths = (): string[] => globSync(join(output, '**')).toSorted();
+  const readAll = (): string[] =>
+    listPaths().map((path) => (statSync(path).isFile() ? readFileSync(path, 'utf8') : ''));
+  expect(listPaths().filter((path) => (statSync(path).mode & 0o077) !== 0 && !path.endsWith('.crt'))).toEqual([]);
+  expect(stdout).not.toContain('qrt_');
+  expect(readdirSync(join(output, 'n2'), { recursive: true, encoding: 'utf8' }).toSorted().join(' ')).toBe(
+    'admin.token auth.json quorate.env start tls tls/ca.crt tls/tls.crt tls/tls.key',
+  );
+  const { tokens, anonymous } = parseAuthFile(readFileSync(join(output, 'n2/auth.json'), 'utf8'));
+  expect([tokens.size, anonymous.roles.size]).toEqual([6, 0]);
+  const contents = readAll();
+  expect(await runCli(args)).toMatchObject({ code: 1, stderr: expect.stringContaining('already exists') as string });
+  expect(readAll()).toEqual(contents);
+});
+
+test('rejected settings leave nothing behind, and an empty directory is not reused', async () => {
+  const output = join(createTestDirectory('init'), 'cluster');
+  expect(await runCli(['init', 'a', 'b', '--retention', '7d', '--output', output])).toMatchObject({ code: 1 });
+  expect(existsSync(output)).toBe(false);
+  mkdirSync(output, { mode: 0o755 });
+  expect(await runCli(['init', 'a', '--retention', '7d', '--output', output])).toMatchObject({ code: 1 });
+  expect(readdirSync(output)).toEqual([]);
+});

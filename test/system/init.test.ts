@@ -1,0 +1,61 @@
+/** The commands that `quorate init` prints run three secured nodes and a backup. */
+import { execFile } from 'node:child_process';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, onTestFinished, test } from 'vitest';
+import { createCleanEnvironment, quorateExecutable, runCli } from '../cli/run-quorate.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { eventually } from '../support/quorate-client.ts';
+import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
+
+/** Takes all its settings from the environment. */
+const application = `
+  import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
+  import { BasicTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
+  const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(new OTLPTraceExporter())] });
+  provider.getTracer('shop').startSpan('first payment').end();
+  await provider.shutdown();`;
+
+test.runIf(process.platform === 'linux')(
+  'an SDK stores a span, which the CLI finds and the backup copies',
+  async () => {
+    const directory = createTestDirectory('init');
+    const [output, backup, basePort] = [
+      join(directory, "team's cluster"),
+      join(directory, 'backup'),
+      await findFreeBasePort(),
+    ];
+    const { stdout: steps } = await runCli([
+      ...['init', '127.0.0.1', '127.0.0.2', '127.0.0.3', '--retention', '7d', '--backup', backup],
+      ...['--output', output, '--base-port', String(basePort)],
+    ]);
+    const commands = Array.from(steps.matchAll(/^ {5}(.*)$/gm), ([, command = '']) => command);
+    const [status = '', loadSdkSettings = ''] = commands.slice(4);
+    const env = { ...createCleanEnvironment(), PATH: `${dirname(quorateExecutable)}:${process.env['PATH']}` };
+    const start = (command = ''): BootstrapProcess => {
+      const child = new BootstrapProcess(['-c', `exec env ${command}`], {}, 'sh', env);
+      onTestFinished(async () => {
+        child.process.kill();
+        await child.exited;
+      });
+      return child;
+    };
+    const run = async (script: string, ...args: string[]): Promise<string> =>
+      (await promisify(execFile)('sh', ['-c', script, ...args], { env, cwd: import.meta.dirname })).stdout;
+    const nodes = commands.slice(0, 3).map(start);
+    await eventually(
+      'three ready nodes',
+      async () => (await run(status).catch(() => '')).match(/ ready /g)?.length === 3,
+    );
+    expect(nodes.flatMap(({ output: log }) => log.match(/^Warning.*|Anyone who.*/gm) ?? [])).toEqual([]);
+
+    await run(`${loadSdkSettings} && "$0" --input-type=module -e "$1"`, process.execPath, application);
+    const search = status.replace('cluster status', 'trace search --json');
+    expect(await run(search)).toContain('first payment');
+    await expect(run(search.replace('&&', '&& unset QUORATE_TOKEN_FILE &&'))).rejects.toThrow('token');
+
+    await start(commands[3]).waitForOutput(/backup complete/);
+    expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 0 });
+    expect(await run(status)).toContain(`in ${backup}`);
+  },
+);
