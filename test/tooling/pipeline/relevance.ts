@@ -45,6 +45,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/system/promtool': ['cluster/prometheus/'],
   'test/system/release-': ['test/releases/'],
   'test/system/systemd': ['cluster/systemd/'],
+  'test/system/tutorial': ['docs/records.md'],
   'test/tooling/citations': ['*.md', 'src/'],
   'test/tooling/generated-pages': ['docs/', 'src/'],
   'test/tooling/links': ['*.md'],
