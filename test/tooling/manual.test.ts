@@ -9,7 +9,8 @@ const documents = globSync(['*.md', 'docs/**/*.md'], { cwd: root }).map((path) =
   path,
   text: readFileSync(join(root, path), 'utf8'),
 }));
-const pages = documents.filter(({ path }) => path !== 'CHANGELOG.md');
+// The changelogs name the files and packages of earlier releases.
+const pages = documents.filter(({ path }) => !['CHANGELOG.md', 'docs/prereleases.md'].includes(path));
 const changelog = documents.find(({ path }) => path === 'CHANGELOG.md')?.text ?? '';
 
 describe.each(pages)('$path', ({ path, text }) => {
