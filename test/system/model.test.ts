@@ -1,4 +1,4 @@
-/** A few sequences of the model-based system test (docs/testing.md). `make model` runs any number of them. */
+/** A few sequences of the model-based system test (test/README.md). `make model` runs any number of them. */
 import { expect, test } from 'vitest';
 import { currentProgramPath } from '../../cluster/local-process.ts';
 import { installDuckDb } from '../model/programs.ts';

@@ -98,7 +98,7 @@ it.each<[string, Stage, string, Relevance]>([
   ['packages', 'packages', 'src/raft/raft.ts', 'none'],
   ['containers', 'containers', 'Dockerfile', 'direct'],
   [plants, 'deep', 'test/sim/nemesis.ts', 'direct'],
-  [plants, 'deep', 'docs/testing.md', 'none'],
+  [plants, 'deep', 'docs/protocol.md', 'none'],
   ['test/interop/jaeger.test.ts', 'interop', 'test/interop/install.ts', 'direct'],
   ['test/interop/jaeger.test.ts', 'interop', 'src/api/jaeger/routes.ts', 'module'],
   ['test/interop/jaeger.test.ts', 'interop', 'src/api/zipkin/routes.ts', 'none'],
