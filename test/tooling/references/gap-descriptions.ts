@@ -2,7 +2,11 @@
 import type { DeletionGapReason } from '../../../src/common/api-types.ts';
 import type { Gap, NotSearchedReason } from '../../../src/common/gaps.ts';
 
+/** What the reader must do about a gap. */
+export type GapAction = 'retry' | 'change' | 'repair' | 'accept';
+
 export interface GapDescription {
+  readonly action: GapAction;
   readonly meaning: string;
   readonly remedy: string;
 }
@@ -21,6 +25,7 @@ type ReadGapDescriptions = {
 
 export const readGapDescriptions: ReadGapDescriptions = {
   'more-pages': {
+    action: 'change',
     title: 'More pages',
     example: { kind: 'more-pages' },
     absentFrom: ['lookups', 'cli'],
@@ -29,6 +34,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
       'Follow the [`Link` header](http.md#look-up-a-trace) of a trace, or the `next` cursor of a search. The Tempo API has no pages, so open the trace in the web UI instead.',
   },
   expired: {
+    action: 'accept',
     title: 'Expired',
     example: { kind: 'expired' },
     meaning:
@@ -36,6 +42,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: 'A retry does not help. If the request did not include the [archive](archive.md), add `archive=true`.',
   },
   'expiry-unknown': {
+    action: 'retry',
     title: 'Possibly expired',
     example: { kind: 'expiry-unknown' },
     meaning:
@@ -43,6 +50,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: 'Retry when all nodes are reachable.',
   },
   lost: {
+    action: 'accept',
     title: 'Lost archive file',
     example: { kind: 'lost' },
     meaning:
@@ -50,12 +58,14 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: 'None. The loss is permanent.',
   },
   'archive-unreachable': {
+    action: 'retry',
     title: 'Unreachable archive',
     example: { kind: 'archive-unreachable' },
     meaning: 'The archive as a whole could not be read.',
     remedy: 'Retry later. If the gap persists, check the archive with `quorate archive`.',
   },
   'faulty-file': {
+    action: 'repair',
     title: 'Faulty archive file',
     example: { kind: 'faulty-file', fault: { name: 'FILE', problem: 'corrupt', reason: '' } },
     meaning:
@@ -63,6 +73,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: '[Repair or accept the file](archive-reference.md#repair-or-accept-a-file).',
   },
   'cell-unreachable': {
+    action: 'retry',
     title: 'Unreachable cell',
     example: { kind: 'cell-unreachable', cell: 'CELL' },
     meaning:
@@ -70,6 +81,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: 'Retry when the cell is reachable.',
   },
   'cell-gone': {
+    action: 'repair',
     title: 'Gone cell',
     example: { kind: 'cell-gone', cell: 'CELL' },
     meaning:
@@ -78,6 +90,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
       'Set the state to `read` when the cell is back, or remove the cell from the cells file if its data no longer exists.',
   },
   unreplicated: {
+    action: 'retry',
     title: 'Unreplicated spans',
     example: { kind: 'unreplicated', member: 'NODE' },
     meaning:
@@ -85,6 +98,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: 'Retry when the node has reconnected and replicated its spans.',
   },
   'records-omitted': {
+    action: 'change',
     title: 'Too many log records',
     example: { kind: 'records-omitted' },
     absentFrom: ['cli'],
@@ -93,6 +107,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: 'Read the spans from `/api/v1/traces/TRACE_ID`, and the records from `/api/v1/traces/TRACE_ID/logs`.',
   },
   'split-records': {
+    action: 'change',
     title: 'Log records in another cell',
     example: { kind: 'split-records' },
     absentFrom: ['lookups'],
@@ -101,6 +116,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: 'Narrow the time range.',
   },
   search: {
+    action: 'change',
     title: 'Search timeout',
     example: { kind: 'not-searched', reason: 'search' },
     absentFrom: ['lookups', 'cli'],
@@ -109,6 +125,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: 'Narrow the time range.',
   },
   limit: {
+    action: 'change',
     title: 'Truncated list',
     example: { kind: 'not-searched', reason: 'limit' },
     absentFrom: ['lookups'],
@@ -116,6 +133,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: 'Raise the limit or add a filter, if the route accepts one.',
   },
   sample: {
+    action: 'change',
     title: 'Sample',
     example: { kind: 'not-searched', reason: 'sample' },
     absentFrom: ['lookups'],
@@ -123,14 +141,16 @@ export const readGapDescriptions: ReadGapDescriptions = {
     remedy: 'Narrow the time range, if the route accepts one.',
   },
   time: {
+    action: 'change',
     title: 'Recent spans only',
     example: { kind: 'not-searched', reason: 'time' },
     absentFrom: ['lookups'],
     meaning:
       'An [aggregation](explore.md), a statistic, or a query in the Jaeger, Zipkin or Tempo API, covers only the most recent spans, usually because it timed out.',
-    remedy: 'Narrow the time range, if the route accepts one.',
+    remedy: 'Add a [`timeout`](long-queries.md) or narrow the time range, if the route accepts either.',
   },
   unrecognized: {
+    action: 'accept',
     title: 'Any other kind',
     example: { kind: 'unrecognized', item: 'KIND' },
     meaning: 'Later releases may add kinds. Treat the result as incomplete, as gateways and commands do.',
@@ -140,47 +160,56 @@ export const readGapDescriptions: ReadGapDescriptions = {
 
 export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDescription>> = {
   'archive-not-adopted': {
+    action: 'repair',
     meaning:
       "A [recovered](recover.md) or restored cluster has not fully taken over its archive. The files are not rewritten, and those that are newer than the cluster's Raft log are not searched.",
     remedy:
       'Run `quorate archive take-over`, then repeat the deletion. If the take-over cannot adopt some files, repair or remove them, and run it again.',
   },
   'archive-stopped': {
+    action: 'repair',
     meaning: 'After `quorate archive stop`, the archive is neither searched nor rewritten.',
     remedy: 'Start the nodes with `--archive` and repeat the deletion, or remove the files yourself.',
   },
   'archive-unreadable': {
+    action: 'repair',
     meaning:
       'An archive file is corrupt, truncated, missing or in cold storage. It is skipped, and the other files are processed.\n\nThe search does not read a file whose spans are still in the Raft log, so it reports such a file only if the node already knows that it is unreadable. Otherwise, `quorate deletions` reports the file later, when its rewrite fails.',
     remedy: '[Restore the file](archive-reference.md#repair-or-accept-a-file), then repeat the deletion.',
   },
   backups: {
+    action: 'repair',
     meaning:
       'Each [backup](backup.md) keeps the deleted traces until its next run. The cluster cannot account for a backup that has not reported to it.',
     remedy:
       'Run `quorate backup` for each backup, unless `--every` does so automatically. Search a backup that `quorate cluster status` does not list with `--backup`.',
   },
   'backup-not-searched': {
+    action: 'change',
     meaning:
       'A [known backup](backup.md#known-backups) holds entries that are in neither the Raft log nor the archive, or a file of a searched backup is damaged.',
     remedy:
       'Repeat the deletion with [`--backup`](deletion.md#traces-that-remain-only-in-a-backup). If the backup no longer exists, run `quorate backup forget`.',
   },
   cell: {
+    action: 'repair',
     meaning: 'A gateway applies a deletion to every [cell](cells.md), but the deletion is incomplete in this one.',
     remedy: 'Resolve the cause that the message gives, then repeat the deletion through the gateway.',
   },
   expired: {
+    action: 'change',
     meaning:
       'Spans in the time range may have expired. A trace is not found if all of its matching spans have expired.',
     remedy: 'Select the rest of such a trace by another attribute or by its ID.',
   },
   'hash-key': {
+    action: 'accept',
     meaning:
       'The condition uses `=` or `!=` on an attribute of `--redact-hash`, so the search matched both the value and its hash.',
     remedy: 'None is needed.',
   },
   'hashed-attribute': {
+    action: 'change',
     meaning: [
       'The condition cannot be evaluated on a value that `--redact-hash` has hashed, so the trace is not deleted. There are three causes:\n',
       "- The test is a pattern, prefix, comparison, `text:`, `to:`, or an unquoted number such as `007` or `1.50`. If the hex digits of a span's hash could satisfy the test by chance, the span is not selected, even if another of its values matches. A broad pattern such as `*=/\\d+/`, or a `text:` value of fewer than three hex digits, could match any hash, so it selects no span that has a hashed value.",
@@ -191,62 +220,74 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
       'Use `key="exact value"`. If the key has changed, repeat the deletion on a node with the old `--redact-key-file`. Otherwise, select the traces by another attribute.',
   },
   'json-string': {
+    action: 'change',
     meaning: 'A trace that the condition does not select has its key and value inside a JSON string.',
     remedy: 'Repeat the deletion with the condition in the message, which matches the JSON text.',
   },
   'masked-value': {
+    action: 'change',
     meaning:
       '`--redact-cards` may have masked a value that the condition would match. This applies to card numbers, comparisons, patterns that can match a digit, and prefixes or `text:` values that could overlap a card number.',
     remedy: 'The rest of the trace is still stored. Select it by another attribute or by its ID.',
   },
   'node-behind': {
+    action: 'retry',
     meaning:
       'A connected node has not applied the deletion after 7 seconds. Stale reads on that node return the traces until it catches up.',
     remedy: 'Run `quorate deletions` until the node has applied the deletion.',
   },
   'node-down': {
+    action: 'repair',
     meaning:
       'A node is down or partitioned. In `cp` mode, every span that it has acknowledged is also stored on other nodes, so the search misses nothing. The gap does not change the exit code, although **stale reads on that node can return the traces** until it reconnects.',
     remedy: 'Reconnect the node, which then applies the deletion. If you remove the node instead, erase its disk.',
   },
   'old-version': {
+    action: 'repair',
     meaning:
       'The server or a cell is older than 0.7.0, and does not report gaps. As an exception, a deletion by ID exits with code 0 if you send it directly to the older node and the cluster has no archive.',
     remedy: '[Upgrade](upgrade.md), then repeat the deletion.',
   },
   'other-tenants': {
+    action: 'change',
     meaning:
       'A token for all [tenants](tenants.md) (`*`) selected none, so only `default` was searched. Another tenant has data in the time range or, for a deletion by ID, in that trace.\n\nIf a gateway grants a token `*`, but the nodes restrict it to listed tenants, deletions and `quorate tenants` report this gap even with `--all-tenants`.',
     remedy:
       "Use `--all-tenants`, or select a tenant with `--tenant` or the `X-Scope-OrgID` header. `--tenant default` limits the deletion deliberately. If the nodes restrict the token, select a tenant, or grant it `*` in the nodes' `--auth` file.",
   },
   'pattern-limit': {
+    action: 'change',
     meaning:
       'The search encountered a value that is too long for a complex pattern, and matched only its start. A pattern is complex if it uses `{n}`, or has more than 12 wildcards, classes and alternatives in total. A deletion examines up to 256 KiB of each value, or less if the pattern is large.',
     remedy:
       'Simplify the pattern. A simple pattern is matched against the entire value. Alternatively, find the traces with a search, which has no such limit, and delete them by ID.',
   },
   'removed-attribute': {
+    action: 'change',
     meaning:
       '`--redact` or `--redact-prompts` may have removed data that the condition refers to. This includes an entry at any depth of a map or array. `text:`, `said:` and `*=` refer to all attributes.',
     remedy: 'The rest of the trace is still stored. Select it by another attribute or by its ID.',
   },
   'stale-read': {
+    action: 'retry',
     meaning:
       'The node is in `ap` mode and cannot reach a leader, so its Raft log may be out of date. In `cp` mode, the request fails with 503 instead.',
     remedy: 'Repeat the deletion once the cluster has a quorum.',
   },
   'time-range': {
+    action: 'change',
     meaning: 'Because of `--from`, `--to` or `last:`, only spans that started in that range count as matches.',
     remedy: 'To search all spans, omit the range.',
   },
   'uncopied-spans': {
+    action: 'retry',
     meaning:
       'A node may have unreplicated spans, which are not searched. In [`ap` mode](modes.md), this is any node that is down, is partitioned, or has not replicated its acknowledged spans within 5 seconds. After a switch to `cp` mode, it is any node that still has unreplicated spans.',
     remedy:
       'Repeat the `--where` deletion once every node is connected and has replicated its spans. Deleting by ID does cover these spans, and exits with code 0.',
   },
   'unknown-tenant': {
+    action: 'change',
     meaning: 'The selected tenant has no data, and has never deleted any spans.',
     remedy: 'Check its name with `quorate tenants`.',
   },

@@ -7,35 +7,66 @@ import { formatGapFields, formatGapHeaders } from '../../../src/common/gap-encod
 import { createGap } from '../../../src/service/deletion/gaps.ts';
 import {
   deletionGapDescriptions,
+  type GapAction,
   type GapDescription,
   type ReadGapDescription,
   readGapDescriptions,
 } from './gap-descriptions.ts';
 import { formatCode, formatNotice, joinParagraphs, renderTable } from './markdown.ts';
 
+const actionTitles: Readonly<Record<GapAction, string>> = {
+  retry: 'Retry',
+  change: 'Narrow or change the request',
+  repair: 'Repair',
+  accept: 'Accept',
+};
+const actions = Object.keys(actionTitles) as GapAction[];
+
 export function renderGapsPage(): string {
   const readGaps: readonly ReadGapDescription[] = Object.values(readGapDescriptions);
+  const readSections = actions.flatMap((action) => [
+    `### ${actionTitles[action]}`,
+    renderTable(
+      ['Gap', 'Item in `Quorate-Gaps`', 'Meaning', 'Remedy'],
+      readGaps
+        .filter((gap) => gap.action === action)
+        .map(({ title, example, meaning, remedy }) => [
+          title,
+          formatCode(formatGapHeaders([example])['quorate-gaps'] ?? ''),
+          meaning,
+          remedy,
+        ]),
+    ),
+  ]);
   const reasons = Object.keys(deletionGapDescriptions) as DeletionGapReason[];
-  const deletionRows = [true, false].map((mayRemainReadable) => [
-    reasons
-      .filter((reason) => createGap(reason, [], '').mayRemainReadable === mayRemainReadable)
-      .map((reason) => `[${formatCode(reason)}](#${reason})`)
-      .join(', '),
-    formatCode(String(mayRemainReadable)),
-    ...(mayRemainReadable ? ['`Incomplete:`', '1'] : ['`Note:` or `Warning:`', '0']),
+  const deletionRows = actions.map((action) => [
+    actionTitles[action],
+    ...[true, false].map((mayRemainReadable) =>
+      reasons
+        .filter((reason) => deletionGapDescriptions[reason].action === action)
+        .filter((reason) => createGap(reason, [], '').mayRemainReadable === mayRemainReadable)
+        .map((reason) => `[${formatCode(reason)}](#${reason})`)
+        .join(', '),
+    ),
   ]);
   return `${formatNotice('the gap types in src/ and test/tooling/references/gap-descriptions.ts')}
 
-# Gaps
+# Incomplete results
 
-A *gap* is a reason why a [read](#read-gaps) may lack data, or why a [deletion](#deletion-gaps) may have missed a trace. Use this page to look up a gap that a response or a command has reported.
+A *gap* is a reason why a [read](#read-gaps) may lack data, or why a [deletion](#deletion-gaps) may have missed a trace. This page explains how to detect one, and what to do about each kind. A result that lacks no data can still be [approximate](#accuracy-of-counts).
 
-## Read gaps
+## Check a read
 
 A response with status 200 can be incomplete, and a trace that is not found can be in a gap. One check covers every read of spans, in every HTTP API: the result may lack data if the response has the header \`Quorate-Gaps\`.
 
+\`\`\`sh
+curl -fsS -D headers.txt -o result.json 'http://localhost:4318/api/v1/aggregate?measure=count&from=now-7d&timeout=4m'
+if grep -i '^quorate-gaps:' headers.txt; then echo 'the result is incomplete'; fi
 \`\`\`
-Quorate-Gaps: expired, cell-gone; cell=eu
+
+\`\`\`text
+quorate-gaps: expired, cell-gone; cell=eu
+the result is incomplete
 \`\`\`
 
 Items are separated by commas. Each is a kind, followed by its parameters, whose values are percent-encoded.
@@ -48,16 +79,17 @@ A stream can encounter a gap after it has sent its headers. For NDJSON, check th
 
 A paginated result is incomplete if any of its pages reports a gap other than \`more-pages\`.
 
-${renderTable(
-  ['Gap', 'Meaning', 'Remedy'],
-  readGaps.map(({ title, meaning, remedy }) => [title, meaning, remedy]),
-)}
+Commands print a warning for a gap. Most gaps also make them exit with code 1, but [some do not](#how-each-protocol-reports-a-gap), such as \`expired\`.
 
-### How each protocol reports a gap
+## Read gaps
+
+${joinParagraphs(readSections)}
+
+## How each protocol reports a gap
 
 - All HTTP APIs set the headers below, and Jaeger's gRPC searches and lists send them as metadata.
 - Releases up to 1.0.0 send neither \`Quorate-Gaps\` nor \`gaps\`. Their headers and fields are still sent, but do not distinguish all kinds. In a [search](http.md#search-for-traces) under \`/api/v1\`, \`Quorate-Partial\` omits expiry, timeouts and further pages.
-- [Statistics](http.md#statistics) also describe their accuracy in fields of their own. A count that may include resent spans lacks no data, so it has no gap.
+- Statistics also describe their [accuracy](#accuracy-of-counts) in fields of their own.
 - Jaeger and Zipkin responses have no closing field. A gap that they encounter after the headers appears only as the warning or error described below.
 - Event streams never end, so their headers describe the time of the request.
 - Requests for the state of a single cluster, such as its status or alerts, report [other cells](cells.md) in \`Quorate-Skipped-Cells\` instead.
@@ -65,22 +97,38 @@ ${renderTable(
 - Zipkin, Jaeger v3 and Jaeger gRPC cannot mark a trace as partial. A lookup either adds a warning to a span, or fails.
 - Commands such as \`quorate trace get\` print a warning, and exit with the code below.
 
-${renderTable(['Gap', 'Headers', 'Search fields', 'Lookup in Zipkin, Jaeger v3 or gRPC', 'Exit code'], readGaps.map(toProtocolRow))}
+${renderTable(['Gap', 'Other headers', 'Search fields', 'Lookup in Zipkin, Jaeger v3 or gRPC', 'Exit code'], readGaps.map(toProtocolRow))}
+
+## Accuracy of counts
+
+A count that may include [resent spans](otlp.md#duplicate-exports) lacks no data, so it has no gap. The following fields and headers mark such a count, or add detail to a gap.
+
+| Field or header | In | Meaning |
+| --- | --- | --- |
+| \`counted\` | [Statistics](http.md#statistics) | \`"all"\` if the counts are exact. \`{"atLeast", "atMost"}\` if only bounds are known, for example because of resent spans. \`{"share"}\` if a cell of version 1.0.0 or older has estimated the counts from that fraction of the spans. |
+| \`more\` | Statistics | A list has more items than the response contains. |
+| \`summarisedFrom\` (in ms), \`searchedTo\` (in ns) | Statistics | The time from which the results are complete, or \`null\` if they are complete for the whole time range. |
+| \`isComplete\` | [Aggregations](explore.md#http-api) | If it is false, \`warnings\` gives the reasons, and \`notSearched\` the affected time ranges, in which an empty step is null instead of zero. |
+| \`isApproximate\` | Each measure of an aggregation | The value is [estimated](explore.md#measures) or [uncertain](explore.md#uncertain-values), or may include resent spans. |
+| \`Quorate-Repeated\` | The metrics of the [Tempo](grafana.md) and [Jaeger](integrations.md#jaeger) APIs | The number of spans that may have been counted twice. |
+| \`Quorate-More: series\` | TraceQL metrics | Series were omitted because of a [limit](grafana.md#partial-and-estimated-results). The response also has the gap \`not-searched; reason=limit\`. |
 
 ## Deletion gaps
 
 A [deletion](deletion.md) removes every matching trace that it finds, and lists its gaps in the response field \`gaps\`. If any of them has \`mayRemainReadable\`, a match may remain readable in the cluster or its archive. The field \`complete\` is then false, and \`quorate trace delete\` exits with code 1. Clients must accept reasons that they do not know.
 
-${renderTable(['`reason`', '`mayRemainReadable`', 'Printed as', 'Exit code'], deletionRows)}
+Such a gap is printed as \`Incomplete:\`. The others are printed as \`Note:\` or \`Warning:\`, and leave the exit code at 0.
+
+${renderTable(['Action', 'A match may remain readable', 'Notes and warnings'], deletionRows)}
 
 ${joinParagraphs(reasons.map((reason) => renderDeletionGap(reason, deletionGapDescriptions[reason])))}
 `;
 }
 
 function toProtocolRow({ title, example, absentFrom = [] }: ReadGapDescription): string[] {
-  const headers = Object.entries(formatGapHeaders([example])).map(
-    ([name, value]) => `${name.replaceAll(/\b\w/g, (letter) => letter.toUpperCase())}: ${value}`,
-  );
+  const headers = Object.entries(formatGapHeaders([example]))
+    .filter(([name]) => name !== 'quorate-gaps')
+    .map(([name, value]) => `${name.replaceAll(/\b\w/g, (letter) => letter.toUpperCase())}: ${value}`);
   const error = toGapError([example]);
   const lookupResult = error === null ? 'Warning' : `Error (${errorCodes[error.code].http})`;
   return [
