@@ -47,16 +47,24 @@ const errorReferences = Object.fromEntries(
 /** Each route gets the first tag whose `paths` pattern matches its path. */
 const tags = [
   {
+    name: 'Supporting',
+    paths:
+      /\/v1\/(cluster\/(cell-summary|digest|archive\/journal)|deletions\/(traces|tombstones|allowed)|log(\/markers)?|traces\/join|alerts\/summary|team-settings)$/,
+    description: "Routes that serve Quorate's own commands, gateways and web UI. Other programs rarely need them.",
+  },
+  {
     name: 'Archive',
     paths: /\/cluster\/(archive|holds|checkpoint|proofs)/,
     description: 'The archive, legal holds and proofs.',
   },
   {
     name: 'Cluster',
-    paths: /\/v1\/(cluster|log|openapi|team-settings|tenants)\b/,
+    paths: /\/v1\/(cluster|backups|openapi|tenants)\b/,
     description: 'Status, membership, backups and metadata.',
   },
   { name: 'Deletions', paths: /\/deletions/, description: 'Permanent deletion of traces.' },
+  { name: 'Alerts', paths: /\/alerts/, description: 'The state and history of alert rules, and backtests.' },
+  { name: 'Exports', paths: /\/export\//, description: 'Downloads of all matching spans or groups.' },
   { name: 'Agents', paths: /\/(turns|usage|prices)/, description: 'Conversations, token usage and cost of AI agents.' },
   { name: 'Events', paths: /\/(events|tail)/, description: 'Streams of new spans.' },
   { name: 'Traces', paths: /\/traces/, description: 'Lookup, search and comparison of traces.' },
@@ -102,7 +110,8 @@ export function buildOpenApiDocument(): object {
       license: { name: 'Apache 2.0', identifier: 'Apache-2.0' },
     },
     servers: [{ url: '/', description: 'The node or gateway that serves this document, on port 4318 by default.' }],
-    tags: tags.map(({ name, description }) => ({ name, description })),
+    // Viewers keep this order, so the most general tags come first, and the supporting routes last.
+    tags: tags.map(({ name, description }) => ({ name, description })).toReversed(),
     paths,
     components: {
       schemas: buildResponseSchemas(),
