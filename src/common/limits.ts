@@ -525,7 +525,7 @@ export const limits = {
   alertGraceMs: 60_000,
   /** How long a closed alert is resent to Alertmanager. */
   alertClosedMs: 300_000,
-  /** The time after which a backtest of alert rules stops and reports what it skipped. */
+  /** The time after which a backtest of alert rules without `timeout` stops and reports what it skipped. */
   alertTestMs: 20_000,
   /** Maximum number of alert events that one request for the history of a rule reads. */
   alertHistoryEntriesMax: 1_000,

@@ -34,6 +34,13 @@ it.each(pages)('%s has no broken links', (page) => {
   expect(broken).toEqual([]);
 });
 
+it('docs/README.md lists every page of the manual once', () => {
+  const index = readFileSync(join(root, 'docs/README.md'), 'utf8');
+  const listed = Array.from(index.matchAll(/^- \[[^\]]+\]\(([\w-]+\.md)\): /gm), ([, name = '']) => join('docs', name));
+  const manual = pages.filter((page) => dirname(page) === 'docs' && page !== 'docs/README.md');
+  expect(listed.toSorted()).toEqual(manual.toSorted());
+});
+
 it('every page that an error message or help text names exists', () => {
   const sources = ['src', 'cluster'].flatMap((folder) =>
     globSync('**/*.ts', { cwd: join(root, folder) }).map((path) => join(root, folder, path)),

@@ -115,7 +115,7 @@ A count that may include [resent spans](otlp.md#duplicate-exports) lacks no data
 
 ## Deletion gaps
 
-A [deletion](deletion.md) removes every matching trace that it finds, and lists its gaps in the response field \`gaps\`. If any of them has \`mayRemainReadable\`, a match may remain readable in the cluster or its archive. The field \`complete\` is then false, and \`quorate trace delete\` exits with code 1. Clients must accept reasons that they do not know.
+A [deletion](deletion.md) removes every matching trace that it finds, and lists its gaps in the response field \`gaps\`. If any of them has \`mayRemainReadable\`, a match may remain readable in the cluster, its archive or a known backup. The field \`complete\` is then false, and \`quorate trace delete\` exits with code 1. Clients must accept reasons that they do not know.
 
 Such a gap is printed as \`Incomplete:\`. The others are printed as \`Note:\` or \`Warning:\`, and leave the exit code at 0.
 
