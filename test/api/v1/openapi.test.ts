@@ -75,8 +75,20 @@ test('every number that can exceed 32 bits has a 64-bit format', () => {
   expect(formats).toEqual(new Set(['double', 'int64']));
 });
 
-test('all trace routes have the tag Traces, which names their class in a generated client', () => {
+test('the trace routes for clients have the tag Traces, which names their class in a generated client', () => {
   for (const [path, methods] of Object.entries(document.paths))
-    if (path.startsWith('/api/v1/traces'))
+    if (path.startsWith('/api/v1/traces') && path !== '/api/v1/traces/join')
       expect(Object.values(methods as object), path).toMatchObject([{ tags: ['Traces'] }]);
+});
+
+test.each([
+  ['/api/v1/traces/join', 'Supporting'],
+  ['/api/v1/cluster/archive/journal', 'Supporting'],
+  ['/api/v1/deletions/allowed', 'Supporting'],
+  ['/api/v1/deletions/found', 'Deletions'],
+  ['/api/v1/alerts/test', 'Alerts'],
+  ['/api/v1/export/groups', 'Exports'],
+  ['/api/v1/backups/{id}', 'Cluster'],
+])('%s has the tag %s', (path, tag) => {
+  expect(Object.values(document.paths[path] as object)).toMatchObject([{ tags: [tag] }]);
 });
