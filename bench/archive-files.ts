@@ -1,38 +1,44 @@
 /**
- * Measures a real node whose archive has many live files. They are hard links to a few real files, and are recorded a
- * thousand per journal entry. A pause of the main thread above the election timeout would cost a leader its term.
+ * Measures three real nodes whose archive has many live files. They are hard links to a few real files, and are
+ * recorded a thousand per journal entry. A long pause of a main thread would show as an election.
  *
- *   node --expose-gc bench/archive-files.ts [--files 100000]
+ *   node bench/archive-files.ts [--files 100000]
  */
 import assert from 'node:assert/strict';
 import { copyFileSync, linkSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { mock } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { LocalCluster } from '../cluster/local-cluster.ts';
+import type { LocalNode } from '../cluster/local-node.ts';
 import { getAppliedArchiveState } from '../src/archive/archive-state.ts';
 import { formatFileName, toFilterKey, toParquetKey } from '../src/archive/file-name.ts';
 import { listLiveFiles } from '../src/archive/live-files.ts';
 import { dayMs, MiB } from '../src/common/units.ts';
+import { readNodeConfig } from '../src/config/node-config.ts';
+import { type RunningNode, startNode } from '../src/node.ts';
 import { asIndex } from '../src/raft/types.ts';
 import { RaftNode } from '../src/replication/raft-node.ts';
 import type { ArchivedFile } from '../src/store/log/archive-record.ts';
-import { TestNode } from '../test/api/test-node.ts';
 import { deriveTraceId, getJson, sendSpans, toNs } from '../test/support/json-spans.ts';
+import { fetchMetric } from '../test/support/metrics.ts';
 import { eventually } from '../test/support/quorate-client.ts';
+import { LeakDetector } from '../test/support/secrets.ts';
 import { parsePositiveInteger } from './harness/command-line.ts';
 
 const { values } = parseArgs({ options: { files: { type: 'string', default: '100000' } } });
 const fileCount = parsePositiveInteger(values, 'files');
 const directory = mkdtempSync(join(tmpdir(), 'quorate-archive-files-'));
 const location = join(directory, 'archive');
-const start = (): Promise<TestNode> =>
-  TestNode.start({ archive: { location, everyMs: 1_000, keep: [], duckdb: null } }, join(directory, 'data'));
+const environment = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '1s' };
+const cluster = await LocalCluster.prepare({ data: join(directory, 'data'), environment, readyTimeoutMs: 600_000 });
+const urls = cluster.nodes.map(({ http }) => http);
+const [url = ''] = urls;
 const patience = { timeoutMs: 1_800_000 };
 
-async function archiveTrace({ url }: TestNode, trace: string): Promise<void> {
+async function archiveTrace(trace: string): Promise<void> {
   const countFiles = async () =>
     (await getJson<{ archive: { files: number } | null }>(`${url}/api/v1/cluster`)).archive?.files ?? 0;
   const [count, startNs] = [await countFiles(), toNs(Date.now())];
@@ -62,70 +68,79 @@ function linkFile(source: ArchivedFile, number: number): ArchivedFile {
   return { ...source, name, first: asIndex(0), last: asIndex(0), firstMs, lastMs: firstMs };
 }
 
+/** Runs a node in this process, where its journal is accessible. */
+function startInProcess({ options: { id, data, http, grpc, peer, members } }: LocalNode): Promise<RunningNode> {
+  const flags = { id, data, http, grpc, peer, ...members };
+  return startNode(readNodeConfig({ flags, environment, readFile: () => '' }).config, new LeakDetector().logger);
+}
+
 async function createArchive(): Promise<void> {
   const open = mock.method(RaftNode, 'open');
-  const testNode = await start();
-  const node = await open.mock.calls[0]?.result;
-  assert.ok(node);
+  const runningNodes = await Promise.all(cluster.nodes.map(startInProcess));
+  const nodes = await Promise.all(open.mock.calls.map(async ({ result }) => result ?? assert.fail()));
   open.mock.restore();
-  await archiveTrace(testNode, 'source');
-  const { archiveJournal } = node.context;
-  const [source] = listLiveFiles(archiveJournal.entries);
+  await eventually('readiness', async () => (await fetch(`${url}/readyz`)).ok, patience);
+  await archiveTrace('source');
+  const findLeader = (): Promise<RaftNode> =>
+    eventually(
+      'a leader',
+      async () => nodes.find((node) => node.requireGroup().replica.status.role === 'leader'),
+      patience,
+    );
+  const [source] = listLiveFiles((await findLeader()).context.archiveJournal.entries);
   assert.ok(source);
   const files = Array.from({ length: fileCount }, (_, number) => linkFile(source, number));
   while (files.length > 0) {
-    const state = getAppliedArchiveState(node);
-    assert.ok(state);
+    await sleep(10);
+    const node = await findLeader();
+    const [{ archiveJournal }, state] = [node.context, getAppliedArchiveState(node)];
+    if (!state) continue;
     const { settings } = (await archiveJournal.loadThrough(state)).at(-1) ?? assert.fail();
     const step = { what: 'files', first: state.to, to: state.to, files: files.slice(0, 1_000) } as const;
     const record = { ...step, ...archiveJournal.links, epoch: state.epoch, settings };
     if (node.requireGroup().replica.controlProposer.proposeArchive(record, state.newest.index) === 'appended')
       files.splice(0, 1_000);
-    await sleep(10);
   }
-  await eventually(
-    'the last entry',
-    async () =>
-      (await getJson<{ files: unknown[] }>(`${testNode.url}/api/v1/cluster/archive/files`)).files.length > fileCount,
-    patience,
-  );
-  await testNode.stopAndKeepData();
+  const countFiles = async () =>
+    (await getJson<{ files: unknown[] }>(`${url}/api/v1/cluster/archive/files`)).files.length;
+  await eventually('the last entry', async () => (await countFiles()) > fileCount, patience);
+  await Promise.all(runningNodes.map((node) => node.stop()));
   open.mock.resetCalls();
-  rmSync(join(directory, 'data/archive'), { recursive: true, force: true });
+  for (const { data } of cluster.nodes) rmSync(join(data, 'archive'), { recursive: true, force: true });
 }
 
-async function report<Result>(phase: string, run: () => Promise<Result>): Promise<Result> {
-  const [delays, startedMs] = [monitorEventLoopDelay(), performance.now()];
-  delays.enable();
-  const result = await run();
-  delays.disable();
-  const [seconds, longestPauseMs] = [
-    Math.round((performance.now() - startedMs) / 100) / 10,
-    Math.round(delays.max / 1e6),
-  ];
-  globalThis.gc?.();
-  const heapMiB = Math.round(process.memoryUsage().heapUsed / MiB);
-  process.stdout.write(`${JSON.stringify({ phase, seconds, longestPauseMs, heapMiB })}\n`);
-  return result;
+/** The term stays the same unless there is an election. */
+async function report(phase: string, run: () => Promise<unknown>): Promise<void> {
+  const startedMs = performance.now();
+  await run();
+  const seconds = Math.round((performance.now() - startedMs) / 100) / 10;
+  const { term } = await getJson<{ term: number }>(`${url}/api/v1/cluster`);
+  const sizes = await Promise.all(urls.map((nodeUrl) => fetchMetric(nodeUrl, 'process_resident_memory_bytes')));
+  const residentMiB = sizes.map((bytes) => Math.round(bytes / MiB));
+  process.stdout.write(`${JSON.stringify({ phase, seconds, term, residentMiB })}\n`);
 }
 
-const lookUp = async ({ url }: TestNode, trace: string): Promise<number> =>
-  (await fetch(`${url}/api/v1/traces/${deriveTraceId(trace)}`)).status;
+const lookUp = async (nodeUrl: string, trace: string): Promise<number> =>
+  (await fetch(`${nodeUrl}/api/v1/traces/${deriveTraceId(trace)}`)).status;
 
 try {
   await createArchive();
-  const node = await report('start', start);
-  await report('build the index', () =>
-    eventually('the index', async () => (await lookUp(node, 'absent')) === 404, { ...patience, intervalMs: 5_000 }),
-  );
+  await report('start', () => cluster.startAll());
+  await report('build the indexes', async () => {
+    for (const nodeUrl of urls)
+      await eventually('the index', async () => (await lookUp(nodeUrl, 'absent')) === 404, {
+        ...patience,
+        intervalMs: 5_000,
+      });
+  });
   await report('archive ten files', async () => {
-    for (let number = 0; number < 10; number += 1) await archiveTrace(node, `new-${number}`);
+    for (let number = 0; number < 10; number += 1) await archiveTrace(`new-${number}`);
   });
   await report('look up 100 traces', async () => {
     for (let number = 0; number < 100; number += 1)
-      assert.equal(await lookUp(node, `new-${number}`), number < 10 ? 200 : 404);
+      assert.equal(await lookUp(url, `new-${number}`), number < 10 ? 200 : 404);
   });
-  await node.stop();
 } finally {
+  await cluster.stop();
   rmSync(directory, { recursive: true, force: true });
 }
