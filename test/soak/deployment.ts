@@ -57,6 +57,7 @@ export interface SendOptions {
   readonly node?: LocalNode;
   readonly body?: Buffer;
   readonly contentType?: string;
+  readonly accept?: string;
   /** A status that is expected besides 200. */
   readonly allowedStatus?: number;
 }
@@ -161,7 +162,11 @@ export class Deployment {
     const { client = 'admin', node = this.pickNode(), body, contentType = 'application/json' } = request;
     const http = this.#clients.get(node.http) ?? new HttpClient(node.http);
     this.#clients.set(node.http, http);
-    const headers = { ...asClient(client, request.selectedTenant), ...(body && { 'content-type': contentType }) };
+    const headers = {
+      ...asClient(client, request.selectedTenant),
+      ...(body && { 'content-type': contentType }),
+      ...(request.accept !== undefined && { accept: request.accept }),
+    };
     const response = await http
       .send({ path, headers, timeoutMs: requestTimeoutMs, ...(body && { method: 'POST', body }) })
       .catch(rethrowAsTransient);

@@ -10,6 +10,7 @@ import { ContinuousBackup } from './continuous-backup.ts';
 import { type Deployment, retry, TransientError } from './deployment.ts';
 import { injectFaultsUntilEnd } from './faults.ts';
 import { NatsClient } from './nats-client.ts';
+import { reportUntilEnd } from './reports.ts';
 import { ResourceMonitor } from './resources.ts';
 import { type SoakOptions, SoakRun } from './run.ts';
 import { Traffic } from './traffic.ts';
@@ -40,6 +41,7 @@ export async function runSoak(
     traffic.probeUntilEnd(),
     traffic.deleteUntilEnd(),
     aggregateUntilEnd(run),
+    reportUntilEnd(run),
     watchWorkersUntilEnd(run),
     backUpUntilEnd(run, backup),
     watchBackupUntilEnd(run, backup),
