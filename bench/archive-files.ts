@@ -87,8 +87,10 @@ async function createArchive(): Promise<void> {
       async () => nodes.find((node) => node.requireGroup().replica.status.role === 'leader'),
       patience,
     );
-  const [source] = listLiveFiles((await findLeader()).context.archiveJournal.entries);
-  assert.ok(source);
+  const source = await eventually(
+    'the file',
+    async () => listLiveFiles((await findLeader()).context.archiveJournal.entries)[0],
+  );
   const files = Array.from({ length: fileCount }, (_, number) => linkFile(source, number));
   while (files.length > 0) {
     await sleep(10);

@@ -62,8 +62,7 @@ async function readStream({ deployment }: SoakRun, path: string, request: SendOp
   const lines = texts.map((text) => JSON.parse(text) as StreamLine);
   const { error, isComplete } = lines.at(-1) ?? {};
   const message = `${path} ended with ${texts.at(-1)}`;
-  if (error !== undefined && !['unavailable', 'not-ready', 'overloaded'].includes(error.code))
-    throw new Error(message);
+  if (error !== undefined && !['unavailable', 'not-ready', 'overloaded'].includes(error.code)) throw new Error(message);
   if (isComplete !== true) throw new TransientError(message);
   return lines;
 }
