@@ -5,12 +5,13 @@ SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
 wasm := src/store/blocks/wasm/summarise.wasm src/store/packs/wasm/pack.wasm
+manual := ui/manual/dist/index.html
 .PHONY: help dev install build dist image tools check format test test-changed test-all test-deep test-ui test-packages test-containers interop exporter-retries pictures unit sim plant-seeds model soak fuzz bench bench-size bench-scale starts profile tail failover demo docs
 
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-install: node_modules/.package-lock.json ui/dist/index.html $(wasm) ## install the dependencies, and build the web UI and the WebAssembly modules
+install: node_modules/.package-lock.json ui/dist/index.html $(manual) $(wasm) ## install the dependencies, and build the web UI, the manual and the WebAssembly modules
 
 # npm writes this file last, so it is older than package-lock.json exactly when something has to be installed.
 node_modules/.package-lock.json: package-lock.json
@@ -25,18 +26,24 @@ $(wasm): node_modules/.package-lock.json $(wildcard src/store/*/wasm/*.ts src/st
 	@npm run --silent build:wasm
 	@touch $(wasm)
 
-ui/dist/index.html: node_modules/.package-lock.json $(shell find ui -path ui/dist -prune -o -type f -print) $(wildcard src/common/*.ts src/otlp/*.ts src/otlp/agents/*.ts)
+ui/dist/index.html: node_modules/.package-lock.json $(shell find ui \( -path ui/dist -o -path ui/manual \) -prune -o -type f -print) $(wildcard src/common/*.ts src/otlp/*.ts src/otlp/agents/*.ts)
 	@echo 'building the web UI'
 	@npm run --silent build:ui
 	@touch $@
 
+# The directory docs/ is listed too, because its time changes when a page is removed.
+$(manual): node_modules/.package-lock.json docs/. CHANGELOG.md SECURITY.md $(wildcard docs/* packaging/manual/* ui/*.* ui/manual/*.* src/common/*.ts) $(shell find cluster -type f ! -name '*.ts')
+	@echo 'building the manual'
+	@npm run --silent build:manual
+	@touch $@
+
 build: install lib/quorate.js ## bundle the program as plain JavaScript in lib/, the input of all packages
 
-lib/quorate.js: node_modules/.package-lock.json ui/dist/index.html $(wasm) $(shell find src cluster packaging -name '*.ts')
+lib/quorate.js: node_modules/.package-lock.json ui/dist/index.html $(manual) $(wasm) $(shell find src cluster packaging -name '*.ts')
 	@npm run --silent build
 	@touch $@
 
-dist: build ## build the npm package, Linux archives, Debian packages, Helm chart and checksums in dist/
+dist: build ## build the npm package, Linux archives, Debian packages, Helm chart, manual and checksums in dist/
 	@BUILT_BY_MAKE=yes packaging/dist.sh
 
 image: build ## build the container image `quorate`; BASE=image overrides the base image, which must have glibc and libstdc++

@@ -14,6 +14,7 @@ const config: KnipConfig = {
     'src/archive/process/reading-worker.ts!',
     'src/archive/process/writing-worker.ts!',
     'ui/main.tsx',
+    'ui/manual/main.ts',
     'ui/vite.config.ts',
     'cluster/*.ts!',
     'bench/main.ts',

@@ -102,6 +102,7 @@ cpSync(join(root, 'src/store/blocks/wasm/summarise.wasm'), join(lib, 'summarise.
 cpSync(join(root, 'src/store/packs/wasm/pack.wasm'), join(lib, 'pack.wasm'));
 cpSync(join(root, 'node_modules/parquet-wasm/esm/parquet_wasm_bg.wasm'), join(lib, 'parquet.wasm'));
 cpSync(join(root, 'ui/dist'), join(lib, 'ui'), { recursive: true });
+cpSync(join(root, 'ui/manual/dist'), join(lib, 'manual'), { recursive: true });
 mkdirSync(join(lib, 'native'));
 for (const [name, file] of Object.entries(levelBinaries))
   cpSync(join(classicLevel, 'prebuilds', file), join(lib, 'native', `${name}.node`));

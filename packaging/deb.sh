@@ -17,8 +17,9 @@ cp -r "$program"/{bin,lib,package.json} "$root/usr/lib/quorate"
 rm -f "$root"/usr/lib/quorate/lib/native/*-musl.node
 ln -s ../lib/quorate/bin/quorate "$root/usr/bin/quorate"
 # The program refers to docs/ next to lib/, and those pages link to each other and to files in cluster/.
-cp -r "$program"/{README.md,CHANGELOG.md,docs,cluster} "$root/usr/share/doc/quorate"
+cp -r "$program"/{README.md,CHANGELOG.md,SECURITY.md,docs,cluster} "$root/usr/share/doc/quorate"
 ln -s ../../share/doc/quorate/docs "$root/usr/lib/quorate/docs"
+ln -s ../../../lib/quorate/lib/manual "$root/usr/share/doc/quorate/html"
 cat "$program"/{LICENSE,lib/node-LICENSE.txt,lib/duckdb/LICENSE,lib/THIRD-PARTY.txt} >"$root/usr/share/doc/quorate/copyright"
 
 cp "$here"/debian/{quorate,backup}.env "$root/usr/lib/quorate"

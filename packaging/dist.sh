@@ -29,10 +29,20 @@ fi
 # Keep the output reproducible: sorted names, a fixed timestamp, and no owner.
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct 2>/dev/null || echo 0)
 export SOURCE_DATE_EPOCH
+compress_folder() {
+  tar --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --mtime="@$SOURCE_DATE_EPOCH" -C "$out" -c "$1" |
+    gzip -"${LEVEL:-9}" --no-name >"$out/$1.tar.gz"
+}
+
+# The manual on its own, for a web server that stays up while the cluster is down.
+manual=quorate-manual-${name#quorate-}
+cp -r lib/manual "$out/$manual"
+compress_folder "$manual"
+rm -r "${out:?}/$manual"
+
 for arch in amd64 arm64; do
   packaging/archive.sh "$package" "$arch" "$out"
-  tar --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --mtime="@$SOURCE_DATE_EPOCH" -C "$out" -c "$name-linux-$arch" |
-    gzip -"${LEVEL:-9}" --no-name >"$out/$name-linux-$arch.tar.gz"
+  compress_folder "$name-linux-$arch"
   packaging/deb.sh "$out/$name-linux-$arch" "$arch" "$out"
   rm -r "$out/$name-linux-$arch"
 done

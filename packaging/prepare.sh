@@ -9,4 +9,4 @@ if [ ! -d node_modules/vite ]; then
   echo 'Quorate was not built because its build dependencies are not installed. Run `make install`, or use a package (docs/install.md).' >&2
   exit 0
 fi
-for step in build:ui build:wasm build; do npm run --silent "$step"; done
+for step in build:ui build:manual build:wasm build; do npm run --silent "$step"; done

@@ -16,10 +16,10 @@ export interface Library {
 }
 
 /**
- * Packages that are compiled into the web UI or the WebAssembly module, which the build only copies. The import rules
- * prevent the UI from using any others.
+ * Packages that are compiled into the web UI, the manual or the WebAssembly module, which the build only copies. The
+ * import rules prevent the UI from using any others.
  */
-const compiledIn = ['preact', '@preact/signals', '@preact/signals-core', 'marked', 'assemblyscript'];
+const compiledIn = ['preact', '@preact/signals', '@preact/signals-core', 'marked', 'minisearch', 'assemblyscript'];
 
 /** The authors of packages that declare a license but include no license file. */
 const authors: Readonly<Record<string, string>> = { 'abstract-logging': 'James Sumners' };

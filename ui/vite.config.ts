@@ -2,7 +2,7 @@
 import { defineConfig, type UserConfig } from 'vite';
 import { createSavedPagePlugin } from './saved/build.ts';
 
-const compileOptions = {
+export const compileOptions = {
   oxc: { jsx: { runtime: 'automatic', importSource: 'preact' } },
   // The first browser versions that support light-dark() and module workers. Older ones are unsupported.
   build: { target: ['chrome123', 'firefox120', 'safari17.5'] },
@@ -24,6 +24,6 @@ export default defineConfig(({ command }) => ({
   },
   // Vite keeps tree-shaking annotations in a worker, although nothing bundles it again.
   worker: { format: 'es', rolldownOptions: { output: { minify: true, comments: { annotation: false } } } },
-  // `npx vite ui` serves this directory and proxies API requests to a running node.
-  server: { proxy: { '/api': process.env['QUORATE_URL'] ?? 'http://127.0.0.1:4318' } },
+  // `npx vite ui` serves this directory, and proxies the API and the manual to a running node.
+  server: { proxy: { '^/(api|ui/docs)': process.env['QUORATE_URL'] ?? 'http://127.0.0.1:4318' } },
 }));

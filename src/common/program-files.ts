@@ -21,6 +21,8 @@ export const duckDbBindingUrl = resolveFile(
   'duckdb/duckdb.node',
 );
 export const builtUiUrl = resolveFile('../../ui/dist/', 'ui/');
+export const builtManualUrl = resolveFile('../../ui/manual/dist/', 'manual/');
+export const markdownManualUrl = resolveFile('../../docs/', '../docs/');
 
 /** The command name as the user typed it (see bin/quorate). */
 export const programName = process.env['CALLED_AS'] ?? (isBuilt ? 'quorate' : 'bin/quorate');

@@ -14,7 +14,7 @@ const changelog = documents.find(({ path }) => path === 'CHANGELOG.md')?.text ??
 
 describe.each(pages)('$path', ({ path, text }) => {
   it('links only to packaged pages, and names only files that exist', () => {
-    // Packages contain README.md, CHANGELOG.md, docs/ and cluster/, but no sources.
+    // Packages contain README.md, CHANGELOG.md, SECURITY.md, docs/ and cluster/, but no sources.
     const links = Array.from(text.matchAll(/\]\((?![a-z]+:|#)([^)#\s]+)/g), ([, link = '']) => link);
     const unpackagedPath = /^(\.\.\/)?(src|test|bench|ui|demo|packaging|CONTRIBUTING)\b/;
     if (path !== 'CONTRIBUTING.md') expect(links.filter((link) => unpackagedPath.test(link))).toEqual([]);
@@ -28,7 +28,7 @@ describe.each(pages)('$path', ({ path, text }) => {
 
 it('package file names refer to the latest release', () => {
   const [, release = ''] = /^## (\d\S+) /m.exec(changelog) ?? [];
-  const fileName = /quorate([-_])(?:chart-)?(\d+\.\d+\.\d+(?:[-~]rc\.\d+)?)/g;
+  const fileName = /quorate([-_])(?:chart-|manual-)?(\d+\.\d+\.\d+(?:[-~]rc\.\d+)?)/g;
   const referenced = pages.flatMap(({ text }) => Array.from(text.matchAll(fileName)));
   expect(referenced.length).toBeGreaterThan(3);
   // Debian marks a prerelease with a tilde.

@@ -1,7 +1,8 @@
 /** Selects a calendar range, or an arbitrary one in a form that is prefilled with the range currently displayed. */
 import { type RangeName, rangeNames, resolveNamedRange } from '../../src/common/calendar.ts';
 import { capitalize, formatTime, toMs, toNs } from '../format.ts';
-import { settings, type UserSettings } from '../settings.ts';
+import { settings } from '../settings.ts';
+import type { UserSettings } from '../stored-settings.ts';
 import { showToast } from '../shell/clipboard.ts';
 import { closeMenu, Menu, MenuItem } from './menu.tsx';
 import { getZoneName } from './period.ts';

@@ -3,7 +3,8 @@ import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { hasHandler, type ShortcutGroup, shortcutGroups } from '../shortcuts.ts';
-import { updateSettings, settings, type UserSettings } from '../settings.ts';
+import { updateSettings, settings } from '../settings.ts';
+import type { UserSettings } from '../stored-settings.ts';
 
 export const isHelpOpen = signal(false);
 

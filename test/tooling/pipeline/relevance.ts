@@ -52,6 +52,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/tooling/pipeline/required-jobs': ['docs/guarantees.md'],
   'test/tooling/plants': ['src/'],
   'test/ui/': ['*.css'],
+  'test/ui/manual-site': ['*.md', '*.tsx', 'docs/'],
 };
 
 const matchesInput = (path: string, input: string): boolean =>

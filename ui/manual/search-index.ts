@@ -1,0 +1,75 @@
+/** Full-text search over the sections of the manual. It needs no DOM. */
+import MiniSearch, { type SearchOptions } from 'minisearch';
+
+export interface SearchSection {
+  /** The first section of a page has no fragment. */
+  readonly url: string;
+  /** The page's title in the sidebar. */
+  readonly page: string;
+  readonly heading: string;
+  readonly text: string;
+  /** Whether the page covers internals or history, which rank below the guides. */
+  readonly isBackground: boolean;
+}
+
+export interface SearchHit {
+  readonly section: SearchSection;
+  /** A passage of the text, split so that the parts at odd indexes are the matching words. */
+  readonly excerpt: readonly string[];
+}
+
+const hitsMax = 30;
+const excerptLength = 220;
+const stopWords = new Set(['a', 'an', 'and', 'do', 'how', 'i', 'in', 'is', 'my', 'of', 'the', 'to', 'what']);
+
+const tokenize = (text: string): string[] => text.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? [];
+
+/** Reduces "holds" to "hold", and "deleted" and "deletion" to "delet". A stem is always a prefix of its word. */
+const stem = (word: string): string => word.replace(/(?<=.{4})(?:ions?|ings?|e[ds]?|(?<!s)s)$/, '');
+
+/** Tried in order, until one finds something: all words, all words with typos, and any word. */
+const strategies: readonly SearchOptions[] = [
+  { combineWith: 'AND' },
+  { combineWith: 'AND', fuzzy: 0.25 },
+  { combineWith: 'OR' },
+];
+
+/** Indexes the sections, and returns a function that finds the best matches for a query. */
+export function createSearch(sections: readonly SearchSection[]): (query: string) => SearchHit[] {
+  const index = new MiniSearch<SearchSection>({
+    idField: 'url',
+    fields: ['page', 'heading', 'text'],
+    tokenize,
+    processTerm: (word) => (stopWords.has(word) ? null : stem(word)),
+    searchOptions: { boost: { page: 2, heading: 3 }, prefix: (_, position, terms) => position === terms.length - 1 },
+  });
+  index.addAll(sections);
+  const sectionsByUrl = new Map(sections.map((section) => [section.url, section]));
+
+  return (query) => {
+    // Flags and metrics consist of common words, so only their exact sequence identifies them.
+    const phrase = new RegExp(tokenize(query).join('[^\\p{L}\\p{N}]+'), 'iu');
+    const results = strategies.values().map((options) => index.search(query, options));
+    return (results.find(({ length }) => length > 0) ?? [])
+      .flatMap(({ id, score, terms }) => {
+        const section = sectionsByUrl.get(id as string);
+        return section === undefined ? [] : { section, terms, score: score * getWeight(section, phrase) };
+      })
+      .toSorted((a, b) => b.score - a.score)
+      .slice(0, hitsMax)
+      .map(({ section, terms }) => ({ section, excerpt: extractExcerpt(section.text, phrase, terms) }));
+  };
+}
+
+function getWeight({ url, heading, text, isBackground }: SearchSection, phrase: RegExp): number {
+  const phraseWeight = phrase.test(heading) || phrase.test(text) ? 4 : 1;
+  return phraseWeight * (url.includes('#') ? 1 : 1.5) * (isBackground ? 0.3 : 1);
+}
+
+function extractExcerpt(text: string, phrase: RegExp, terms: readonly string[]): string[] {
+  const word = new RegExp(`(?<![\\p{L}\\p{N}])((?:${terms.join('|')})[\\p{L}\\p{N}]*)`, 'iu');
+  const position = (phrase.exec(text) ?? word.exec(text))?.index ?? 0;
+  const start = text.lastIndexOf(' ', position - excerptLength / 4) + 1;
+  const end = text.indexOf(' ', start + excerptLength);
+  return `${start === 0 ? '' : '… '}${end === -1 ? text.slice(start) : `${text.slice(start, end)} …`}`.split(word);
+}
