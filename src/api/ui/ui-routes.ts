@@ -3,27 +3,20 @@
  * compression. The UI uses the public API like any other client. A proxy may mount the node under a path prefix that
  * the node does not know, so all URLs sent to browsers are relative.
  */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { builtUiUrl } from '../../common/program-files.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { publicRoute } from '../auth/authorizer.ts';
-import { negotiateCoding } from '../http/compression.ts';
 import { createNoSuchPathError } from '../http/wrong-endpoint.ts';
-import { getContentSecurityPolicy } from './security-policy.ts';
-import { readdir, readFile } from 'node:fs/promises';
-import { extname, join, relative, sep } from 'node:path';
-import { promisify } from 'node:util';
-import { constants, gzip } from 'node:zlib';
+import { type BuiltFile, createBuiltFile, listBuiltFiles, sendBuiltFile } from './built-file.ts';
+import { manualRoutes } from './manual-routes.ts';
 
 const builtUiDirectory = fileURLToPath(builtUiUrl);
 
-const commonHeaders = {
-  'x-content-type-options': 'nosniff',
-  'referrer-policy': 'same-origin',
-  vary: 'accept-encoding',
-};
 /** Asset names contain a content hash. */
 const immutableCacheControl = 'public, max-age=31536000, immutable';
 
@@ -39,19 +32,7 @@ export async function uiRoutes(
   options: Pick<ServerOptions, 'warnings' | 'ports' | 'signInRoutes'> & { readonly folder?: string },
 ): Promise<void> {
   const files = await readBuiltFiles(options.folder ?? builtUiDirectory);
-
-  const send = (
-    { headers, query }: FastifyRequest,
-    reply: FastifyReply,
-    { name, file, cacheControl }: { readonly name: string; readonly file: BuiltFile; readonly cacheControl: string },
-  ): FastifyReply => {
-    const policy = getContentSecurityPolicy(name, query as object);
-    void reply
-      .headers({ ...commonHeaders, 'content-security-policy': policy, 'cache-control': cacheControl })
-      .type(file.contentType);
-    if (negotiateCoding(headers['accept-encoding'], ['gzip']) === null) return reply.send(file.uncompressedBytes);
-    return reply.header('content-encoding', 'gzip').send(file.gzippedBytes);
-  };
+  await server.register(manualRoutes, {});
 
   const pages = new Map(
     Object.entries(assetPrefixes).map(([depth, assetPrefix]) => [
@@ -62,7 +43,6 @@ export async function uiRoutes(
 
   /** Every path that is not an asset is a client-side route, and gets the same page. */
   const servePath = async (
-    request: FastifyRequest,
     reply: FastifyReply,
     { path, depth }: { readonly path: string; readonly depth: keyof typeof assetPrefixes },
   ): Promise<FastifyReply> => {
@@ -73,7 +53,7 @@ export async function uiRoutes(
         'the web UI has not been built: run `make install` in the Quorate source directory, then restart the node',
       );
     const name = /(?:^|\/)assets\/.*$/.exec(path)?.[0].replace(/^\//, '');
-    if (name === undefined) return send(request, reply, { name: 'index.html', file: page, cacheControl: 'no-cache' });
+    if (name === undefined) return sendBuiltFile(reply, page, 'no-cache');
     const file = files.get(name);
     // A page from an older version requests assets that no longer exist.
     if (file === undefined)
@@ -81,14 +61,14 @@ export async function uiRoutes(
         'no-such-path',
         'this asset belongs to a different version of the web UI: reload the page',
       );
-    return send(request, reply, { name, file, cacheControl: immutableCacheControl });
+    return sendBuiltFile(reply, file, immutableCacheControl);
   };
   server.get('/ui', publicRoute, async (request, reply) =>
-    servePath(request, reply, { path: '', depth: endsWithSlash(request) ? 'topLevel' : 'mountPoint' }),
+    servePath(reply, { path: '', depth: endsWithSlash(request) ? 'topLevel' : 'mountPoint' }),
   );
   server.get<{ Params: { '*': string } }>('/ui/*', publicRoute, async (request, reply) => {
     const path = request.params['*'];
-    return servePath(request, reply, { path, depth: path.includes('/') ? 'nested' : 'topLevel' });
+    return servePath(reply, { path, depth: path.includes('/') ? 'nested' : 'topLevel' });
   });
 
   server.get('/', publicRoute, async (request, reply) => {
@@ -117,41 +97,13 @@ async function buildIndexPage(
   const html = page.uncompressedBytes.toString().replaceAll('"./assets/', `"${assetPrefix}assets/`);
   // This tag makes the page request the current user's session (ui/session.ts).
   const finalHtml = canSignIn ? html.replace('<script', '<meta name="quorate-sign-in" />\n    <script') : html;
-  return createBuiltFile(page.contentType, Buffer.from(finalHtml));
+  return createBuiltFile(page.name, Buffer.from(finalHtml));
 }
 
-interface BuiltFile {
-  readonly contentType: string;
-  readonly uncompressedBytes: Buffer;
-  readonly gzippedBytes: Buffer;
-}
-
-const contentTypes: Readonly<Record<string, string>> = {
-  '.css': 'text/css; charset=utf-8',
-  '.html': 'text/html; charset=utf-8',
-  '.js': 'text/javascript; charset=utf-8',
-  '.svg': 'image/svg+xml',
-};
-
-const compress = promisify(gzip);
-
-const createBuiltFile = async (contentType: string, uncompressedBytes: Buffer): Promise<BuiltFile> => ({
-  contentType,
-  uncompressedBytes,
-  gzippedBytes: await compress(uncompressedBytes, { level: constants.Z_BEST_COMPRESSION }),
-});
-
-/** Returns the files by their path relative to `directory`. Empty if the UI has not been built. */
 async function readBuiltFiles(directory: string): Promise<ReadonlyMap<string, BuiltFile>> {
-  const entries = await readdir(directory, { recursive: true, withFileTypes: true }).catch(() => []);
-  const files = entries.filter((entry) => entry.isFile() && Object.hasOwn(contentTypes, extname(entry.name)));
-  return new Map(
-    await Promise.all(
-      files.map(async ({ parentPath, name }): Promise<[string, BuiltFile]> => {
-        const path = join(parentPath, name);
-        const file = await createBuiltFile(contentTypes[extname(name)] ?? '', await readFile(path));
-        return [relative(directory, path).split(sep).join('/'), file];
-      }),
-    ),
+  const names = await listBuiltFiles(directory);
+  const files = await Promise.all(
+    names.map(async (name) => createBuiltFile(name, await readFile(join(directory, name)))),
   );
+  return new Map(files.map((file) => [file.name, file]));
 }
