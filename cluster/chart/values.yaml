@@ -103,3 +103,7 @@ monitoring: false
 # Labels by which Prometheus selects the PodMonitors and the PrometheusRule.
 # kube-prometheus-stack requires `release: ITS-RELEASE-NAME`.
 monitoringLabels: {}
+
+# The URL of the manual, for the `runbook_url` of each alert, such as https://traces.example.com/ui/docs. If it is empty,
+# the alerts use the Prometheus external label `manual_url`, or else http://localhost:4318/ui/docs.
+manualUrl: ''

@@ -4,6 +4,8 @@
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
+  # The manual that the alerts link to. A static copy stays readable while the cluster is down.
+  # external_labels: { manual_url: 'https://docs.example.com/quorate' }
 rule_files: [alerts.yaml]
 scrape_configs:
   - job_name: quorate

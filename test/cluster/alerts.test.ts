@@ -27,6 +27,12 @@ test('each alert has a test, and a section in docs/operations.md', () => {
   expect(findMatches(read('docs/operations.md'), /^## (Quorate\w+)/gm)).toEqual(alerts);
 });
 
+test('each alert links to its own runbook, under the same base URL', () => {
+  const urls = findMatches(rules, /runbook_url: '(.*)'/g);
+  const [base] = urls[0]?.split('/operations.html') ?? [];
+  expect(urls).toEqual(alerts.map((name) => `${base}/operations.html#${name.toLowerCase()}`));
+});
+
 test('a node or a backup exports every metric that the alerts and the dashboard use', async () => {
   const directory = createTestDirectory('alerts');
   // Some metrics exist only on nodes with these flags.

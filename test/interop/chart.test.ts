@@ -311,7 +311,7 @@ test('renders pods without a fixed user or group, for OpenShift', async ({ skip 
 test('renders the same objects without the values added after 0.6.0, as with --reuse-values', async ({ skip }) => {
   const helm = join(await installKubernetes(skip), 'helm');
   const absent =
-    '--set=serviceAccount=null,podSecurityContext=null,gatewaySettings=null,env=null,volumes=null,minDomains=null,monitoringLabels=null,backup=null';
+    '--set=serviceAccount=null,podSecurityContext=null,gatewaySettings=null,env=null,volumes=null,minDomains=null,monitoringLabels=null,manualUrl=null,backup=null';
   expect(renderChart(helm, 'quorate', chart, ...allComponents, absent)).toBe(
     renderChart(helm, 'quorate', chart, ...allComponents),
   );
@@ -324,6 +324,7 @@ test.for([
   ['replicas=5,minDomains=3', 'minDomains: 3', 1],
   ['replicas=5', 'minDomains', 0],
   ['monitoringLabels.release=stack', '"release":"stack"', 3],
+  ['manualUrl=https://docs.example/q/', 'runbook_url: https://docs.example/q/operations.html#quoratenodedown', 1],
 ] as const)('%s renders %s in %i objects', async ([values, expected, count], { skip }) => {
   const text = renderChart(
     join(await installKubernetes(skip), 'helm'),

@@ -69,6 +69,7 @@ export function renderChartSchema(): string {
       tls: booleanSchema,
       monitoring: booleanSchema,
       monitoringLabels: stringMapSchema,
+      manualUrl: { type: 'string', pattern: '^(https?://\\S+)?$' },
       // Helm adds these two when the chart is used as a subchart.
       global: { type: 'object' },
       enabled: booleanSchema,

@@ -53,6 +53,9 @@ metadata:
 {{- end }}
 {{- end }}
 {{- $_ := set . "expr" $expr }}
+{{- if $.Values.manualUrl }}
+{{- $_ := set .annotations "runbook_url" (printf "%s/%s" (trimSuffix "/" $.Values.manualUrl) (base .annotations.runbook_url)) }}
+{{- end }}
 {{- end }}
 {{- end }}
 spec: {{- toYaml $alerts | nindent 2 }}

@@ -1,4 +1,5 @@
 # Metrics and alerts, for the Prometheus operator. docs/operations.md has the runbook for each alert.
+# For the runbook links, set `manual_url` in the `externalLabels` of your Prometheus to the URL of the manual.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
