@@ -100,7 +100,7 @@ function installLinkHook(): void {
   options.vnode = (vnode) => {
     const props = vnode.props as { href?: unknown };
     if (vnode.type === 'a' && typeof props.href === 'string' && props.href.startsWith('/')) {
-      const needsTenant = props.href.startsWith('/ui/') && 'tenant' in currentLocation.peek().parameters;
+      const needsTenant = /^\/ui\/(?!docs\/)/.test(props.href) && 'tenant' in currentLocation.peek().parameters;
       props.href = proxyPath + (needsTenant ? formatUrl(withCurrentTenant(parseLocation(props.href))) : props.href);
     }
     previousHook?.(vnode);

@@ -72,6 +72,9 @@ test('serves every view through `kubectl proxy`', async () => {
     '/ui/services/browser',
     '/ui',
     '/ui/map/',
+    '/ui/docs',
+    '/ui/docs/holds',
+    '/ui/docs/search-results.html?q=hold',
   ]) {
     await page.goto(proxy.url + route);
     await page.locator('h1').first().waitFor();

@@ -9,6 +9,7 @@ import { extractTraceId } from '../../src/otlp/trace-id.ts';
 import { navigate, formatUrl } from '../router.ts';
 import { recordTypedQuery } from './saved-searches.ts';
 import { SuggestionList, useSuggestions } from './suggestions.tsx';
+import { ManualLink } from '../shared/manual-link.tsx';
 
 export interface SearchBoxConfig {
   /** Placeholder and accessible label, in the imperative: `Find in this trace`. */
@@ -112,6 +113,11 @@ export function SearchBox() {
         }}
       />
       <kbd aria-hidden="true">/</kbd>
+      {isQuery ? (
+        <ManualLink page="search" class="syntax-link" label="Query syntax">
+          Syntax
+        </ManualLink>
+      ) : null}
       <SuggestionList {...suggestions} />
     </form>
   );

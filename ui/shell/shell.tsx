@@ -24,6 +24,7 @@ import { Menu, MenuItem } from '../shared/menu.tsx';
 import { summarizeStatus } from './status-summary.ts';
 import { findUnavailableTenant, TenantSwitcher, UnavailableTenant } from './tenant-switcher.tsx';
 import { teamSettings } from '../team-settings.ts';
+import { GapsLink, ManualLink } from '../shared/manual-link.tsx';
 
 const AuthBanner = lazy(async () => (await import('./auth-banner.tsx')).AuthBanner);
 
@@ -75,6 +76,9 @@ export function Shell() {
               {route.path === '/ui/alerts' ? alertsBadge.value : null}
             </a>
           ))}
+          <ManualLink page="index" class="">
+            Docs
+          </ManualLink>
         </nav>
         <SearchBox />
         <TenantSwitcher />
@@ -201,6 +205,7 @@ function GoneCellsBanner() {
   return (
     <p class="banner" role="status">
       Results may be incomplete, because these cells are marked as gone: {goneCells.value.join(', ')}.
+      <GapsLink />
     </p>
   );
 }

@@ -12,6 +12,7 @@ import { useRequest } from '../../shared/use-request.ts';
 import { fetchFromCells } from './fetch-cells.ts';
 import { RuleCard } from './rule-card.tsx';
 import { describeRules, getStateRank, type ListedRule } from './rule-state.ts';
+import { ManualLink } from '../../shared/manual-link.tsx';
 
 interface RuleListing {
   readonly rules: readonly ListedRule[];
@@ -41,7 +42,14 @@ export function AlertsView() {
   }, [value]);
   return (
     <div class="page">
-      <PageHeader title={value === null ? 'Alerts' : describeRules(rules, isComplete)}>
+      <PageHeader
+        title={value === null ? 'Alerts' : describeRules(rules, isComplete)}
+        actions={
+          <ManualLink page="alerts" class="button">
+            Guide
+          </ManualLink>
+        }
+      >
         <p class="quiet">
           To draft a rule, choose <i>Create alert rule</i> in a <a href="/ui/">search</a> or a{' '}
           <a href="/ui/explore">chart</a>.

@@ -28,6 +28,7 @@ import {
 } from './fetch-exceptions.ts';
 import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
+import { GapsLink } from '../../shared/manual-link.tsx';
 
 const comparators = {
   count: (a: ExceptionGroup, b: ExceptionGroup) => b.total - a.total,
@@ -130,6 +131,7 @@ export function ExceptionsView() {
             : value.hasAllMessages
               ? null
               : ' Not all messages could be listed.'}
+          {value.isPartial ? <GapsLink /> : null}
         </p>
       )}
     </div>

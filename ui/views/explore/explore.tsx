@@ -26,6 +26,7 @@ import { describeResult, ResultFootnotes, ResultSummary, ResultWarnings } from '
 import { ResultTable } from './result-table.tsx';
 import { SavedChartsMenu } from './saved-charts.tsx';
 import { fetchKnownAttributes, type KnownAttribute } from './term-suggestions.ts';
+import { ManualLink } from '../../shared/manual-link.tsx';
 
 export function GroupsRedirect() {
   useLayoutEffect(() => replaceLocation(convertGroupsLocation(currentLocation.peek())), []);
@@ -52,6 +53,9 @@ export function ExploreView() {
         title={result === null ? 'Explore' : describeResult(result)}
         actions={
           <>
+            <ManualLink page="explore" class="button">
+              Guide
+            </ManualLink>
             <SavedChartsMenu />
             <PeriodButtons />
             <button class="icon" aria-label="Refresh" title="Refresh (r)" onClick={retry}>

@@ -7,6 +7,7 @@ import { addSpanCondition } from '../../search-box/narrow-query.ts';
 import { buildPresenceCondition } from './explore-rows.ts';
 import type { ExploreResult } from './fetch-result.ts';
 import { describeMeasure, tryParseMeasure } from './measure-format.ts';
+import { GapsLink } from '../../shared/manual-link.tsx';
 
 export function describeResult({ query: { sort, by }, period }: ExploreResult): string {
   const keys = by.length < 3 ? by.join(' and ') : `${by.slice(0, -1).join(', ')} and ${by.at(-1)}`;
@@ -33,9 +34,10 @@ export function ResultSummary({
 }
 
 export function ResultWarnings({ response, comparison, comparisonError }: ExploreResult) {
-  const renderWarning = (title: string, reasons: readonly string[]) => (
+  const renderWarning = (title: string, reasons: readonly string[], isIncomplete = false) => (
     <p class="notice warn" role="status">
       <b>{title}</b> {reasons.map(capitalize).join(' ')}
+      {isIncomplete ? <GapsLink /> : null}
     </p>
   );
   const earlier = comparison?.response;
@@ -44,12 +46,14 @@ export function ResultWarnings({ response, comparison, comparisonError }: Explor
     <>
       {response.isComplete || response.isPart === true
         ? null
-        : renderWarning('This result is incomplete.', response.warnings)}
+        : renderWarning('This result is incomplete.', response.warnings, true)}
       {response.isComplete && response.warnings.length > 0
         ? renderWarning('Some values are uncertain.', response.warnings)
         : null}
       {overlap === null ? null : <p class="notice quiet">{overlap}</p>}
-      {earlier?.isComplete === false ? renderWarning('The comparison period is incomplete.', earlier.warnings) : null}
+      {earlier?.isComplete === false
+        ? renderWarning('The comparison period is incomplete.', earlier.warnings, true)
+        : null}
       {comparisonError === undefined ? null : renderWarning('The comparison failed.', [comparisonError])}
       {earlier?.isComplete === true && earlier.total.spans === 0 ? (
         <p class="notice quiet">There is nothing to compare with: no stored spans match {comparison?.label}.</p>

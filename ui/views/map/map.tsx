@@ -33,6 +33,7 @@ import { findBusiestService, selectSubgraph, type Subgraph } from './subgraph.ts
 import { buildEdgeQuery } from './edge-query.ts';
 import { type Direction, type MapSelection, moveSelection } from './keyboard-navigation.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
+import { GapsLink } from '../../shared/manual-link.tsx';
 
 /** The node or edge that the user selected. Module-level, so that it survives navigating away and back. */
 const selectionSignal = signal<MapSelection | null>(null);
@@ -223,6 +224,7 @@ export function MapView() {
               : ''}
             {value.more === true ? ' The map is incomplete: focus on one service, or choose a shorter time range.' : ''}
             {value.summarisedFrom == null ? '' : ' Older spans are still being counted.'}
+            {value.more === true || value.summarisedFrom != null ? <GapsLink /> : null}
           </p>
         </>
       )}

@@ -2,6 +2,7 @@
 import { formatClock, formatCount } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import type { TrimmedRates } from './rates.ts';
+import { GapsLink } from '../../shared/manual-link.tsx';
 
 export function AccuracyNote({ rates }: { readonly rates: TrimmedRates }) {
   const { counted: accuracy = 'all', summarisedFrom, more: isTruncated, series } = rates;
@@ -19,6 +20,7 @@ export function AccuracyNote({ rates }: { readonly rates: TrimmedRates }) {
         : null}
       {rates.hasExpired === true ? ' Older spans in this time range have expired.' : null}
       {isTruncated === true ? ' Some rows are omitted, because their names are too long or too numerous.' : null}
+      {summarisedFrom !== null || rates.hasExpired === true || isTruncated === true ? <GapsLink /> : null}
     </p>
   );
 }

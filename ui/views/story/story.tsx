@@ -13,6 +13,7 @@ import { describeTokens } from '../../trace/agents/run-summary.ts';
 import { summarizeStory, getTimeRange, isTurn, sumStoryTokens } from './turn-summary.ts';
 import { buildTraceLink, TurnRow } from './turn-row.tsx';
 import { useRowNavigation } from '../../shared/use-row-navigation.ts';
+import { GapsLink } from '../../shared/manual-link.tsx';
 
 const searchParameterNames = ['q', 'from', 'to', 'over', 'upTo', 'archive'];
 
@@ -96,6 +97,7 @@ function Story({ parameters }: Pick<UiLocation, 'parameters'>) {
         <p class="notice warn">
           The search timed out or reached its result limit, so traces may be missing. Narrow it with <code>last:</code>{' '}
           or a service.
+          <GapsLink />
         </p>
       ) : null}
       {value?.expired === true ? (

@@ -6,6 +6,7 @@ import { suggestQueries } from '../../search-box/query-correction.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { InlineCodeText } from '../../shared/inline-code-text.tsx';
+import { ManualLink } from '../../shared/manual-link.tsx';
 
 export function QueryErrorMessage({ query, error }: { readonly query: string; readonly error: ApiError }) {
   const { position, length, suggestion, message } = error;
@@ -65,6 +66,9 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
           </button>
         </p>
       ))}
+      <p>
+        <ManualLink page="search">Guide to the query language</ManualLink>
+      </p>
     </div>
   );
 }

@@ -65,6 +65,7 @@ import { type LongQueryState, useLongQuery } from '../../shared/use-long-query.t
 import { useSearch, useSearchPolling } from './use-search.ts';
 import { useTraceCount } from './use-trace-count.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
+import { GapsLink } from '../../shared/manual-link.tsx';
 
 /** Loaded lazily, because they are rarely shown. */
 const DidYouMean = lazy(async () => (await import('./did-you-mean.tsx')).DidYouMean);
@@ -269,7 +270,10 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
   if (trailer === null || (isLoading && traces.length > 0)) return <p class="quiet appears">Searching…</p>;
   return (
     <p class={traces.length === 0 ? 'quiet no-results' : 'quiet'}>
-      <span>{describeSearchCoverage(search, rowCount, settings.value.zone)}</span>{' '}
+      <span>
+        {describeSearchCoverage(search, rowCount, settings.value.zone)}
+        {trailer.expired === true ? <GapsLink /> : null}
+      </span>{' '}
       {trailer.next === null ? null : <button onClick={loadNextPage}>Load more</button>}{' '}
       {trailer.expired === true && criteria.includesArchive !== true && criteria.order === 'newest' ? (
         <ArchiveSearchButton criteria={criteria} />
