@@ -13,8 +13,10 @@ import { clusterTransfer } from './commands/cluster/cluster-transfer.ts';
 import { alertList, alertTest } from './commands/trace/alert.ts';
 import { deletionsCommand } from './commands/trace/deletions.ts';
 import { devCommand } from './commands/server/dev.ts';
+import { docsCommand } from './commands/help/docs.ts';
 import { exportCommand } from './commands/data/export.ts';
 import { gatewayCommand } from './commands/server/gateway.ts';
+import { helpCommand } from './commands/help/help.ts';
 import { importCommand } from './commands/data/import.ts';
 import { loginCommand, logoutCommand } from './commands/auth/login.ts';
 import { proofVerify } from './commands/archive/proof-verify.ts';
@@ -77,62 +79,81 @@ const defineGroup = (
   handler: () => undefined,
 });
 
-export const commands: readonly CommandModule[] = [
-  devCommand,
-  startCommand,
-  gatewayCommand,
-  readyCommand,
-  defineGroup(
-    'trace',
-    'Search, show and delete traces, and manage legal holds and proofs',
-    traceCommands,
-    'run `quorate trace search` to find traces, or `quorate trace get TRACE_ID` to show one',
-  ),
-  defineGroup(
-    'alert',
-    'List and test alert rules',
-    [alertList, alertTest],
-    'run `quorate alert list`, or `quorate alert test FILE`',
-  ),
-  deletionsCommand,
-  tenantsCommand,
-  servicesCommand,
-  defineGroup(
-    'cluster',
-    'Inspect and manage a cluster',
-    clusterCommands,
-    `use ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(listCommandNames(clusterCommands))} (see \`quorate cluster --help\`)`,
-  ),
-  loginCommand,
-  logoutCommand,
-  defineGroup(
-    'token',
-    'Create tokens for the --auth file',
-    [tokenCreate],
-    'run `quorate token create NAME --roles ROLE,...` to create a token',
-  ),
-  defineGroup(
-    'certificates',
-    'Create TLS certificates',
-    [certificatesCreate],
-    'run `quorate certificates create --ca DIR --node ID=HOST,...` to create certificates',
-  ),
-  verifyCommand,
-  reindexCommand,
-  recoverCommand,
-  exportCommand,
-  importCommand,
-  archiveCommand,
-  checkpointCommand,
-  defineGroup(
-    'proof',
-    'Verify trace proofs offline',
-    [proofVerify],
-    'run `quorate proof verify FILE --checkpoint FILE` to verify a proof',
-  ),
-  backupCommand,
-  restoreCommand,
-];
+/** The commands, under their headings in `quorate --help`. */
+const commandsByHeading: Readonly<Record<string, readonly CommandModule[]>> = {
+  Run: [devCommand, startCommand, gatewayCommand],
+  Query: [
+    defineGroup(
+      'trace',
+      'Search, show and delete traces, and manage legal holds and proofs',
+      traceCommands,
+      'run `quorate trace search` to find traces, or `quorate trace get TRACE_ID` to show one',
+    ),
+    servicesCommand,
+    tenantsCommand,
+    defineGroup(
+      'alert',
+      'List and test alert rules',
+      [alertList, alertTest],
+      'run `quorate alert list`, or `quorate alert test FILE`',
+    ),
+  ],
+  Records: [
+    archiveCommand,
+    deletionsCommand,
+    checkpointCommand,
+    defineGroup(
+      'proof',
+      'Verify trace proofs offline',
+      [proofVerify],
+      'run `quorate proof verify FILE --checkpoint FILE` to verify a proof',
+    ),
+    importCommand,
+  ],
+  Operate: [
+    defineGroup(
+      'cluster',
+      'Inspect and manage a cluster',
+      clusterCommands,
+      `use ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(listCommandNames(clusterCommands))} (see \`quorate cluster --help\`)`,
+    ),
+    readyCommand,
+    backupCommand,
+    restoreCommand,
+  ],
+  Access: [
+    loginCommand,
+    logoutCommand,
+    defineGroup(
+      'token',
+      'Create tokens for the --auth file',
+      [tokenCreate],
+      'run `quorate token create NAME --roles ROLE,...` to create a token',
+    ),
+    defineGroup(
+      'certificates',
+      'Create TLS certificates',
+      [certificatesCreate],
+      'run `quorate certificates create --ca DIR --node ID=HOST,...` to create certificates',
+    ),
+  ],
+  Repair: [verifyCommand, reindexCommand, recoverCommand, exportCommand],
+  Help: [helpCommand, docsCommand],
+};
+
+export const commands: readonly CommandModule[] = Object.values(commandsByHeading).flat();
+export const commandNames: readonly string[] = listCommandNames(commands);
+
+/** Lists the commands under their headings. yargs lays out the text on either side of a tab as two columns. */
+export const formatCommandList = (): string =>
+  Object.entries(commandsByHeading)
+    .map(([heading, group]) => {
+      const names = listCommandNames(group);
+      return [`${heading}:`, ...group.map(({ describe }, index) => `  ${names[index]}  \t${String(describe)}`)].join(
+        '\n',
+      );
+    })
+    .join('\n\n');
 
 /**
  * Returns the full form of an abbreviated command (`cluster status` for `status`, `trace get ID` for `trace ID`), or
@@ -140,7 +161,7 @@ export const commands: readonly CommandModule[] = [
  */
 export function suggestFullCommand([first = '', second = '']: readonly string[]): string | null {
   if (first === 'trace' && /^[\da-f]{16,32}$/i.test(second)) return `trace get ${second}`;
-  if (listCommandNames(commands).includes(first)) return null;
+  if (commandNames.includes(first)) return null;
   if (listCommandNames(clusterCommands).includes(first)) return `cluster ${first}`;
   return listCommandNames(traceCommands).includes(first) ? `trace ${first}` : null;
 }

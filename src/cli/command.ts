@@ -4,7 +4,6 @@
 import type { CommandModule, Options } from 'yargs';
 import { type ResolvedSettings, isBooleanFlag, readCommandSettings } from '../config/command-flags.ts';
 import { ConfigError, type Setting, type Settings } from '../config/settings.ts';
-import { getManualPagePath } from '../common/program-files.ts';
 
 /** An error that the operator can correct. It is printed without a stack trace, and the exit code is 1. */
 export class CommandError extends Error {
@@ -68,13 +67,16 @@ export function rejectExtraArguments(command: string, argv: Argv): void {
     throw new ConfigError(`unexpected argument ${JSON.stringify(unescapeArgument(String(extra)))} after --`);
 }
 
+/** Refers to a page of the manual in a help text. Unlike a path, the command also works for the container image. */
+export const formatDocsCommand = (page: string): string => `\`quorate docs ${page}\``;
+
 /** Converts a settings table to yargs options. Values remain strings, because src/config/settings.ts validates them. */
 export function toYargsOptions(table: Settings): Record<string, Options> {
   return Object.fromEntries(
     Object.entries(table).map(([name, setting]) => {
       const { placeholder, description } = setting;
       // The descriptions also appear in docs/, where page names are relative links.
-      const text = description.replaceAll(/\b([a-z-]+)\.md\b/g, (_, page: string) => getManualPagePath(page));
+      const text = description.replaceAll(/\b([a-z-]+)\.md\b/g, (_, page: string) => formatDocsCommand(page));
       const help = `${placeholder}  ${text} ${formatDefault(setting)}`;
       // Not global, so that a subcommand such as `backup verify` does not inherit the flags.
       return [name, { type: 'string', description: help.trim(), global: false }];

@@ -6,7 +6,8 @@ import yargs from 'yargs';
 import { listVariableWarnings } from '../config/command-flags.ts';
 import { ConfigError } from '../config/settings.ts';
 import { CommandError, escapeArguments, printWarning } from './command.ts';
-import { commands, suggestFullCommand } from './command-tree.ts';
+import { commandNames, commands, formatCommandList, suggestFullCommand } from './command-tree.ts';
+import { expandHelpArguments } from './commands/help/help.ts';
 import { registerCredentialFlags } from './client/credentials.ts';
 import { version } from '../common/version.ts';
 
@@ -14,7 +15,7 @@ import { version } from '../common/version.ts';
 declare module 'yargs' {
   interface Argv {
     usageConfiguration(settings: { readonly 'hide-types': boolean }): Argv;
-    getInternalMethods(): { getUsageInstance(): { cacheHelpMessage(): void } };
+    getInternalMethods(): { getUsageInstance(): { cacheHelpMessage(): void; getCommands(): unknown[] } };
     updateStrings(messages: Readonly<Record<string, string | { readonly one: string; readonly other: string }>>): Argv;
   }
 }
@@ -24,7 +25,7 @@ const toPluralForms = (message: string) => ({ one: message, other: message });
 /** The first word of the command, once the arguments have been parsed. */
 let commandName: unknown;
 
-const parser = yargs(escapeArguments(process.argv.slice(2)))
+const parser = yargs(escapeArguments(expandHelpArguments(process.argv.slice(2), commandNames)))
   .scriptName('quorate')
   // Otherwise yargs reports the version of the enclosing project.
   .version(version)
@@ -54,12 +55,16 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
   .strictCommands()
   .recommendCommands()
   .epilogue(
-    'Run `quorate COMMAND --help` for details of a command and its flags.\n' +
+    `${formatCommandList()}\n\n` +
+      'Run `quorate help COMMAND` for details of a command and its flags.\n' +
+      'Run `quorate docs` to read the manual, or open /ui/docs/ on any node to search it.\n' +
       'Every flag can also be set as an environment variable, such as QUORATE_LOG_LEVEL for --log-level.',
   )
   .wrap(Math.min(120, process.stdout.columns ?? 100))
   .fail(false);
 for (const command of commands) parser.command(command);
+// yargs cannot group commands, so the epilogue replaces its list.
+parser.getInternalMethods().getUsageInstance().getCommands().splice(0);
 
 // yargs renders the help page of every command that it runs, in case the command fails. That costs a sixth of the
 // startup CPU time, and errors here never include the help.

@@ -42,6 +42,19 @@ test('the tarball for the host architecture runs three nodes', async () => {
   await runSmokeTest(join(directory, 'bin/quorate'), { PATH: '/usr/bin:/bin' });
 });
 
+test('the tarball of the manual has the same site as the program', () => {
+  const directory = createTempDirectory();
+  execFileSync('tar', [
+    '-xzf',
+    join(distDir, `quorate-manual-${version}.tar.gz`),
+    '--strip-components=1',
+    '-C',
+    directory,
+  ]);
+  expect(existsSync(join(directory, 'index.html'))).toBe(true);
+  execFileSync('diff', ['--recursive', directory, join(unpack(hostArch), 'lib/manual')]);
+});
+
 test('the tarball for the host architecture searches archived traces with its bundled DuckDB', async () => {
   const [port, data] = [await findFreeBasePort(), createTempDirectory()];
   const args = [

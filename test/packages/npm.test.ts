@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { commandNames } from '../../src/cli/command-tree.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { runSmokeTest, isRunning, npmPackage } from './packages.ts';
 
@@ -38,7 +39,9 @@ test('has no dependencies or scripts, and lists its bundled libraries', () => {
   };
   const names = components.map(({ name }) => name);
   expect(new Set(components.map(({ name, version }) => `${name}@${version}`)).size).toBe(names.length);
-  expect(names).toEqual(expect.arrayContaining(['fastify', 'classic-level', 'leveldb', 'yargs', 'preact', 'ws']));
+  expect(names).toEqual(
+    expect.arrayContaining(['fastify', 'classic-level', 'leveldb', 'yargs', 'preact', 'minisearch', 'ws']),
+  );
   const licenses = readFileSync(join(installed, 'lib/THIRD-PARTY.txt'), 'utf8');
   for (const { name, version } of components) expect(licenses).toContain(`${name} ${version} (`);
 });
@@ -65,16 +68,23 @@ test('prints the same help pages and errors as the checkout', async () => {
     return fromCheckout;
   };
   const listCommands = async (group: string): Promise<readonly string[]> => {
-    const help = await compare(...group.split(' ').filter((part) => part !== ''), '--help');
+    const help = await compare(group.trim(), '--help');
     const [, list = ''] = /Commands: (.*?) Options:/.exec(help) ?? [];
     return Array.from(list.matchAll(new RegExp(`quorate ${group}([a-z-]+) `, 'g')), ([, name]) => `${group}${name}`);
   };
-  const commands = await listCommands('');
-  expect(commands).toContain('dev');
   const subcommands = await Promise.all(['cluster ', 'trace '].map(listCommands));
   expect(subcommands.flat().length).toBeGreaterThan(8);
-  for (const name of [...commands, ...subcommands.flat()]) await compare(...name.split(' '), '--help');
-  for (const args of [[], ['strat'], ['start', '--data', 'x'], ['--version']]) await compare(...args);
+  for (const name of [...commandNames, ...subcommands.flat()]) await compare(...name.split(' '), '--help');
+  for (const args of [
+    [],
+    ['--help'],
+    ['start', '--help-all'],
+    ['docs', 'threat-model'],
+    ['strat'],
+    ['start', '--data', 'x'],
+    ['--version'],
+  ])
+    await compare(...args);
   expect(await compare('verify', '--data', '/nowhere')).toContain('/nowhere');
 });
 

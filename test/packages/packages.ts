@@ -22,7 +22,7 @@ export function createTempDirectory(): string {
 
 /**
  * Checks that `quorate dev` starts three nodes that accept exports over HTTP and gRPC, serve them from another node,
- * serve the web UI, and exit on Ctrl-C. `environment` is the program's entire environment.
+ * serve the web UI and the manual, and exit on Ctrl-C. `environment` is the program's entire environment.
  */
 export async function runSmokeTest(program: string, environment: Readonly<Record<string, string>>): Promise<void> {
   const basePort = await findFreeBasePort();
@@ -57,6 +57,8 @@ export async function runSmokeTest(program: string, environment: Readonly<Record
   const page = await (await fetch(`${urls[0]}/ui/`)).text();
   const [, script = ''] = /<script[^>]* src="([^"]+)"/.exec(page) ?? [];
   expect((await fetch(new URL(script, `${urls[0]}/ui/`))).headers.get('content-type')).toContain('text/javascript');
+  for (const file of ['holds.html', 'assets/manual.js', 'assets/sections.js'])
+    expect((await fetch(`${urls[0]}/ui/docs/${file}`)).status, file).toBe(200);
 
   expect(await devProcess.stop()).toBe(0);
   await eventually('all processes to exit', async () => nodePids.every((pid) => !isRunning(pid)));

@@ -41,6 +41,7 @@ function createRecorder(path: string): object {
       }
       if (requiredFlags.length > 0) lines.push(`${path} needs only ${requiredFlags.join(' ')}`);
     },
+    showHidden: (name: string) => void lines.push(`${path} --${name}`),
     parseAsync: () => {
       process.stdout.write(lines.join('\n'), () => process.exit(0));
       return new Promise(() => undefined);

@@ -40,7 +40,7 @@ it('every page that an error message or help text names exists', () => {
   );
   const referenced = sources.flatMap((path) =>
     Array.from(
-      readFileSync(path, 'utf8').matchAll(/getManualPagePath\('([\w-]+)'\)|docs\/([\w-]+)\.md/g),
+      readFileSync(path, 'utf8').matchAll(/(?:getManualPagePath|formatDocsCommand)\('([\w-]+)'\)|docs\/([\w-]+)\.md/g),
       (match) => match[1] ?? match[2],
     ),
   );

@@ -75,6 +75,7 @@ function collectHelp({ command, describe, builder }: CommandModule, parent: stri
     example: chain((line: string, remark: string) => help.examples.push(remark === '' ? line : `# ${remark}\n${line}`)),
     epilogue: chain((text: string) => (help.epilogue = text)),
     group: chain(() => undefined),
+    showHidden: chain(() => undefined),
     strictCommands: chain(() => undefined),
   };
   (builder as (recorder: object) => unknown)(parser);

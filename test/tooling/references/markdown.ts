@@ -15,7 +15,8 @@ export function renderTable(header: readonly string[], rows: readonly (readonly 
 export const formatHelp = (text: string): string =>
   text
     .replaceAll(/`[^`]*`|[*<]/g, (match) => (match.length === 1 ? `\\${match}` : match))
-    .replaceAll(/\b(?:docs\/)?([a-z-]+)\.md\b/g, '[$1]($1.md)');
+    .replaceAll(/\b(?:docs\/)?([a-z-]+)\.md\b/g, '[$1]($1.md)')
+    .replaceAll(/`quorate docs ([a-z-]+)`/g, '[$1]($1.md)');
 
 export const joinParagraphs = (paragraphs: readonly string[]): string =>
   paragraphs.filter((text) => text !== '').join('\n\n');

@@ -5,10 +5,9 @@ import type { OwnershipStatus } from '../../../archive/archive.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import type { TakeOverPreview } from '../../../archive/take-over-plan.ts';
 import { takeOverSettings } from '../../../config/archive-command-flags.ts';
-import { getManualPagePath } from '../../../common/program-files.ts';
 import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { fetchArchiveStatus } from './archive-status.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
 import { fetchJson, hasErrorCode } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
@@ -22,7 +21,7 @@ export const archiveTakeOver = defineCommand({
   command: 'take-over',
   describe: 'Fence off the previous cluster and adopt its archive after a restore or recovery',
   settings: takeOverSettings,
-  epilogue: `See ${getManualPagePath('recover')} for details.`,
+  epilogue: `See ${formatDocsCommand('recover')} for details.`,
   run: async ({ url, yes, 'accept-loss': acceptLoss, 'in-place': inPlace }) => {
     const fetchPreview = async (): Promise<TakeOverPreview> =>
       (await fetchJson(url, `${takeOverPath}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`, {

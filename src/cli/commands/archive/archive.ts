@@ -4,12 +4,11 @@
  */
 import { archiveChangeSettings, archiveWriteSettings } from '../../../config/archive-command-flags.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
-import { getManualPagePath } from '../../../common/program-files.ts';
 import { archiveTakeOver } from './archive-take-over.ts';
 import { archiveAccept } from './archive-accept.ts';
 import { archiveFiles } from './archive-files.ts';
 import { formatArchiveStatus, fetchArchiveStatus } from './archive-status.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
 
@@ -51,7 +50,7 @@ export const archiveCommand = defineCommand({
   command: 'archive',
   describe: 'Show the status of the Parquet archive, or manage it',
   settings: connectionSettings,
-  epilogue: `The archive consists of Parquet files that DuckDB, ClickHouse and other tools can read. See ${getManualPagePath('archive')} for details.`,
+  epilogue: `The archive consists of Parquet files that DuckDB, ClickHouse and other tools can read. See ${formatDocsCommand('archive')} for details.`,
   subcommands: [archiveFiles, archiveWrite, archiveAccept, archiveSkip, archiveStop, archiveTakeOver],
   run: async ({ url }) => {
     const status = await fetchArchiveStatus(url, { isReadOnly: true });

@@ -10,9 +10,8 @@ import { certificateSettings } from '../../../config/auth-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';
 import type { CertificateWithKey, ValidityPeriod } from './certificate-authority.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
-import { getManualPagePath } from '../../../common/program-files.ts';
 import { writeFileAtomically, readTextFile } from '../../files.ts';
 
 const authorityValidityDays = 3_650;
@@ -28,7 +27,7 @@ export const certificatesCreate = defineCommand({
     '$0 certificates create --ca certificates --node n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3': '',
     '$0 start --id n1 --tls certificates/n1 --peer-tls certificates/n1 ...': '',
   },
-  epilogue: `${getManualPagePath('security')} explains how to use, renew and replace certificates.`,
+  epilogue: `${formatDocsCommand('security')} explains how to use, renew and replace certificates.`,
   run: async ({ ca, node, client }) => {
     const [nodes, clients] = [node ?? new Map<string, string[]>(), client ?? []];
     if (nodes.size + clients.length === 0) throw new ConfigError('--node ID=HOST,... or --client NAME,... is required');

@@ -3,10 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { type Mode, modes } from '../../../raft/types.ts';
 import { fetchClusterStatus, type ClusterStatus } from '../../client/cluster-api.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { formatUnreplicated } from './unreplicated.ts';
-import { getManualPagePath } from '../../../common/program-files.ts';
 
 const modeDescriptions: Readonly<Record<Mode, string>> = {
   cp: 'exports are acknowledged once a quorum has stored them, and are visible to every lookup',
@@ -21,7 +20,7 @@ export const clusterMode = defineCommand({
   describe: 'Set whether exports are acknowledged after a quorum (cp) or one node (ap) has stored them',
   args: { mode: modes.join(' or ') },
   settings: connectionSettings,
-  epilogue: `See ${getManualPagePath('modes')} for the guarantees of each mode and when to choose it.`,
+  epilogue: `See ${formatDocsCommand('modes')} for the guarantees of each mode and when to choose it.`,
   run: async ({ url }, argv) => {
     const mode = modes.find((candidate) => candidate === argv['mode']);
     if (mode === undefined)

@@ -13,7 +13,7 @@ import {
   WrongNodeError,
 } from '../../client/cluster-api.ts';
 import { isBacklogReported } from '../../../replication/transport/transport.ts';
-import { defineCommand } from '../../command.ts';
+import { defineCommand, formatDocsCommand } from '../../command.ts';
 import { ApiRequestError, reportSkippedCells } from '../../client/fetch-json.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
 import { formatBackupName, listBackupRemarks } from '../../../common/backup-status.ts';
@@ -21,7 +21,6 @@ import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatTable } from '../../output/table.ts';
 import { formatPacking } from './packing-status.ts';
 import { formatUnreplicated } from './unreplicated.ts';
-import { getManualPagePath } from '../../../common/program-files.ts';
 import { formatConfirmation } from '../../../common/safety-policy.ts';
 import { describeDroppedRecords } from '../../../common/log-policy.ts';
 
@@ -41,7 +40,7 @@ const columnLegend = `Columns:
   ORIGINAL  size of the same data before it was packed
   PENDING   size of the data that is eligible for packing but not yet packed
   DONE      percentage of the eligible data that has been packed
-See ${getManualPagePath('health')} for details.`;
+See ${formatDocsCommand('health')} for details.`;
 
 export const clusterStatusCommand = defineCommand({
   command: 'status',

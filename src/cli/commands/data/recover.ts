@@ -15,10 +15,9 @@ import { type CarryOverPlan, planCarryOver } from '../../../recovery/compliance-
 import { recoverDirectory } from '../../../recovery/recover-directory.ts';
 import { planRecovery, type RecoveryPlan } from '../../../recovery/recovery-plan.ts';
 import { readRecoverySource, type RecoverySource } from '../../../recovery/recovery-source.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
 import { describePreservedState, takeOverInstructions } from './inherited-state.ts';
 import { formatTable } from '../../output/table.ts';
-import { getManualPagePath } from '../../../common/program-files.ts';
 
 /**
  * A voter that accepts no connection within this time counts as stopped. It could also be partitioned, so
@@ -33,7 +32,7 @@ export const recoverCommand = defineCommand({
   command: 'recover',
   describe: "Rebuild a cluster from one node's data after permanent loss of quorum (last resort)",
   settings: recoverSettings,
-  epilogue: `This command can lose acknowledged spans. Before you run it, read ${getManualPagePath('recover')}, which explains when and how to use it.`,
+  epilogue: `This command can lose acknowledged spans. Before you run it, read ${formatDocsCommand('recover')}, which explains when and how to use it.`,
   run: async (settings) => {
     // yargs would use only the last `--data`, and silently ignore the others.
     if (process.argv.filter((arg) => /^--data(=|$)/.test(arg)).length > 1)

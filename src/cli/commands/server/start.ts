@@ -1,30 +1,56 @@
 /** `quorate start`: runs one node until SIGTERM. */
 import { existsSync } from 'node:fs';
-import type { CommandModule } from 'yargs';
+import type { CommandModule, Options } from 'yargs';
 import { readNodeConfig } from '../../../config/node-config.ts';
 import { flagGroups, startSettings } from '../../../config/node-flags.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
 import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
-import { extractFlags, rejectExtraArguments, toYargsOptions, printWarning } from '../../command.ts';
+import { extractFlags, formatDocsCommand, rejectExtraArguments, toYargsOptions, printWarning } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
+
+/** The flags that `--help` shows. `--help-all` adds the others. */
+const commonFlags: ReadonlySet<string> = new Set<keyof typeof startSettings>([
+  'id',
+  'data',
+  'cluster',
+  'join',
+  'config',
+  'http',
+  'grpc',
+  'peer',
+  'retention',
+  'retention-bytes',
+  'archive',
+  'tls',
+  'peer-tls',
+  'auth',
+  'log-level',
+]);
+
+const listOptions = (): Record<string, Options> =>
+  Object.fromEntries(
+    Object.entries(toYargsOptions(startSettings)).map(([name, option]) => [
+      name,
+      { ...option, hidden: !commonFlags.has(name) },
+    ]),
+  );
 
 export const startCommand: CommandModule = {
   command: 'start',
   describe: 'Run a node',
   builder: (parser) =>
     Object.entries(flagGroups)
-      .reduce(
-        (groupedParser, [title, names]) => groupedParser.group(names, `${title}:`),
-        parser.options(toYargsOptions(startSettings)),
-      )
+      .reduce((groupedParser, [title, names]) => groupedParser.group(names, `${title}:`), parser.options(listOptions()))
+      .showHidden('help-all', 'Show help with all flags')
       .example(
         '$0 start --id n1 --data ./data/n1 \\\n  --cluster n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319',
         '',
       )
       .epilogue(
-        'Run the example on three machines, setting --id to n1, n2 and n3 respectively. To run three nodes on this machine instead, use `quorate dev`.',
+        'Run the example on three machines, setting --id to n1, n2 and n3 respectively. To run three nodes on this machine instead, use `quorate dev`.\n\n' +
+          `\`quorate start --help\` shows only the common flags. For all of them, run \`quorate start --help-all\`, or see ${formatDocsCommand('configuration')}.`,
       ),
   handler: async (argv) => {
     rejectExtraArguments('start', argv);

@@ -7,7 +7,7 @@ import { searchSettings } from '../../../config/trace-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { formatGapWarning, isFailureGap, omitCellGaps } from '../../output/gap-report.ts';
 import { promptUser } from '../../output/prompt.ts';
-import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
+import { defineCommand, CommandError, getArgumentValues, formatDocsCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
@@ -35,8 +35,12 @@ const examples = `Examples:
   quorate trace search service:checkout '>200ms'      quote > to protect it from the shell
   quorate trace search 'operation:"GET /cart"'        wrap double quotes in single quotes
   quorate trace search '*=4711'                       any attribute with this value
-  quorate trace search root --by tenant.id --sort p95 the slowest tenants
-  quorate trace search user.id=4711 --archive --from 2026-03-01`;
+  quorate trace search user.id=4711 --archive --from 2026-03-01
+
+To count or measure the matches instead of listing them, use \`quorate trace aggregate\`:
+  quorate trace aggregate root --measure p95 --by tenant.id
+
+See ${formatDocsCommand('search')} for the query language.`;
 
 export const traceSearch = defineCommand({
   command: 'search [query..]',
