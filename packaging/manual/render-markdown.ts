@@ -4,7 +4,7 @@
  */
 import { renderMermaidSVG } from 'beautiful-mermaid';
 import GithubSlugger from 'github-slugger';
-import { Marked, type MarkedToken, Renderer, type Token } from 'marked';
+import { Marked, type MarkedToken, type Token, type Tokens } from 'marked';
 
 /** A heading, and the plain text up to the next one. The first section has the page's title. */
 export interface Section {
@@ -37,11 +37,10 @@ export function renderMarkdown(markdown: string, resolveLink: (target: string) =
       code: ({ text, lang }) =>
         lang === 'mermaid' ? renderDiagram(text) : `<pre tabindex="0"><code>${escapeHtml(text)}</code></pre>\n`,
       table(token) {
-        const table = Renderer.prototype.table.call(this, token).replaceAll('<th></th>', '<td></td>');
-        return `<div class="scrolls" tabindex="0">${table}</div>\n`;
+        return renderTable(token, (tokens) => this.parser.parseInline(tokens));
       },
-      // Browsers break lines after a hyphen, which would split a flag. Only long code may wrap.
-      codespan: ({ text }) => `<code${text.length > 28 ? ' class="wraps"' : ''}>${escapeHtml(text)}</code>`,
+      // Browsers break lines after a hyphen, which would split a flag.
+      codespan: ({ text }) => `<code>${escapeHtml(text).replaceAll(/--[\w-]+/g, '<span>$&</span>')}</code>`,
     },
   });
   const tokens = marked.lexer(markdown) as MarkedToken[];
@@ -69,12 +68,28 @@ function toPlainText(token: MarkedToken): string {
   const join = (tokens: readonly Token[], separator = ''): string =>
     (tokens as readonly MarkedToken[]).map(toPlainText).join(separator);
   if (token.type === 'table')
-    return [token.header, ...token.rows].map((row) => row.map(({ tokens }) => join(tokens)).join(' · ')).join(' ');
+    return token.rows.flatMap((row) => row.flatMap(({ tokens }) => join(tokens) || [])).join(' · ');
   if (token.type === 'list') return join(token.items, ' ');
   if (token.type === 'list_item' || token.type === 'blockquote') return join(token.tokens, ' ');
   if (token.type === 'html' || (token.type === 'code' && token.lang === 'mermaid')) return ' ';
   if ('tokens' in token && token.tokens !== undefined) return join(token.tokens);
   return 'text' in token ? token.text : ' ';
+}
+
+/** On a phone, a table of sentences is `stacked`: each cell has its own line, labeled with its column's heading. */
+function renderTable({ header, rows }: Tokens.Table, renderInline: (tokens: Token[]) => string): string {
+  const labels = header.map(({ tokens }) => escapeHtml((tokens as MarkedToken[]).map(toPlainText).join('')));
+  const renderRow = (cells: readonly Tokens.TableCell[]): string => {
+    const html = cells.map(({ tokens, text, align, header: isHeader }, column) => {
+      const tag = isHeader && text !== '' ? 'th' : 'td';
+      const label = isHeader || column === 0 ? '' : ` data-label="${labels[column]}"`;
+      return `<${tag}${align === null ? '' : ` align="${align}"`}${label}>${renderInline(tokens)}</${tag}>`;
+    });
+    return `<tr>${html.join('')}</tr>\n`;
+  };
+  const isStacked = rows.flat().some(({ text }) => text.length > 80);
+  return `<div class="scrolls${isStacked ? ' stacked' : ''}" tabindex="0"><table>
+<thead>${renderRow(header)}</thead><tbody>${rows.map(renderRow).join('')}</tbody></table></div>\n`;
 }
 
 /** The library's styles load a web font, so ui/manual/manual.css replaces them. */

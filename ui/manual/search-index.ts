@@ -48,7 +48,7 @@ export function createSearch(sections: readonly SearchSection[]): (query: string
 
   return (query) => {
     // Flags and metrics consist of common words, so only their exact sequence identifies them.
-    const phrase = new RegExp(tokenize(query).join('[^\\p{L}\\p{N}]+'), 'iu');
+    const phrase = new RegExp(tokenize(query).join(query.includes('_') ? '_' : '[^\\p{L}\\p{N}]+'), 'iu');
     const results = strategies.values().map((options) => index.search(query, options));
     return (results.find(({ length }) => length > 0) ?? [])
       .flatMap(({ id, score, terms }) => {
@@ -63,7 +63,7 @@ export function createSearch(sections: readonly SearchSection[]): (query: string
 
 function getWeight({ url, heading, text, isBackground }: SearchSection, phrase: RegExp): number {
   const phraseWeight = phrase.test(heading) || phrase.test(text) ? 4 : 1;
-  return phraseWeight * (url.includes('#') ? 1 : 1.5) * (isBackground ? 0.3 : 1);
+  return phraseWeight * (url.includes('#') ? 1 : 2.5) * (isBackground ? 0.3 : 1);
 }
 
 function extractExcerpt(text: string, phrase: RegExp, terms: readonly string[]): string[] {

@@ -76,14 +76,14 @@ export function Shell() {
               {route.path === '/ui/alerts' ? alertsBadge.value : null}
             </a>
           ))}
-          <ManualLink page="index" class="">
-            Docs
-          </ManualLink>
         </nav>
         <SearchBox />
         <TenantSwitcher />
         <ClusterStatusPill />
         <UserMenu />
+        <ManualLink page="index" class="button ghost docs-link">
+          Docs
+        </ManualLink>
         <button
           class="ghost icon copy-link"
           aria-label="Copy link to this view"
