@@ -67,6 +67,7 @@ const config: KnipConfig = {
   // Provides the Node.js binary (bin/pinned-node).
   ignoreDependencies: ['pinned-node'],
   ignoreBinaries: [
+    'diff',
     'docker-compose',
     'dpkg-deb',
     'etcd',
