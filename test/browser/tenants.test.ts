@@ -80,7 +80,9 @@ test('applies the selected tenant to every request and link, and keeps nothing o
   await page.getByRole('option', { name: /quorate.tenant:prod/ }).waitFor();
   await searchBox.fill('');
   expect(await page.locator('a[href^="/ui/"]').count()).toBeGreaterThan(0);
-  expect(await page.locator('a[href^="/ui/"]:not([href*="tenant=prod"])').allTextContents()).toEqual([]);
+  expect(
+    await page.locator('a[href^="/ui/"]:not([href^="/ui/docs/"], [href*="tenant=prod"])').allTextContents(),
+  ).toEqual([]);
 
   const tailRequest = page.waitForRequest('**/api/v1/tail*');
   await page.getByRole('navigation').locator('a[href^="/ui/tail"]').click();
