@@ -1,11 +1,11 @@
 /** `quorate init`: writes the certificates, tokens and settings of a secured cluster, and prints the next steps. */
 import { join, relative } from 'node:path';
 import { pluralize } from '../../../common/format.ts';
-import { getManualPagePath, programName } from '../../../common/program-files.ts';
+import { programName } from '../../../common/program-files.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
 import { initSettings } from '../../../config/init-command-flags.ts';
 import { isLoopback } from '../../../platform/hosts.ts';
-import { defineCommand, getArgumentValues } from '../../command.ts';
+import { defineCommand, formatDocsCommand, getArgumentValues } from '../../command.ts';
 import { getBackupKeepMs, type HostPlan, type InitSettings, planDeployment } from '../../init/deployment.ts';
 import { usesBucket, writeDeployment } from '../../init/write-deployment.ts';
 import { quoteForShell } from '../../output/shell-words.ts';
@@ -19,7 +19,7 @@ export const initCommand = defineCommand({
     '$0 init db1.example.com db2.example.com db3.example.com --retention 30d \\\n  --backup s3://backups/quorate': '',
     '$0 init 127.0.0.1 127.0.0.2 127.0.0.3 --retention 7d --backup "$PWD/backup"': 'Three nodes on this machine',
   },
-  epilogue: `${getManualPagePath('deploy')} describes the files and the next steps.`,
+  epilogue: `${formatDocsCommand('deploy')} describes the files and the next steps.`,
   run: async (settings, argv) => {
     const hosts = planDeployment(getArgumentValues(argv, 'hosts', 1), settings);
     await writeDeployment(settings.output, hosts);
@@ -75,7 +75,7 @@ function formatNextSteps(hosts: readonly HostPlan[], settings: InitSettings): st
       ...lines.map((line) => `     ${line}`),
     ]),
     '',
-    `The certificates expire in a year. ${getManualPagePath('deploy')} explains how to renew them, and how to add a gateway.`,
+    `The certificates expire in a year. ${formatDocsCommand('deploy')} explains how to renew them, and how to add a gateway.`,
     '',
   ].join('\n');
 }
