@@ -4,7 +4,7 @@ import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from
 import { getPriority } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, expect, test, vi } from 'vitest';
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import type { WriteTask } from '../../../src/archive/archive-worker.ts';
 import { createWritingProcess } from '../../../src/archive/process/writing-process.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
@@ -106,10 +106,9 @@ test('under query rules, two nodes write identical files, and each reads the ran
   const write = async (node: string) => {
     const location = join(directory, node);
     const worker = createWritingProcess({ location, directory: join(directory, `${node}-scratch`) });
-    const readBlocks = vi.fn(task.readBlocks);
-    const files = await worker
-      .write({ ...task, keep: [{ service: '*', days: 8 }], queryRules, readBlocks })
-      .finally(() => worker.close());
+    const readBlocks = vi.fn<WriteTask['readBlocks']>(task.readBlocks);
+    onTestFinished(() => worker.close());
+    const files = await worker.write({ ...task, keep: [{ service: '*', days: 8 }], queryRules, readBlocks });
     expect(readBlocks).toHaveBeenCalledOnce();
     const names = listFiles(location).filter((name) => name.includes('keep='));
     return { files, contents: names.map((name) => readFileSync(join(location, name), 'base64')) };

@@ -63,7 +63,7 @@ test.each([
     expect(config).toMatchObject({ id, retention: { ageMs: 30 * dayMs }, archive: { keep: [{ days: 31 }] } });
     expect([config.cluster.size, config.tls?.mode, config.peerTls?.mode]).toEqual([hosts.length, 'require', 'require']);
   }
-  const backups = hosts.flatMap(({ backup }) => backup ?? []);
+  const backups = hosts.map(({ backup }) => backup).filter((backup) => backup !== null);
   expect(backups.map((environment) => readCommandSettings(backupSettings, { flags: {}, environment }))).toMatchObject([
     { to: 's3://traces/ab', keep: 30 * dayMs, every: 60_000 },
   ]);
