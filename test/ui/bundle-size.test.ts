@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
 const distDirectory = join(import.meta.dirname, '../../ui/dist');
-const maxInitialBytes = 60_500;
+const maxInitialBytes = 60_000;
 const maxLazyBytes = 25_000;
 /** The budget for the complete viewer that a saved trace embeds. It is loaded only when a trace is saved. */
 const maxSavedViewerBytes = 46_200;

@@ -31,7 +31,6 @@ import { useTrace } from '../../trace/use-trace.ts';
 import { summarizeFailure } from '../../trace/failure-cause.ts';
 import { summarizeBottleneck } from '../../trace/trace-summary.ts';
 import { getRootDurationNs } from './trace-duration.ts';
-import { QueryErrorMessage } from './query-error.tsx';
 import { describeSearchCoverage } from './list-footer.ts';
 import {
   cancelLongPage,
@@ -68,6 +67,7 @@ import { getServerTimeMs } from '../../server-clock.ts';
 import { GapsLink } from '../../shared/manual-link.tsx';
 
 /** Loaded lazily, because they are rarely shown. */
+const QueryErrorMessage = lazy(async () => (await import('./query-error.tsx')).QueryErrorMessage);
 const DidYouMean = lazy(async () => (await import('./did-you-mean.tsx')).DidYouMean);
 const ArchiveSearchButton = lazy(async () => (await import('./archive-search-button.tsx')).ArchiveSearchButton);
 const FirstRun = lazy(async () => (await import('../send/send.tsx')).FirstRun);
