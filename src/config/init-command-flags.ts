@@ -5,11 +5,11 @@ import { createBooleanSetting, parseCount, parseDirectory } from './flag-values.
 import { nodeSettings } from './node-flags.ts';
 import { defineSettings, InvalidValue } from './settings.ts';
 
-/** systemd and Docker disagree about quotes and escapes in an environment file, so values must need neither. */
-const rejectSpecialCharacters = (text: string): InvalidValue | null =>
-  /^[\w./:@+=,*-]*$/.test(text)
+/** systemd and Docker disagree about quotes and escapes, and Docker splits the path of a volume at a colon. */
+const rejectSpecialCharacters = (text: string, allowed: string): InvalidValue | null =>
+  [...text].every((character) => /\w/.test(character) || allowed.includes(character))
     ? null
-    : new InvalidValue('contains a space or a special character. Use letters, digits and ./:@+=,*-_');
+    : new InvalidValue(`contains a space or a special character. Use letters, digits and _${allowed}`);
 
 /** A relative path would refer to the working directory of `init`, which the hosts do not have. */
 const parseLocationWith =
@@ -19,7 +19,7 @@ const parseLocationWith =
     if (location instanceof InvalidValue) return location;
     if (!/^(?:s3:\/)?\/./.test(text))
       return new InvalidValue('is neither an absolute path nor a bucket. Use /srv/DIRECTORY or s3://BUCKET/PREFIX');
-    return rejectSpecialCharacters(location) ?? location;
+    return rejectSpecialCharacters(location.replace(/^s3:/, ''), './@+=-') ?? location;
   };
 
 export const initSettings = defineSettings({
@@ -39,7 +39,7 @@ export const initSettings = defineSettings({
     description: 'Archive retention period for each service, in whole days, for example payment=400d,*=90d.',
     parse: (text: string) => {
       const rules = parseRetentionRules(text);
-      return rules instanceof InvalidValue ? rules : (rejectSpecialCharacters(text) ?? { text, rules });
+      return rules instanceof InvalidValue ? rules : (rejectSpecialCharacters(text, './@+=-:,*') ?? { text, rules });
     },
   },
   'archive-proofs': createBooleanSetting(

@@ -3,7 +3,7 @@
  * upgrades (docs/containers.md).
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, rmSync } from 'node:fs';
+import { appendFileSync, chmodSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { allocateNodePorts } from '../../cluster/local-ports.ts';
@@ -104,6 +104,10 @@ describe.skipIf(!canRun)('containers', () => {
     const runInNode = (...args: string[]) => spawnSync('docker', ['exec', 'quorate', 'quorate', ...args]);
     await eventually('the health check', async () => runInNode('ready').status === 0);
     await eventually('the backup', async () => runInNode('cluster', 'status').stdout.includes(`in ${backup}`));
+    appendFileSync(join(output, 'n1/quorate.env'), 'QUORATE_RETENTION="9d"\n');
+    execFileSync(join(output, 'n1/start'), ['docker', '--update'], { env: { ...process.env, IMAGE: image } });
+    await eventually('the new retention', async () => runInNode('cluster', 'status').stdout.includes('retention: 9d'));
+    expect(String(runInNode('cluster', 'status').stdout)).toContain(`in ${backup}`);
   });
 
   test('`quorate dev` runs with a read-only root, and its published ports are reachable', async () => {

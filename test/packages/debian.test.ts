@@ -160,10 +160,18 @@ test.skipIf(!isRoot)(
     expect((await listReadable('nobody')).text).not.toMatch(/^\/etc/m);
     expect((await listReadable('quorate')).text).not.toContain('.env');
     const other = await machine.run(
-      `cd /root; quorate init localhost --retention 1d --output other; other/n1/start systemd`,
+      `cd /root; quorate init localhost --retention 1d --output other; other/n1/start systemd --update`,
     );
-    expect([other.code, other.text]).toEqual([1, expect.stringContaining('already exists with other contents')]);
+    expect([other.code, other.text]).toEqual([1, expect.stringContaining('belongs to another node or cluster')]);
     expect((await machine.run('cmp /etc/quorate/auth.json /root/quorate-cluster/n1/auth.json')).code).toBe(0);
+    const edit = await machine.run(
+      `cd /root/quorate-cluster; echo 'QUORATE_RETENTION="9d"' >>n1/quorate.env; n1/start systemd`,
+    );
+    expect([edit.code, edit.text]).toEqual([1, expect.stringContaining('--update')]);
+    expect((await machine.run('/root/quorate-cluster/n1/start systemd --update')).code).toBe(0);
+    await eventually('the new retention', async () =>
+      (await machine.run('. /root/quorate-cluster/cli.env && quorate cluster status')).text.includes('retention: 9d'),
+    );
     // The upgrade check finds its token and CA in the settings.
     expect((await machine.run(`dpkg --install ${oldPackage}`)).text).toMatch(/n1 (may stop|is waiting)/);
   },

@@ -1,4 +1,5 @@
 /** Turns the arguments of `quorate init` into the settings of each host, and rejects those that contradict each other. */
+import { isIP } from 'node:net';
 import { dayMs, minuteMs } from '../../common/units.ts';
 import type { ResolvedSettings } from '../../config/command-flags.ts';
 import { formatDurationFlag, parseHost, splitList } from '../../config/flag-values.ts';
@@ -83,7 +84,7 @@ function parseHosts(hostArguments: readonly string[]): string[] {
     const host = parseHost(text.toLowerCase().replace(/^\[(.*)\]$/, '$1'));
     if (host instanceof InvalidValue) throw new ConfigError(`${JSON.stringify(text)} ${host.reason}.`);
     // The name becomes part of certificates, environment files and printed commands.
-    if (!/^[a-z\d:][a-z\d.:_-]*(?<!\.)$/.test(host))
+    if (isIP(host) === 0 && !/^(?![\d.]+$)[a-z\d][a-z\d._-]*(?<!\.)$/.test(host))
       throw new ConfigError(`${JSON.stringify(text)} is not a valid host. Use a plain hostname or IP address.`);
     return host;
   });

@@ -6,106 +6,157 @@ export const startScript = `#!/bin/sh
 set -eu
 usage() {
   cat >&2 <<END
-Usage: $0 systemd|docker|node|backup
-  systemd  installs the settings in ${installDirectory}, and enables the services of the Debian package
-  docker   installs the settings in ${installDirectory}, and runs containers of the image \\$IMAGE (default: quorate)
-  node     runs the node in the foreground with the program \\$QUORATE (default: quorate), and keeps its data here
-  backup   runs the backup in the foreground
+Usage: $0 systemd|docker [--update]
+       $0 node|backup
+  systemd   installs the files in ${installDirectory}, and enables the services of the Debian package
+  docker    installs the files in ${installDirectory}, and runs containers of the image \\$IMAGE (default: quorate)
+  --update  replaces the files and the image of this node, and restarts it once the cluster can spare it
+  node      runs the node in the foreground with the program \\$QUORATE (default: quorate), and keeps its data here
+  backup    runs the backup in the foreground
 END
   exit 2
 }
 fail() { echo "$*" >&2; exit 1; }
-
+case $* in systemd | docker | node | backup | 'systemd --update' | 'docker --update') ;; *) usage ;; esac
+mode=$1 update=\${2:-} etc=${installDirectory} image=\${IMAGE:-quorate}
 here=$(cd "$(dirname "$0")" && pwd)
-etc=${installDirectory}
-read_file() { tr -d '\\r' <"$here/$1"; }
-read_setting() { if [ -e "$here/$1" ]; then read_file "$1" | sed -n "s/^QUORATE_$2=//p" | tail -n 1; fi; }
-archive=$(read_setting quorate.env ARCHIVE)
-backup=$(read_setting backup.env TO)
+
+# Prints a file. Settings become plain NAME=VALUE lines, the only form that systemd, Docker and this script read alike.
+read_file() {
+  case $1 in
+  *.env) LC_ALL=C sed -E -e "s/^$(printf '\\357\\273\\277')//; s/[[:space:]]+\\$//; s/^[[:space:]]*(export[[:space:]]+)?//; /^(#|\\$)/d" \\
+    -e 's/[[:space:]]*=/=/; s/^([^=]*=)[[:space:]]+([^#[:space:]])/\\1\\2/' -e 't unquote' -e :unquote \\
+    -e "s/^([^=]*=)(\\"([^\\"]*)\\"|'([^']*)')([[:space:]]+#.*)?\\$/\\\\1\\\\3\\\\4/; t" -e 's/[[:space:]]+#.*//' "$1" ;;
+  *) cat "$1" ;;
+  esac
+}
+read_setting() { if [ -e "$1" ]; then read_file "$1" | sed -n "s/^QUORATE_$2=//p" | tail -n 1; fi; }
+for file in "$here"/*.env; do
+  if read_file "$file" | grep -aqvE '^[A-Za-z_][A-Za-z0-9_]*='; then
+    fail "$file must be UTF-8 text in which each line is NAME=VALUE or a comment."
+  fi
+done
+archive=$(read_setting "$here/quorate.env" ARCHIVE)
+backup=$(read_setting "$here/backup.env" TO)
+case $(read_setting "$here/quorate.env" CLUSTER) in *,*) has_peers=yes ;; *) has_peers= ;; esac
+files='quorate.env auth.json admin.token tls/ca.crt tls/tls.crt tls/tls.key'
+[ -z "$backup" ] || files="$files backup.env"
 
 run_here() {
-  [ -e "$here/$1" ] || fail "$here has no $1: this host does not run the $2."
+  [ -e "$here/$1" ] || fail "$here has no $1: this host does not run the $mode."
   while read -r line; do
-    name=\${line%%=*} value=\${line#*=}
-    case $line in '' | '#'*) continue ;; esac
+    value=\${line#*=}
     case $value in "$etc"/*) value=$here\${value#"$etc"} ;; esac
-    export "$name=$value"
+    export "\${line%%=*}=$value"
   done <<END
-$(read_file "$1")
+$(read_file "$here/$1")
 END
   shift
-  exec \${QUORATE:-quorate} "$@"
+  if [ "\${QUORATE:-}" = 'npx quorate' ]; then exec npx quorate "$@"; fi
+  exec "\${QUORATE:-quorate}" "$@"
 }
 
-# Only root can write the files. Only the service, whose user and group are $1 and $2, can also read the secrets.
-install_files() {
+# Fails unless the files can be installed for a service whose user and group are $1 and $2.
+check_installation() {
   [ "$(id -u)" = 0 ] || fail "This command writes to $etc: run it as root."
-  files='quorate.env auth.json admin.token tls/ca.crt tls/tls.crt tls/tls.key'
-  [ -z "$backup" ] || files="$files backup.env"
+  is_same_node=
+  if cmp -s $etc/admin.token "$here/admin.token"; then is_same_node=yes; fi
   for file in $files; do
-    [ ! -e "$etc/$file" ] || cmp -s "$etc/$file" "$here/$file" || cmp -s "$etc/$file" "/usr/lib/quorate/$file" ||
-      fail "$etc/$file already exists with other contents. Nothing was changed."
+    [ -e "$etc/$file" ] || continue
+    if read_file "$here/$file" | cmp -s - "$etc/$file" || cmp -s "$etc/$file" "/usr/lib/quorate/$file"; then continue; fi
+    [ -n "$is_same_node" ] || fail "$etc/$file belongs to another node or cluster. Nothing was changed."
+    [ -n "$update" ] || fail "$etc/$file differs from $here/$file. To replace it, add --update. Nothing was changed."
   done
-  case $archive,$(read_setting quorate.env CLUSTER) in /*,*,*)
-    [ -d "$archive" ] || fail "Mount the directory that all hosts share at $archive first. Nothing was changed." ;;
-  esac
-  for directory in $archive $backup; do
-    case $directory in /*)
-      [ -d "$directory" ] || install -d -m 700 -o "$1" -g "$2" "$directory"
-      setpriv --reuid "$1" --regid "$2" --clear-groups test -w "$directory" ||
-        fail "The service cannot write to $directory. Run: chown $1:$2 $directory" ;;
+  for location in "$archive" "$backup"; do
+    case $mode:$location in
+    *: | *:s3://*) continue ;;
+    systemd:/home/* | systemd:/root/* | systemd:/run/user/* | systemd:/tmp/* | systemd:/var/tmp/*)
+      fail "systemd hides $location from the service. Use a directory such as /srv/quorate-backup." ;;
     esac
+    echo "$location" | grep -qE '^/[A-Za-z0-9_./@+=-]+$' ||
+      fail "$location must be a bucket, or an absolute path without special characters."
+    if [ -d "$location" ]; then
+      setpriv --reuid "$1" --regid "$2" --clear-groups test -w "$location" ||
+        fail "The service cannot write to $location. Run: chown $1:$2 $location"
+    elif [ "$location" = "$archive" ] && [ -n "$has_peers" ]; then
+      fail "Mount the directory that all hosts share at $archive first. Nothing was changed."
+    fi
+  done
+}
+
+# The arguments are a command that runs quorate with access to the installed node.
+wait_until_safe_to_stop() {
+  if [ -n "$update" ] && [ -n "$has_peers" ] && "$@" ready >/dev/null 2>&1; then "$@" cluster ok-to-stop --wait 1m; fi
+}
+
+# Only root can write the files. Besides root, only the group $2 can read the secrets.
+install_files() {
+  for location in "$archive" "$backup"; do
+    case $location in /*) [ -d "$location" ] || install -d -m 700 -o "$1" -g "$2" "$location" ;; esac
   done
   [ -d $etc ] || install -d -m 755 $etc
   install -d -m 750 -g "$2" $etc/tls
   for file in $files; do
-    case $file in *.env) mode=600 ;; *) mode=640 ;; esac
-    install -m $mode -g "$2" "$here/$file" "$etc/$file"
+    case $file in *.env) permissions=600 ;; *) permissions=640 ;; esac
+    read_file "$here/$file" | install -m $permissions -g "$2" /dev/stdin "$etc/$file"
   done
 }
 
-# Lets the service $1 write to the directory $2.
+# Lets the service $1 write to the location $2.
 allow_directory() {
+  drop_in=/etc/systemd/system/$1.service.d/init.conf
+  rm -f "$drop_in"
   case $2 in /*)
-    install -d -m 755 "/etc/systemd/system/$1.service.d"
-    printf '[Unit]\\nRequiresMountsFor=%s\\n[Service]\\nReadWritePaths=%s\\n' "$2" "$2" |
-      install -m 644 /dev/stdin "/etc/systemd/system/$1.service.d/init.conf" ;;
+    printf '[Unit]\\nRequiresMountsFor=%s\\n[Service]\\nReadWritePaths=%s\\n' "$2" "$2" | install -D -m 644 /dev/stdin "$drop_in" ;;
   esac
 }
 
-# Runs the container $1 with the settings $2, the directory $3 and the command $4, unless it exists.
+# Prints nothing if the container $1 does not exist.
+inspect() { docker container inspect --format "$2" "$1" 2>/dev/null || true; }
+
+# Runs the container $1 with the settings $2, the location $3 and the command $4.
 run_container() {
-  if docker container inspect "$1" >/dev/null 2>&1; then
-    [ "$(docker inspect --format '{{.Config.Labels.quorate_init}}' "$1")" = "$4" ] ||
-      fail "Another container is named $1."
-    docker start "$1"
-    return
+  if [ -n "$(inspect "$1" '{{.Id}}')" ]; then
+    [ -n "$update" ] || { docker start "$1"; return; }
+    docker stop "$1" >/dev/null
+    docker rm "$1" >/dev/null
   fi
   case $3 in /*) options=--volume=$3:$3 ;; *) options= ;; esac
   [ "$4" = start ] || options="$options --no-healthcheck --env=TMPDIR=/data"
-  docker run --detach --name "$1" --label "quorate_init=$4" --network host --restart unless-stopped \\
+  docker run --detach --name "$1" --label quorate_init=yes --network host --restart unless-stopped \\
     --stop-timeout 20 --read-only --cap-drop ALL --volume "$1:/data" --volume $etc:$etc:ro \\
-    --env-file "$etc/$2" $options "\${IMAGE:-quorate}" "$4"
+    --env-file "$etc/$2" $options "$image" "$4"
 }
 
-[ $# = 1 ] || usage
-case $1 in
+case $mode in
 node) run_here quorate.env start --data "$here/data" ;;
 backup) run_here backup.env backup ;;
 systemd)
   [ -e /usr/lib/systemd/system/quorate.service ] || fail 'Install the Debian package of Quorate first.'
+  check_installation "$(id -u quorate)" "$(id -g quorate)"
+  wait_until_safe_to_stop env "QUORATE_URL=$(read_setting $etc/quorate.env URL)" QUORATE_CA_FILE=$etc/tls/ca.crt \\
+    QUORATE_TOKEN_FILE=$etc/admin.token quorate
   install_files "$(id -u quorate)" "$(id -g quorate)"
   allow_directory quorate "$archive"
   allow_directory quorate-backup "$backup"
   systemctl daemon-reload
-  systemctl enable --now quorate \${backup:+quorate-backup}
+  systemctl enable quorate \${backup:+quorate-backup}
+  systemctl "\${update:+re}start" quorate \${backup:+quorate-backup}
   ;;
 docker)
-  docker image inspect "\${IMAGE:-quorate}" >/dev/null
+  image_id=$(docker image inspect --format '{{.Id}}' "$image")
+  check_installation 65532 65532
+  for name in quorate \${backup:+quorate-backup}; do
+    case $(inspect $name '{{index .Config.Labels "quorate_init"}} {{.Image}}') in
+    '' | "yes $image_id") ;;
+    yes*) [ -n "$update" ] || fail "The container $name has another image. To replace it, add --update." ;;
+    *) fail "Another container is named $name. Nothing was changed." ;;
+    esac
+  done
+  wait_until_safe_to_stop docker exec quorate quorate
   install_files 65532 65532
   run_container quorate quorate.env "$archive" start
   [ -z "$backup" ] || run_container quorate-backup backup.env "$backup" backup
   ;;
-*) usage ;;
 esac
 `;

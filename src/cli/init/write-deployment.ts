@@ -11,7 +11,7 @@ import type { Environment, HostPlan } from './deployment.ts';
 import { startScript } from './start-script.ts';
 
 const bucketHint = `
-# The bucket needs these variables, unless the machine has a role. Values must not be quoted.
+# The bucket needs these variables, unless the machine has a role.
 #AWS_REGION=eu-west-1
 #AWS_ACCESS_KEY_ID=
 #AWS_SECRET_ACCESS_KEY=

@@ -30,6 +30,8 @@ test.each<[string, Flags, string]>([
   ['a:4318', {}, 'not a valid host'],
   ['https://a', {}, 'not a valid host'],
   ['0.0.0.0', {}, 'wildcard'],
+  ['10.0.0.256', {}, 'not a valid host'],
+  ['a', { backup: '/srv/a:b' }, 'special character'],
   ['root@a', {}, 'not a valid host'],
   ['*.example.com', {}, 'not a valid host'],
   ['a', { retention: undefined }, '--retention is required'],

@@ -90,6 +90,9 @@ function formatArchiveSettings(archive: ArchiveStatus | null): string {
   return `${archive.place} every ${formatDurationFlag(everyMs)}${rules === '' ? '' : ` keeps ${rules}`}`;
 }
 
+/** The time to write a smaller file is mostly fixed, and would understate the throughput. */
+const minSpansPerMeasuredFile = 10_000;
+
 export function formatArchiveStatus(archive: ArchiveStatus): string {
   const { place, files, bytes, spans, logRecords = 0, sinceMs, holdsBack: isArchiving, alarm, failure } = archive;
   const sinceSuffix = sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`;
@@ -97,7 +100,7 @@ export function formatArchiveStatus(archive: ArchiveStatus): string {
     `${place ?? 'archive'}: ${pluralize(files, 'file')}, ${formatBytes(bytes)}, ${formatRowCounts(spans, logRecords)}${sinceSuffix}`,
     isArchiving ? formatProgress(archive) : 'Archiving is stopped. Spans expire without being archived.',
   ];
-  if (archive.spansPerHour !== null)
+  if (archive.spansPerHour !== null && spans >= files * minSpansPerMeasuredFile)
     lines.push(`Estimated archive throughput: ${pluralize(roundToTwoDigits(archive.spansPerHour), 'span')} per hour.`);
   if (alarm !== null) lines.push(`ALARM: ${alarm}.`);
   else if (failure !== null) lines.push(`The last attempt failed and will be retried: ${failure}`);

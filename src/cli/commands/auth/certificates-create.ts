@@ -43,7 +43,9 @@ export const certificatesCreate = defineCommand({
       names.join(', '),
     ]);
     const key = join(ca, 'ca.key');
-    const keyWarning = isNewAuthority ? `\n\nKeep ${key} secret and safe: it signs all certificates.` : '';
+    const keyWarning = isNewAuthority
+      ? `\n\nCreated a new CA, which existing nodes and clients do not trust.\nKeep ${key} secret and safe: it signs all certificates.`
+      : '';
     process.stdout.write(`${formatTable(['DIRECTORY', 'VALID UNTIL', 'NAMES'], rows)}${keyWarning}\n`);
   },
 });

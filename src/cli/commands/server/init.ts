@@ -30,7 +30,7 @@ export const initCommand = defineCommand({
 function formatNextSteps(hosts: readonly HostPlan[], settings: InitSettings): string {
   const { output, retention, archive, backup } = settings;
   const relativePath = relative(process.cwd(), output);
-  // The shell searches the PATH for `. FILE` unless the name has a slash, and `tar` takes a leading dash for a flag.
+  // The shell searches the PATH for `. FILE` unless the name has a slash, and `scp` takes a leading dash for a flag.
   const directory = /^\w/.test(relativePath) ? relativePath : output;
   const getPath = (...names: string[]): string => quoteForShell(join(directory, ...names));
   const backupHost = hosts.find((host) => host.backup !== null);
@@ -47,14 +47,20 @@ function formatNextSteps(hosts: readonly HostPlan[], settings: InitSettings): st
       ]
     : [
         `Install the Debian package on each host, and start its node. With the container image, replace \`systemd\` with \`docker\`:`,
-        ...hosts.map(({ id, host }) => `tar -cC ${getPath()} ${id} | ssh ${host} 'tar -x && sudo ${id}/start systemd'`),
+        ...hosts.map(
+          ({ id, host }) =>
+            `scp -rp ${getPath(id)} ${quoteForShell(host.includes(':') ? `[${host}]:` : `${host}:`)} && ssh -t ${host} sudo ${id}/start systemd`,
+        ),
       ];
   const steps = [
     ...(bucketFiles.length > 0
       ? [['Unless the hosts have a role for the bucket, add its credentials to:', ...bucketFiles]]
       : []),
     startStep,
-    ['Check the cluster:', `. ${getPath('cli.env')} && ${programName} cluster status`],
+    [
+      'Check the cluster:',
+      `. ${getPath('cli.env')} && ${programName === 'npx quorate' ? programName : quoteForShell(programName)} cluster status`,
+    ],
     ['Run an application with the settings for OpenTelemetry SDKs:', `. ${getPath('sdk.env')}`],
     [
       `Trust ${getPath('ca.crt')} in your browser, and sign in to the web UI with the token in ${getPath('operator.token')}:`,
@@ -75,7 +81,7 @@ function formatNextSteps(hosts: readonly HostPlan[], settings: InitSettings): st
       ...lines.map((line) => `     ${line}`),
     ]),
     '',
-    `The certificates expire in a year. ${formatDocsCommand('deploy')} explains how to renew them, and how to add a gateway.`,
+    `The certificates expire in a year. ${formatDocsCommand('deploy')} explains how to renew them, change settings and restore a backup.`,
     '',
   ].join('\n');
 }
