@@ -93,6 +93,8 @@ test('every route and gRPC method declares the expected role', () => {
     'GET /': 'open',
     'GET /ui': 'open',
     'GET /ui/*': 'open',
+    'GET /ui/docs': 'open',
+    'GET /ui/docs/*': 'open',
     'GET /trace/:traceId': 'open',
     'GET /api/v1/traces': 'read',
     'GET /api/v1/traces/:traceId': 'read',
