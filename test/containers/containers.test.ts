@@ -104,6 +104,11 @@ describe.skipIf(!canRun)('containers', () => {
     const runInNode = (...args: string[]) => spawnSync('docker', ['exec', 'quorate', 'quorate', ...args]);
     await eventually('the health check', async () => runInNode('ready').status === 0);
     await eventually('the backup', async () => runInNode('cluster', 'status').stdout.includes(`in ${backup}`));
+    appendFileSync(join(output, 'n1/quorate.env'), 'QUORATE_RETENTION="soon"\n');
+    const invalid = spawnSync(join(output, 'n1/start'), ['docker', '--update'], {
+      env: { ...process.env, IMAGE: image },
+    });
+    expect([invalid.status, String(invalid.stderr)]).toEqual([1, expect.stringContaining('"soon"')]);
     appendFileSync(join(output, 'n1/quorate.env'), 'QUORATE_RETENTION="9d"\n');
     execFileSync(join(output, 'n1/start'), ['docker', '--update'], { env: { ...process.env, IMAGE: image } });
     await eventually('the new retention', async () => runInNode('cluster', 'status').stdout.includes('retention: 9d'));

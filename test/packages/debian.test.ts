@@ -147,8 +147,12 @@ test.skipIf(!isRoot)(
   async () => {
     const machine = await DebianMachine.boot({ '/old': distDir });
     const flags = `--retention 7d --archive /mnt/archive --backup /mnt/backup --base-port ${await findFreeBasePort()}`;
-    const setup = await machine.run(`set -e; dpkg --install ${oldPackage}; cd /root
-    quorate init localhost ${flags}; quorate-cluster/n1/start systemd; quorate-cluster/n1/start systemd`);
+    // The minimal machine has no /etc/hosts, so the node cannot listen on localhost.
+    const unresolved = await machine.run(`set -e; dpkg --install ${oldPackage}; cd /root
+    quorate init localhost ${flags}; quorate-cluster/n1/start systemd`);
+    expect([unresolved.code, unresolved.text]).toEqual([1, expect.stringContaining('is not a local address')]);
+    const setup = await machine.run(`set -e; echo '127.0.0.1 localhost' >/etc/hosts; cd /root
+    quorate-cluster/n1/start systemd --update; quorate-cluster/n1/start systemd`);
     expect(setup.code, setup.text).toBe(0);
     await eventually('the backup', async () =>
       (await machine.run('. /root/quorate-cluster/cli.env && quorate cluster status')).text.includes('in /mnt/backup'),

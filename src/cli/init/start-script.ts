@@ -84,9 +84,26 @@ check_installation() {
   done
 }
 
-# The arguments are a command that runs quorate with access to the installed node.
+# The mode defines run_client, which runs quorate with access to the installed node, and print_pid and print_log.
 wait_until_safe_to_stop() {
-  if [ -n "$update" ] && [ -n "$has_peers" ] && "$@" ready >/dev/null 2>&1; then "$@" cluster ok-to-stop --wait 1m; fi
+  if [ -n "$update" ] && [ -n "$has_peers" ] && run_client ready >/dev/null 2>&1; then
+    run_client cluster ok-to-stop --wait 1m
+  fi
+}
+
+# Any response is enough, because a node is not ready until its peers have started.
+wait_until_started() {
+  pid=$(print_pid)
+  for _ in $(seq 60); do
+    response=$(run_client ready 2>&1) || true
+    sleep 1
+    if [ "$pid" = 0 ] || [ "$(print_pid)" != "$pid" ]; then
+      print_log >&2
+      fail "The node exited with the log above. Correct the cause, and run: $0 $mode --update"
+    fi
+    case $response in *'failed to connect'*) ;; *) return ;; esac
+  done
+  fail "The node is running, but does not respond: $response"
 }
 
 # Only root can write the files. Besides root, only the group $2 can read the secrets.
@@ -133,17 +150,26 @@ node) run_here quorate.env start --data "$here/data" ;;
 backup) run_here backup.env backup ;;
 systemd)
   [ -e /usr/lib/systemd/system/quorate.service ] || fail 'Install the Debian package of Quorate first.'
+  run_client() {
+    QUORATE_URL=$(read_setting $etc/quorate.env URL) QUORATE_CA_FILE=$etc/tls/ca.crt \\
+      QUORATE_TOKEN_FILE=$etc/admin.token quorate "$@"
+  }
+  print_pid() { systemctl show --property MainPID --value quorate; }
+  print_log() { journalctl --unit quorate --lines 10 --output cat --no-pager; }
   check_installation "$(id -u quorate)" "$(id -g quorate)"
-  wait_until_safe_to_stop env "QUORATE_URL=$(read_setting $etc/quorate.env URL)" QUORATE_CA_FILE=$etc/tls/ca.crt \\
-    QUORATE_TOKEN_FILE=$etc/admin.token quorate
+  wait_until_safe_to_stop
   install_files "$(id -u quorate)" "$(id -g quorate)"
   allow_directory quorate "$archive"
   allow_directory quorate-backup "$backup"
   systemctl daemon-reload
   systemctl enable quorate \${backup:+quorate-backup}
   systemctl "\${update:+re}start" quorate \${backup:+quorate-backup}
+  wait_until_started
   ;;
 docker)
+  run_client() { docker exec quorate quorate "$@"; }
+  print_pid() { inspect quorate '{{.State.Pid}}'; }
+  print_log() { docker logs --tail 10 quorate; }
   image_id=$(docker image inspect --format '{{.Id}}' "$image")
   check_installation 65532 65532
   for name in quorate \${backup:+quorate-backup}; do
@@ -153,10 +179,11 @@ docker)
     *) fail "Another container is named $name. Nothing was changed." ;;
     esac
   done
-  wait_until_safe_to_stop docker exec quorate quorate
+  wait_until_safe_to_stop
   install_files 65532 65532
   run_container quorate quorate.env "$archive" start
   [ -z "$backup" ] || run_container quorate-backup backup.env "$backup" backup
+  wait_until_started
   ;;
 esac
 `;
