@@ -6,6 +6,8 @@
  * random time or never, and a thread that first appeared late in the run would look like a leak.
  */
 import { registerHooks } from 'node:module';
+import { join } from 'node:path';
+import { writeHeapSnapshot } from 'node:v8';
 import { isMainThread, type Worker } from 'node:worker_threads';
 import type { RunnerRequest, RunnerResponse } from '../../src/platform/task-runner.ts';
 import { measureMemory, memoryRequest } from './memory-breakdown.ts';
@@ -59,6 +61,8 @@ if (isMainThread) {
   disableInlineTasks();
   serveMemoryRequests();
   process.on('worker', reportTasks);
+  // The inspector is no alternative, because its messages on stderr fail the run.
+  process.on('SIGUSR2', () => writeHeapSnapshot(join(import.meta.dirname, `${Date.now()}.heapsnapshot`)));
   // The archive's processes need their IPC channels for themselves.
   delete process.env['NODE_OPTIONS'];
 }
