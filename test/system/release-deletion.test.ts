@@ -25,7 +25,7 @@ test.each(releases)('a deletion made by %s stays in effect after the upgrade', a
     code: 0,
   });
   const isPurged = async (): Promise<boolean> =>
-    /DSR-812 +nowhere \(backups are not tracked\)/.test((await runCli(['deletions', '--url', client.url])).stdout);
+    /DSR-812 +nowhere \(no backup is tracked\)/.test((await runCli(['deletions', '--url', client.url])).stdout);
   await eventually('the node to be purged', isPurged);
   expect(await node.stop()).toBe('exit code 0');
   expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
