@@ -317,11 +317,11 @@ elm         9000   <0.1%  50.0 ms   100 ms   150 ms  ▇█
   });
 
   deepTest('rejects an invalid time', async () => {
-    const { code, stderr } = await search('http://127.0.0.1:1', '--from', 'yesterday');
+    const { code, stderr } = await search('http://127.0.0.1:1', '--from', 'lately');
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr:
-        '--from: "yesterday" is not a valid time. Use an age such as 90m, or a timestamp such as "2026-12-21 13:52".\n',
+        '--from: "lately" is not a valid time. Use an age such as 90m, or a timestamp such as "2026-12-21 13:52".\n',
     });
   });
 
