@@ -28,6 +28,8 @@ export interface Context {
   random: SeededRandom;
   corruption: Corruption | null;
   backup: Backup | null;
+  /** The spans of all backups so far. A cluster also remembers the backups that the sequence has replaced. */
+  backedUpSpans: Snapshot['spans'];
   /** Whether some values were hashed with a key that the nodes no longer have. */
   hasRotatedKey: boolean;
   /** Adds a detail to the description of the current step. */

@@ -95,6 +95,7 @@ export async function runSequence(
     random,
     corruption: null,
     backup: null,
+    backedUpSpans: new Set(),
     hasRotatedKey: false,
     describe: (detail) => void steps.at(-1)?.push(detail),
     cover: (mark) => void coverageMarks.add(mark),

@@ -140,9 +140,12 @@ async function confirmDeletion(
   const mayLackSpans = configuration.mode === 'ap' && !deployment.nodes.every(isRunning);
   const needsOldKey = context.hasRotatedKey && condition.where.includes('user.id');
   if (!condition.mayBeIncomplete && !mayLackSpans && !needsOldKey) {
-    if (corruption === null) checkSuccess(result, `trace delete --where ${condition.where}`);
+    // An unsearched backup explains the exit code only if it is the sole reason, and never explains a missed trace.
+    const needsBackup =
+      result.output.includes('(backup-not-searched)') && [...context.backedUpSpans].some(({ isInLog }) => !isInLog);
+    if (corruption === null && !needsBackup) checkSuccess(result, `trace delete --where ${condition.where}`);
     const blocked = missed.filter((trace) => corruption?.affects(trace) !== true);
-    check(blocked.length === 0, `a corrupt file blocks the deletion of ${formatTraces(blocked)}: ${result.output}`);
+    check(blocked.length === 0, `the incomplete deletion misses ${formatTraces(blocked)}: ${result.output}`);
   }
   context.cover('deletion reports that it is incomplete');
   const recorded = await filterDeleted(context, condition.tenant, previewed);

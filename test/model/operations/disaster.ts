@@ -35,6 +35,7 @@ export async function backUp(context: Context): Promise<void> {
     directories.push(directory);
   }
   context.backup = { directories, snapshot: model.snapshot() };
+  context.backedUpSpans = context.backedUpSpans.union(context.backup.snapshot.spans);
 }
 
 /** Checks that the required holds are in force in the cell, and returns all of the cell's holds. */
