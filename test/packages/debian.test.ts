@@ -152,14 +152,23 @@ test.skipIf(!isRoot)(
     quorate init localhost ${flags}; quorate-cluster/n1/start systemd`);
     expect([unresolved.code, unresolved.text]).toEqual([1, expect.stringContaining('is not a local address')]);
     const setup = await machine.run(`set -e; echo '127.0.0.1 localhost' >/etc/hosts; cd /root
+    echo QUORATE_ARCHIVE_EVERY=1s >>quorate-cluster/n1/quorate.env
     quorate-cluster/n1/start systemd --update; quorate-cluster/n1/start systemd`);
     expect(setup.code, setup.text).toBe(0);
     await eventually('the backup', async () =>
       (await machine.run('. /root/quorate-cluster/cli.env && quorate cluster status')).text.includes('in /mnt/backup'),
     );
-    await eventually('the archive', async () =>
-      (await machine.run('ls /mnt/archive')).text.includes('quorate-archive'),
-    );
+    const span = {
+      traceId: '1'.repeat(32),
+      spanId: '2'.repeat(16),
+      name: 'pay',
+      startTimeUnixNano: `${Date.now()}000000`,
+    };
+    const stored = await machine.run(`cd /root/quorate-cluster; . ./cli.env
+    echo '${JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] })}' >/root/spans.json
+    quorate import /root/spans.json --token-file applications.token`);
+    expect(stored.code, stored.text).toBe(0);
+    await eventually('the archive', async () => (await machine.run('find /mnt/archive')).text.includes('.parquet'));
     const listReadable = (user: string) => machine.run(`runuser -u ${user} -- find /etc/quorate -type f -readable`);
     expect((await listReadable('nobody')).text).not.toMatch(/^\/etc/m);
     expect((await listReadable('quorate')).text).not.toContain('.env');
