@@ -715,7 +715,10 @@ describe('a usage error prints one message and exits with 1, or with 78 (EX_CONF
 
   it.each(
     sampleCases(4, [
-      [[], /^quorate dev +run a local[^\n]+\nquorate init +create[^\n]+\nquorate start +run one node[^\n]+\nquorate --help +list all commands\n$/],
+      [
+        [],
+        /^quorate dev +run a local[^\n]+\nquorate init +create[^\n]+\nquorate start +run one node[^\n]+\nquorate --help +list all commands\n$/,
+      ],
       [['strat'], /^unknown command: did you mean start\?\n$/],
       [['status'], /^unknown command: did you mean `quorate cluster status`\?\n$/],
       [['trace', traceId], /^unknown command: did you mean `quorate trace get 4b\w+`\?\n$/],
