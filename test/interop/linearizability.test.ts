@@ -137,20 +137,32 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
   const workload = new Workload(client, cluster.ids, new SeededRandom(random.uint32()));
   onTestFinished(() => workload.stop());
 
+  const faults: string[] = [];
   const waitForProgress = async (nodes: readonly string[]): Promise<void> => {
     const [since, offset] = [client.now, client.history.length];
+    client.lastFailures.clear();
+    let counts: Record<string, number> = {};
     const hasProgressed = async (): Promise<boolean> => {
       workload.assertHealthy();
       const recent = client.history.slice(offset).filter(({ call, outcome }) => call > since && outcome === 'ok');
-      const counts = tally(recent.map(({ node, kind }) => `${node} ${kind}`));
+      counts = tally(recent.map(({ node, kind }) => `${node} ${kind}`));
       return nodes.every((node) =>
         operationKinds.every((kind) => (counts[`${node} ${kind}`] ?? 0) >= progressPerNode[kind]),
       );
     };
-    await eventually(`every kind of operation to succeed on ${nodes.join(', ')}`, hasProgressed, waitOptions);
+    try {
+      await eventually(`every kind of operation to succeed on ${nodes.join(', ')}`, hasProgressed, waitOptions);
+    } catch (error) {
+      const report = {
+        completedFaults: faults,
+        counts,
+        lastFailures: Object.fromEntries(client.lastFailures),
+        logs: Object.fromEntries(nodes.map((id) => [id, cluster.node(id).lastLines.slice(-5)])),
+      };
+      throw new Error(`no progress on ${nodes.join(', ')}: ${JSON.stringify(report, null, 1)}`, { cause: error });
+    }
   };
 
-  const faults: string[] = [];
   const terms = new Set<number>();
   try {
     await waitForProgress(cluster.ids);

@@ -31,6 +31,8 @@ interface SearchBody {
 /** Each request method resolves with the recorded operation, or with null if the request was left out. */
 export class RecordingClient {
   readonly history: Operation[] = [];
+  /** The latest response that was left out or indeterminate, by `NODE KIND`. It explains a lack of progress. */
+  readonly lastFailures = new Map<string, string>();
   readonly #connections: ReadonlyMap<string, HttpClient>;
   readonly #startNs = BigInt(Date.now()) * 1_000_000n;
   #clock = 0;
@@ -112,13 +114,17 @@ export class RecordingClient {
     const connection = this.#connections.get(target.node);
     if (connection === undefined) throw new Error(`unknown node ${target.node}`);
     const call = (this.#clock += 1);
+    const noteFailure = (text: string): void => void this.lastFailures.set(`${target.node} ${target.kind}`, text);
     let response: BufferedResponse | null = null;
     try {
       response = await connection.send(request);
     } catch (error) {
+      noteFailure(String(error));
       if ((error as NodeJS.ErrnoException).code === 'ECONNREFUSED') return null;
     }
     const append = (result: OperationResult | null): Operation | null => {
+      if (response !== null && (result === null || result.outcome === 'unknown'))
+        noteFailure(`${response.status} ${response.body.toString('utf8', 0, 300)}`);
       if (result === null) return null;
       const operation = { ...target, ...result, call, return: (this.#clock += 1) };
       this.history.push(operation);
