@@ -153,12 +153,7 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
     try {
       await eventually(`every kind of operation to succeed on ${nodes.join(', ')}`, hasProgressed, waitOptions);
     } catch (error) {
-      const report = {
-        completedFaults: faults,
-        counts,
-        lastFailures: Object.fromEntries(client.lastFailures),
-        logs: Object.fromEntries(nodes.map((id) => [id, cluster.node(id).lastLines.slice(-5)])),
-      };
+      const report = { completedFaults: faults, counts, lastFailures: Object.fromEntries(client.lastFailures) };
       throw new Error(`no progress on ${nodes.join(', ')}: ${JSON.stringify(report, null, 1)}`, { cause: error });
     }
   };

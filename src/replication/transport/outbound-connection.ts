@@ -73,6 +73,8 @@ export class OutboundConnection {
     if (this.#isClosed || this.#isDialing || this.#connection !== null) return;
     this.#cancelRedial?.();
     this.#cancelRedial = null;
+    // The address of the last connection may have left the list, so that only those remain that failed before it.
+    if (this.#nextAddress === undefined) this.#failuresByAddress.clear();
     const address = this.#nextAddress;
     if (address === undefined) {
       this.#scheduleRedial();

@@ -201,6 +201,36 @@ it.each([
   expect(log).toEqual([`failed to connect to n2 (${reason}); will retry. ${advice}`]);
 });
 
+it.each([
+  ['stays in the list', ['first:4319', 'n2:4319']],
+  ['has left the list', ['first:4319']],
+])('retries an address that failed earlier after losing its connection at one that %s', async (_, addresses) => {
+  const subject = createSimSubject();
+  const { clock } = subject;
+  await subject.drive(async () => {
+    // n2 does not dial n1, because an inbound connection would make n1 retry every address.
+    const [dialer, listener] = [createPeer(subject, 'n1'), createPeer(subject, 'n2', new Map())];
+    dialer.transport.setPeers(new Map([[n2, ['first:4319', 'n2:4319']]]));
+    for (const node of [listener, dialer]) await node.start();
+    await waitUntil(clock, () => dialer.transport.send(n2, 'bulk', makeBootstrapMessage('probe')));
+    await waitUntil(clock, () => dialer.connectedPeers.has(n2));
+
+    dialer.transport.setPeers(new Map([[n2, addresses]]));
+    await listener.transport.close();
+    await waitUntil(clock, () => !dialer.connectedPeers.has(n2));
+    const network = subject.pipes.createInterface('first', subject.processes.get(n2) ?? throwNoProcess());
+    const listen = { host: 'first', port: 4319 };
+    const moved = new TestPeer(
+      new TcpTransport({ self: n2, listen, network, clock, random: realRandom }),
+      makeHello('n2'),
+    );
+    await moved.start();
+    await sleep(clock, 10_000);
+    expect(dialer.connectedPeers.has(n2)).toBe(true);
+    expect(dialer.transport.send(n2, 'bulk', makeBootstrapMessage('probe'))).toBe(true);
+  });
+});
+
 describe('malformed input', () => {
   const hello = encodeSignal({ signal: 'hello', to: n1, channel: 'control', hello: makeHello('n2') });
   const raft = { from: 'n3#aa', to: 'n1#aa', term: 1, boot: 'b' };
