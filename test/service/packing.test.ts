@@ -163,8 +163,9 @@ test.each(
     { isPacking: false, limitBytes: 8_000, hasOldest: false },
   ]),
 )('retention by size counts the bytes that are stored: %o', async ({ isPacking, limitBytes, hasOldest }) => {
+  // A trim entry takes about 1,000 bytes. At these tiny limits, a series of trims would displace the newest spans.
   const cluster = await startPackingCluster(
-    { retention: { ageMs: null, bytes: limitBytes }, tuning: { retentionWindowBytesMin: 100, trimEveryMs: 100 } },
+    { retention: { ageMs: null, bytes: limitBytes }, tuning: { retentionWindowBytesMin: 100, trimEveryMs: 1_000 } },
     (node) => (node.packAfterMs = isPacking ? packAfterMs : null),
   );
   const [node] = cluster.nodes;
