@@ -124,7 +124,7 @@ export default defineConfig({
     { files: ['test/**'], rules: { 'typescript/no-unsafe-assignment': 'off', 'typescript/unbound-method': 'off' } },
     { files: ['src/raft/**'], rules: { 'quorate/pure-core': 'error' } },
     {
-      files: ['src/{query,api}/**', 'src/service/*.ts', 'src/service/changes/**'],
+      files: ['src/{query,api}/**', 'src/service/*.ts', 'src/service/{views,archive}/*.ts', 'src/service/changes/**'],
       rules: { 'quorate/no-raw-log': 'error' },
     },
     {

@@ -10,7 +10,7 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import type { RemovedFile } from './coverage.ts';
 import { toParquetKey } from './file-name.ts';
-import type { UnadoptedFile } from './unadopted-files.ts';
+import type { UnadoptedFile } from './take-over/unadopted-files.ts';
 
 /** A file that may contain spans of a trace, and the candidate row groups within it. */
 export interface TraceLocation {

@@ -51,7 +51,7 @@ import { type Ownership, countUnadoptedFiles, getOwnership, isBehindArchive } fr
 import { divergedMessage } from './divergence-guard.ts';
 import { Prover } from './prover.ts';
 import { describeQueryRules } from './query-rule-settings.ts';
-import { TakeOverService } from './take-over-service.ts';
+import { TakeOverService } from './take-over/take-over-service.ts';
 import { countRows } from './file-name.ts';
 
 export interface OwnershipStatus {

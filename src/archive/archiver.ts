@@ -10,7 +10,7 @@
  * Deleted traces are not archived, and are purged from existing files (archive-purger.ts). Files expire when their
  * retention period ends (file-expirer.ts).
  *
- * A restored or recovered cluster does not change its inherited archive before a take-over (rule J8; take-over.ts).
+ * A restored or recovered cluster does not change its inherited archive before a take-over (rule J8; take-over/).
  *
  * When more than one file is due, followers write some of them (write-delegator.ts).
  *
@@ -64,7 +64,7 @@ import { RangeReader } from './range-reader.ts';
 import { type ArchiveRange, RangeSplitter } from './range-splitter.ts';
 import { buildClaim, hasEverListedFiles, getOwnership } from './ownership.ts';
 import { StatePublisher } from './state-publisher.ts';
-import { TakeOverAttempt } from './take-over.ts';
+import { TakeOverAttempt } from './take-over/take-over.ts';
 import { WriteDelegator } from './write-delegator.ts';
 
 export interface ArchiveOptions extends Pick<PurgerOptions, 'fileAcceptor'> {

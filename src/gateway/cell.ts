@@ -15,7 +15,7 @@ import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Random } from '../platform/random.ts';
 import { findClusterMismatch } from '../raft/cluster-id.ts';
-import { createArchiveUnreadableError, requireArchiveHeader } from '../service/archive-lookup.ts';
+import { createArchiveUnreadableError, requireArchiveHeader } from '../service/archive/archive-lookup.ts';
 import { Member, type MemberResponse, type MemberOptions, type MemberRequest, type SocketResponse } from './member.ts';
 import { RetryBudget } from './retry-budget.ts';
 

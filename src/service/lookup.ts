@@ -33,7 +33,7 @@ import { CorruptEntryError, CorruptionError } from '../store/storage-errors.ts';
 import { type BlockLog, NotInLogError } from '../store/log/block-log.ts';
 import { Pack } from '../store/packs/pack.ts';
 import { PackedBlock } from '../store/packs/packed-block.ts';
-import { isCoveredLocalBlock, type ReadSnapshot } from './read-snapshot.ts';
+import { isCoveredLocalBlock, type ReadSnapshot } from './views/read-snapshot.ts';
 
 /** Limits on one page. A page always covers at least one block. */
 export interface LookupBudget {

@@ -21,7 +21,7 @@ import type { MeasureTable, TableOverflow } from '../query/measure/measure-table
 import type { TabulationRequest } from '../query/measure/tabulate-spans.ts';
 import type { QueryProgress } from '../query/progress.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
-import type { Consistency, Freshness } from './consistency.ts';
+import type { Consistency, Freshness } from './views/consistency.ts';
 import type { RetainedTabulation, StatisticsService } from './statistics.ts';
 
 export interface MeasureReads {

@@ -10,7 +10,7 @@ import { createMemoryBusyError } from '../query/keys/memory-budget.ts';
 import { explainCaveats } from '../query/measure/caveats.ts';
 import type { MeasureRequest } from '../query/measure/group-ranking.ts';
 import { isDistinctCount } from '../query/measure/measure-plan.ts';
-import type { AggregationResult, Consistency } from './consistency.ts';
+import type { AggregationResult, Consistency } from './views/consistency.ts';
 import { isOverflow, MeasurePasses, type MeasureReads, TableOverflowError } from './measure-passes.ts';
 
 /**

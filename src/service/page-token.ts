@@ -11,7 +11,7 @@ import type { SearchPosition } from '../query/search/search.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import { asIndex } from '../raft/types.ts';
 import type { LocalBlockId } from '../store/blocks/block-format.ts';
-import type { ReadSnapshot } from './read-snapshot.ts';
+import type { ReadSnapshot } from './views/read-snapshot.ts';
 
 /** The content of a page token. */
 export interface SearchContinuation {

@@ -9,8 +9,8 @@ import { RebuiltWindowCache } from '../query/read-view.ts';
 import { QueryThrottle } from '../query/scan/throttle.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
-import { LongQueryScheduler } from './long-query.ts';
-import { LocalDuplicateResolver } from './view-duplicates.ts';
+import { LongQueryScheduler } from './views/long-query.ts';
+import { LocalDuplicateResolver } from './views/view-duplicates.ts';
 
 export class ReadResources {
   /** Limits the disk reads of lookups and aggregations, which must not queue behind the disk reads of searches. */

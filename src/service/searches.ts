@@ -20,13 +20,13 @@ import { type RankedSummary, search, type SearchOptions, type SearchResults } fr
 import { getStartUpperBound, type TimeRangeNs, toRecordTimeRange } from '../query/time-range.ts';
 import { emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
-import { withArchive } from './archive-scan/archive-view.ts';
-import { createArchiveFinder, estimateArchiveScan } from './archive-finder.ts';
-import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
+import { withArchive } from './archive/archive-scan/archive-view.ts';
+import { createArchiveFinder, estimateArchiveScan } from './archive/archive-finder.ts';
+import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './views/consistency.ts';
 import { decodePageToken, encodePageToken, type SearchContinuation } from './page-token.ts';
 import { canMatchPartialTrace, canMissingDataPreventMatch, dependsOnWholeTrace } from './partial-match.ts';
-import type { ReadSnapshot } from './read-snapshot.ts';
-import type { ReadViewFactory } from './read-views.ts';
+import type { ReadSnapshot } from './views/read-snapshot.ts';
+import type { ReadViewFactory } from './views/read-views.ts';
 import { TraceTail } from './trace-tail.ts';
 import { withRangeGaps } from './range-gaps.ts';
 

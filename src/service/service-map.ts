@@ -22,7 +22,7 @@ import { formatQuery } from '../query/language/format-query.ts';
 import type { TimeSteps } from '../query/scan/time-steps.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import type { Visibility } from '../query/visibility.ts';
-import type { Consistency, AggregationResult } from './consistency.ts';
+import type { Consistency, AggregationResult } from './views/consistency.ts';
 import type { SearchService } from './searches.ts';
 
 interface ServiceMapSources {

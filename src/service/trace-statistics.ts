@@ -14,7 +14,7 @@ import type { TimeSteps } from '../query/scan/time-steps.ts';
 import type { SearchOptions } from '../query/search/search.ts';
 import { groupAggregation, type GroupRequest, type SpanGroupsResult } from '../query/statistics/grouped-spans.ts';
 import { histogramAggregation, type HistogramResult } from '../query/statistics/span-histogram.ts';
-import type { AggregationResult, Consistency } from './consistency.ts';
+import type { AggregationResult, Consistency } from './views/consistency.ts';
 import type { SearchService } from './searches.ts';
 
 type ViewProvider = Pick<SearchService, 'withSearchView'>;

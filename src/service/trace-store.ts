@@ -7,7 +7,7 @@ import { getAppliedArchiveState } from '../archive/archive-state.ts';
 import { Archive } from '../archive/archive.ts';
 import type { ArchiveOptions } from '../archive/archiver.ts';
 import { listLostFiles, mapRemovedFiles } from '../archive/coverage.ts';
-import { listUnadoptableFiles, PendingFiles } from '../archive/unadopted-files.ts';
+import { listUnadoptableFiles, PendingFiles } from '../archive/take-over/unadopted-files.ts';
 import { listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import { type Gap, mergeGaps, paginate, requireReachableArchive, toFaultGaps } from '../common/gaps.ts';
@@ -30,11 +30,11 @@ import {
   addArchivedSpans,
   type ArchiveLookupDeps,
   missingArchiveReader,
-} from './archive-lookup.ts';
+} from './archive/archive-lookup.ts';
 import { AlertService } from './alerts/alert-service.ts';
 import { ChangeService } from './changes/change-service.ts';
 import { ChangePublisher } from './changes/change-publisher.ts';
-import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
+import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './views/consistency.ts';
 import { DeletionService } from './deletion/deletions.ts';
 import { EventReader, EventFeed } from './events.ts';
 import { type ExportSource, IngestBatcher, type LogsWriteResult, type WriteResult } from './ingest.ts';
@@ -47,10 +47,10 @@ import {
   type TraceLookupPage,
 } from './lookup.ts';
 import { LookupArenaPool } from './lookup-arena-pool.ts';
-import type { QueryControl } from './long-query.ts';
-import { createNodeBehindError } from './pinned-logs.ts';
+import type { QueryControl } from './views/long-query.ts';
+import { createNodeBehindError } from './views/pinned-logs.ts';
 import { ReadResources } from './read-resources.ts';
-import { ReadViewFactory } from './read-views.ts';
+import { ReadViewFactory } from './views/read-views.ts';
 import { SearchService, type CombinedTrace, type CombinedTraceOptions } from './searches.ts';
 import { StatisticsService } from './statistics.ts';
 import { defaultTenant } from '../common/tenants.ts';

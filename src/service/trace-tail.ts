@@ -21,7 +21,7 @@ import { allTime } from '../query/time-range.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import type { BlockScope } from '../store/blocks/scope-table.ts';
-import type { ReadViewFactory } from './read-views.ts';
+import type { ReadViewFactory } from './views/read-views.ts';
 
 export interface TailPage {
   /** The current state of the matching traces. A trace is reported again when more of its spans arrive. */

@@ -1,6 +1,6 @@
 /** The name of a held trace's copy identifies its tenant, and works wherever other file names do. */
 import { describe, expect, test } from 'vitest';
-import { planCompliance, unknownHoldTicket } from '../../src/archive/compliance-plan.ts';
+import { planCompliance, unknownHoldTicket } from '../../src/archive/take-over/compliance-plan.ts';
 import * as names from '../../src/archive/file-name.ts';
 import { maskLegalHoldFileNames } from '../../src/common/archive-faults.ts';
 import { toHeldTrace } from '../../src/store/log/hold-list.ts';

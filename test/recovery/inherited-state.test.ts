@@ -3,7 +3,7 @@
  * to the new cluster, which then also adopts the holds, deletions and files that the previous cluster added later.
  */
 import { describe, expect, test, vi } from 'vitest';
-import { unknownHoldTicket } from '../../src/archive/compliance-plan.ts';
+import { unknownHoldTicket } from '../../src/archive/take-over/compliance-plan.ts';
 import { parseHeldTraceId, toParquetKey } from '../../src/archive/file-name.ts';
 import { planCarryOver } from '../../src/recovery/compliance-state.ts';
 import { recoverDirectory } from '../../src/recovery/recover-directory.ts';

@@ -8,7 +8,7 @@
 import type { Entry, NodeId } from '../../src/raft/types.ts';
 import { readLocalBlockId } from '../../src/store/blocks/block-format.ts';
 import { decodeMode, isAtOrBefore } from '../../src/store/log/log-metadata.ts';
-import type { Consistency } from '../../src/service/consistency.ts';
+import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { DiskView } from './disk-view.ts';
 import { assertInvariant } from './invariant-checker.ts';
 

@@ -7,7 +7,7 @@ import { serviceGrouping } from '../../src/query/statistics/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { everySpan, matchName, type SpanCondition } from '../../src/query/language/query.ts';
 import { createStepsWithin, type TimeSteps } from '../../src/query/scan/time-steps.ts';
-import type { Consistency } from '../../src/service/consistency.ts';
+import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
 import { findAccuracyError, isSampled } from './count-accuracy.ts';

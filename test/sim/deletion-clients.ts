@@ -6,7 +6,7 @@
 import { toError, QuorateError } from '../../src/common/errors.ts';
 import { traceIdBytes } from '../../src/otlp/constants.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
-import type { Consistency } from '../../src/service/consistency.ts';
+import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { parseTraceKey, toTraceKey } from '../support/trace-keys.ts';

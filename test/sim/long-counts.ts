@@ -8,7 +8,7 @@ import { MemoryBudget } from '../../src/query/keys/memory-budget.ts';
 import { matchName, type TraceCondition } from '../../src/query/language/query.ts';
 import { toStepGrid } from '../../src/query/scan/step-grid.ts';
 import { groupAggregation, type GroupRequest } from '../../src/query/statistics/grouped-spans.ts';
-import type { Consistency } from '../../src/service/consistency.ts';
+import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 
 const timeoutMs = 20 * limits.querySliceMs;

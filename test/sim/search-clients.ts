@@ -6,7 +6,7 @@
  */
 import { selectGaps } from '../../src/common/gaps.ts';
 import type { SpanCondition, TraceCondition } from '../../src/query/language/query.ts';
-import type { Consistency } from '../../src/service/consistency.ts';
+import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { SearchService, SearchPageRequest } from '../../src/service/searches.ts';
 import { parseTraceKey, toTraceKey } from '../support/trace-keys.ts';
 import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';

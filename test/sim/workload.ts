@@ -14,7 +14,7 @@ import { walkExportSync } from '../../src/otlp/walk.ts';
 import { limits } from '../../src/common/limits.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import type { PageCursor } from '../../src/service/lookup.ts';
-import type { Consistency } from '../../src/service/consistency.ts';
+import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { TraceReadResult } from '../../src/service/trace-store.ts';
 import type { HistoryRecorder } from '../support/history.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';

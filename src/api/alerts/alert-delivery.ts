@@ -1,6 +1,6 @@
 /** What all receivers of alerts have in common: only the leader delivers, and it reports its failures. */
 import type { TraceStore } from '../../service/trace-store.ts';
-import type { DeliveryLoopOptions } from '../delivery-loop.ts';
+import type { DeliveryLoopOptions } from '../outbound/delivery-loop.ts';
 
 export interface DeliveryDeps extends Pick<DeliveryLoopOptions, 'clock' | 'logger' | 'client'> {
   readonly store: Pick<TraceStore, 'alerts' | 'cluster' | 'events'>;

@@ -5,7 +5,7 @@ import { defaultTenant, defaultTenants } from '../../common/tenants.ts';
 import { type AlertRule, getRuleKey, type RuleIdentity } from '../../service/alerts/alert-rule.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
-import { omitResponseExcerpt } from '../outbound-client.ts';
+import { omitResponseExcerpt } from '../outbound/outbound-client.ts';
 import { noPrices } from '../prices/prices.ts';
 import { markGaps } from '../query/gap-responses.ts';
 import { serveLongQuery } from '../query/long-query.ts';

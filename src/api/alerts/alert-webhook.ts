@@ -1,8 +1,8 @@
 /** `--alert-webhook`: delivers each alert event in order and at least once, with a Standard Webhooks signature. */
 import { hourMs } from '../../common/units.ts';
-import { DeliveryLoop, permanentRejectionCount } from '../delivery-loop.ts';
-import type { OutboundError } from '../outbound-client.ts';
-import { type SignedTarget, signEvent } from '../webhook-target.ts';
+import { DeliveryLoop, permanentRejectionCount } from '../outbound/delivery-loop.ts';
+import type { OutboundError } from '../outbound/outbound-client.ts';
+import { type SignedTarget, signEvent } from '../outbound/webhook-target.ts';
 import { createAlertLoopOptions, type DeliveryDeps } from './alert-delivery.ts';
 
 /** How long a skipped transition is reported as a failure, although later deliveries succeed. */

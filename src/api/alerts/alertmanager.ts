@@ -5,9 +5,9 @@
 import { minuteMs } from '../../common/units.ts';
 import type { Warn } from '../../config/settings.ts';
 import type { AlertState } from '../../service/alerts/alert-state.ts';
-import { DeliveryLoop } from '../delivery-loop.ts';
-import type { OutboundError } from '../outbound-client.ts';
-import { parseWebhookTarget, splitLines, type WebhookTarget } from '../webhook-target.ts';
+import { DeliveryLoop } from '../outbound/delivery-loop.ts';
+import type { OutboundError } from '../outbound/outbound-client.ts';
+import { parseWebhookTarget, splitLines, type WebhookTarget } from '../outbound/webhook-target.ts';
 import { createAlertLoopOptions, type DeliveryDeps } from './alert-delivery.ts';
 import { listAlertmanagerAlerts } from './alertmanager-alerts.ts';
 

@@ -14,7 +14,7 @@ import { negateQuery } from '../../query/language/query-rewrites.ts';
 import { combineOperands, type TraceCondition } from '../../query/language/query.ts';
 import { listTraceConjuncts } from '../../service/alerts/alert-rule.ts';
 import type { CellCheck } from '../../service/alerts/trace-evaluation.ts';
-import type { OutboundClient } from '../outbound-client.ts';
+import type { OutboundClient } from '../outbound/outbound-client.ts';
 import type { ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 

@@ -4,9 +4,14 @@
  */
 import type { Warn } from '../../config/settings.ts';
 import type { PublishedChange } from '../../service/changes/change-publisher.ts';
-import { DeliveryLoop, type DeliveryLoopOptions, permanentRejectionCount, type Post } from '../delivery-loop.ts';
+import {
+  DeliveryLoop,
+  type DeliveryLoopOptions,
+  permanentRejectionCount,
+  type Post,
+} from '../outbound/delivery-loop.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
-import { parseSignedTarget, type SignedTarget, signEvent } from '../webhook-target.ts';
+import { parseSignedTarget, type SignedTarget, signEvent } from '../outbound/webhook-target.ts';
 
 type WebhookDeps = Pick<DeliveryLoopOptions, 'clock' | 'logger' | 'client'>;
 

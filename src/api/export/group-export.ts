@@ -11,7 +11,7 @@ import { allKeys, type KeyPartition, splitPartition } from '../../query/keys/key
 import type { MeasureRequest } from '../../query/measure/group-ranking.ts';
 import { createMeasureGrid } from '../../query/measure/measure-plan.ts';
 import { getStepRange, getStepStartNs } from '../../query/scan/step-grid.ts';
-import type { AggregationResult, Consistency } from '../../service/consistency.ts';
+import type { AggregationResult, Consistency } from '../../service/views/consistency.ts';
 import { measurePartition } from '../../service/measure-spans.ts';
 import type { ExportPart, RunQuery } from './export-response.ts';
 

@@ -12,7 +12,7 @@ import type { TraceCondition } from '../../query/language/query.ts';
 import { createMeasureGrid } from '../../query/measure/measure-plan.ts';
 import { getStepRange } from '../../query/scan/step-grid.ts';
 import { intersectTimeRanges, type TimeRangeNs } from '../../query/time-range.ts';
-import type { Consistency } from '../../service/consistency.ts';
+import type { Consistency } from '../../service/views/consistency.ts';
 import { measureSpans } from '../../service/measure-spans.ts';
 import { resolveMeasureSteps } from '../query/measure-steps.ts';
 import type { RunQuery } from './export-response.ts';

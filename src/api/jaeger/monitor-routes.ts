@@ -12,7 +12,7 @@ import { getMaxDuplicates } from '../../query/aggregate/count-bounds.ts';
 import { type CallRatesResult, type CallSeries, type Grouping, mergeRates } from '../../query/statistics/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { getStepsEndMs, createStepsBetween } from '../../query/scan/time-steps.ts';
-import type { AggregationResult } from '../../service/consistency.ts';
+import type { AggregationResult } from '../../service/views/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { publicRoute, readRoute } from '../auth/authorizer.ts';
 import { buildResentSpansHeader, setReadHeaders } from '../query/freshness.ts';

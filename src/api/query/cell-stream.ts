@@ -6,7 +6,7 @@
 import { badRequest } from '../../common/errors.ts';
 import type { ProgressLine } from '../../common/query-progress.ts';
 import { asIndex } from '../../raft/types.ts';
-import type { QueryControl } from '../../service/long-query.ts';
+import type { QueryControl } from '../../service/views/long-query.ts';
 
 /** The timeout in milliseconds, optionally followed by a space and the `snapshotHeader` of an earlier response. */
 export const cellQueryHeader = 'quorate-cell-query';

@@ -16,7 +16,7 @@ import { formatQuery, formatSpanQuery } from '../../query/language/format-query.
 import { isErrorIndicator } from '../../query/language/error-indicators.ts';
 import { type SpanCondition, type TraceCondition, listConjuncts, combineOperands } from '../../query/language/query.ts';
 import { buildSlowCallCondition } from '../../query/statistics/baselines.ts';
-import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { Consistency, Freshness } from '../../service/views/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { setReadHeaders } from './freshness.ts';

@@ -2,7 +2,7 @@
 import { badRequest } from '../../common/errors.ts';
 import { isPermanentGap } from '../../common/gaps.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { Consistency, Freshness } from '../../service/views/consistency.ts';
 import type { TraceReadApi, TraceReadResult } from '../../service/trace-store.ts';
 import { type HeaderSink, markGaps } from './gap-responses.ts';
 

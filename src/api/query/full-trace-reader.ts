@@ -6,7 +6,7 @@
 import { describeGaps, type Gap, mergeGaps, paginate } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
-import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { Consistency, Freshness } from '../../service/views/consistency.ts';
 import type { PageCursor } from '../../service/lookup.ts';
 import type { TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
 import { toGapError } from './gap-responses.ts';

@@ -8,7 +8,7 @@ import { badRequest } from '../../common/errors.ts';
 import { formatGapFields, parseGapHeaders } from '../../common/gap-encoding.ts';
 import { selectGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
-import { isStaleSnapshotError, type QueryControl } from '../../service/long-query.ts';
+import { isStaleSnapshotError, type QueryControl } from '../../service/views/long-query.ts';
 import type { LongQueryRunner } from '../../service/trace-store.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { reauthorize } from '../auth/reauthorization.ts';

@@ -6,7 +6,7 @@ import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { findLongestTraces, type OrderedTraces } from '../../query/search/longest-traces.ts';
 import { findOldestTraces } from '../../query/search/oldest-traces.ts';
-import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { Consistency, Freshness } from '../../service/views/consistency.ts';
 import type { SearchPageEnd, SearchPageRequest } from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 

@@ -10,7 +10,7 @@ import { limits } from '../../common/limits.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { TraceOverview, RankedTrace } from '../../common/api-types.ts';
-import { requireArchiveHeader } from '../../service/archive-lookup.ts';
+import { requireArchiveHeader } from '../../service/archive/archive-lookup.ts';
 import type { TraceStream, SearchPageEnd, SearchPageRequest } from '../../service/searches.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';

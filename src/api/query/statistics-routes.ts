@@ -14,7 +14,7 @@ import {
   createSingleServiceGrouping,
 } from '../../query/statistics/call-rates.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import type { AggregationResult } from '../../service/consistency.ts';
+import type { AggregationResult } from '../../service/views/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendPartialResults } from '../http/streaming.ts';
 import { setReadHeaders } from './freshness.ts';

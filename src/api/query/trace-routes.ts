@@ -13,8 +13,12 @@ import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import { LatencyHistogram } from '../../platform/latency-histogram.ts';
 import type { TraceContents } from '../../query/visibility.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { requireAllFilesHeader, requireArchiveHeader, skipArchiveHeader } from '../../service/archive-lookup.ts';
-import type { Consistency } from '../../service/consistency.ts';
+import {
+  requireAllFilesHeader,
+  requireArchiveHeader,
+  skipArchiveHeader,
+} from '../../service/archive/archive-lookup.ts';
+import type { Consistency } from '../../service/views/consistency.ts';
 import type { PageCursor } from '../../service/lookup.ts';
 import type { TraceReadResult } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';

@@ -9,7 +9,7 @@ import {
   type SearchRequest,
   drainSearch,
 } from '../../query/search/search.ts';
-import type { Freshness } from '../../service/consistency.ts';
+import type { Freshness } from '../../service/views/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 
 export interface UnpagedSearchResult extends Freshness {

@@ -5,7 +5,7 @@
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { getContentType } from '../../otlp/responses.ts';
-import type { OutboundClient } from '../outbound-client.ts';
+import type { OutboundClient } from '../outbound/outbound-client.ts';
 
 const timeoutMs = 5_000;
 const contentType = getContentType('protobuf');

@@ -9,7 +9,7 @@ import { RuleChecker } from '../alerts/warnings/rule-checker.ts';
 import { ClientWarnings } from '../http/client-warnings.ts';
 import { ServerMetrics } from '../metrics/server-metrics.ts';
 import { openWebhook, type Webhook } from '../changes/webhook.ts';
-import { openOutboundClients, type OutboundClients } from '../outbound-client.ts';
+import { openOutboundClients, type OutboundClients } from '../outbound/outbound-client.ts';
 import { type PriceList, FilePriceList } from '../prices/prices.ts';
 import { AuditLog } from '../auth/audit.ts';
 import { type AuthSetup, openAuth } from '../auth/auth-files.ts';

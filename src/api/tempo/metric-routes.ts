@@ -10,7 +10,7 @@ import type { SearchProgress } from '../../query/traceql/find-traces.ts';
 import { collectSeries, type SeriesJob, type SeriesTable, type TimeSeries } from '../../query/traceql/series-table.ts';
 import { getLastSampleNs, isSameGrid, type SampleGrid, type SeriesWarning } from '../../query/traceql/series.ts';
 import type { MetricOperand } from '../../query/traceql/ast.ts';
-import type { Freshness } from '../../service/consistency.ts';
+import type { Freshness } from '../../service/views/consistency.ts';
 import type { LongQueryRunner, TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { type Principal, readRoute } from '../auth/authorizer.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../query/traceql/metrics.ts';
 import type { SampleGrid } from '../../query/traceql/series.ts';
 import type { Calculation, CompareMetric, Metric, Stage } from '../../query/traceql/ast.ts';
-import type { Freshness } from '../../service/consistency.ts';
+import type { Freshness } from '../../service/views/consistency.ts';
 import type { NodeReadApi } from '../../service/trace-store.ts';
 import type { TempoTimeRange } from './parameters.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';

@@ -2,7 +2,7 @@
 import type { Clock } from '../../platform/clock.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { createNodeBehindError } from '../../service/pinned-logs.ts';
+import { createNodeBehindError } from '../../service/views/pinned-logs.ts';
 import type { CellResponse } from './fan-out.ts';
 
 const maxLagAttempts = 10;

@@ -11,7 +11,7 @@ import type { Route } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { ScanProgress } from '../../query/progress.ts';
-import type { LongQuery } from '../../service/long-query.ts';
+import type { LongQuery } from '../../service/views/long-query.ts';
 import type { MemberResponse } from '../member.ts';
 
 /** A gateway reads the pages of a cell's search only as it needs them, so those requests start as short ones. */

@@ -26,7 +26,7 @@ import {
 import { MeasureTable } from '../../query/measure/measure-table.ts';
 import { selectMeasuredRecords, tabulateSpans } from '../../query/measure/tabulate-spans.ts';
 import { getStepRange } from '../../query/scan/step-grid.ts';
-import { type AggregationResult, type Consistency, withFreshness } from '../../service/consistency.ts';
+import { type AggregationResult, type Consistency, withFreshness } from '../../service/views/consistency.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
 import {
   CellFanOut,

@@ -31,8 +31,8 @@ import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { createArchiveUnreadableError, requireArchiveHeader } from '../../service/archive-lookup.ts';
-import { type Consistency, type Freshness, withFreshness } from '../../service/consistency.ts';
+import { createArchiveUnreadableError, requireArchiveHeader } from '../../service/archive/archive-lookup.ts';
+import { type Consistency, type Freshness, withFreshness } from '../../service/views/consistency.ts';
 import {
   createInvalidTokenError,
   decodePageToken,

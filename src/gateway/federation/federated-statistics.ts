@@ -34,7 +34,7 @@ import {
 } from '../../query/scan/time-steps.ts';
 import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
-import type { Consistency, AggregationResult } from '../../service/consistency.ts';
+import type { Consistency, AggregationResult } from '../../service/views/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import {

@@ -26,7 +26,7 @@ import type { ReadView, TraceFinder } from '../../query/read-view.ts';
 import { OpenBlockCache } from '../../query/scan/block-cache.ts';
 import { readTraceSpans } from '../../query/scan/trace-spans.ts';
 import type { SearchOptions } from '../../query/search/search.ts';
-import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { Consistency, Freshness } from '../../service/views/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import {
   CellFanOut,

@@ -5,7 +5,11 @@ import { parseGapHeaders } from '../../common/gap-encoding.ts';
 import { type Gap, hasGap, mergeGaps, paginate, requireReachableArchive, toFaultGaps } from '../../common/gaps.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { requireAllFilesHeader, requireArchiveHeader, skipArchiveHeader } from '../../service/archive-lookup.ts';
+import {
+  requireAllFilesHeader,
+  requireArchiveHeader,
+  skipArchiveHeader,
+} from '../../service/archive/archive-lookup.ts';
 import type { CellFanOut, CellResponse } from './fan-out.ts';
 
 /** The start of each cell's next page, or null for its first page. A cell that is absent has no more pages. */

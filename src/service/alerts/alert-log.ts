@@ -12,7 +12,7 @@ import { allTime } from '../../query/time-range.ts';
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
-import type { OpenView, ReadViewFactory } from '../read-views.ts';
+import type { OpenView, ReadViewFactory } from '../views/read-views.ts';
 
 /** Callers stop much earlier, between two traces. This deadline only ends reads that are stuck. */
 const viewDeadlineMs = minuteMs;

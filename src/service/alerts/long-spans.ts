@@ -9,7 +9,7 @@ import { scanSpans } from '../../query/scan/span-scan.ts';
 import type { SpanVisitor } from '../../query/scan/span-slice.ts';
 import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
 import type { MeasureReads } from '../measure-passes.ts';
-import type { ReadViewFactory } from '../read-views.ts';
+import type { ReadViewFactory } from '../views/read-views.ts';
 import { getEvaluationIntervalMs, listTraceConjuncts, type ThresholdRule } from './alert-rule.ts';
 import { getMeasuredSpans, isLongerThan, type MovedSpan, toSpanKey } from './missed-spans.ts';
 

@@ -6,7 +6,7 @@ import { dayMs, hourMs, minuteMs } from '../../common/units.ts';
 import { everySpan, matchAttribute, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 import { scanSpans } from '../../query/scan/span-scan.ts';
 import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
-import type { ReadViewFactory } from '../read-views.ts';
+import type { ReadViewFactory } from '../views/read-views.ts';
 import type { AlertRule } from './alert-rule.ts';
 
 type Name = readonly [description: string, name: string, condition: SpanCondition];

@@ -1,6 +1,6 @@
 /** The files that configure alerting. */
 import { expect, test } from 'vitest';
-import { parseSignedTarget } from '../../../src/api/webhook-target.ts';
+import { parseSignedTarget } from '../../../src/api/outbound/webhook-target.ts';
 import { parseAlertmanagerTargets } from '../../../src/api/alerts/alertmanager.ts';
 import { parseThreshold } from '../../../src/api/alerts/parse-threshold.ts';
 import { parseRulesFile } from '../../../src/api/alerts/rules-file.ts';

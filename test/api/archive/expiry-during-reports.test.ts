@@ -1,7 +1,7 @@
 /** Retention moves spans from the log to the archive while a report reads both. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { hourMs } from '../../../src/common/units.ts';
-import { ArchiveScan } from '../../../src/service/archive-scan/archive-scan.ts';
+import { ArchiveScan } from '../../../src/service/archive/archive-scan/archive-scan.ts';
 import { waitUntilArchived } from '../../support/archived-node.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { sendSpans, toNs } from '../../support/json-spans.ts';

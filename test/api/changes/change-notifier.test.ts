@@ -9,7 +9,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { ChangeNotifier } from '../../../src/api/changes/change-notifier.ts';
 import { openWebhook } from '../../../src/api/changes/webhook.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
-import { OutboundClient } from '../../../src/api/outbound-client.ts';
+import { OutboundClient } from '../../../src/api/outbound/outbound-client.ts';
 import { formatChange } from '../../../src/common/format-change.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import type { ChangesResponse, DetectedChange } from '../../../src/common/api-types.ts';

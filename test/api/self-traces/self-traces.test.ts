@@ -13,7 +13,7 @@ import { traceLeaderChanges } from '../../../src/api/self-traces/leader-spans.ts
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { getTraceLogFields } from '../../../src/api/self-traces/request-span.ts';
 import { SelfTracer } from '../../../src/api/self-traces/self-traces.ts';
-import { OutboundClient } from '../../../src/api/outbound-client.ts';
+import { OutboundClient } from '../../../src/api/outbound/outbound-client.ts';
 import { createSpanSender } from '../../../src/api/self-traces/span-sender.ts';
 import type { ClusterAdmin } from '../../../src/replication/cluster-admin.ts';
 import { limits } from '../../../src/common/limits.ts';

@@ -28,7 +28,7 @@ import { realCodec } from '../../../src/platform/real/codec.ts';
 import { everySpan, type SpanCondition } from '../../../src/query/language/query.ts';
 import { allTime } from '../../../src/query/time-range.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import { createArchiveFinder } from '../../../src/service/archive-finder.ts';
+import { createArchiveFinder } from '../../../src/service/archive/archive-finder.ts';
 import type { ArchivedFile, KeepRule } from '../../../src/store/log/archive-record.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { fixed64Field } from '../../support/protobuf-writer.ts';

@@ -24,7 +24,7 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { deleteKeywordTrace, sendKeywordTrace } from '../../support/keyword-traces.ts';
 import { runCli } from '../run-quorate.ts';
 import { ClusterAdmin } from '../../../src/replication/cluster-admin.ts';
-import { TakeOverService } from '../../../src/archive/take-over-service.ts';
+import { TakeOverService } from '../../../src/archive/take-over/take-over-service.ts';
 import { createBucketPlace, createDirectoryPlace, listFiles, places, runBackup } from './backup-fixtures.ts';
 
 let node: TestNode;

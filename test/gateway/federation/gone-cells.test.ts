@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { createCellCheck } from '../../../src/api/alerts/cell-check.ts';
-import { OutboundClient } from '../../../src/api/outbound-client.ts';
+import { OutboundClient } from '../../../src/api/outbound/outbound-client.ts';
 import type { Route } from '../../../src/api/v1/route.ts';
 import { routes } from '../../../src/api/v1/routes.ts';
 import { fetchStatistics } from '../../../src/cli/client/fetch-statistics.ts';

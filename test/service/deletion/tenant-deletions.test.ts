@@ -1,6 +1,6 @@
 /** A deletion affects one tenant, although other tenants have a trace with the same ID in the same blocks and packs. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { planCompliance } from '../../../src/archive/compliance-plan.ts';
+import { planCompliance } from '../../../src/archive/take-over/compliance-plan.ts';
 import { getClusterEpoch } from '../../../src/store/epoch.ts';
 import { BackupPurger } from '../../../src/recovery/backup-purger.ts';
 import { dropHoldsOnDeletedTraces } from '../../../src/recovery/inherited-archive.ts';

@@ -5,7 +5,7 @@ import { sleep } from '../../../src/platform/timers.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import type { LogIndex, Mode } from '../../../src/raft/types.ts';
-import type { QueryControl } from '../../../src/service/long-query.ts';
+import type { QueryControl } from '../../../src/service/views/long-query.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
 import type { NodeReadApi } from '../../../src/service/trace-store.ts';
 import { EngineCluster, type NodeSettings, packingNode } from './engine-cluster.ts';

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import type { FileInspection, VerificationPage } from '../../../archive/archive-integrity.ts';
 import type { Archive } from '../../../archive/archive.ts';
 import type { ArchiveFileList } from '../../../archive/file-list.ts';
-import type { TakeOverPreview } from '../../../archive/take-over-plan.ts';
+import type { TakeOverPreview } from '../../../archive/take-over/take-over-plan.ts';
 import type { FileFault } from '../../../common/archive-faults.ts';
 import { boolean, hexId, integer, nanoseconds, number, object, schemaFor, string, strings } from './object.ts';
 

@@ -1,4 +1,4 @@
-/** Scans the row groups of an archive file for an aggregation or an export (src/service/archive-scan/). */
+/** Scans the row groups of an archive file for an aggregation or an export (src/service/archive/archive-scan/). */
 import { parquetMetadataAsync, parquetRead } from 'hyparquet';
 import { nsPerUs } from '../../../common/units.ts';
 import { SpanFields } from '../../../otlp/span-fields.ts';

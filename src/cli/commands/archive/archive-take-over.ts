@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pluralize } from '../../../common/format.ts';
 import type { OwnershipStatus } from '../../../archive/archive.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
-import type { TakeOverPreview } from '../../../archive/take-over-plan.ts';
+import type { TakeOverPreview } from '../../../archive/take-over/take-over-plan.ts';
 import { takeOverSettings } from '../../../config/archive-command-flags.ts';
 import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { fetchArchiveStatus } from './archive-status.ts';

@@ -1,0 +1,261 @@
+/**
+ * Scans the archive together with the log, and visits each span once (rule S12 in docs/protocol.md).
+ *
+ * The time range is divided by start time, which all copies of a span share. Where the archive has spans, the rows of
+ * both sources pass through one `CopyFilter`, and are joined with the log records of both. Elsewhere, the log is scanned
+ * as usual. An entry that expires meanwhile is thus neither missed nor counted twice, provided that its file is read.
+ */
+import type { ArchiveScanner, RowQuery } from '../../../archive/archive-reader.ts';
+import { overlapsTime } from '../../../archive/file-list.ts';
+import { selectFiles } from '../../../archive/file-name.ts';
+import { type FileFault, listSkippedFiles } from '../../../common/archive-faults.ts';
+import { badRequest } from '../../../common/errors.ts';
+import { limits } from '../../../common/limits.ts';
+import { nsPerMs } from '../../../common/units.ts';
+import { traceIdBytes } from '../../../otlp/constants.ts';
+import { RecordJoiner } from '../../../otlp/logs/record-joiner.ts';
+import { readTenant } from '../../../otlp/provenance.ts';
+import { compileSpanCondition, type SpanMatcher } from '../../../query/filter/span-matcher.ts';
+import { toStoredRecordCondition } from '../../../query/filter/stored-record-condition.ts';
+import { toTraceIdSet } from '../../../query/join/trace-table.ts';
+import { reportOmittedRecords } from '../../../query/joined-records.ts';
+import { everySpan, type SpanCondition } from '../../../query/language/query.ts';
+import { toRecordCondition, withoutRecordTests } from '../../../query/language/record-condition.ts';
+import type { ReadView } from '../../../query/read-view.ts';
+import { listRecordWindows } from '../../../query/scan/record-windows.ts';
+import { type ScanEnd, scanSpans, SpanScan, type SpanSelection, type SpanSink } from '../../../query/scan/span-scan.ts';
+import type { SpanVisitor } from '../../../query/scan/span-slice.ts';
+import { joinSpan } from '../../../query/scan/trace-spans.ts';
+import type { ColumnParams } from '../../../query/tasks/column-task.ts';
+import { toPortableCondition } from '../../../query/tasks/portable-condition.ts';
+import { visitSpanBatch } from '../../../query/tasks/span-batch.ts';
+import { allTime, intersectTimeRanges, type TimeRangeNs, toRecordTimeRange } from '../../../query/time-range.ts';
+import { SpanFields } from '../../../otlp/span-fields.ts';
+import { computeFingerprint } from '../../../store/blocks/fingerprint.ts';
+import type { ArchivedFile } from '../../../store/log/archive-record.ts';
+import { CopyFilter } from './copy-filter.ts';
+
+interface RowGroup {
+  readonly file: ArchivedFile;
+  readonly group: number;
+  readonly buckets: Uint32Array;
+}
+
+/** Spans with a wrong clock can scatter the archive over the time of the log. Each range costs two scans. */
+const maxArchivedRanges = 32;
+/** The share of the progress that reading the start times takes. */
+const planningShare = 0.1;
+
+/** Returns the files of log records whose spans can start in the time range (rule S6). */
+export function selectRecordFiles(files: readonly ArchivedFile[], time: TimeRangeNs): ArchivedFile[] {
+  const recordTime = toRecordTimeRange(time);
+  return selectFiles(files, 'records').filter(
+    (file) => BigInt(file.lastMs) * nsPerMs >= recordTime.fromNs || overlapsTime(file, recordTime),
+  );
+}
+
+/** Runs one scan. */
+export class ArchiveScan {
+  /** The files that could not be read, by name. */
+  readonly faults = new Map<string, FileFault>();
+  readonly #view: ReadView;
+  readonly #scanner: ArchiveScanner;
+  readonly #selection: SpanSelection;
+  readonly #matcher: SpanMatcher;
+  readonly #joiner = new RecordJoiner({ mergesExceptions: false });
+  /** The fingerprints of the traces that have relevant log records. */
+  readonly #joinedTraces = new Set<number>();
+  readonly #joinedFields = new SpanFields();
+
+  constructor(view: ReadView, scanner: ArchiveScanner, selection: SpanSelection) {
+    this.#view = view;
+    this.#scanner = scanner;
+    this.#selection = selection;
+    this.#matcher = compileSpanCondition(selection.condition);
+  }
+
+  async run(files: readonly ArchivedFile[], sink: SpanSink, isDone: () => boolean): Promise<ScanEnd> {
+    const { condition, time } = this.#selection;
+    const { progress, executor, clock, deadlineMs } = this.#view;
+    const spanFiles = selectFiles(files, 'spans').filter((file) => overlapsTime(file, time));
+    const shouldStop = (): boolean => isDone() || clock.monotonicMs() >= deadlineMs;
+    progress?.expectScans(1);
+    const reportProgress = progress?.beginScan();
+    const recordedIds = await this.#loadRecords(selectRecordFiles(files, time), spanFiles.length > 0, shouldStop);
+    const copies = new CopyFilter(intersectTimeRanges(time, findBounds(spanFiles, time)));
+    const groups: RowGroup[] = [];
+    for (const [position, file] of spanFiles.entries()) {
+      if (shouldStop()) break;
+      const bucketsByGroup = await this.#skipIfFaulty(this.#scanner.listBuckets(file, copies.buckets));
+      for (const [group, buckets] of bucketsByGroup?.entries() ?? [])
+        if (buckets.length > 0) copies.expect(groups.push({ file, group, buckets }), buckets);
+      reportProgress?.((planningShare * (position + 1)) / spanFiles.length);
+      await executor.run(yieldOnce());
+    }
+    const addRow: SpanVisitor = (scope, bytes, fields) =>
+      copies.visitOnce(scope, bytes, fields, () => this.#addIfMatching(sink, scope, bytes, fields));
+    const ends = await this.#scanLog(copies.listRanges(maxArchivedRanges), recordedIds, { sink, addRow }, isDone);
+    const query = { time, condition: toPrefilter(condition), joinedTraces: Float64Array.from(this.#joinedTraces) };
+    for (const [position, { file, group, buckets }] of groups.entries()) {
+      if (shouldStop()) break;
+      await this.#visitGroup({ ...query, file, group }, 'spans', addRow);
+      copies.finish(position + 1, buckets);
+      reportProgress?.(planningShare + ((1 - planningShare) * (position + 1)) / groups.length);
+      await progress?.updatePartial();
+    }
+    const isTimedOut = clock.monotonicMs() >= deadlineMs || ends.some(({ searchedToNs }) => searchedToNs !== null);
+    return {
+      searchedToNs: isTimedOut ? time.toNs : null,
+      hasUnresolvedCopies: ends.some(({ hasUnresolvedCopies }) => hasUnresolvedCopies),
+      maxCopies: ends.reduce((sum, { maxCopies }) => sum + maxCopies, 0),
+      hasDifferingCopies: copies.hasDifferingCopies,
+    };
+  }
+
+  /** Fills the joiner. Resolves with the concatenated IDs of the traces that have relevant records in the archive. */
+  async #loadRecords(
+    files: readonly ArchivedFile[],
+    hasSpanFiles: boolean,
+    shouldStop: () => boolean,
+  ): Promise<Buffer> {
+    const { condition, visitedRecords = condition, time } = this.#selection;
+    const operands = [...new Set([condition, visitedRecords])];
+    const records = toRecordCondition({ kind: 'or', operands }, { includesNegated: true });
+    if (records === null) return Buffer.alloc(0);
+    const addRecord: SpanVisitor = (scope, bytes, { start, end, traceIdOffset }) => {
+      this.#joiner.add(scope, Buffer.from(bytes.subarray(start, end)));
+      this.#joinedTraces.add(computeFingerprint(bytes, traceIdOffset));
+      if (this.#joiner.bytes > limits.archiveScanRecordBytesMax)
+        throw badRequest(
+          'too many log records have the attributes of this query to join them with archived spans: query the files with SQL',
+          { limit: 'archiveScanRecordBytesMax' },
+        );
+    };
+    const [storedRecords, ids] = [toStoredRecordCondition(records), new Set<string>()];
+    const matcher = compileSpanCondition(storedRecords);
+    const addArchivedRecord: SpanVisitor = (scope, bytes, fields) => {
+      if (!matcher.forScope(scope).matches(bytes, fields)) return;
+      addRecord(scope, bytes, fields);
+      ids.add(bytes.toString('latin1', fields.traceIdOffset, fields.traceIdOffset + traceIdBytes));
+    };
+    const query = { time: allTime, condition: toPrefilter(storedRecords), joinedTraces: new Float64Array(0) };
+    for (const file of files)
+      for (let group = 0; !shouldStop(); group += 1)
+        if (!(await this.#visitGroup({ ...query, file, group }, 'records', addArchivedRecord))) break;
+    const scan = new SpanScan(this.#view, records, allTime, { contents: 'records' });
+    for (const window of hasSpanFiles || ids.size > 0 ? listRecordWindows(this.#view, time) : [])
+      if (!shouldStop()) await scan.visit(await scan.findCandidates(window), addRecord);
+    return Buffer.from([...ids].join(''), 'latin1');
+  }
+
+  /** Outside the archived ranges, only the traces that have archived log records are read as rows. */
+  async #scanLog(
+    archivedRanges: readonly TimeRangeNs[],
+    recordedIds: Buffer,
+    { sink, addRow }: { readonly sink: SpanSink; readonly addRow: SpanVisitor },
+    isDone: () => boolean,
+  ): Promise<ScanEnd[]> {
+    const [{ condition, time }, { executor, progress }] = [this.#selection, this.#view];
+    const traceIds = recordedIds.length === 0 ? null : await executor.run(toTraceIdSet(recordedIds));
+    const rows = {
+      condition: this.#joiner.isEmpty ? condition : withoutRecordTests(condition),
+      contents: 'spans',
+    } as const;
+    const otherRanges = [...archivedRanges, null].map((range, position) => ({
+      fromNs: (archivedRanges[position - 1]?.toNs ?? time.fromNs - 1n) + 1n,
+      toNs: (range?.fromNs ?? time.toNs + 1n) - 1n,
+    }));
+    const scans = [
+      ...archivedRanges.map((range) => ({ selection: { ...rows, time: range }, visit: addRow })),
+      ...otherRanges.flatMap((range) => [
+        {
+          selection: {
+            ...this.#selection,
+            time: range,
+            ...(traceIds && { traces: { mode: 'except', traceIds } as const }),
+          },
+          visit: narrowSink(sink, range),
+        },
+        ...(traceIds
+          ? [{ selection: { ...rows, time: range, traces: { mode: 'only', traceIds } as const }, visit: addRow }]
+          : []),
+      ]),
+    ].filter(
+      ({ selection }) => selection.time.fromNs <= selection.time.toNs && this.#view.windows(selection.time).length > 0,
+    );
+    progress?.expectScans(scans.length - 1);
+    const ends: ScanEnd[] = [];
+    for (const { selection, visit } of scans)
+      ends.push(await scanSpans({ ...selection, isDistinct: true }, this.#view, visit, isDone));
+    return ends;
+  }
+
+  #addIfMatching(sink: SpanSink, ...[scope, bytes, fields]: Parameters<SpanVisitor>): boolean {
+    const joined = this.#joiner.isEmpty ? null : joinSpan(this.#joiner, scope, bytes, fields);
+    if (joined !== null) {
+      reportOmittedRecords([joined], this.#view.onOmittedRecords);
+      this.#joinedFields.read(joined.bytes, joined.start, joined.end);
+    }
+    const span =
+      joined === null ? ([scope, bytes, fields] as const) : ([joined.scope, joined.bytes, this.#joinedFields] as const);
+    const isMatch = this.#matcher.forScope(span[0]).matches(span[1], span[2]);
+    if (isMatch) sink.addSpan(...span);
+    return isMatch;
+  }
+
+  /** Skips deleted and hidden rows. Resolves with false if the file has no such row group, or is faulty. */
+  async #visitGroup(query: RowQuery, contents: 'spans' | 'records', visit: SpanVisitor): Promise<boolean> {
+    const batch = await this.#skipIfFaulty(this.#scanner.readRows(query));
+    if (batch === null) return false;
+    const [{ allowsScope }, tombstones] = [this.#view.visibility.select(contents), this.#view.getTombstones()];
+    await this.#view.executor.run(
+      visitSpanBatch(batch, (scope, bytes, fields) => {
+        if ((allowsScope?.(scope) ?? true) && tombstones?.has(bytes, fields.traceIdOffset, readTenant(scope)) !== true)
+          visit(scope, bytes, fields);
+      }),
+    );
+    return true;
+  }
+
+  #skipIfFaulty<Result>(read: Promise<Result>): Promise<Result | null> {
+    return read.catch((error: unknown) => {
+      const faults = listSkippedFiles(error);
+      if (faults.length === 0) throw error;
+      for (const fault of faults) this.faults.set(fault.name, fault);
+      return null;
+    });
+  }
+}
+
+/** Columns are selected by the time range of the sink's grid, and not by that of the scan. */
+const narrowSink = (sink: SpanSink, time: TimeRangeNs): SpanSink => ({
+  addSpan: sink.addSpan,
+  get columns() {
+    const { columns } = sink;
+    if (columns === undefined) return undefined;
+    const params = columns.params as ColumnParams;
+    return {
+      ...columns,
+      params: { ...params, grid: { ...params.grid, time: intersectTimeRanges(params.grid.time, time) } },
+    };
+  },
+});
+
+/** Lets a long query end its slice, or be canceled. */
+function* yieldOnce(): Generator<void, void, void> {
+  yield;
+}
+
+/** The reading process cannot evaluate every condition. */
+function toPrefilter(condition: SpanCondition): RowQuery['condition'] {
+  const portable = toPortableCondition(condition);
+  return portable.isExact ? portable : toPortableCondition(everySpan);
+}
+
+const findBounds = (files: readonly ArchivedFile[], time: TimeRangeNs): TimeRangeNs =>
+  files.length === 0
+    ? time
+    : {
+        fromNs: files.map(({ earliestNanos }) => BigInt(earliestNanos)).reduce((a, b) => (a < b ? a : b)),
+        toNs: files.map(({ latestNanos }) => BigInt(latestNanos)).reduce((a, b) => (a > b ? a : b)),
+      };

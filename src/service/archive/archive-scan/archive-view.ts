@@ -1,0 +1,69 @@
+/** Extends a read view with the archive, for one aggregation or one page of an export. */
+import { type ReadableArchive, requireStillArchived } from '../../../archive/archive-reader.ts';
+import { isHeldByOtherTenant } from '../../../archive/file-name.ts';
+import type { FileFault } from '../../../common/archive-faults.ts';
+import { badRequest } from '../../../common/errors.ts';
+import { type Gap, mergeGaps, toFaultGaps } from '../../../common/gaps.ts';
+import { hourMs, minuteMs } from '../../../common/units.ts';
+import type { ReadView } from '../../../query/read-view.ts';
+import type { SearchOptions } from '../../../query/search/search.ts';
+import type { TimeRangeNs } from '../../../query/time-range.ts';
+import type { ArchivedFile } from '../../../store/log/archive-record.ts';
+import { estimateArchiveScan } from '../archive-finder.ts';
+import { createStaleSnapshotError } from '../../views/long-query.ts';
+import { ArchiveScan, selectRecordFiles } from './archive-scan.ts';
+
+export interface ArchiveViewDeps {
+  readonly archive: ReadableArchive | null;
+  /** The last expired entry of the log, or null if none has expired. */
+  readonly getBase: () => { readonly index: number; readonly timeMs: number } | null;
+  readonly findRangeGaps: (files: readonly ArchivedFile[], time: TimeRangeNs) => readonly Gap[];
+  readonly findUnadoptedFaults: (time: TimeRangeNs) => Promise<readonly FileFault[]>;
+  readonly getOldestCoveredMs: (files: readonly ArchivedFile[]) => number;
+}
+
+/** Retention trims in steps, so it can advance by more than the duration of the query. */
+const trimMarginMs = 5 * minuteMs;
+
+/** Rejects with `bad-request` if the node has no archive. */
+export async function withArchive(view: ReadView, deps: ArchiveViewDeps): Promise<SearchOptions> {
+  const { archive, getBase } = deps;
+  const scanner = archive?.reader.scanner;
+  if (archive === null || scanner === undefined)
+    throw badRequest('this node has no archive: omit archive=true, or start all nodes with --archive');
+  const base = getBase();
+  const expiringMs = (base?.timeMs ?? -Infinity) + Math.min(hourMs, view.deadlineMs - view.clock.monotonicMs());
+  const liveFiles = await archive.files();
+  // These include the files whose entries can expire during the query.
+  const files = liveFiles.filter(
+    ({ first, firstMs }) => first <= (base?.index ?? 0) || firstMs <= expiringMs + trimMarginMs,
+  );
+  const visibleFiles = files.filter(({ name }) => !isHeldByOtherTenant(name, view.visibility.tenants));
+  let gaps: readonly Gap[] = [];
+  return {
+    ...view,
+    findRangeGaps: (time) => mergeGaps(deps.findRangeGaps(files, time), gaps),
+    archive: {
+      getRetainedFromMs: () => deps.getOldestCoveredMs(files),
+      mayHaveRecords: (time) => selectRecordFiles(visibleFiles, time).length > 0,
+      async scanSpans(selection, scanView, sink, isDone = () => false) {
+        const scan = new ArchiveScan(scanView, scanner, selection);
+        const end = await scan.run(visibleFiles, sink, isDone);
+        const [names, faults] = [new Set(files.map(({ name }) => name)), [...scan.faults.values()]];
+        await requireStillArchived(archive, files, faults).catch(() => {
+          throw createStaleSnapshotError('archive files expired or were rewritten');
+        });
+        const baseIndex = getBase()?.index ?? 0;
+        const lastReadIndex = files.reduce((index, { last }) => Math.max(index, last), 0);
+        const missedFiles = (await archive.files()).filter(
+          ({ name, first }) => first <= baseIndex && first > lastReadIndex && !names.has(name),
+        );
+        if (estimateArchiveScan(missedFiles, selection.time).files > 0)
+          throw createStaleSnapshotError('spans moved to the archive');
+        faults.push(...(await deps.findUnadoptedFaults(selection.time)));
+        gaps = mergeGaps(gaps, toFaultGaps(view.visibility.maskFaults(faults)));
+        return end;
+      },
+    },
+  };
+}
