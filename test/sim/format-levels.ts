@@ -6,7 +6,6 @@
 import {
   type FormatRange,
   minFormatLevelForLogRecords,
-  minFormatLevelForPackTransfer,
   minFormatLevelForTenants,
   supportedFormatLevels,
 } from '../../src/raft/format-level.ts';
@@ -17,10 +16,6 @@ import type { SimRandom } from './platform/random.ts';
 import type { SimNode } from './sim-node.ts';
 import { assertInvariant } from './invariant-checker.ts';
 
-/** Returns the format levels that nodes support after any upgrade. The transfer of packs begins at level 10. */
-export const getNewFormats = (hasPackTransfer: boolean): FormatRange =>
-  hasPackTransfer ? supportedFormatLevels : { ...supportedFormatLevels, newest: minFormatLevelForPackTransfer - 1 };
-
 const oldestSimulatedLevel = 2;
 
 /**
@@ -30,9 +25,9 @@ const oldestSimulatedLevel = 2;
  */
 export function drawOldFormats(
   random: SimRandom,
-  { oldest, newest }: FormatRange,
   { hasRecords, hasTenants }: { readonly hasRecords: boolean; readonly hasTenants: boolean },
 ): FormatRange {
+  const { oldest, newest } = supportedFormatLevels;
   const levels = Array.from({ length: newest - oldestSimulatedLevel }, (_, index) => newest - 1 - index).filter(
     (level) =>
       (hasRecords || level + 1 !== minFormatLevelForLogRecords) &&

@@ -3,7 +3,7 @@
  * `MessageLinks` loses and reorders individual messages, and `TcpLinks` runs the real transport over simulated
  * streams.
  */
-import type { NodeId } from '../../src/raft/types.ts';
+import { asIndex, type NodeId } from '../../src/raft/types.ts';
 import type {
   Channel,
   Hello,
@@ -100,4 +100,26 @@ export class ObservedTransport implements Transport {
   close(): Promise<void> {
     return this.#inner.close();
   }
+}
+
+/**
+ * Rejects each pack from the leader as if it were unreadable, and ignores requests for a state transfer. Followers then
+ * catch up through entries that the leader rebuilds from its packs, at any format level.
+ */
+export function refuseTransfers(inner: Transport): Transport {
+  return {
+    start: (hello, handlers) =>
+      inner.start(hello, {
+        ...handlers,
+        onMessage: (from, message) => {
+          if (message.kind === 'packed-append')
+            inner.send(from.node, 'control', { kind: 'pack-rejected', index: asIndex(message.previousIndex + 1) });
+          else if (message.kind !== 'transfer-request') handlers.onMessage(from, message);
+        },
+      }),
+    send: (to, channel, message) => inner.send(to, channel, message),
+    setPeers: (peers) => inner.setPeers(peers),
+    onHelloChanged: () => inner.onHelloChanged(),
+    close: () => inner.close(),
+  };
 }

@@ -80,7 +80,7 @@ async function runOneSeed(seed: number): Promise<boolean> {
     if (values.timeline !== undefined) writeFileSync(values.timeline, renderTimeline({ seed, events: report.events }));
     const faults = [...report.faults].map(([name, count]) => `${name} ${count}`).join(', ');
     print(
-      `seed ${seed}: ${report.nodes} nodes, ${(report.simulatedMs / 1_000).toFixed(1)} s simulated, ${report.steps} steps, ` +
+      `seed ${seed}: ${report.nodes} nodes, format level ${report.formatLevel}, ${(report.simulatedMs / 1_000).toFixed(1)} s simulated, ${report.steps} steps, ` +
         `${report.acked} acked, ${report.unknown} unknown, ${report.reads} reads\nfaults: ${faults}\n` +
         `coverage: ${[...report.marks].join(', ')}\ntrace hash ${report.traceHash}`,
     );
@@ -163,10 +163,10 @@ async function checkPlantedBug(id: string): Promise<boolean> {
     const list = plantedBugs.map((planted) => `  ${planted.id.padEnd(width)}  ${planted.name}`).join('\n');
     throw new Error(`${id === '' ? '' : `Unknown planted bug "${id}". `}Choose one: make sim PLANT=id\n${list}`);
   }
-  const { caught, verdict, output } = await runPlantedBug(bug);
+  const { caught, verdict, formatLevel, output } = await runPlantedBug(bug);
   print(
     caught
-      ? `${bug.name}: caught\n${verdict}`
+      ? `${bug.name}: caught at format level ${formatLevel}\n${verdict}`
       : `${bug.name}: NOT caught: run \`make plant-seeds ONLY=${bug.id}\`\n${output}`,
   );
   return caught;

@@ -10,6 +10,8 @@ export interface PlantedBugResult {
   readonly caught: boolean;
   /** The line that names the seed and the violated invariant; empty if there is none. */
   readonly verdict: string;
+  /** The committed format level when the run ended; null if the simulator printed none. */
+  readonly formatLevel: number | null;
   readonly output: string;
 }
 
@@ -47,5 +49,11 @@ export async function runPlantedBug(
   const { code, output } = await runPlanted(bug, 'test/sim/main.ts', args, overrides.timeoutMs);
   const verdicts = [...output.matchAll(/^ *(seed \d+: ([A-Z]\d+):.*)/gm)];
   const expected = verdicts.find((match) => bug.caughtBy.some((name) => name === match[2]));
-  return { caught: code === 1 && expected !== undefined, verdict: (expected ?? verdicts[0])?.[1] ?? '', output };
+  const level = /^(?:seed \d+: \d+ nodes, )?format level (\d+),/m.exec(output)?.[1];
+  return {
+    caught: code === 1 && expected !== undefined,
+    verdict: (expected ?? verdicts[0])?.[1] ?? '',
+    formatLevel: level === undefined ? null : Number(level),
+    output,
+  };
 }

@@ -8,7 +8,7 @@ import { asNodeId, type Entry, type Mode, type NodeId } from '../../src/raft/typ
 import { TraceStore } from '../../src/service/trace-store.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
 import { type DiskObserver, DiskView } from './disk-view.ts';
-import { type SimLinks, type TransportObserver, ObservedTransport } from './links.ts';
+import { type SimLinks, type TransportObserver, ObservedTransport, refuseTransfers } from './links.ts';
 import { ObservedSegmentCache, type SegmentEvent } from './observed-segments.ts';
 import { ClockSkew, SimClock } from './platform/clock.ts';
 import { simCodec } from './platform/codec.ts';
@@ -33,6 +33,8 @@ export interface SimNodeOptions {
   readonly hasLargeBlocks: boolean;
   /** Whether the node rewrites old entries as columnar packs. Even then, one boot in ten has packing disabled. */
   readonly hasPacks: boolean;
+  /** Whether the node refuses whole packs and state transfers, so that it catches up entry by entry. */
+  readonly refusesTransfers?: boolean;
   /** The value of `--mode`. */
   readonly mode: Mode;
   readonly logger?: Logger;
@@ -200,6 +202,8 @@ export class SimNode {
       ...(hasLargeBlocks ? { blockRawBytesTarget: limits.blockRawBytesTarget } : {}),
       archiveMarginMs: (archiveOptions?.settings.keep.length ?? 0) > 0 ? 500 : 0,
     };
+    const joinThrough = members.length > 0 ? null : asNodeId('n1');
+    const transport = links.createTransport(this.id, process, bootRandom.fork('transport'), joinThrough);
     const opened = TraceStore.open({
       platform: {
         clock,
@@ -210,12 +214,7 @@ export class SimNode {
         disk,
       },
       transport: new ObservedTransport(
-        links.createTransport(
-          this.id,
-          process,
-          bootRandom.fork('transport'),
-          members.length > 0 ? null : asNodeId('n1'),
-        ),
+        this.#options.refusesTransfers === true ? refuseTransfers(transport) : transport,
         process,
         observer,
       ),

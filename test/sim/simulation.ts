@@ -5,7 +5,7 @@
  */
 import { limits } from '../../src/common/limits.ts';
 import type { Logger } from '../../src/common/logger.ts';
-import type { FormatRange } from '../../src/raft/format-level.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asIndex, asNodeId, type Mode, modes, type NodeId, toNodeId, toReplicaId } from '../../src/raft/types.ts';
 import { parseEntryKey } from '../../src/store/log/log-keys.ts';
 import type { PeerMessage, TransferRequest } from '../../src/replication/transport/transport.ts';
@@ -21,7 +21,7 @@ import { CountedSpans } from './counted-spans.ts';
 import { scanTraceKeys } from './deleted-traces.ts';
 import type { PackChange } from './disk-view.ts';
 import type { FeatureOverrides } from './features.ts';
-import { checkReceivedFormat, checkWrittenFormat, drawOldFormats, getNewFormats } from './format-levels.ts';
+import { checkReceivedFormat, checkWrittenFormat, drawOldFormats } from './format-levels.ts';
 import type { InvariantName } from './invariants.ts';
 import { Journal, type TimedEvent } from './journal.ts';
 import type { SimLinks } from './links.ts';
@@ -69,6 +69,8 @@ export interface SimulationOptions {
 export interface SimulationReport {
   readonly seed: number;
   readonly nodes: number;
+  /** The committed format level at the end of the run. */
+  readonly formatLevel: number;
   readonly simulatedMs: number;
   /** Number of scheduler events. */
   readonly steps: number;
@@ -159,6 +161,7 @@ export class SimulationFailure extends Error {
   constructor(options: {
     seed: number;
     verdict: string;
+    formatLevel: number;
     lastLines: readonly string[];
     faultIds: readonly string[];
     timeMs: number;
@@ -166,7 +169,9 @@ export class SimulationFailure extends Error {
     cause: Error;
   }) {
     const lines = options.lastLines.map((line) => `  ${line}`).join('\n');
-    super(`seed ${options.seed}: ${options.verdict}\nlast events:\n${lines}`, { cause: options.cause });
+    super(`seed ${options.seed}: ${options.verdict}\nformat level ${options.formatLevel}, last events:\n${lines}`, {
+      cause: options.cause,
+    });
     this.verdict = options.verdict;
     this.invariant = /^[A-Z]\d+/.exec(options.verdict)?.[0] ?? options.verdict.slice(0, 40);
     this.faultIds = options.faultIds;
@@ -202,7 +207,7 @@ const packsShare = 0.8;
 const recordsShare = 0.5;
 /** Fraction of seeds in which the clients use several tenants. */
 const tenantsShare = 0.5;
-/** Fraction of seeds in which the nodes run a binary that transfers packs. */
+/** Fraction of seeds in which the nodes accept whole packs and state transfers. */
 const packTransferShare = 0.8;
 /** Fraction of seeds in which the nodes have safety settings, and lose one of them at times. */
 const policyShare = 0.3;
@@ -220,7 +225,7 @@ class Simulation {
   readonly #retention: SimRetention;
   readonly #hasLargeBlocks: boolean;
   readonly #hasPacks: boolean;
-  readonly #newFormats: FormatRange;
+  readonly #acceptsTransfers: boolean;
   readonly #hasRecords: boolean;
   readonly #archive: SimArchive;
   readonly #policy: SimPolicy | null;
@@ -249,6 +254,8 @@ class Simulation {
   readonly #observedCounters = new Map<string, Map<NodeId, number>>();
   /** When each boot last transferred leadership because of its disk. */
   readonly #healthTransferTimesMs = new Map<string, number>();
+  /** The highest format level that a node has reported as committed. */
+  #formatLevel = 0;
   /** True during the rolling upgrade. */
   #isUpgrading = false;
   /** Null if the cluster is always in CP mode. */
@@ -287,15 +294,10 @@ class Simulation {
     const policyRandom = this.#random.fork('policy');
     this.#policy =
       (options.features?.policy ?? policyRandom.chance(policyShare)) ? new SimPolicy(policyRandom, nowMs) : null;
+    this.#acceptsTransfers =
+      options.features?.['pack-transfer'] ?? this.#random.fork('transfer').chance(packTransferShare);
     for (const id of ids) this.#nodes.push(this.#createNode(id, members.includes(id) ? members : [], links));
-    this.#newFormats = getNewFormats(
-      options.features?.['pack-transfer'] ?? this.#random.fork('transfer').chance(packTransferShare),
-    );
-    for (const node of this.#nodes) node.formats = this.#newFormats;
-    const oldFormat = drawOldFormats(this.#random.fork('release'), this.#newFormats, {
-      hasRecords: this.#hasRecords,
-      hasTenants,
-    });
+    const oldFormat = drawOldFormats(this.#random.fork('release'), { hasRecords: this.#hasRecords, hasTenants });
     if (this.#isUpgrading) for (const node of this.#nodes.slice(0, size)) node.formats = oldFormat;
     this.#configurations = new ConfigurationTracker(members);
     this.#atlas = new FaultAtlas(this.#nodes, this.#configurations);
@@ -436,6 +438,7 @@ class Simulation {
       retention: this.#retention,
       hasLargeBlocks: this.#hasLargeBlocks,
       hasPacks: this.#hasPacks,
+      refusesTransfers: !this.#acceptsTransfers,
       mode: this.#initialMode,
       archive: (process, random) => this.#archive.createOptions(process, random),
       logger: this.#createLogger(id),
@@ -568,6 +571,7 @@ class Simulation {
       );
       await this.#checkPackingFinishes();
       this.#checkHistory();
+      this.#checkFormatLevel();
     } catch (error) {
       throw this.#createFailure(error);
     }
@@ -585,7 +589,7 @@ class Simulation {
       if (crashes) other.crash(random.chance(0.5) ? 'power' : 'process');
       await this.#complete(node.stop());
       // Switch the binary at once: an earlier crash of this node may have scheduled a restart.
-      node.formats = this.#newFormats;
+      node.formats = supportedFormatLevels;
       await this.#advance(random.below(500));
       for (const restarted of crashes ? random.shuffle([node, other]) : [node]) {
         restarted.start();
@@ -593,7 +597,7 @@ class Simulation {
       }
     }
     await this.#runUntil(formatUpgradeTimeoutMs, 'the format level to be raised', () =>
-      initialMembers.every(({ store }) => store?.cluster.replicaStatus?.formatLevel === this.#newFormats.newest),
+      initialMembers.every(({ store }) => store?.cluster.replicaStatus?.formatLevel === supportedFormatLevels.newest),
     );
     this.#isUpgrading = false;
     this.#marks.add('format upgrade');
@@ -638,6 +642,7 @@ class Simulation {
     return {
       seed: this.#options.seed,
       nodes: this.#nodes.length,
+      formatLevel: this.#formatLevel,
       simulatedMs: this.#scheduler.nowMs,
       steps: this.#scheduler.eventCount,
       traceHash: this.#journal.digest(),
@@ -793,6 +798,11 @@ class Simulation {
     return unpacked === undefined ? null : `${id} has not packed entry ${unpacked} of ${last}`;
   }
 
+  #checkFormatLevel(): void {
+    if (this.#formatLevel !== supportedFormatLevels.newest)
+      throw createViolation(`L1: the run ended at format level ${this.#formatLevel}, not at the newest`);
+  }
+
   #checkHistory(): void {
     const verdict = checkHistory(this.#history.history());
     if (!verdict.ok) throw createViolation(`R7: ${verdict.fault} on trace ${verdict.trace}: ${verdict.explanation}`);
@@ -921,6 +931,7 @@ class Simulation {
       this.#journal.add({ kind: 'state', node: id, state, term: status?.term ?? 0 });
     }
     if (status == null) this.#transferChecker.checkDisk(node);
+    else this.#formatLevel = Math.max(this.#formatLevel, status.formatLevel);
     if (boot == null || status == null) return;
     const incarnation = node.view.hardState()?.incarnation ?? '';
     if (this.#atlas.retiredIncarnations.has(incarnation))
@@ -1025,6 +1036,7 @@ class Simulation {
     return new SimulationFailure({
       seed: this.#options.seed,
       verdict: cause instanceof Violation ? cause.message : (cause.stack ?? cause.message),
+      formatLevel: this.#formatLevel,
       lastLines: this.#journal.lastLines,
       faultIds: this.#nemesis.faultIds,
       timeMs: this.#scheduler.nowMs,
