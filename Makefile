@@ -84,8 +84,8 @@ test: check ## run the checks and the cheaper unit, simulator and end-to-end tes
 test-changed: install ## run the checks and the tests closest to the uncommitted changes; BASE=commit adds the commits since then; FULL=1 runs every affected test
 	@node test/tooling/run-changed.ts $(call flag,BASE,--base) $(if $(FULL),--full)
 
-test-all: tools install ## run every suite, as required before a release, resuming an interrupted run; JOBS=n runs n jobs at once, FRESH=1 starts over, SEED=n, ONLY=part of a job name, DURATIONS=1 refreshes CI's estimates
-	@node test/tooling/pipeline/run-all.ts $(if $(FRESH),--fresh) $(if $(DURATIONS),--durations) $(call flag,JOBS,--jobs) $(call flag,ONLY,--only)
+test-all: tools install ## run every suite, as required before a release, resuming an interrupted run; JOBS=n runs n jobs at once, FRESH=1 starts over, SEED=n, ONLY=part of a job name
+	@node test/tooling/pipeline/run-all.ts $(if $(FRESH),--fresh) $(call flag,JOBS,--jobs) $(call flag,ONLY,--only)
 
 unit: install ## run only the unit tests; ONLY=part of a path, DURATIONS=1 records their CPU time
 	@$(run-tests) unit $(call flag,ONLY,--only)

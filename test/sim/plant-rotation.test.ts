@@ -17,18 +17,13 @@ const slotMs = 90_000;
 /** No bug is started after this time. */
 const maxSlotMs = 480_000;
 const runTimeoutMs = 100_000;
-/** This many bugs in the files that CI lists in `CHANGED_FILES` run first. */
-const maxChangedBugs = 4;
 
 function orderBugs(): PlantedBug[] {
   const random = new SeededRandom(testSeed);
-  const shuffled = plantedBugs
+  return plantedBugs
     .map((bug) => ({ bug, rank: random.fraction() }))
     .toSorted((a, b) => a.rank - b.rank)
     .map(({ bug }) => bug);
-  const changedFiles = process.env['CHANGED_FILES']?.split('\n') ?? [];
-  const changed = shuffled.filter(({ file }) => changedFiles.includes(file)).slice(0, maxChangedBugs);
-  return [...new Set([...changed, ...shuffled])];
 }
 
 test(`the simulator catches at least ${minCaughtBugs} planted bugs of the rotation`, async () => {

@@ -6,7 +6,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { assessRelevance } from './pipeline/relevance.ts';
+import { hasChangedInput } from './pipeline/relevance.ts';
 
 /** Every test depends on these files without referring to them. */
 const globalInputs = [
@@ -56,7 +56,7 @@ export function selectAffectedFiles(
     changedFiles.map((path) => join('test', dirname(path).replace(/^(src|test)\b/, ''))),
   );
   const isClose = (file: string): boolean =>
-    assessRelevance({ id: file, stage: 'test' }, changedFiles) === 'direct' ||
+    hasChangedInput({ id: file, stage: 'test' }, changedFiles) ||
     distances.get(file) === 1 ||
     (distances.has(file) && mirrorDirectories.has(dirname(file)));
   const selected = testFiles.filter(isClose);

@@ -11,7 +11,7 @@ import { findDependents, selectAffectedFiles } from './affected-files.ts';
 import { listTestFiles, readFileCosts, sumCosts } from './file-costs.ts';
 import { listWorkTreeChanges, listWorkTreeFiles } from './pipeline/git-tree.ts';
 import { listJobs } from './pipeline/jobs.ts';
-import { assessRelevance } from './pipeline/relevance.ts';
+import { hasChangedInput } from './pipeline/relevance.ts';
 
 /** A change to one of these can alter the lint or format result of any file. */
 const checkInputs =
@@ -43,7 +43,7 @@ if (values.full !== true && omitted.length > 0) {
       Array.from(groups, ([directory, group]) => `${directory} ${group.length}`).join(', '),
   );
 }
-const slowJobs = listJobs().filter((job) => job.stage !== 'test' && assessRelevance(job, changedFiles) === 'direct');
+const slowJobs = listJobs().filter((job) => job.stage !== 'test' && hasChangedInput(job, changedFiles));
 if (slowJobs.length > 0) console.log(`not running these slower jobs: ${slowJobs.map(({ id }) => id).join(', ')}`);
 
 const checkedFiles = changedFiles.some((path) => checkInputs.test(path)) ? [] : changedFiles.filter(existsSync);

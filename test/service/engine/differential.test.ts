@@ -17,7 +17,7 @@ import { EngineCluster, inMemoryNode, openNode, packingNode } from './engine-clu
 import { RandomWorkload, serviceNames, tenantNames } from './random-workload.ts';
 import { checkHistogram, checkPartitions, checkSearch, readChecks } from './read-checks.ts';
 
-const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 30 : 2));
+const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 30 : 5));
 const seeds = Array.from({ length: seedCount }, (_, run) => 1_000 * testSeed + run);
 
 // The types make these lists fail to compile if a kind is added. Only deletions test redaction stamps.

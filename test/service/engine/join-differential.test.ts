@@ -26,7 +26,7 @@ import { attributeKeys, nowNs, RandomWorkload, serviceNames, tenantNames, worklo
 import { hasAttribute } from '../../../src/query/language/record-condition.ts';
 import { SearchJoin } from '../../../src/query/search/search-join.ts';
 
-const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 20 : 1));
+const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 20 : 5));
 const seeds = Array.from({ length: seedCount }, (_, run) => 1_000 * testSeed + run);
 const longControl = { timeoutMs: 10 * minuteMs };
 const roundsPerState = 30;

@@ -3,20 +3,20 @@ import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import { createTestDirectory } from '../../support/fixtures.ts';
-import { findBaseCommit, hashWorkTree, listChangedFiles, listWorkTreeChanges } from './git-tree.ts';
+import { hashWorkTree, listWorkTreeChanges } from './git-tree.ts';
 
 let root = '';
 
-function runGit(args: readonly string[], date = '2026-01-01T00:00:00Z'): void {
+function runGit(args: readonly string[]): void {
   const identity = ['-c', 'user.name=Test', '-c', 'user.email=test@example.com'];
-  const env = { PATH: process.env['PATH'], GIT_COMMITTER_DATE: date };
+  const env = { PATH: process.env['PATH'] };
   execFileSync('git', [...identity, ...args], { cwd: root, env, stdio: 'ignore' });
 }
 
-function commitFile(name: string, date?: string): void {
+function commitFile(name: string): void {
   writeFileSync(join(root, name), 'ignored\n');
   runGit(['add', name]);
-  runGit(['commit', '--message', name], date);
+  runGit(['commit', '--message', name]);
 }
 
 beforeEach(() => {
@@ -41,24 +41,12 @@ it('changes the hash when a file is added, edited, made executable or deleted', 
   expect(new Set(hashes).size).toBe(edits.length);
 });
 
-it('keeps the hash across a commit and changes to ignored or excluded files', () => {
+it('keeps the hash across a commit and changes to ignored files', () => {
   writeFileSync(join(root, 'new'), 'ignored\n');
   const before = hashWorkTree(root);
   commitFile('new');
-  for (const name of ['ignored', 'excluded']) writeFileSync(join(root, name), 'a');
-  expect(hashWorkTree(root, ['excluded'])).toBe(before);
-});
-
-it('lists the files changed in the 24 hours up to the newest commit', () => {
-  commitFile('old', '2026-01-02T00:00:00Z');
-  commitFile('recent', '2026-01-05T00:00:00Z');
-  commitFile('newest', '2026-01-05T12:00:00Z');
-  expect(listChangedFiles(root, findBaseCommit(root))).toEqual(['newest', 'recent']);
-});
-
-it('treats every file as changed if the history covers less than a day', () => {
-  commitFile('recent');
-  expect(listChangedFiles(root, findBaseCommit(root))).toEqual(['.gitignore', 'recent']);
+  writeFileSync(join(root, 'ignored'), 'a');
+  expect(hashWorkTree(root)).toBe(before);
 });
 
 it('lists uncommitted and untracked files, and the commits since a base', () => {

@@ -26,7 +26,6 @@ const clearedVariables = [
   'ENGINE_SEEDS',
   'PROGRAM',
   'UPDATE',
-  'CHANGED_FILES',
   'REDUCED',
 ];
 /** The exit code of timeout(1) when the limit is reached. */

@@ -24,7 +24,7 @@ export function listJobs(): readonly Job[] {
   ];
 }
 
-/** Distinguishes the two sizes of a test in plans and in the table of durations. */
+/** Distinguishes the two sizes of a test in the list of jobs. */
 export const getJobName = ({ id, isReduced }: Job): string => (isReduced === true ? `${id} (reduced)` : id);
 
 export function buildMakeArguments({ id, stage, isReduced }: Job): readonly string[] {

@@ -1,15 +1,7 @@
-/**
- * Estimates how relevant a set of changed files is to a job. This is a heuristic; the seeded rotation in selection.ts
- * eventually runs the jobs that it misses.
- */
+/** The inputs of each job and test file, by which `make test-changed` finds those that a change concerns directly. */
 import { dirname } from 'node:path';
 import { listImports } from '../deep-files.ts';
 import type { Job } from './jobs.ts';
-
-/**
- * `direct` means that the test or one of its declared inputs changed. `module` means that the code under test changed.
- */
-export type Relevance = 'direct' | 'module' | 'none';
 
 const buildInputs = ['packaging/', 'bin/', 'package.json', 'package-lock.json', 'Makefile'];
 const exporterInputs = ['src/api/otlp/', 'docs/integrations.md'];
@@ -59,20 +51,13 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
 const matchesInput = (path: string, input: string): boolean =>
   input.startsWith('*') ? path.endsWith(input.slice(1)) : path.startsWith(input);
 
-export function assessRelevance(job: Job, changedFiles: readonly string[]): Relevance {
+/** Whether the test itself, a helper beside it, or one of its declared inputs is among `changedFiles`. */
+export function hasChangedInput(job: Job, changedFiles: readonly string[]): boolean {
   const imports = job.id === job.stage ? [] : listImports(job.id);
   const inputs = [
     job.id,
     ...imports.filter((path) => path.startsWith(`${dirname(job.id)}/`)),
     ...Object.entries(declaredInputs).flatMap(([prefix, paths]) => (job.id.startsWith(prefix) ? paths : [])),
   ];
-  if (changedFiles.some((path) => inputs.some((input) => matchesInput(path, input)))) return 'direct';
-  // For example, test/system/archive-federation.test.ts tests src/archive/.
-  const words = job.id.split(/[/.-]/);
-  const isTested = (path: string): boolean =>
-    imports.includes(path) ||
-    dirname(path)
-      .split('/')
-      .some((directory) => words.includes(directory));
-  return changedFiles.some((path) => path.startsWith('src/') && isTested(path)) ? 'module' : 'none';
+  return changedFiles.some((path) => inputs.some((input) => matchesInput(path, input)));
 }

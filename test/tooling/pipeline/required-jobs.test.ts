@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
-import { createEstimator, mergeDurations } from './durations.ts';
-import { getJobName, type Job } from './jobs.ts';
+import { getJobName } from './jobs.ts';
 import { listRequiredJobs } from './required-jobs.ts';
 
 const toPage = (tests: string): string => `| Guarantee | Test |\n| --- | --- |\n| It holds. | ${tests} |\n`;
@@ -36,17 +35,4 @@ it.each([
   ['a test that does not exist', toPage('`test/system/missing.test.ts`'), 'missing.test.ts'],
 ])('rejects a page with %s', (_, page, message) => {
   expect(() => listRequiredJobs(page)).toThrow(message);
-});
-
-it('records the two sizes of a job separately', () => {
-  const full: Job = { id: 'a', stage: 'deep' };
-  const reduced: Job = { ...full, isReduced: true };
-  const result = { ...reduced, passed: 1, failures: [], skipped: [], seconds: 10 };
-  expect(mergeDurations({ a: 50 }, [full, reduced], [result])).toEqual({ a: 50, 'a (reduced)': 10 });
-});
-
-it('estimates a new job from the recorded ones, and `make test` from at least the CPU time of its files', () => {
-  const estimateSeconds = createEstimator({ test: 100, a: 10, b: 40 }, { x: 300, y: 500 });
-  expect(estimateSeconds({ id: 'new', stage: 'deep' })).toBe(50);
-  expect(estimateSeconds({ id: 'test', stage: 'test' })).toBe(400);
 });

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, expect, it } from 'vitest';
 import { createTestDirectory } from '../../support/fixtures.ts';
-import { mergeDurations } from './durations.ts';
 import type { JobResult } from './job-runner.ts';
 import type { Job } from './jobs.ts';
 import { runResumably, type ResumableRunResult } from './resumable-run.ts';
@@ -72,11 +71,6 @@ it('saves no results after the key changes during a run', async () => {
 it('starts afresh if the state file is corrupt', async () => {
   writeFileSync(stateFile, '{"key":');
   expect((await run()).started).toEqual(['a', 'b', 'c']);
-});
-
-it('refreshes the durations of passed jobs only, and never lowers an interop estimate', async () => {
-  const { results } = await run(() => ({ failures: ['broken'] }));
-  expect(mergeDurations({ a: 50, b: 50, c: 50, removed: 50 }, jobs, results)).toEqual({ a: 10, b: 50, c: 50 });
 });
 
 it('overlaps deep jobs with other jobs, but never two jobs of the other stages', async () => {

@@ -2,7 +2,6 @@
  * `make test-all`: runs every job, and resumes an earlier run of the same tree and seed.
  *
  * --fresh      discards the saved results first
- * --durations  writes the measured durations to the table that CI uses
  * --jobs N     runs up to N jobs at once
  * --only TEXT  runs only the jobs whose ID contains TEXT
  */
@@ -10,7 +9,6 @@ import { rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { testSeed } from '../../support/seeded-random.ts';
 import { toFailureCounts, printSummary, sumCounts } from '../test-report.ts';
-import { durationsFile, recordDurations } from './durations.ts';
 import { hashWorkTree } from './git-tree.ts';
 import { printStageDurations, runJob } from './job-runner.ts';
 import { listJobs } from './jobs.ts';
@@ -21,7 +19,6 @@ const stateFile = '.test-all.json';
 const { values } = parseArgs({
   options: {
     fresh: { type: 'boolean' },
-    durations: { type: 'boolean' },
     jobs: { type: 'string', default: '1' },
     only: { type: 'string', default: '' },
   },
@@ -29,8 +26,6 @@ const { values } = parseArgs({
 const concurrency = Number(values.jobs);
 if (!Number.isInteger(concurrency) || concurrency < 1)
   throw new Error(`JOBS must be a positive integer, not "${values.jobs}"`);
-if (values.durations === true && concurrency > 1)
-  throw new Error('DURATIONS needs JOBS=1, because CI runs one job at a time');
 if (values.fresh === true) rmSync(stateFile, { force: true });
 
 const allJobs = listJobs();
@@ -38,15 +33,13 @@ const jobs = allJobs.filter(({ id }) => id.includes(values.only));
 console.log(`SEED=${testSeed}`);
 const { results, isConsistent } = await runResumably(jobs, {
   stateFile,
-  // No test reads the duration table, so refreshing it does not invalidate the results.
-  computeKey: () => `${hashWorkTree('.', [durationsFile])} ${testSeed}`,
+  computeKey: () => `${hashWorkTree('.')} ${testSeed}`,
   runJob: async (job) => runJob(job, { env: { SEED: String(testSeed) }, bufferOutput: concurrency > 1 }),
   concurrency,
   log: console.log,
 });
 
 printStageDurations(results);
-if (values.durations === true) recordDurations(results);
 if (jobs.length < allJobs.length) console.log(`This was a partial run: ${jobs.length} of ${allJobs.length} jobs.`);
 printSummary(
   sumCounts([
