@@ -6,10 +6,10 @@ import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { maxTimestampNs } from '../../query/time-range.ts';
 import type { StatusOptions } from '../api-options.ts';
-import { resolveAggregationRange } from '../query/time-range.ts';
+import { resolveAggregationRange } from '../parameters/time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
-import { getActorName } from './ticket.ts';
+import { getActorName } from '../parameters/ticket.ts';
 
 type Options = Pick<StatusOptions, 'archive' | 'clock' | 'cluster'>;
 

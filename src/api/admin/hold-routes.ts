@@ -9,7 +9,7 @@ import type { StatusOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
-import { getActorName } from './ticket.ts';
+import { getActorName } from '../parameters/ticket.ts';
 import { requireOneTenant } from '../../common/tenants.ts';
 
 export type { Hold } from '../../store/log/archive-record.ts';

@@ -9,7 +9,7 @@ import { omitResponseExcerpt } from '../outbound/outbound-client.ts';
 import { noPrices } from '../prices/prices.ts';
 import { markGaps } from '../query/gap-responses.ts';
 import { serveLongQuery } from '../query/long-query.ts';
-import { resolveRange, toRangeMs } from '../query/time-range.ts';
+import { resolveRange, toRangeMs } from '../parameters/time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import type { RulesFile } from './rules-file.ts';

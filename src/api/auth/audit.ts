@@ -11,7 +11,7 @@ import { extractTraceId } from '../../otlp/trace-id.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { extractJaegerTraceId, padBase64Id } from '../jaeger/trace-id.ts';
 import { getObjectField, isObject } from '../json/json-fields.ts';
-import type { RawParameters } from '../query/parameters.ts';
+import type { RawParameters } from '../parameters/parameters.ts';
 import { getTraceLogFields } from '../self-traces/request-span.ts';
 import { listTagParameters } from '../tempo/parameters.ts';
 import { isReadOnlyRequest, type Principal } from './authorizer.ts';

@@ -13,7 +13,7 @@ import { maxTimestampNs } from '../../query/time-range.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
 import { resolveMeasureRequest } from '../query/aggregate-routes.ts';
-import { expandNamedRange, resolveAggregationRange } from '../query/time-range.ts';
+import { expandNamedRange, resolveAggregationRange } from '../parameters/time-range.ts';
 import { defaultExportColumns } from '../v1/export-routes.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';

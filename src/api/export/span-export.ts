@@ -14,7 +14,7 @@ import { getStepRange } from '../../query/scan/step-grid.ts';
 import { intersectTimeRanges, type TimeRangeNs } from '../../query/time-range.ts';
 import type { Consistency } from '../../service/views/consistency.ts';
 import { measureSpans } from '../../service/measure-spans.ts';
-import { resolveMeasureSteps } from '../query/measure-steps.ts';
+import { resolveMeasureSteps } from '../parameters/measure-steps.ts';
 import type { RunQuery } from './export-response.ts';
 
 export interface SpanExportRequest {

@@ -24,8 +24,8 @@ import {
   getIntegerParameter,
   type RawParameters,
   getRequiredParameter,
-} from '../query/parameters.ts';
-import { parseStep } from '../query/time-range.ts';
+} from '../parameters/parameters.ts';
+import { parseStep } from '../parameters/time-range.ts';
 import { listStoredServiceNames } from './service-names.ts';
 import { buildV1Body } from './v1-response.ts';
 

@@ -1,6 +1,6 @@
 /** Parses the trace IDs of Jaeger clients: hex or, since Jaeger 2.20, base64 (the protobuf JSON encoding of bytes). */
 import { extractTraceId } from '../../otlp/trace-id.ts';
-import { parseTraceId as parsePlainId } from '../query/parameters.ts';
+import { parseTraceId as parsePlainId } from '../parameters/parameters.ts';
 
 /** 8 or 16 bytes, in the standard or URL-safe alphabet. 8 bytes must be padded, or any 11-letter word would match. */
 const base64IdPattern = /^(?:[\w+/-]{11}=|[\w+/-]{22}(?:==)?)$/;

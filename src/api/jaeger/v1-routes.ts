@@ -23,7 +23,7 @@ import {
   getRequiredParameter,
   getStringParameter,
   getStringMapParameter,
-} from '../query/parameters.ts';
+} from '../parameters/parameters.ts';
 import { jaegerMonitorRoutes } from './monitor-routes.ts';
 import { findJaegerTraces, type JaegerSearch } from './search.ts';
 import { JaegerListings } from './listings.ts';

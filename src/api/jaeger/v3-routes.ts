@@ -11,7 +11,7 @@ import { readRoute } from '../auth/authorizer.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
 import { sendJsonStream } from '../http/streaming.ts';
 import { setReadHeaders, withLookupHeaders } from '../query/freshness.ts';
-import { parseRequestTime } from '../query/time-range.ts';
+import { parseRequestTime } from '../parameters/time-range.ts';
 import { type OpenedTrace, openFoundTraces, openTraces } from '../query/full-trace-reader.ts';
 import {
   type CompatibilityRequest,
@@ -21,7 +21,7 @@ import {
   type RawParameters,
   getStringParameter,
   getStringMapParameter,
-} from '../query/parameters.ts';
+} from '../parameters/parameters.ts';
 import { findJaegerTraces, type JaegerSearch } from './search.ts';
 import { JaegerListings } from './listings.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';

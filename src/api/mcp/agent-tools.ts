@@ -16,9 +16,9 @@ import { createSingleStep, createStepsWithin, computeCoveringStepMs } from '../.
 import { allTime } from '../../query/time-range.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { noPrices } from '../prices/prices.ts';
-import { parseQueryParameter } from '../query/query-parameter.ts';
+import { parseQueryParameter } from '../parameters/query-parameter.ts';
 import type { TraceSpanReader } from '../query/span-reader.ts';
-import { parseRange } from '../query/time-range.ts';
+import { parseRange } from '../parameters/time-range.ts';
 import { ConversationPage } from './conversation.ts';
 import { explainUnknownName, explainEmptyResult } from './empty-result.ts';
 import { describeLookback } from './lookback.ts';

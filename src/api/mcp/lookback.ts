@@ -3,7 +3,7 @@ import { badRequest } from '../../common/errors.ts';
 import { hourMs, nsPerMs } from '../../common/units.ts';
 import { formatQueryDuration } from '../../query/language/format-value.ts';
 import type { Query } from '../../query/language/query.ts';
-import { parseQueryParameter } from '../query/query-parameter.ts';
+import { parseQueryParameter } from '../parameters/query-parameter.ts';
 
 /** Parses the argument `last`, and returns milliseconds. Throws `bad-request`. */
 export function parseLast(text: string): number {

@@ -14,8 +14,8 @@ import { routes } from '../v1/routes.ts';
 import { encodeCellTabulation } from './cell-tabulation.ts';
 import { setReadHeaders } from './freshness.ts';
 import { acceptsLines, serveLongQuery } from './long-query.ts';
-import { resolveMeasureSteps } from './measure-steps.ts';
-import { expandNamedRange, resolveAggregationRange } from './time-range.ts';
+import { resolveMeasureSteps } from '../parameters/measure-steps.ts';
+import { expandNamedRange, resolveAggregationRange } from '../parameters/time-range.ts';
 
 export async function aggregateRoutes(
   server: FastifyInstance,

@@ -7,7 +7,7 @@ import type { OperationBaseline } from '../../common/api-types.ts';
 import type { TimeRangeMs } from '../../query/time-range.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { setReadHeaders } from './freshness.ts';
-import { type RequestedRange, resolveRange } from './time-range.ts';
+import { type RequestedRange, resolveRange } from '../parameters/time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';

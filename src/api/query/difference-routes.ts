@@ -20,7 +20,7 @@ import type { Consistency, Freshness } from '../../service/views/consistency.ts'
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { setReadHeaders } from './freshness.ts';
-import { resolveAggregationRange, toRangeMs } from './time-range.ts';
+import { resolveAggregationRange, toRangeMs } from '../parameters/time-range.ts';
 import { createRouter, type QueryParameters, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { markNotSearched } from './gap-responses.ts';

@@ -23,7 +23,7 @@ import {
 import { toTraceOverview } from './search-routes.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
-import type { RawParameters } from './parameters.ts';
+import type { RawParameters } from '../parameters/parameters.ts';
 
 /** A subscriber that lags by more log entries than this is not throttled. */
 const catchUpThresholdEntries = 32;

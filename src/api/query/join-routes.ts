@@ -17,7 +17,7 @@ import { routes } from '../v1/routes.ts';
 import { setReadHeaders } from './freshness.ts';
 import { encodeJoinResult, type JoinResult } from './join-result.ts';
 import { serveLongQuery } from './long-query.ts';
-import { parseQueryParameter } from './query-parameter.ts';
+import { parseQueryParameter } from '../parameters/query-parameter.ts';
 
 export async function joinRoutes(
   server: FastifyInstance,

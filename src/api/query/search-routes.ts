@@ -21,7 +21,7 @@ import { findOrderedTraces } from './ordered-traces.ts';
 import { createTraceDetails } from './trace-details.ts';
 import { createRouter, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
-import { resolveSearchScope } from './search-scope.ts';
+import { resolveSearchScope } from '../parameters/search-scope.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { cellQueryHeader } from './cell-stream.ts';
 import { acceptsLines, serveLongQuery } from './long-query.ts';

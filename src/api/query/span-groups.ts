@@ -18,7 +18,7 @@ import type { SpanSeries } from '../../query/statistics/grouped-spans.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import type { Consistency, AggregationResult } from '../../service/views/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { resolveAggregationRange, resolveSteps } from './time-range.ts';
+import { resolveAggregationRange, resolveSteps } from '../parameters/time-range.ts';
 import type { QueryParameters } from '../v1/route.ts';
 import type { routes } from '../v1/routes.ts';
 

@@ -20,7 +20,7 @@ import { sendPartialResults } from '../http/streaming.ts';
 import { setReadHeaders } from './freshness.ts';
 import { acceptsLines, serveLongQuery } from './long-query.ts';
 import { findGroups } from './span-groups.ts';
-import { resolveAggregationRange, resolveRange, resolveSteps, toRangeMs } from './time-range.ts';
+import { resolveAggregationRange, resolveRange, resolveSteps, toRangeMs } from '../parameters/time-range.ts';
 import { createRouter, type Route, type RouteInput } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { findCoverageGaps, type HeaderSink, markGaps } from './gap-responses.ts';

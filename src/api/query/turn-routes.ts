@@ -19,7 +19,7 @@ import { toTraceOverview } from './search-routes.ts';
 import { openFoundTraces } from './full-trace-reader.ts';
 import { createRouter, bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
-import { resolveSearchScope } from './search-scope.ts';
+import { resolveSearchScope } from '../parameters/search-scope.ts';
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { findCoverageGaps, listPageGaps, markPageGaps } from './gap-responses.ts';
 

@@ -11,7 +11,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
 import { setReadHeaders } from './freshness.ts';
 import { serveLongQuery } from './long-query.ts';
-import { resolveAggregationRange, resolveSteps } from './time-range.ts';
+import { resolveAggregationRange, resolveSteps } from '../parameters/time-range.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { findCoverageGaps, markGaps } from './gap-responses.ts';

@@ -11,7 +11,7 @@ import { badRequest } from '../../common/errors.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { listBaseMetrics } from '../../query/traceql/metrics.ts';
 import type { SeriesCounts } from '../../query/traceql/series.ts';
-import { type RawParameters, getStringParameter } from '../query/parameters.ts';
+import { type RawParameters, getStringParameter } from '../parameters/parameters.ts';
 import { parseCountParameter } from './parameters.ts';
 import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
 

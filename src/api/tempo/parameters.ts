@@ -6,8 +6,8 @@ import { allTime, type TimeRangeNs } from '../../query/time-range.ts';
 import { parseTraceql } from '../../query/traceql/parse.ts';
 import type { TraceqlQuery } from '../../query/traceql/ast.ts';
 import { parseTraceqlDuration, TraceqlError, unquoteString } from '../../query/traceql/lexer.ts';
-import { type RawParameters, getStringParameter } from '../query/parameters.ts';
-import { parseRequestTime } from '../query/time-range.ts';
+import { type RawParameters, getStringParameter } from '../parameters/parameters.ts';
+import { parseRequestTime } from '../parameters/time-range.ts';
 
 const defaultTraceLimit = 20;
 const defaultSpansPerSet = 3;

@@ -22,7 +22,7 @@ import type { ApiOptions } from '../api-options.ts';
 import { readRoute } from '../auth/authorizer.ts';
 import { setReadHeaders } from '../query/freshness.ts';
 import { markNotSearched } from '../query/gap-responses.ts';
-import { type RawParameters, getStringParameter } from '../query/parameters.ts';
+import { type RawParameters, getStringParameter } from '../parameters/parameters.ts';
 import { parseCountParameter, parseSearchTimeRange } from './parameters.ts';
 
 interface TagNamesRequest {

@@ -16,7 +16,7 @@ import { createErrorHandler } from '../http/error-responses.ts';
 import type { NodeReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { publicRoute, readRoute } from '../auth/authorizer.ts';
-import { type CompatibilityRequest, getStringParameter } from '../query/parameters.ts';
+import { type CompatibilityRequest, getStringParameter } from '../parameters/parameters.ts';
 import { serveLongQuery } from '../query/long-query.ts';
 import { createUnfinishedSearchError, createWarningRows, isFromGrafana } from './grafana-warnings.ts';
 import { tempoMetricRoutes } from './metric-routes.ts';

@@ -14,7 +14,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { readRoute } from '../auth/authorizer.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
 import { setReadHeaders } from '../query/freshness.ts';
-import { type CompatibilityRequest, parseTraceId } from '../query/parameters.ts';
+import { type CompatibilityRequest, parseTraceId } from '../parameters/parameters.ts';
 import { parseOptionalTimeRange } from './parameters.ts';
 
 /** The `PARTIAL` status of Tempo's TraceByIDResponse. */

@@ -3,10 +3,10 @@ import { z } from 'zod';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { asIndex, asNodeId, isNodeId, type LogIndex, modes, type NodeId } from '../../raft/types.ts';
-import { parseTicket } from '../admin/ticket.ts';
-import { parseDeletionCondition, parseDeletionRequest } from '../deletion/deletion-request.ts';
+import { parseTicket } from '../parameters/ticket.ts';
+import { parseDeletionCondition, parseDeletionRequest } from '../parameters/deletion-request.ts';
 import { isObject } from '../json/json-fields.ts';
-import { type RawParameters, parseTraceId } from '../query/parameters.ts';
+import { type RawParameters, parseTraceId } from '../parameters/parameters.ts';
 import { logIndexSchema, optionalBoolean, optionalString, timeFormats, validate } from './fields.ts';
 import type { RequestBody } from './route.ts';
 

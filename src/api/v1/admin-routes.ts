@@ -4,9 +4,9 @@ import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { copyCompatibleLevels } from '../../raft/format-level.ts';
-import { parseTicket } from '../admin/ticket.ts';
-import { parseOptionalTicket } from '../deletion/deletion-request.ts';
-import { getRawParameter, getIntegerParameter, parseLogIndex, getStringParameter } from '../query/parameters.ts';
+import { parseTicket } from '../parameters/ticket.ts';
+import { parseOptionalTicket } from '../parameters/deletion-request.ts';
+import { getRawParameter, getIntegerParameter, parseLogIndex, getStringParameter } from '../parameters/parameters.ts';
 import * as bodies from './admin-bodies.ts';
 import {
   consistencySchema,

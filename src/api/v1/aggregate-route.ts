@@ -7,8 +7,8 @@ import { MiB } from '../../common/units.ts';
 import type { KeyPartition } from '../../query/keys/key-partition.ts';
 import { defaultGroupLimit } from '../../query/measure/group-ranking.ts';
 import { distinctStates } from '../../query/measure/measure-plan.ts';
-import { parseMeasureStep } from '../query/measure-steps.ts';
-import { getRepeatedParameter } from '../query/parameters.ts';
+import { parseMeasureStep } from '../parameters/measure-steps.ts';
+import { getRepeatedParameter } from '../parameters/parameters.ts';
 import {
   aggregationRange,
   booleanField,

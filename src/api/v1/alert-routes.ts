@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { limits } from '../../common/limits.ts';
 import { KiB } from '../../common/units.ts';
-import { getRequiredParameter } from '../query/parameters.ts';
+import { getRequiredParameter } from '../parameters/parameters.ts';
 import {
   consistency,
   ignoredField,

@@ -4,15 +4,15 @@ import { rangeNames } from '../../common/calendar.ts';
 import { badRequest } from '../../common/errors.ts';
 import { isTimeZone } from '../../common/time-zone.ts';
 import { parseConsistency } from '../query/freshness.ts';
-import { getBooleanParameter, getRawParameter, parseLogIndex, parseTraceId } from '../query/parameters.ts';
-import { parseQueryParameter } from '../query/query-parameter.ts';
+import { getBooleanParameter, getRawParameter, parseLogIndex, parseTraceId } from '../parameters/parameters.ts';
+import { parseQueryParameter } from '../parameters/query-parameter.ts';
 import {
   parseDuration,
   parseOptionalTime,
   parseQueryTimeout,
   parseStepLength,
   parseRequestTime,
-} from '../query/time-range.ts';
+} from '../parameters/time-range.ts';
 import type { RouteField } from './route.ts';
 
 /**

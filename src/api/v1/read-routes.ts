@@ -12,9 +12,9 @@ import {
   type RawParameters,
   getRequiredParameter,
   getStringParameter,
-} from '../query/parameters.ts';
-import { parseQueryParameter } from '../query/query-parameter.ts';
-import { parseRequestTime } from '../query/time-range.ts';
+} from '../parameters/parameters.ts';
+import { parseQueryParameter } from '../parameters/query-parameter.ts';
+import { parseRequestTime } from '../parameters/time-range.ts';
 import {
   enumField,
   consistency,

@@ -7,7 +7,7 @@ import type { z } from 'zod';
 import { QuorateError } from '../../common/errors.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Authorizer, Principal } from '../auth/authorizer.ts';
-import type { RawParameters } from '../query/parameters.ts';
+import type { RawParameters } from '../parameters/parameters.ts';
 import type * as schemas from './schemas/index.ts';
 import type { Json } from './schemas/object.ts';
 import { requireOneTenant } from '../../common/tenants.ts';

@@ -12,7 +12,7 @@ import type { TraceReadApi } from '../../service/trace-store.ts';
 import { withSpanPredicate } from '../jaeger/search.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
 import type { ListingService } from '../query/listings.ts';
-import { type RawParameters, getPositiveParameter, getStringParameter } from '../query/parameters.ts';
+import { type RawParameters, getPositiveParameter, getStringParameter } from '../parameters/parameters.ts';
 import { formatAnnotation } from './encode-spans.ts';
 import { everyRecord } from '../../query/language/record-condition.ts';
 

@@ -13,7 +13,7 @@ import {
   parseTraceId,
   getPositiveParameter,
   getRequiredParameter,
-} from '../query/parameters.ts';
+} from '../parameters/parameters.ts';
 import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import { findStoredServiceNames, findZipkinTraces, parseZipkinSearch } from './search.ts';
 import { encodeZipkinSpans } from './encode-spans.ts';

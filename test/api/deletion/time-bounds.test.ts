@@ -1,6 +1,6 @@
 /** A malformed `from` or `to` must never widen a deletion. */
 import { describe, expect, test } from 'vitest';
-import { parseDeletionCondition, parseDeletionRequest } from '../../../src/api/deletion/deletion-request.ts';
+import { parseDeletionCondition, parseDeletionRequest } from '../../../src/api/parameters/deletion-request.ts';
 import { maxTimestampNs } from '../../../src/query/time-range.ts';
 
 const nowMs = Date.UTC(2026, 11, 21);

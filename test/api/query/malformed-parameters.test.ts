@@ -4,7 +4,7 @@
  */
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { getDurationParameter } from '../../../src/api/query/parameters.ts';
+import { getDurationParameter } from '../../../src/api/parameters/parameters.ts';
 import { translateForeignQuery } from '../../../src/query/language/foreign-syntax.ts';
 import { tokenizeTraceql } from '../../../src/query/traceql/lexer.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';

@@ -3,7 +3,7 @@
  * gap in the deletion's coverage. `uncopied` lists the nodes that may have unreplicated spans.
  */
 import { expect, test } from 'vitest';
-import { parseDeletionRequest, parseDeletionCondition } from '../../../src/api/deletion/deletion-request.ts';
+import { parseDeletionRequest, parseDeletionCondition } from '../../../src/api/parameters/deletion-request.ts';
 import type { DeletionBackend } from '../../../src/service/deletion/deletion-backend.ts';
 import { createNodeDeletionBackend } from '../../../src/service/deletion/node-deletion-backend.ts';
 import type { Principal } from '../../../src/api/auth/authorizer.ts';

@@ -1,6 +1,6 @@
 /** Adds the matches in backups to those that a deletion has found in the cluster. */
 import { readFileSync } from 'node:fs';
-import { parseDeletionCondition } from '../../../api/deletion/deletion-request.ts';
+import { parseDeletionCondition } from '../../../api/parameters/deletion-request.ts';
 import type { DeletionGap, DeletionPreview } from '../../../common/api-types.ts';
 import { limits } from '../../../common/limits.ts';
 import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../common/tenants.ts';

@@ -1,12 +1,12 @@
 /** Parses deletion requests. */
 import { badRequest } from '../../common/errors.ts';
 import type { DeletionCriteria } from '../../service/deletion/traces-to-delete.ts';
-import { parseTicket } from '../admin/ticket.ts';
+import { parseTicket } from './ticket.ts';
 import { isObject } from '../json/json-fields.ts';
-import { parseTraceId } from '../query/parameters.ts';
-import { parseQueryParameter } from '../query/query-parameter.ts';
-import { resolveSearchScope } from '../query/search-scope.ts';
-import { parseOptionalTime } from '../query/time-range.ts';
+import { parseTraceId } from './parameters.ts';
+import { parseQueryParameter } from './query-parameter.ts';
+import { resolveSearchScope } from './search-scope.ts';
+import { parseOptionalTime } from './time-range.ts';
 import type { DeletionRequest } from '../../service/deletion/deletion-resolver.ts';
 
 const conditionBodyMessage =

@@ -6,7 +6,7 @@ import {
   parseStep,
   resolveSteps,
   maxSteps,
-} from '../../../src/api/query/time-range.ts';
+} from '../../../src/api/parameters/time-range.ts';
 import { timeSeries } from '../../../src/api/v1/fields.ts';
 import { bindParameters } from '../../../src/api/v1/route.ts';
 
