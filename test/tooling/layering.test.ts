@@ -50,6 +50,13 @@ test.each([
   ['service/a.ts', 'replication/membership/peers.ts', true],
   ['service/a.ts', 'archive/process/parquet/parquet.ts', false],
   ['api/a.ts', 'node.ts', false],
+  ['api/query/a.ts', 'api/v1/read-routes.ts', true],
+  ['api/v1/a.ts', 'api/parameters/time-range.ts', true],
+  ['api/v1/a.ts', 'api/query/freshness.ts', false],
+  ['api/v1/a.ts', 'api/admin/hold-routes.ts', false],
+  ['api/v1/schemas/a.ts', 'api/deletion/deletion-routes.ts', false],
+  ['api/parameters/a.ts', 'api/query/freshness.ts', false],
+  ['api/parameters/a.ts', 'api/v1/route.ts', false],
   ['node.ts', 'gateway/cell.ts', false],
 ])('%s importing %s is allowed: %s', (file, target, expected) => {
   expect(isAllowed(file, target)).toBe(expected);

@@ -67,6 +67,8 @@ const storeLayersAfterPacks = ['src/store/segments', 'src/store/runs', 'src/stor
 const createStoreRule = (...deny: string[]): ImportRule =>
   createSimulatedRule('store', ['src/store', ...raftTypes], ['src/raft', ...deny]);
 
+const importsBelowHandlers = [...listModulesBefore('api'), 'src/api/json/json-fields.ts'];
+
 /** The rule with the longest matching path applies. Files without a rule may import anything. */
 const rules: Readonly<Record<string, ImportRule>> = {
   src: { allow: [], packages: [] },
@@ -150,6 +152,13 @@ const rules: Readonly<Record<string, ImportRule>> = {
       'src/platform/real/outbound-tls.ts',
       'src/platform/real/heap-growth.ts',
     ],
+    deny: realIoDirectories,
+    packages: ['*'],
+  },
+  // The handlers import the route declarations, so neither those nor their parsers may import a handler.
+  'src/api/parameters': { allow: importsBelowHandlers, deny: realIoDirectories, packages: ['*'] },
+  'src/api/v1': {
+    allow: [...importsBelowHandlers, 'src/api/parameters', 'src/api/api-options.ts', 'src/api/auth/authorizer.ts'],
     deny: realIoDirectories,
     packages: ['*'],
   },

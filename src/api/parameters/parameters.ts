@@ -3,6 +3,7 @@ import { badRequest } from '../../common/errors.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../otlp/trace-id.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { durationUnits } from '../../query/language/keywords.ts';
+import type { Consistency } from '../../service/views/consistency.ts';
 
 export type RawParameters = Readonly<Record<string, unknown>>;
 
@@ -107,3 +108,10 @@ export function parseLogIndex(value: unknown, errorMessage: string): LogIndex {
 }
 
 const quote = (text: string): string => JSON.stringify(text.slice(0, 64));
+
+/** Returns null if the parameter is absent, so that the cluster's mode determines the default. Throws `bad-request`. */
+export function parseConsistency(consistency: unknown): Consistency | null {
+  if (consistency === undefined) return null;
+  if (consistency === 'linearizable' || consistency === 'stale') return consistency;
+  throw badRequest(`consistency must be linearizable or stale, got ${JSON.stringify(consistency).slice(0, 64)}`);
+}

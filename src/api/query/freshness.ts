@@ -1,17 +1,9 @@
-/** The `consistency` parameter of a read, and the response headers that report how fresh its result is. */
-import { badRequest } from '../../common/errors.ts';
+/** The response headers that report how fresh the result of a read is. */
 import { isPermanentGap } from '../../common/gaps.ts';
 import type { NodeId } from '../../raft/types.ts';
-import type { Consistency, Freshness } from '../../service/views/consistency.ts';
+import type { Freshness } from '../../service/views/consistency.ts';
 import type { TraceReadApi, TraceReadResult } from '../../service/trace-store.ts';
 import { type HeaderSink, markGaps } from './gap-responses.ts';
-
-/** Returns null if the parameter is absent, so that the cluster's mode determines the default. Throws `bad-request`. */
-export function parseConsistency(consistency: unknown): Consistency | null {
-  if (consistency === undefined) return null;
-  if (consistency === 'linearizable' || consistency === 'stale') return consistency;
-  throw badRequest(`consistency must be linearizable or stale, got ${JSON.stringify(consistency).slice(0, 64)}`);
-}
 
 /**
  * Returns a header with the number of spans that may be counted twice because their export was resent. It is used by

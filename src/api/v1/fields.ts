@@ -3,8 +3,13 @@ import { z } from 'zod';
 import { rangeNames } from '../../common/calendar.ts';
 import { badRequest } from '../../common/errors.ts';
 import { isTimeZone } from '../../common/time-zone.ts';
-import { parseConsistency } from '../query/freshness.ts';
-import { getBooleanParameter, getRawParameter, parseLogIndex, parseTraceId } from '../parameters/parameters.ts';
+import {
+  getBooleanParameter,
+  getRawParameter,
+  parseConsistency,
+  parseLogIndex,
+  parseTraceId,
+} from '../parameters/parameters.ts';
 import { parseQueryParameter } from '../parameters/query-parameter.ts';
 import {
   parseDuration,
