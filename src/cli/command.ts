@@ -2,6 +2,7 @@
  * The framework shared by all commands: yargs options generated from the tables in src/config/, and one-line errors.
  */
 import type { CommandModule, Options } from 'yargs';
+import { BackupError } from './backup/backup-error.ts';
 import { type ResolvedSettings, isBooleanFlag, readCommandSettings } from '../config/command-flags.ts';
 import { ConfigError, type Setting, type Settings } from '../config/settings.ts';
 
@@ -12,7 +13,7 @@ export class CommandError extends Error {
 
 /** Whether the error's message is already written for the operator. */
 export const isOperatorError = (error: unknown): boolean =>
-  error instanceof CommandError || error instanceof ConfigError;
+  error instanceof CommandError || error instanceof BackupError || error instanceof ConfigError;
 
 type Argv = Readonly<Record<string, unknown>>;
 

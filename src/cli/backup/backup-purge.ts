@@ -6,12 +6,11 @@ import type { TraceSet } from '../../store/blocks/trace-removal.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
 import { CorruptionError, ignoreCorruption } from '../../store/storage-errors.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
-import { CommandError } from '../command.ts';
-import type { DamagedFile } from './backup-repair.ts';
+import { BackupError } from './backup-error.ts';
 import { forEachConcurrently } from './backup-store.ts';
 import { removeObsoleteObjects } from './backup-sweeper.ts';
 import type { BackupWriter } from './backup-writer.ts';
-import type { CatalogFile, Page } from './file-catalog.ts';
+import type { CatalogFile, DamagedFile, Page } from './file-catalog.ts';
 import { listUnpurgedRanges, setPurgedParts } from './purge-progress.ts';
 import { mayContainTraces } from './trace-filter.ts';
 
@@ -95,7 +94,7 @@ async function purgeFile(
     chunks: purger.streamPurgedFile(file, null),
     check: async (read, visit) => {
       if (await purger.needsPurge({ ...file, read }, null))
-        throw new CommandError(`failed to purge deleted traces from ${file.name}`);
+        throw new BackupError(`failed to purge deleted traces from ${file.name}`);
       for await (const entry of (await openBackupFile({ ...file, read }, null)).entries) visit(entry);
       return file;
     },

@@ -9,7 +9,7 @@ import { decodeMarkerSnapshot } from '../../store/index/marker-snapshot.ts';
 import { decodeDeletions, type DeletionList } from '../../store/log/deletion-list.ts';
 import { decodeJournal } from '../../store/log/journal-chain.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
-import { CommandError, printWarning } from '../command.ts';
+import { BackupError } from './backup-error.ts';
 import { BackupChangedError, type BackupStore, forEachConcurrently, MissingObjectError } from './backup-store.ts';
 import { type CatalogFile, FileCatalog, type Page, toCatalogFile } from './file-catalog.ts';
 import { decodeLegacyManifest } from './legacy-manifest.ts';
@@ -47,9 +47,12 @@ export class BackupReader {
   readonly problems = new Set<string>();
   /** Spares later runs of this process the download of an unchanged list. */
   readonly #listCache = new Map<ListName, { readonly key: string; readonly bytes: Uint8Array }>();
+  readonly #onWarning: (message: string) => void;
 
-  constructor(store: BackupStore) {
+  /** `onWarning` is called when an optional list is skipped because it is damaged. */
+  constructor(store: BackupStore, onWarning: (message: string) => void = () => undefined) {
     this.store = store;
+    this.#onWarning = onWarning;
     this.location = store.location;
     this.state = createBackupState(store.layout);
   }
@@ -83,7 +86,7 @@ export class BackupReader {
       [this.state, this.catalog] = [state, FileCatalog.fromManifest(manifest)];
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      throw new CommandError(`${error.message}; see "Recover a lost manifest" in backup.md`, { cause: error });
+      throw new BackupError(`${error.message}; see "Recover a lost manifest" in backup.md`, { cause: error });
     }
   }
 
@@ -191,7 +194,7 @@ export class BackupReader {
   }
 
   /**
-   * Returns null if nothing was deleted. Throws CommandError if the list is damaged, unless it `isOptional`: the result
+   * Returns null if nothing was deleted. Throws BackupError if the list is damaged, unless it `isOptional`: the result
    * is then null too.
    */
   readDeletions(isOptional = false): Promise<(DeletionList & { readonly isClean: boolean }) | null> {
@@ -236,11 +239,11 @@ export class BackupReader {
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
       if (!isOptional)
-        throw new CommandError(
+        throw new BackupError(
           `${error.message}; run or restart \`quorate backup\` to recreate it (if the cluster is gone, restore with ${restoreFlags[name]})`,
           { cause: error },
         );
-      if (!this.problems.has(error.message)) printWarning(`${error.message}; continuing without it`);
+      if (!this.problems.has(error.message)) this.#onWarning(`${error.message}; continuing without it`);
       this.problems.add(error.message);
       return null;
     }

@@ -13,19 +13,12 @@ import { LogDownload } from '../client/log-download.ts';
 import { recordGap } from './backup-gaps.ts';
 import { selectUnlistedKeys } from './backup-sweeper.ts';
 import type { BackupWriter, NewBackupFile } from './backup-writer.ts';
-import type { CatalogFile, Page } from './file-catalog.ts';
+import type { DamagedFile, Page } from './file-catalog.ts';
 import { type BackupGap, formatPagePrefix, toOwnerKey } from './manifest.ts';
 import { setPurgedParts } from './purge-progress.ts';
 
 /** A file with a key of format 1 takes a request of its own, so a page with more of them is checked daily. */
 const singleRequestsMax = 64;
-
-export interface DamagedFile {
-  readonly page: Page;
-  readonly file: CatalogFile;
-  /** A clause, such as "it is missing". */
-  readonly problem: string;
-}
 
 /** Call this before any other change, because it also marks unlisted objects as obsolete. */
 export async function findDamagedFiles(backup: BackupWriter, checksAllPages: boolean): Promise<DamagedFile[]> {

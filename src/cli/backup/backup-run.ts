@@ -15,12 +15,13 @@ import { CommandError, printWarning } from '../command.ts';
 import { formatGapError, listLossyGaps, recordUnknownGaps } from './backup-gaps.ts';
 import { pruneBackup } from './backup-prune.ts';
 import { purgeBackup } from './backup-purge.ts';
-import { type DamagedFile, dropFile, findDamagedFiles, repairFile, repairGap } from './backup-repair.ts';
+import { dropFile, findDamagedFiles, repairFile, repairGap } from './backup-repair.ts';
 import { describeBackup } from './backup-report.ts';
 import { BackupGapError } from './backup-store.ts';
 import { findAllObsoleteObjects, removeObsoleteObjects } from './backup-sweeper.ts';
 import type { BackupWriter } from './backup-writer.ts';
 import { DeletionFetcher, fetchArchiveJournal, fetchLogBase, reportBackup } from './cluster-state.ts';
+import type { DamagedFile } from './file-catalog.ts';
 import { copyExpiryMarkers, DivergedLogError, LogCopier, readClusterId } from './log-copier.ts';
 import { listUnpurgedRanges } from './purge-progress.ts';
 

@@ -35,7 +35,7 @@ import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { computeFingerprint, type Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { CorruptionError, ignoreCorruption } from '../../store/storage-errors.ts';
-import { CommandError } from '../command.ts';
+import { BackupError } from './backup-error.ts';
 import type { BackupReader } from './backup-reader.ts';
 import { mayContainTraces } from './trace-filter.ts';
 
@@ -57,10 +57,10 @@ export interface BackupMatch {
   readonly matching: number;
 }
 
-/** Throws CommandError if a backup cannot be searched for this condition. */
+/** Throws BackupError if a backup cannot be searched for this condition. */
 export function assertSearchable({ traces }: Query): void {
   if (!hasOnlySpanConditions(traces) || canMissingDataPreventMatch(traces))
-    throw new CommandError(
+    throw new BackupError(
       'nothing was deleted, because --backup requires a condition on a single span, such as user.id=4711, whose attributes are neither negated nor prefixed with span., resource. or event.: a backup can have part of a trace',
     );
 }
@@ -124,7 +124,7 @@ export async function searchBackup(
       slices.push(copySpan(copyScope(scope), bytes, fields));
       bytesRead += fields.end - fields.start + scope.resourceBytes.length;
       if (bytesRead > candidateBytesMax)
-        throw new CommandError(
+        throw new BackupError(
           `nothing was deleted, because the traces that may match in ${backup.location} are too large: use a narrower condition`,
         );
     };

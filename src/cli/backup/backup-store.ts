@@ -3,7 +3,7 @@
  * deletions, the archive journal, which lists the archived files and the legal holds, and a manifest of all these.
  */
 import type { BackupFile } from '../../recovery/backup-file.ts';
-import { CommandError } from '../command.ts';
+import { BackupError } from './backup-error.ts';
 import type { BackupLayout, ListedObject } from './manifest.ts';
 
 export interface StoredManifest {
@@ -49,10 +49,10 @@ export interface BackupStore {
 export class MissingObjectError extends Error {}
 
 /** The backup lacks entries, or the cluster's log does not continue it. */
-export class BackupGapError extends CommandError {}
+export class BackupGapError extends BackupError {}
 
 /** A file was pruned or rewritten while it was being read. */
-export class BackupChangedError extends CommandError {
+export class BackupChangedError extends BackupError {
   constructor(name: string) {
     super(`${name} was pruned or rewritten while it was being read: retry, or stop \`quorate backup\` first`);
   }

@@ -5,7 +5,7 @@
 import { crc32 } from 'node:zlib';
 import { ObjectStoreError, StoreUnreachableError } from '../../object-store/object-store.ts';
 import { parseBackupFileName } from '../../recovery/backup-file.ts';
-import { CommandError } from '../command.ts';
+import { BackupError } from './backup-error.ts';
 import type { BackupReader } from './backup-reader.ts';
 import { type BackupStore, forEachConcurrently } from './backup-store.ts';
 import {
@@ -92,7 +92,7 @@ export async function findAllObsoleteObjects(backup: BackupReader): Promise<void
   if (isDirectory)
     for await (const key of store.listKeys(''))
       if (isUnlisted(key))
-        throw new CommandError(
+        throw new BackupError(
           `${location}/${key} is not part of the backup, so it was not purged: remove it, or remove ${manifestKey} so that the next run lists all files again`,
         );
   const obsolete = new Set<string>();

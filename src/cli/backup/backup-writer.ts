@@ -6,7 +6,7 @@ import { StoreUnreachableError } from '../../object-store/object-store.ts';
 import type { Entry } from '../../raft/types.ts';
 import { type BackupFile, type BackupFileRange, formatBackupFileName } from '../../recovery/backup-file.ts';
 import { type DeletionList, encodeDeletions } from '../../store/log/deletion-list.ts';
-import { CommandError } from '../command.ts';
+import { BackupError } from './backup-error.ts';
 import { BackupReader } from './backup-reader.ts';
 import { formatNewBackupHint } from './backup-store.ts';
 import { removeObject, selectUnlistedKeys } from './backup-sweeper.ts';
@@ -42,7 +42,7 @@ export class BackupWriter extends BackupReader {
       [this.#cleanGeneration, this.#uncommittedKeys, this.#isCommitInDoubt] = [null, [], false];
       await this.load(cleanGeneration);
       if (this.state.layout !== this.store.layout)
-        throw new CommandError(
+        throw new BackupError(
           `${this.location} is a copy of a backup in a ${this.state.layout}, which can be restored and verified here, but not continued: copy it to a ${this.state.layout}, or ${formatNewBackupHint(this.location)}`,
         );
       await this.store.checkWritable(this.revision !== null);

@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream/promises';
 import { MiB } from '../../common/units.ts';
 import type { BucketStore, ObjectRevision } from '../../object-store/bucket-store.ts';
 import { mapAhead } from '../../recovery/read-ahead.ts';
-import { CommandError } from '../command.ts';
+import { BackupError } from './backup-error.ts';
 import { BackupGapError, type BackupStore, forEachConcurrently, MissingObjectError } from './backup-store.ts';
 import { assertConditionalWrites, assertUnusedPrefix } from './bucket-checks.ts';
 import { manifestKey, objectPrefix, parseBackupKey, toBackupFilterKey } from './manifest.ts';
@@ -125,7 +125,7 @@ export class BucketBackupStore implements BackupStore {
       // If a response is lost, the retry conflicts with the first attempt.
       const current = await this.#bucket.readRevision(manifestKey);
       if (current === null || Buffer.compare(current.bytes, bytes) !== 0)
-        throw new CommandError(
+        throw new BackupError(
           `another \`quorate backup\` is writing to ${this.location}: run only one process for each prefix`,
         );
       revision = current;

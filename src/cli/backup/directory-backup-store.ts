@@ -8,7 +8,7 @@ import { KiB, MiB } from '../../common/units.ts';
 import { createPrivateDirectory, privateDirectoryMode } from '../../platform/real/private-files.ts';
 import { syncDirectory } from '../../platform/real/slot-file.ts';
 import { ignoreNotFound, toDiskError } from '../../platform/real/system-error.ts';
-import { CommandError } from '../command.ts';
+import { BackupError } from './backup-error.ts';
 import { type BackupStore, forEachConcurrently, MissingObjectError } from './backup-store.ts';
 import { DirectoryLock } from './directory-lock.ts';
 import { manifestKey, metadataPrefix, objectPrefix } from './manifest.ts';
@@ -24,7 +24,7 @@ export class DirectoryBackupStore implements BackupStore {
 
   async readManifest(): ReturnType<BackupStore['readManifest']> {
     await stat(`${this.location}/.`).catch((error: unknown) => {
-      throw new CommandError(`failed to read backup directory ${this.location}: ${toError(error).message}`);
+      throw new BackupError(`failed to read backup directory ${this.location}: ${toError(error).message}`);
     });
     const bytes = await readFile(join(this.location, manifestKey)).catch(ignoreNotFound);
     return bytes === undefined ? null : { bytes, revision: true };

@@ -10,11 +10,11 @@ import { join } from 'node:path';
 import { MiB } from '../../common/units.ts';
 import { chooseFileMode } from '../../platform/real/private-files.ts';
 import { syncDirectory } from '../../platform/real/slot-file.ts';
-import { clientTimeoutMs } from '../client/fetch-json.ts';
-import { CommandError } from '../command.ts';
+import { BackupError } from './backup-error.ts';
 
 const lockName = 'partial';
-const abandonedAfterMs = 4 * clientTimeoutMs;
+const heartbeatIntervalMs = 10_000;
+const abandonedAfterMs = 4 * heartbeatIntervalMs;
 const syncIntervalBytes = 8 * MiB;
 
 export class DirectoryLock {
@@ -23,7 +23,7 @@ export class DirectoryLock {
   readonly #fd: number;
   readonly #heartbeat: NodeJS.Timeout;
 
-  /** Throws CommandError if another command holds the lock. */
+  /** Throws BackupError if another command holds the lock. */
   constructor(directory: string) {
     this.#directory = directory;
     this.#path = join(directory, lockName);
@@ -37,7 +37,10 @@ export class DirectoryLock {
     }
     this.#removeTempFiles();
     // A failed heartbeat can only cost the lock, which the next write detects.
-    this.#heartbeat = setInterval(() => futimes(this.#fd, new Date(), new Date(), () => undefined), clientTimeoutMs);
+    this.#heartbeat = setInterval(
+      () => futimes(this.#fd, new Date(), new Date(), () => undefined),
+      heartbeatIntervalMs,
+    );
     process.on('exit', this.release);
   }
 
@@ -99,8 +102,8 @@ export class DirectoryLock {
       if (/^partial\.[\da-f-]{36}$/.test(name)) rmSync(join(this.#directory, name), { force: true });
   }
 
-  #createConflictError(): CommandError {
-    return new CommandError(
+  #createConflictError(): BackupError {
+    return new BackupError(
       `another \`quorate backup\` is writing to ${this.#directory}: wait for it to finish, or retry in a minute if it was killed`,
     );
   }

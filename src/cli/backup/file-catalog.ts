@@ -21,6 +21,13 @@ export interface Page {
   getFiles: (() => readonly CatalogFile[]) | null;
 }
 
+export interface DamagedFile {
+  readonly page: Page;
+  readonly file: CatalogFile;
+  /** A clause, such as "it is missing". */
+  readonly problem: string;
+}
+
 /** Throws `CorruptionError`. */
 export function toCatalogFile(file: ListedFile): CatalogFile {
   const name = getObjectName(file.key);

@@ -46,6 +46,7 @@ export async function readBackup<Result>(
     setMaxListeners(0, controller.signal);
     const backup = new BackupReader(
       await openBackupStore(location, { retryForMs: readRetryMs, onRetry }, controller.signal),
+      printWarning,
     );
     const progress = new BackupProgress();
     try {

@@ -3,7 +3,7 @@ import { formatBytes, pluralize } from '../../common/format.ts';
 import { type BackupFile, checkBackupFile, getPreviousFile } from '../../recovery/backup-file.ts';
 import { mapAhead, readAhead } from '../../recovery/read-ahead.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
-import { CommandError } from '../command.ts';
+import { BackupError } from './backup-error.ts';
 import { formatGap, listLossyGaps } from './backup-gaps.ts';
 import type { BackupReader } from './backup-reader.ts';
 import { BackupChangedError } from './backup-store.ts';
@@ -20,7 +20,7 @@ export async function verifyBackup(backup: BackupReader, progress: BackupProgres
     printLine(message);
   };
   const reportError = (error: unknown, remark = ''): void => {
-    const isFinding = error instanceof CorruptionError || error instanceof CommandError;
+    const isFinding = error instanceof CorruptionError || error instanceof BackupError;
     if (!isFinding || error instanceof BackupChangedError) throw error;
     report(error.message + remark);
   };

@@ -86,7 +86,7 @@ export const backupCommand = defineCommand({
     warnIfTenantIsSelected('backup');
     // A run can be interrupted at any point. Exiting explicitly removes its lock and its temporary files.
     for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(intervalMs === null ? 130 : 0));
-    const backup = new BackupWriter(await openBackupStore(resolveDestination(location)));
+    const backup = new BackupWriter(await openBackupStore(resolveDestination(location)), printWarning);
     if (intervalMs === null) return backUpOnce(backup, { url, keepMs, prunesUnexpired, acceptLoss });
     const { backUpContinuously } = await import('../../backup/continuous-backup.ts');
     return backUpContinuously(backup, { url, keepMs, prunesUnexpired, intervalMs, metricsAddress });

@@ -14,6 +14,7 @@ import { limits } from '../../../common/limits.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError } from '../../command.ts';
+import { BackupError } from '../../backup/backup-error.ts';
 import { fetchBackups } from '../../backup/cluster-state.ts';
 import { formatBackupName } from '../../../common/backup-status.ts';
 import type { TenantMatches } from './backup-matches.ts';
@@ -93,7 +94,7 @@ async function deleteInEach<Target extends { readonly tenant: string | null }>(
 ): Promise<void> {
   for (const [index, target] of targets.entries())
     await deleteIn(target).catch((error: unknown) => {
-      if (targets.length === 1 || !(error instanceof CommandError)) throw error;
+      if (targets.length === 1 || !(error instanceof CommandError || error instanceof BackupError)) throw error;
       const remaining = targets.slice(index).map(({ tenant }) => tenant ?? defaultTenant);
       throw new CommandError(
         `the deletion is unfinished in ${formatTenants(remaining)}; in the first of them, ${error.message}`,
