@@ -2,7 +2,7 @@
  * The framework shared by all commands: yargs options generated from the tables in src/config/, and one-line errors.
  */
 import type { CommandModule, Options } from 'yargs';
-import { BackupError } from './backup/backup-error.ts';
+import { BackupError } from '../backup/backup-error.ts';
 import { type ResolvedSettings, isBooleanFlag, readCommandSettings } from '../config/command-flags.ts';
 import { ConfigError, type Setting, type Settings } from '../config/settings.ts';
 

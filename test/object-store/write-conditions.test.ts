@@ -1,7 +1,7 @@
 /** Tests conditional writes in the dialects of Amazon S3, Ceph RGW and Cloud Storage. */
 import { hash } from 'node:crypto';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { assertConditionalWrites } from '../../src/cli/backup/bucket-checks.ts';
+import { assertConditionalWrites } from '../../src/backup/bucket-checks.ts';
 import { signGoogleRequest } from '../../src/object-store/google-signature.ts';
 import { backupMarkerKey } from '../../src/object-store/object-store.ts';
 import { createTestDirectory } from '../support/fixtures.ts';

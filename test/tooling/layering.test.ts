@@ -57,6 +57,9 @@ test.each([
   ['api/v1/schemas/a.ts', 'api/deletion/deletion-routes.ts', false],
   ['api/parameters/a.ts', 'api/query/freshness.ts', false],
   ['api/parameters/a.ts', 'api/v1/route.ts', false],
+  ['backup/a.ts', 'object-store/bucket-store.ts', true],
+  ['backup/a.ts', 'api/v1/client-types.ts', false],
+  ['backup/a.ts', 'undici', false],
   ['node.ts', 'gateway/cell.ts', false],
 ])('%s importing %s is allowed: %s', (file, target, expected) => {
   expect(isAllowed(file, target)).toBe(expected);

@@ -21,6 +21,7 @@ export const modules = [
   'config',
   'api',
   'gateway',
+  'backup',
   'cli',
 ] as const;
 
@@ -169,10 +170,11 @@ const rules: Readonly<Record<string, ImportRule>> = {
     deny: [...realIoDirectories, 'src/replication'],
     packages: ['*'],
   },
+  'src/backup': { allow: listModulesBefore('config'), deny: ['src/archive/process'], packages: ['node:*'] },
   'src/worker-tasks.ts': createSimulatedRule('archive'),
   'src/compute-worker.ts': { allow: ['src/worker-tasks.ts', 'src/platform'], packages: [] },
   'src/node.ts': { allow: [...listModulesBefore('gateway'), 'src/worker-tasks.ts'], packages: ['*'] },
-  'src/gateway.ts': { allow: listModulesBefore('cli'), packages: ['*'] },
+  'src/gateway.ts': { allow: listModulesBefore('backup'), packages: ['*'] },
   // `quorate dev` runs a cluster of local processes.
   'src/cli': { allow: ['src', 'cluster'], packages: ['*'] },
   // The UI runs in browsers, so it shares only code that needs no built-in module.

@@ -10,12 +10,12 @@ import { encodeLogStreamHeader, readLogStream } from '../../store/log/log-stream
 import { ignoreCorruption } from '../../store/storage-errors.ts';
 import { hasErrorCode } from '../client/fetch-json.ts';
 import { LogDownload } from '../client/log-download.ts';
-import { recordGap } from './backup-gaps.ts';
-import { selectUnlistedKeys } from './backup-sweeper.ts';
-import type { BackupWriter, NewBackupFile } from './backup-writer.ts';
-import type { DamagedFile, Page } from './file-catalog.ts';
-import { type BackupGap, formatPagePrefix, toOwnerKey } from './manifest.ts';
-import { setPurgedParts } from './purge-progress.ts';
+import { recordGap } from '../../backup/backup-gaps.ts';
+import { selectUnlistedKeys } from '../../backup/backup-sweeper.ts';
+import type { BackupWriter, NewBackupFile } from '../../backup/backup-writer.ts';
+import type { DamagedFile, Page } from '../../backup/file-catalog.ts';
+import { type BackupGap, formatPagePrefix, toOwnerKey } from '../../backup/manifest.ts';
+import { setPurgedParts } from '../../backup/purge-progress.ts';
 
 /** A file with a key of format 1 takes a request of its own, so a page with more of them is checked daily. */
 const singleRequestsMax = 64;

@@ -12,18 +12,18 @@ import { decodeJournal, mergeJournals } from '../../store/log/journal-chain.ts';
 import { groupCompleteDeletions } from '../../store/log/tombstone-record.ts';
 import { fetchClusterStatus } from '../client/cluster-api.ts';
 import { CommandError, printWarning } from '../command.ts';
-import { formatGapError, listLossyGaps, recordUnknownGaps } from './backup-gaps.ts';
-import { pruneBackup } from './backup-prune.ts';
-import { purgeBackup } from './backup-purge.ts';
+import { formatGapError, listLossyGaps, recordUnknownGaps } from '../../backup/backup-gaps.ts';
+import { pruneBackup } from '../../backup/backup-prune.ts';
+import { purgeBackup } from '../../backup/backup-purge.ts';
 import { dropFile, findDamagedFiles, repairFile, repairGap } from './backup-repair.ts';
-import { describeBackup } from './backup-report.ts';
-import { BackupGapError } from './backup-store.ts';
-import { findAllObsoleteObjects, removeObsoleteObjects } from './backup-sweeper.ts';
-import type { BackupWriter } from './backup-writer.ts';
+import { describeBackup } from '../../backup/backup-report.ts';
+import { BackupGapError } from '../../backup/backup-store.ts';
+import { findAllObsoleteObjects, removeObsoleteObjects } from '../../backup/backup-sweeper.ts';
+import type { BackupWriter } from '../../backup/backup-writer.ts';
 import { DeletionFetcher, fetchArchiveJournal, fetchLogBase, reportBackup } from './cluster-state.ts';
-import type { DamagedFile } from './file-catalog.ts';
+import type { DamagedFile } from '../../backup/file-catalog.ts';
 import { copyExpiryMarkers, DivergedLogError, LogCopier, readClusterId } from './log-copier.ts';
-import { listUnpurgedRanges } from './purge-progress.ts';
+import { listUnpurgedRanges } from '../../backup/purge-progress.ts';
 
 export interface BackupRunOptions {
   readonly url: string;

@@ -9,12 +9,12 @@ import { controlHeapHeadroom } from '../../platform/real/heap-headroom.ts';
 import { reloadCredentials } from '../client/credentials.ts';
 import { CommandError } from '../command.ts';
 import { createLogger } from '../log.ts';
-import { listLossyGaps } from './backup-gaps.ts';
+import { listLossyGaps } from '../../backup/backup-gaps.ts';
 import { createBackupMetrics, serveBackupMetrics } from './backup-metrics.ts';
-import { keepOverriddenMessage } from './backup-prune.ts';
+import { keepOverriddenMessage } from '../../backup/backup-prune.ts';
 import { BackupRun, type BackupRunOptions } from './backup-run.ts';
-import { BackupGapError } from './backup-store.ts';
-import type { BackupWriter } from './backup-writer.ts';
+import { BackupGapError } from '../../backup/backup-store.ts';
+import type { BackupWriter } from '../../backup/backup-writer.ts';
 import { DeletionFetcher } from './cluster-state.ts';
 import { BackupProgress } from './progress.ts';
 

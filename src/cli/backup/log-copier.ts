@@ -16,11 +16,11 @@ import { ignoreCorruption } from '../../store/storage-errors.ts';
 import { hasErrorCode } from '../client/fetch-json.ts';
 import { LogDownload } from '../client/log-download.ts';
 import { CommandError, printWarning } from '../command.ts';
-import { formatDivergence, recordGap } from './backup-gaps.ts';
-import { BackupGapError } from './backup-store.ts';
-import type { BackupWriter } from './backup-writer.ts';
+import { formatDivergence, recordGap } from '../../backup/backup-gaps.ts';
+import { BackupGapError } from '../../backup/backup-store.ts';
+import type { BackupWriter } from '../../backup/backup-writer.ts';
 import { fetchExpiryMarkers } from './cluster-state.ts';
-import type { CatalogFile } from './file-catalog.ts';
+import type { CatalogFile } from '../../backup/file-catalog.ts';
 
 const maxFruitlessDownloads = 4;
 /** A restore reads the filters of the files between the newest markers and the base of its log. */

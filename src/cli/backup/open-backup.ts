@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { minuteMs } from '../../common/units.ts';
 import type { RetryOptions } from '../../object-store/bucket-retries.ts';
 import { CommandError, printWarning } from '../command.ts';
-import { BackupReader } from './backup-reader.ts';
-import { BackupChangedError, type BackupStore, isBucket } from './backup-store.ts';
-import { DirectoryBackupStore } from './directory-backup-store.ts';
+import { BackupReader } from '../../backup/backup-reader.ts';
+import { BackupChangedError, type BackupStore, isBucket } from '../../backup/backup-store.ts';
+import { DirectoryBackupStore } from '../../backup/directory-backup-store.ts';
 import { BackupProgress } from './progress.ts';
 
 const maxReadAttempts = 3;
@@ -21,7 +21,7 @@ export async function openBackupStore(
   if (!isBucket(location)) return new DirectoryBackupStore(location);
   // Loaded on demand, because the AWS libraries would slow the start of every command.
   const { BucketStore } = await import('../../object-store/bucket-store.ts');
-  const { BucketBackupStore } = await import('./bucket-backup-store.ts');
+  const { BucketBackupStore } = await import('../../backup/bucket-backup-store.ts');
   return new BucketBackupStore(
     new BucketStore(location, tmpdir(), process.env, { isIsolated: true, ...retryOptions }),
     signal,

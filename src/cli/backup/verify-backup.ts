@@ -3,10 +3,10 @@ import { formatBytes, pluralize } from '../../common/format.ts';
 import { type BackupFile, checkBackupFile, getPreviousFile } from '../../recovery/backup-file.ts';
 import { mapAhead, readAhead } from '../../recovery/read-ahead.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
-import { BackupError } from './backup-error.ts';
-import { formatGap, listLossyGaps } from './backup-gaps.ts';
-import type { BackupReader } from './backup-reader.ts';
-import { BackupChangedError } from './backup-store.ts';
+import { BackupError } from '../../backup/backup-error.ts';
+import { formatGap, listLossyGaps } from '../../backup/backup-gaps.ts';
+import type { BackupReader } from '../../backup/backup-reader.ts';
+import { BackupChangedError } from '../../backup/backup-store.ts';
 import type { BackupProgress } from './progress.ts';
 
 const printLine = (text: string): void => void process.stdout.write(`${text}\n`);

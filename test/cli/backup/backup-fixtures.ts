@@ -3,12 +3,12 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync }
 import { dirname, join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
-import { BackupReader } from '../../../src/cli/backup/backup-reader.ts';
+import { BackupReader } from '../../../src/backup/backup-reader.ts';
 import { BackupRun, type BackupRunOptions } from '../../../src/cli/backup/backup-run.ts';
-import type { BackupStore } from '../../../src/cli/backup/backup-store.ts';
-import { BackupWriter } from '../../../src/cli/backup/backup-writer.ts';
-import { BucketBackupStore } from '../../../src/cli/backup/bucket-backup-store.ts';
-import { DirectoryBackupStore } from '../../../src/cli/backup/directory-backup-store.ts';
+import type { BackupStore } from '../../../src/backup/backup-store.ts';
+import { BackupWriter } from '../../../src/backup/backup-writer.ts';
+import { BucketBackupStore } from '../../../src/backup/bucket-backup-store.ts';
+import { DirectoryBackupStore } from '../../../src/backup/directory-backup-store.ts';
 import type { BackupFile } from '../../../src/recovery/backup-file.ts';
 import { TestNode } from '../../api/test-node.ts';
 import { createBucketEnvironment, MockBucket } from '../../object-store/mock-bucket.ts';

@@ -1,8 +1,8 @@
 /** A backup continues after a gap or a damaged file, and a restore reports what it lacks (rules BK4, BK7 and BK8). */
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, test, vi } from 'vitest';
-import { BackupGapError } from '../../../src/cli/backup/backup-store.ts';
-import { manifestKey } from '../../../src/cli/backup/manifest.ts';
+import { BackupGapError } from '../../../src/backup/backup-store.ts';
+import { manifestKey } from '../../../src/backup/manifest.ts';
 import { LogDownload } from '../../../src/cli/client/log-download.ts';
 import { createKeywordExport } from '../../support/keyword-export.ts';
 import {

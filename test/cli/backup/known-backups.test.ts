@@ -3,7 +3,7 @@ import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parseDeletionCondition } from '../../../src/api/parameters/deletion-request.ts';
-import { assertSearchable, searchBackup } from '../../../src/cli/backup/backup-search.ts';
+import { assertSearchable, searchBackup } from '../../../src/backup/backup-search.ts';
 import { fetchBackups } from '../../../src/cli/backup/cluster-state.ts';
 import { readBackup } from '../../../src/cli/backup/open-backup.ts';
 import type { DeletionPreview } from '../../../src/common/api-types.ts';

@@ -19,7 +19,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/cluster/': ['cluster/'],
   'test/fuzz/': ['test/fuzz/corpus/'],
   'test/interop/archive-engines': ['docs/archive.md', 'docs/archive-sql.md'],
-  'test/interop/backup': ['src/cli/backup/', 'src/object-store/'],
+  'test/interop/backup': ['src/backup/', 'src/cli/backup/', 'src/object-store/'],
   'test/interop/chart': ['cluster/chart/', 'cluster/k8s/'],
   'test/interop/collector': exporterInputs,
   'test/interop/kubernetes': ['cluster/k8s/'],

@@ -9,7 +9,7 @@ import { isSameLineage } from '../../../raft/cluster-id.ts';
 import { asNodeId } from '../../../raft/types.ts';
 import { decodeDeletions, type DeletionList, mergeDeletionLists } from '../../../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../../../store/log/tombstone-record.ts';
-import { describeBackup } from '../../backup/backup-report.ts';
+import { describeBackup } from '../../../backup/backup-report.ts';
 import { readBackup } from '../../backup/open-backup.ts';
 import { defineCommand, CommandError, printWarning } from '../../command.ts';
 import { describePreservedState, takeOverInstructions } from './inherited-state.ts';

@@ -10,7 +10,7 @@ import { createGap, getReportedGaps } from '../../../service/deletion/gaps.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { decodeDeletions } from '../../../store/log/deletion-list.ts';
 import { hasTrace, toTraceSet } from '../../../store/tombstone-set.ts';
-import { assertSearchable, type BackupMatch, searchBackup } from '../../backup/backup-search.ts';
+import { assertSearchable, type BackupMatch, searchBackup } from '../../../backup/backup-search.ts';
 import { readBackup } from '../../backup/open-backup.ts';
 import { getSelectedTenants } from '../../client/credentials.ts';
 import { fetchResponse } from '../../client/fetch-json.ts';

@@ -14,7 +14,7 @@ import { limits } from '../../../common/limits.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { BackupError } from '../../backup/backup-error.ts';
+import { BackupError } from '../../../backup/backup-error.ts';
 import { fetchBackups } from '../../backup/cluster-state.ts';
 import { formatBackupName } from '../../../common/backup-status.ts';
 import type { TenantMatches } from './backup-matches.ts';

@@ -6,18 +6,18 @@
  *   checksum u32 | count u32 | fingerprints
  */
 import { crc32 } from 'node:zlib';
-import { realCodec } from '../../platform/real/codec.ts';
-import type { Entry } from '../../raft/types.ts';
-import { BlockReader } from '../../store/blocks/block-reader.ts';
+import { realCodec } from '../platform/real/codec.ts';
+import type { Entry } from '../raft/types.ts';
+import { BlockReader } from '../store/blocks/block-reader.ts';
 import {
   type Fingerprint,
   fingerprintBytes,
   FingerprintTable,
   readFingerprint,
   writeFingerprint,
-} from '../../store/blocks/fingerprint.ts';
-import type { TraceSet } from '../../store/blocks/trace-removal.ts';
-import { checksumBytes, toDataView, verifyChecksum, writeChecksum } from '../../store/record.ts';
+} from '../store/blocks/fingerprint.ts';
+import type { TraceSet } from '../store/blocks/trace-removal.ts';
+import { checksumBytes, toDataView, verifyChecksum, writeChecksum } from '../store/record.ts';
 
 const countBytes = 4;
 

@@ -1,6 +1,6 @@
 /** Checks that a bucket prefix can hold a backup. */
-import type { BucketStore } from '../../object-store/bucket-store.ts';
-import { backupMarkerKey, markerKey } from '../../object-store/object-store.ts';
+import type { BucketStore } from '../object-store/bucket-store.ts';
+import { backupMarkerKey, markerKey } from '../object-store/object-store.ts';
 import { BackupError } from './backup-error.ts';
 import { BackupGapError } from './backup-store.ts';
 import { manifestKey, parseBackupKey } from './manifest.ts';

@@ -10,16 +10,16 @@ import {
   type ListedPage,
   manifestKey,
   toBackupFilterKey,
-} from '../../../src/cli/backup/manifest.ts';
-import { TraceFilterBuilder } from '../../../src/cli/backup/trace-filter.ts';
-import { limits } from '../../../src/common/limits.ts';
-import { minuteMs } from '../../../src/common/units.ts';
-import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
-import { asIndex, asReplicaId, asTerm, emptyLog } from '../../../src/raft/types.ts';
-import { formatBackupFileName } from '../../../src/recovery/backup-file.ts';
-import { encodeEntry, getPosition, hashPayload, sealEntry } from '../../../src/store/log/entry.ts';
-import { encodeLogStreamHeader } from '../../../src/store/log/log-stream.ts';
-import { encodeJsonRecord } from '../../../src/store/record.ts';
+} from '../../src/backup/manifest.ts';
+import { TraceFilterBuilder } from '../../src/backup/trace-filter.ts';
+import { limits } from '../../src/common/limits.ts';
+import { minuteMs } from '../../src/common/units.ts';
+import { createVoterConfiguration } from '../../src/raft/configuration.ts';
+import { asIndex, asReplicaId, asTerm, emptyLog } from '../../src/raft/types.ts';
+import { formatBackupFileName } from '../../src/recovery/backup-file.ts';
+import { encodeEntry, getPosition, hashPayload, sealEntry } from '../../src/store/log/entry.ts';
+import { encodeLogStreamHeader } from '../../src/store/log/log-stream.ts';
+import { encodeJsonRecord } from '../../src/store/record.ts';
 
 export interface SyntheticBackupOptions {
   readonly fileCount: number;

@@ -7,7 +7,7 @@
  * In a directory, the log files and the two lists have plain names, and all other objects are in `metadata/`.
  */
 import { hash, randomBytes } from 'node:crypto';
-import { decodeJsonRecord, encodeJsonRecord, validateFields } from '../../store/record.ts';
+import { decodeJsonRecord, encodeJsonRecord, validateFields } from '../store/record.ts';
 import {
   boolean,
   list,
@@ -20,8 +20,8 @@ import {
   storedEntryRef,
   string,
   wholeNumber,
-} from '../../store/shape.ts';
-import { UnsupportedFormatError } from '../../store/storage-errors.ts';
+} from '../store/shape.ts';
+import { UnsupportedFormatError } from '../store/storage-errors.ts';
 
 export const manifestKey = 'quorate-backup.manifest';
 export const objectPrefix = 'files/';

@@ -1,11 +1,11 @@
 /** Removes deleted traces from the files of a backup (rule BK3 in docs/protocol.md). */
-import { realCodec } from '../../platform/real/codec.ts';
-import { openBackupFile } from '../../recovery/backup-file.ts';
-import { BackupPurger } from '../../recovery/backup-purger.ts';
-import type { TraceSet } from '../../store/blocks/trace-removal.ts';
-import type { DeletionList } from '../../store/log/deletion-list.ts';
-import { CorruptionError, ignoreCorruption } from '../../store/storage-errors.ts';
-import { toTraceSet } from '../../store/tombstone-set.ts';
+import { realCodec } from '../platform/real/codec.ts';
+import { openBackupFile } from '../recovery/backup-file.ts';
+import { BackupPurger } from '../recovery/backup-purger.ts';
+import type { TraceSet } from '../store/blocks/trace-removal.ts';
+import type { DeletionList } from '../store/log/deletion-list.ts';
+import { CorruptionError, ignoreCorruption } from '../store/storage-errors.ts';
+import { toTraceSet } from '../store/tombstone-set.ts';
 import { BackupError } from './backup-error.ts';
 import { forEachConcurrently } from './backup-store.ts';
 import { removeObsoleteObjects } from './backup-sweeper.ts';

@@ -1,16 +1,16 @@
 /** Backups with more files than fit into a page of the manifest, in the current format and in that of 1.0.0. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type BackupLayout, manifestKey } from '../../../src/cli/backup/manifest.ts';
-import { getPurgedParts, listUnpurgedRanges, setPurgedParts } from '../../../src/cli/backup/purge-progress.ts';
-import { limits } from '../../../src/common/limits.ts';
-import { openRealPlatform } from '../../../src/platform/real/platform.ts';
-import { supportedFormatLevels } from '../../../src/raft/format-level.ts';
-import { asNodeId } from '../../../src/raft/types.ts';
-import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
-import { createTestDirectory } from '../../support/fixtures.ts';
-import { deleteKeywordTrace, sendKeywordTrace } from '../../support/keyword-traces.ts';
-import { SeededRandom } from '../../support/seeded-random.ts';
-import { restoreLimits } from '../../support/time-limits.ts';
+import { type BackupLayout, manifestKey } from '../../src/backup/manifest.ts';
+import { getPurgedParts, listUnpurgedRanges, setPurgedParts } from '../../src/backup/purge-progress.ts';
+import { limits } from '../../src/common/limits.ts';
+import { openRealPlatform } from '../../src/platform/real/platform.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
+import { asNodeId } from '../../src/raft/types.ts';
+import { restoreBackup } from '../../src/recovery/restore-backup.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { deleteKeywordTrace, sendKeywordTrace } from '../support/keyword-traces.ts';
+import { SeededRandom } from '../support/seeded-random.ts';
+import { restoreLimits } from '../support/time-limits.ts';
 import {
   createBucketPlace,
   createDirectoryPlace,
@@ -18,7 +18,7 @@ import {
   findLogKey,
   listFiles,
   runBackup,
-} from './backup-fixtures.ts';
+} from '../cli/backup/backup-fixtures.ts';
 import { writeSyntheticBackup } from './synthetic-backup.ts';
 
 const [ada, charles] = ['Ada-Lovelace', 'Charles-Babbage'];

@@ -2,9 +2,9 @@
 import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
-import { MiB } from '../../common/units.ts';
-import type { BucketStore, ObjectRevision } from '../../object-store/bucket-store.ts';
-import { mapAhead } from '../../recovery/read-ahead.ts';
+import { MiB } from '../common/units.ts';
+import type { BucketStore, ObjectRevision } from '../object-store/bucket-store.ts';
+import { mapAhead } from '../recovery/read-ahead.ts';
 import { BackupError } from './backup-error.ts';
 import { BackupGapError, type BackupStore, forEachConcurrently, MissingObjectError } from './backup-store.ts';
 import { assertConditionalWrites, assertUnusedPrefix } from './bucket-checks.ts';

@@ -1,7 +1,7 @@
 /** The log files of a backup, in log order. Only the open page and the changed pages are in memory. */
-import { limits } from '../../common/limits.ts';
-import { type BackupFileRange, parseBackupFileName } from '../../recovery/backup-file.ts';
-import { CorruptionError } from '../../store/storage-errors.ts';
+import { limits } from '../common/limits.ts';
+import { type BackupFileRange, parseBackupFileName } from '../recovery/backup-file.ts';
+import { CorruptionError } from '../store/storage-errors.ts';
 import { getObjectName, type ListedFile, type ListedObject, type Manifest, manifestKey } from './manifest.ts';
 
 export interface CatalogFile extends ListedFile, BackupFileRange {

@@ -8,8 +8,8 @@ import {
   openBackupFile,
   parseBackupFileName,
   readFileBase,
-} from '../../recovery/backup-file.ts';
-import { CorruptionError, ignoreCorruption } from '../../store/storage-errors.ts';
+} from '../recovery/backup-file.ts';
+import { CorruptionError, ignoreCorruption } from '../store/storage-errors.ts';
 import {
   BackupChangedError,
   BackupGapError,

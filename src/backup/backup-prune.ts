@@ -1,6 +1,6 @@
 /** Removes old files from a backup (rule BK4 in docs/protocol.md). */
-import { hourMs } from '../../common/units.ts';
-import type { LogBase } from '../../raft/types.ts';
+import { hourMs } from '../common/units.ts';
+import type { LogBase } from '../raft/types.ts';
 import { removeObsoleteObjects } from './backup-sweeper.ts';
 import type { BackupWriter } from './backup-writer.ts';
 import type { CatalogFile } from './file-catalog.ts';

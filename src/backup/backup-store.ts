@@ -2,7 +2,7 @@
  * The interface to the place that holds a backup: a directory or a bucket. A backup consists of log files, the list of
  * deletions, the archive journal, which lists the archived files and the legal holds, and a manifest of all these.
  */
-import type { BackupFile } from '../../recovery/backup-file.ts';
+import type { BackupFile } from '../recovery/backup-file.ts';
 import { BackupError } from './backup-error.ts';
 import type { BackupLayout, ListedObject } from './manifest.ts';
 

@@ -3,8 +3,8 @@
  * is safe with any committed manifest, however old, so a paused writer cannot remove its replacement's files.
  */
 import { crc32 } from 'node:zlib';
-import { ObjectStoreError, StoreUnreachableError } from '../../object-store/object-store.ts';
-import { parseBackupFileName } from '../../recovery/backup-file.ts';
+import { ObjectStoreError, StoreUnreachableError } from '../object-store/object-store.ts';
+import { parseBackupFileName } from '../recovery/backup-file.ts';
 import { BackupError } from './backup-error.ts';
 import type { BackupReader } from './backup-reader.ts';
 import { type BackupStore, forEachConcurrently } from './backup-store.ts';

@@ -1,5 +1,5 @@
 /** The ranges of entries that a backup lacks between its files. */
-import { formatIsoTime } from '../../common/format.ts';
+import { formatIsoTime } from '../common/format.ts';
 import { formatNewBackupHint } from './backup-store.ts';
 import type { BackupWriter } from './backup-writer.ts';
 import type { BackupGap, BackupState } from './manifest.ts';

@@ -7,9 +7,9 @@ import { randomUUID } from 'node:crypto';
 import { closeSync, fstatSync, futimes, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { MiB } from '../../common/units.ts';
-import { chooseFileMode } from '../../platform/real/private-files.ts';
-import { syncDirectory } from '../../platform/real/slot-file.ts';
+import { MiB } from '../common/units.ts';
+import { chooseFileMode } from '../platform/real/private-files.ts';
+import { syncDirectory } from '../platform/real/slot-file.ts';
 import { BackupError } from './backup-error.ts';
 
 const lockName = 'partial';

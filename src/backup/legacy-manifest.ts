@@ -2,10 +2,10 @@
  * Reads format 1 of a bucket's manifest, which lists all log files itself. After months, parsing it at once would take
  * a gigabyte, so each page is parsed from its part of the JSON text when it is needed.
  */
-import { limits } from '../../common/limits.ts';
-import { parseJson, validateFields, verifyChecksum } from '../../store/record.ts';
-import { list, nullable, shape, string, wholeNumber } from '../../store/shape.ts';
-import { CorruptionError } from '../../store/storage-errors.ts';
+import { limits } from '../common/limits.ts';
+import { parseJson, validateFields, verifyChecksum } from '../store/record.ts';
+import { list, nullable, shape, string, wholeNumber } from '../store/shape.ts';
+import { CorruptionError } from '../store/storage-errors.ts';
 import { createPage, FileCatalog, type Page, toCatalogFile } from './file-catalog.ts';
 import { type BackupState, createBackupState, listedObject } from './manifest.ts';
 import { setPurgedParts } from './purge-progress.ts';

@@ -1,12 +1,12 @@
 /** A backup works on stores whose conditional writes differ from those of Amazon S3. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { TestNode } from '../../api/test-node.ts';
-import { createBucketEnvironment, MockBucket } from '../../object-store/mock-bucket.ts';
-import { createTestDirectory } from '../../support/fixtures.ts';
-import { sendKeywordTrace } from '../../support/keyword-traces.ts';
-import { BackupWriter } from '../../../src/cli/backup/backup-writer.ts';
-import { openBackupStore } from '../../../src/cli/backup/open-backup.ts';
-import { runBackup } from './backup-fixtures.ts';
+import { TestNode } from '../api/test-node.ts';
+import { createBucketEnvironment, MockBucket } from '../object-store/mock-bucket.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { sendKeywordTrace } from '../support/keyword-traces.ts';
+import { BackupWriter } from '../../src/backup/backup-writer.ts';
+import { openBackupStore } from '../../src/cli/backup/open-backup.ts';
+import { runBackup } from '../cli/backup/backup-fixtures.ts';
 
 let node: TestNode;
 beforeAll(async () => {

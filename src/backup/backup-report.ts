@@ -1,9 +1,9 @@
 /** Describes a backup for a cluster's list of backups (rule BK5 in docs/protocol.md). */
 import { hostname } from 'node:os';
-import { readFileBase } from '../../recovery/backup-file.ts';
-import type { BackupReport } from '../../store/log/backup-record.ts';
-import { type DeletionList, findLastIncludedDeletion } from '../../store/log/deletion-list.ts';
-import { ignoreCorruption } from '../../store/storage-errors.ts';
+import { readFileBase } from '../recovery/backup-file.ts';
+import type { BackupReport } from '../store/log/backup-record.ts';
+import { type DeletionList, findLastIncludedDeletion } from '../store/log/deletion-list.ts';
+import { ignoreCorruption } from '../store/storage-errors.ts';
 import { listLossyGaps } from './backup-gaps.ts';
 import type { BackupReader } from './backup-reader.ts';
 

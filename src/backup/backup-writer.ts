@@ -2,10 +2,10 @@
  * Changes a backup (rules BK1 to BK3 in docs/protocol.md). Changes take effect when `commit` replaces the manifest, and
  * an object is removed only after a manifest without it has been committed.
  */
-import { StoreUnreachableError } from '../../object-store/object-store.ts';
-import type { Entry } from '../../raft/types.ts';
-import { type BackupFile, type BackupFileRange, formatBackupFileName } from '../../recovery/backup-file.ts';
-import { type DeletionList, encodeDeletions } from '../../store/log/deletion-list.ts';
+import { StoreUnreachableError } from '../object-store/object-store.ts';
+import type { Entry } from '../raft/types.ts';
+import { type BackupFile, type BackupFileRange, formatBackupFileName } from '../recovery/backup-file.ts';
+import { type DeletionList, encodeDeletions } from '../store/log/deletion-list.ts';
 import { BackupError } from './backup-error.ts';
 import { BackupReader } from './backup-reader.ts';
 import { formatNewBackupHint } from './backup-store.ts';
