@@ -32,14 +32,14 @@ ui/dist/index.html: node_modules/.package-lock.json $(shell find ui \( -path ui/
 	@touch $@
 
 # The directory docs/ is listed too, because its time changes when a page is removed.
-$(manual): node_modules/.package-lock.json docs/. CHANGELOG.md SECURITY.md $(wildcard docs/* packaging/manual/* ui/*.* ui/manual/*.* src/common/*.ts) $(shell find cluster -type f ! -name '*.ts')
+$(manual): node_modules/.package-lock.json docs/. CHANGELOG.md SECURITY.md $(wildcard docs/* packaging/manual/* ui/*.* ui/manual/*.* src/common/*.ts) $(shell find cluster -type f)
 	@echo 'building the manual'
 	@npm run --silent build:manual
 	@touch $@
 
 build: install lib/quorate.js ## bundle the program as plain JavaScript in lib/, the input of all packages
 
-lib/quorate.js: node_modules/.package-lock.json ui/dist/index.html $(manual) $(wasm) $(shell find src cluster packaging -name '*.ts')
+lib/quorate.js: node_modules/.package-lock.json ui/dist/index.html $(manual) $(wasm) $(shell find src packaging -name '*.ts')
 	@npm run --silent build
 	@touch $@
 

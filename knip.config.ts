@@ -7,6 +7,8 @@ import type { KnipConfig } from 'knip';
 const config: KnipConfig = {
   entry: [
     'src/cli/quorate.ts!',
+    'src/cli/dev/bootstrap.ts!',
+    'src/cli/dev/library.ts!',
     'src/cli/commands/data/verify-worker.ts!',
     'src/compute-worker.ts!',
     'src/api/json/json-worker.ts!',
@@ -16,7 +18,6 @@ const config: KnipConfig = {
     'ui/main.tsx',
     'ui/manual/main.ts',
     'ui/vite.config.ts',
-    'cluster/*.ts!',
     'bench/main.ts',
     'bench/capacity/main.ts',
     'bench/capacity/measure.ts',
@@ -54,7 +55,6 @@ const config: KnipConfig = {
   project: [
     'src/**/*.ts!',
     '!src/store/*/wasm/**',
-    'cluster/**/*.ts!',
     'packaging/**/*.ts',
     'bench/**/*.ts',
     'demo/**/*.ts',

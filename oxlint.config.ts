@@ -128,7 +128,7 @@ export default defineConfig({
       rules: { 'quorate/no-raw-log': 'error' },
     },
     {
-      files: ['src/cli/**', 'cluster/**', 'packaging/**', 'bench/**', 'demo/**', 'test/**'],
+      files: ['src/cli/**', 'packaging/**', 'bench/**', 'demo/**', 'test/**'],
       rules: { 'no-console': 'off' },
     },
     {

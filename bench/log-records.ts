@@ -5,7 +5,7 @@
  */
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { LocalNode } from '../cluster/local-node.ts';
+import type { LocalNode } from '../src/cli/dev/local-node.ts';
 import { limits } from '../src/common/limits.ts';
 import { hourMs } from '../src/common/units.ts';
 import { decodeJsonExport } from '../src/otlp/json/json-decode.ts';

@@ -6,7 +6,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { styleText } from 'node:util';
-import { currentProgramPath } from '../cluster/local-process.ts';
+import { currentProgramPath } from '../src/cli/dev/local-process.ts';
 import { formatCount, pluralize } from '../src/common/format.ts';
 import { waitForLeader, eventually, QuorateClient } from '../test/support/quorate-client.ts';
 import { type Ack, FailoverExporter } from './failover-exporter.ts';

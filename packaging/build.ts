@@ -78,7 +78,7 @@ const bundle = await rolldown({
     'archive-reader': 'src/archive/process/reading-worker.ts',
     'archive-writer': 'src/archive/process/writing-worker.ts',
     'duckdb-worker': 'src/archive/process/duckdb-worker.ts',
-    index: 'cluster/library.ts',
+    index: 'src/cli/dev/library.ts',
   },
   platform: 'node',
   plugins: [levelLoaderPlugin, minimalHttpPlugin],
@@ -119,5 +119,5 @@ const declarationBuild = spawnSync(
   { cwd: root, stdio: 'inherit' },
 );
 if (declarationBuild.status !== 0) process.exit(1);
-cpSync(join(lib, 'types/cluster/library.d.ts'), join(lib, 'index.d.ts'));
+cpSync(join(lib, 'types/src/cli/dev/library.d.ts'), join(lib, 'index.d.ts'));
 rmSync(join(lib, 'types'), { recursive: true });

@@ -1,5 +1,5 @@
 /** Helpers for the requests that a benchmark sends itself, rather than through the load generator. */
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import { type BufferedResponse, HttpClient, type HttpRequest } from '../../test/support/http.ts';
 import { QuorateClient } from '../../test/support/quorate-client.ts';
 

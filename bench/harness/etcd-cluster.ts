@@ -11,7 +11,7 @@ import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { allocateNodePorts } from '../../cluster/local-ports.ts';
+import { allocateNodePorts } from '../../src/cli/dev/local-ports.ts';
 import { LoadGenerator } from '../load/generator.ts';
 import { type LoadSpec, type LoadResult, spansPerBatch } from '../load/load-messages.ts';
 import { exitWithUsageError } from './command-line.ts';

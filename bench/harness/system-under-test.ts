@@ -1,6 +1,6 @@
 /** The interface of a system under test, and its implementation for Quorate. The baseline is in etcd-cluster.ts. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { LocalCluster } from '../../cluster/local-cluster.ts';
+import type { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
 import type { HttpClient } from '../../test/support/http.ts';
 import { fetchMetric } from '../../test/support/metrics.ts';
 import { LoadGenerator } from '../load/generator.ts';

@@ -1,10 +1,10 @@
 /** Owns the processes and the data directory of a benchmark run, and cleans them up however the run ends. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { createNodeIds, LocalCluster, type LocalClusterOptions } from '../../cluster/local-cluster.ts';
-import { LocalGateway } from '../../cluster/local-gateway.ts';
-import { allocatePort } from '../../cluster/local-ports.ts';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { createNodeIds, LocalCluster, type LocalClusterOptions } from '../../src/cli/dev/local-cluster.ts';
+import { LocalGateway } from '../../src/cli/dev/local-gateway.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { Credentials } from '../load/load-messages.ts';
 import { exitWithUsageError } from './command-line.ts';
 import { QuorateUnderTest } from './system-under-test.ts';

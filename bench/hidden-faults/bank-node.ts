@@ -1,6 +1,6 @@
 /** The single-node cluster to which a simulated bank sends its traces, in real time or in simulated time. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { LocalCluster } from '../../cluster/local-cluster.ts';
+import { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
 import type { ChangesResponse } from '../../src/common/api-types.ts';
 import { limits } from '../../src/common/limits.ts';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { fetchPackingStatus } from '../../test/support/node-packing.ts';
 import { eventually } from '../../test/support/quorate-client.ts';

@@ -1,7 +1,7 @@
 /** The `packs` section: disk space and ingest cost with packs, compared with a baseline without them. */
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { exitWithUsageError, findProgram, logProgress } from '../harness/command-line.ts';
 import type { RunOptions } from '../harness/phases.ts';
 import { sumBy } from '../harness/statistics.ts';

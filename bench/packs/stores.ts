@@ -1,7 +1,7 @@
 /** Prepares the same data on two single nodes: a baseline without packs, and a node of this checkout with packs. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { LocalNode } from '../../cluster/local-node.ts';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { packLog, waitUntilIndexed } from '../../test/support/node-packing.ts';
 import { eventually, QuorateClient } from '../../test/support/quorate-client.ts';

@@ -1,7 +1,7 @@
 /** The `peers` section: query latency and CPU time per span, compared with another checkout and with VictoriaTraces. */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { formatCount, pluralize } from '../../src/common/format.ts';
 import { exitWithUsageError, findProgram, logProgress } from '../harness/command-line.ts';
 import { summarizeRatios } from '../harness/statistics.ts';

@@ -1,9 +1,9 @@
 /** The stores that the peers and day benchmarks compare. Each is a single process that listens on loopback. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
-import { LocalCluster } from '../../cluster/local-cluster.ts';
-import type { LocalNode } from '../../cluster/local-node.ts';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { fetchMetric } from '../../test/support/metrics.ts';
 import { fetchPackingStatus, packLog } from '../../test/support/node-packing.ts';

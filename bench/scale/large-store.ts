@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import { formatCount } from '../../src/common/format.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { currentProgramPath, getInheritedEnvironment } from '../../cluster/local-process.ts';
+import { currentProgramPath, getInheritedEnvironment } from '../../src/cli/dev/local-process.ts';
 import type { DeletionPreview } from '../../src/common/api-types.ts';
 import { MiB } from '../../src/common/units.ts';
 import { fetchPackingStatus } from '../../test/support/node-packing.ts';

@@ -1,6 +1,6 @@
 /** Measures lookups, searches and statistics. A wrong or incomplete result fails the run. */
 import assert from 'node:assert/strict';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import type { GroupsResponse } from '../../src/common/api-types.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';

@@ -1,7 +1,7 @@
 /** The three nodes of a scale run, whose data outlives the process. */
-import { LocalCluster } from '../../cluster/local-cluster.ts';
-import type { LocalNode } from '../../cluster/local-node.ts';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { HttpClient } from '../../test/support/http.ts';

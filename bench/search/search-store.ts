@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { LocalCluster } from '../../cluster/local-cluster.ts';
+import { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
 import { formatCount } from '../../src/common/format.ts';
 import type { HttpClient } from '../../test/support/http.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';

@@ -5,8 +5,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { LocalCluster } from '../../cluster/local-cluster.ts';
-import type { LocalGateway } from '../../cluster/local-gateway.ts';
+import { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
+import type { LocalGateway } from '../../src/cli/dev/local-gateway.ts';
 import { logProgress } from '../harness/command-line.ts';
 import { getPid, startCpuMeter } from '../harness/measure.ts';
 import type { SectionContext } from '../harness/section-context.ts';

@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { DeletionPreview, Deletion } from '../../src/common/api-types.ts';
 import { formatCount } from '../../src/common/format.ts';
 import { limits } from '../../src/common/limits.ts';

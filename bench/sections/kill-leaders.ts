@@ -1,7 +1,7 @@
 /** Repeatedly kills the leader under light load, and then looks up every acknowledged span on every node. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { LocalCluster } from '../../cluster/local-cluster.ts';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import { createSmallExport, type SmallExport } from '../../test/support/otlp-workload.ts';
 import { waitForLeader, eventually, QuorateClient } from '../../test/support/quorate-client.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';

@@ -7,7 +7,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { pluralize } from '../../src/common/format.ts';
 import { logProgress } from '../harness/command-line.ts';
 import { getPid, startCpuMeter } from '../harness/measure.ts';

@@ -3,7 +3,7 @@
  * ten blocks, and restart time.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import { formatCount } from '../../src/common/format.ts';
 import { limits } from '../../src/common/limits.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';

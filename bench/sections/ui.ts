@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { type Browser, type CDPSession, chromium, type Page } from 'playwright-core';
-import { sendLargeTrace } from '../../cluster/sample/sample-load.ts';
-import { createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { sendLargeTrace } from '../../src/cli/dev/sample/sample-load.ts';
+import { createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { formatCount } from '../../src/common/format.ts';
 import { SeededRandom } from '../../test/support/seeded-random.ts';
 import { logProgress } from '../harness/command-line.ts';

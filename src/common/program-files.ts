@@ -6,6 +6,7 @@ const isBuilt = !import.meta.url.endsWith('.ts');
 const resolveFile = (sourcePath: string, builtPath: string): URL =>
   new URL(isBuilt ? builtPath : sourcePath, import.meta.url);
 
+export const launcherUrl = resolveFile('../../bin/quorate', '../bin/quorate');
 export const computeWorkerUrl = resolveFile('../compute-worker.ts', 'compute-worker.js');
 export const jsonWorkerUrl = resolveFile('../api/json/json-worker.ts', 'json-worker.js');
 export const verifyWorkerUrl = resolveFile('../cli/commands/data/verify-worker.ts', 'verify-worker.js');

@@ -1,6 +1,6 @@
 /** Setup and teardown steps that the browser tests share. */
 import { expect } from 'vitest';
-import { encodeSampleExport, type SampleSpans } from '../../cluster/sample/sample-traces.ts';
+import { encodeSampleExport, type SampleSpans } from '../../src/cli/dev/sample/sample-traces.ts';
 import type { TestNode } from '../api/test-node.ts';
 import type { TestBrowser } from '../support/browser.ts';
 

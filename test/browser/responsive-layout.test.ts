@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { TestBrowser } from '../support/browser.ts';
-import { type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 

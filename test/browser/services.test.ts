@@ -6,7 +6,7 @@ import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
-import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { spanKindCodes } from '../support/shop-model.ts';
 import { exportSpans } from './fixtures.ts';

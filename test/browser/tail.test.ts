@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { runCli } from '../cli/run-quorate.ts';
 import { deepTest } from '../support/depth.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
-import { allocateNodePorts } from '../../cluster/local-ports.ts';
+import { allocateNodePorts } from '../../src/cli/dev/local-ports.ts';
 
 const flags = ['config', 'auth', 'oidc', 'prices', 'cells'] as const;
 

@@ -5,8 +5,8 @@
 import { execFileSync } from 'node:child_process';
 import { GenericContainer, getContainerRuntimeClient, Network, Wait } from 'testcontainers';
 import type { ContainerRuntimeClient, StartedNetwork, StartedTestContainer } from 'testcontainers';
-import { createNodeIds } from '../../cluster/local-cluster.ts';
-import { allocateNodePorts } from '../../cluster/local-ports.ts';
+import { createNodeIds } from '../../src/cli/dev/local-cluster.ts';
+import { allocateNodePorts } from '../../src/cli/dev/local-ports.ts';
 import { QuorateClient } from '../support/quorate-client.ts';
 
 const memoryGiB = 0.5;

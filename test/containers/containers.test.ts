@@ -6,7 +6,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { appendFileSync, chmodSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { allocateNodePorts } from '../../cluster/local-ports.ts';
+import { allocateNodePorts } from '../../src/cli/dev/local-ports.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { archiveSettings, checkArchiveSearch } from '../packages/archive-search.ts';

@@ -3,7 +3,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { importJWK, SignJWT } from 'jose';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { TestNode } from '../api/test-node.ts';
 import { audience, IdentityProvider, generateSigningKey, UserAgent } from '../support/identity-provider.ts';
 import { eventually } from '../support/quorate-client.ts';

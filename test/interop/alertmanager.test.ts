@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { cpSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { createSpan, paymentRules, startReceiver, writeTestFile } from '../support/alerts.ts';
 import { createTestDirectory, startTestCluster } from '../support/fixtures.ts';
 import { deriveTraceId, getJson, sendSpans } from '../support/json-spans.ts';

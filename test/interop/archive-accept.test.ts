@@ -4,7 +4,7 @@ import { globSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { type CliResult, runCli } from '../cli/run-quorate.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { type SmallExport, createSmallExport } from '../support/otlp-workload.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { TestNode } from '../api/test-node.ts';
 import { createCleanEnvironment, quorateExecutable, runCli } from '../cli/run-quorate.ts';
 import { createTestDirectory, startTestCluster } from '../support/fixtures.ts';

@@ -18,7 +18,7 @@ import { deriveTraceId, sendSpans, toNs } from '../support/json-spans.ts';
 import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
 import { asClient } from '../support/tenants.ts';
 import { TestGateway } from '../gateway/test-gateway.ts';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install, type Skip } from './install.ts';
 

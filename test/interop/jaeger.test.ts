@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { type JsonMap, computeShiftSeconds, sendRecordedSpans } from '../support/corpus.ts';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install } from './install.ts';
 

@@ -5,7 +5,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { AwsClient } from 'aws4fetch';
 import { onTestFinished } from 'vitest';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install, type Skip } from './install.ts';
 

@@ -7,7 +7,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { TestNode } from '../api/test-node.ts';
 import { createCleanEnvironment, quorateExecutable, runCli } from '../cli/run-quorate.ts';
 import { createTestDirectory } from '../support/fixtures.ts';

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { version } from '../../src/common/version.ts';
 import { archiveSettings, checkArchiveSearch } from './archive-search.ts';
 import { DebianMachine } from './debian-machine.ts';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { eventually, QuorateClient } from '../support/quorate-client.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
 import { findFreeBasePort } from '../system/bootstrap-process.ts';

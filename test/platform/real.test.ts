@@ -7,7 +7,7 @@ import { Level } from 'level';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { MiB } from '../../src/common/units.ts';
 import { allInterfaces } from '../../src/platform/hosts.ts';
 import { realClock } from '../../src/platform/real/clock.ts';

@@ -14,7 +14,7 @@ const fakeYargs = new URL('fake-yargs.ts', import.meta.url);
 export async function listCommandLineContract(): Promise<string[]> {
   const lines = [
     ...(await listDeclarations('quorate', 'src/cli/main.ts')),
-    ...(await listDeclarations('cluster/bootstrap', 'cluster/bootstrap.ts')),
+    ...(await listDeclarations('cluster/bootstrap', 'src/cli/dev/bootstrap.ts')),
   ];
   const flags = lines.flatMap((line) => /^quorate .*--(\S+)/.exec(line)?.[1] ?? []);
   const stems = settingTables.flatMap((table) =>

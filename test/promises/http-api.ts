@@ -7,7 +7,7 @@ import { searchPage } from '../../src/api/v1/schemas/traces.ts';
 import { errorCodes } from '../../src/common/errors.ts';
 import { SignalProxy } from '../../src/gateway/signal-proxy.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
 import { getFixtureStartMs } from '../support/fixture-time.ts';
 import { eventually } from '../support/quorate-client.ts';

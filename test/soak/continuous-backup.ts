@@ -1,6 +1,6 @@
 /** One `quorate backup --every` process, which copies the survivor's log to a bucket on loopback for the whole run. */
-import { allocatePort } from '../../cluster/local-ports.ts';
-import { LocalProcess } from '../../cluster/local-process.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
+import { LocalProcess } from '../../src/cli/dev/local-process.ts';
 import { type Deployment, rethrowAsTransient, retry, TransientError } from './deployment.ts';
 import type { SoakRun } from './run.ts';
 import { retentionMs } from './workload.ts';

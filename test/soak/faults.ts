@@ -1,6 +1,6 @@
 /** Kills and pauses processes. Each cycle runs every scenario once, in random order, so short runs cover them too. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import { retry, TransientError } from './deployment.ts';
 import type { SoakRun } from './run.ts';
 

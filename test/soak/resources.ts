@@ -1,7 +1,7 @@
 /** Samples the memory, file descriptors and disk usage of the cluster through /proc, and checks that they level off. */
 import { appendFileSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import { MiB } from '../../src/common/units.ts';
 import type { ContinuousBackup } from './continuous-backup.ts';
 import { type MemoryBreakdown, memoryParts, memoryRequest, parseAnonymousBytes } from './memory-breakdown.ts';

@@ -2,7 +2,7 @@
  * The clients of a soak run. They export, look up, search and delete traces at fixed rates, and retry during faults.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import type { DeletionCoverage } from '../../src/common/api-types.ts';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { realClock } from '../../src/platform/real/clock.ts';

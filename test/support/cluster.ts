@@ -2,9 +2,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { LocalCluster } from '../../cluster/local-cluster.ts';
-import type { LocalClusterOptions } from '../../cluster/local-cluster.ts';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
+import type { LocalClusterOptions } from '../../src/cli/dev/local-cluster.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import type { Plant } from './plant.ts';
 import { waitForLeader, QuorateClient } from './quorate-client.ts';
 import { LeakDetector } from './secrets.ts';

@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
-import { LocalGateway } from '../../cluster/local-gateway.ts';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { LocalGateway } from '../../src/cli/dev/local-gateway.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { QuorateClient } from './quorate-client.ts';
 import { LeakDetector } from './secrets.ts';
 

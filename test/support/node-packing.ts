@@ -1,6 +1,6 @@
 /** Makes a real node convert its log entries into packs (columnar storage), and waits until it has finished. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import type { PackingStatus } from '../../src/replication/maintenance/packer.ts';
 import { fetchMetric } from './metrics.ts';
 import { eventually } from './quorate-client.ts';

@@ -1,1 +1,1 @@
-export * from '../../cluster/sample/protobuf-writer.ts';
+export * from '../../src/cli/dev/sample/protobuf-writer.ts';

@@ -3,4 +3,4 @@ export const testSeed = Number(process.env['SEED'] || 1);
 
 if (!Number.isSafeInteger(testSeed)) throw new Error(`SEED must be an integer, got "${process.env['SEED']}"`);
 
-export { SeededRandom } from '../../cluster/sample/seeded-random.ts';
+export { SeededRandom } from '../../src/cli/dev/sample/seeded-random.ts';

@@ -2,7 +2,7 @@
  * The data model of the workload: ten shop services, their call graph, and attributes with realistic cardinalities (few
  * routes, many users, unique message IDs). Measured compression ratios depend on these cardinalities.
  */
-import { encodeAttribute, type AttributeValue, spanKindCodes } from '../../cluster/sample/span-fields.ts';
+import { encodeAttribute, type AttributeValue, spanKindCodes } from '../../src/cli/dev/sample/span-fields.ts';
 import { bytesField, messageField } from './protobuf-writer.ts';
 import type { EncodedProtobuf } from './protobuf-writer.ts';
 import type { SeededRandom } from './seeded-random.ts';

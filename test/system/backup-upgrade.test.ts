@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { ApiResponse } from '../../src/api/v1/client-types.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { type BackupPlace, createBucketPlace, createDirectoryPlace, restore } from '../cli/backup/backup-fixtures.ts';

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isPortTaken } from '../../cluster/local-ports.ts';
+import { isPortTaken } from '../../src/cli/dev/local-ports.ts';
 
 const root = join(import.meta.dirname, '../..');
 

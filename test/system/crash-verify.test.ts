@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { measureLevelBytes } from '../../bench/harness/measure.ts';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import { packStoreName } from '../../src/store/packs/pack-store.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';

@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';

@@ -1,7 +1,7 @@
 /** Gateways and members are killed at random. Clients behind a load balancer lose no acknowledged span. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import type { LocalProcess } from '../../cluster/local-process.ts';
+import type { LocalProcess } from '../../src/cli/dev/local-process.ts';
 import type { NodeEnvironment, TestCluster } from '../support/cluster.ts';
 import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { GatewayFleet } from '../support/gateways.ts';

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LocalCluster } from '../../cluster/local-cluster.ts';
+import { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
 import { readKernelSyncs, type KernelSync, buildStraceCommand } from '../support/strace.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import type { Plant } from '../support/plant.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { derivePod, type StatefulSet } from '../cluster/pod.ts';
 import type { NodeEnvironment, TestCluster } from '../support/cluster.ts';

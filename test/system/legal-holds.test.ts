@@ -2,7 +2,7 @@
 import { globSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { createTestDirectory, startTestCluster } from '../support/fixtures.ts';

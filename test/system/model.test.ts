@@ -1,6 +1,6 @@
 /** A few sequences of the model-based system test (test/README.md). `make model` runs any number of them. */
 import { expect, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { installDuckDb } from '../model/programs.ts';
 import { runSequence } from '../model/sequence.ts';
 

@@ -1,6 +1,6 @@
 /** A cluster records its safety policy and its retention after an upgrade (rules SP4 and SP7). */
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { tenantHeader } from '../../src/common/tenants.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';

@@ -4,7 +4,7 @@
  */
 import { cpSync, globSync, readFileSync, rmSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { KiB, MiB } from '../../src/common/units.ts';
 import { splitByScope } from '../../src/otlp/logs/scoped-spans.ts';

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { LocalNode } from '../../cluster/local-node.ts';
+import { LocalNode } from '../../src/cli/dev/local-node.ts';
 import { startTestCluster, useProductionDeadlines } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';

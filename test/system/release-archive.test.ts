@@ -5,7 +5,7 @@ import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { ArchiveFileList } from '../../src/archive/file-list.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { runCli } from '../cli/run-quorate.ts';

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../src/raft/format-level.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { TestCluster } from '../support/cluster.ts';

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
 import { eventually } from '../support/quorate-client.ts';

@@ -3,7 +3,7 @@
  * readable. In both cases, lookups return the same data as before.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { iterateSpans } from '../../src/otlp/read-trace.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { startTestCluster } from '../support/fixtures.ts';

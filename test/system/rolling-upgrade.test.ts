@@ -5,7 +5,7 @@
  */
 import { rmSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { tenantHeader } from '../../src/common/tenants.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { minFormatLevelForTenants, supportedFormatLevels } from '../../src/raft/format-level.ts';

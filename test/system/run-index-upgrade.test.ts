@@ -1,7 +1,7 @@
 /** A cluster of 1.0.0 gains run indexes under load, and gives the same answers before, during and after reindexing. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { AggregateResponse } from '../../src/common/aggregate-response.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { runCli } from '../cli/run-quorate.ts';

@@ -1,6 +1,6 @@
 /** The packs of an earlier release gain their scan index in the background, and queries return the same results. */
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { GroupsResponse } from '../../src/common/api-types.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { runCli } from '../cli/run-quorate.ts';

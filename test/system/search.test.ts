@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient, type SearchPage } from '../support/quorate-client.ts';

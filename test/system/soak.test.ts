@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 
 test('the soak test fails if an acknowledged span is missing', () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-soak-plant-'));

@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { LocalNode } from '../../cluster/local-node.ts';
-import { currentProgramPath } from '../../cluster/local-process.ts';
+import { LocalNode } from '../../src/cli/dev/local-node.ts';
+import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { limits } from '../../src/common/limits.ts';
-import { allocatePort } from '../../cluster/local-ports.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 
 const loader = join(import.meta.dirname, 'fake-node.ts');
 

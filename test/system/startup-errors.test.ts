@@ -7,8 +7,8 @@ import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } fro
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LocalCluster } from '../../cluster/local-cluster.ts';
-import { LocalNode } from '../../cluster/local-node.ts';
+import { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
+import { LocalNode } from '../../src/cli/dev/local-node.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';

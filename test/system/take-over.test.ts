@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { globSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import type { LocalNode } from '../../cluster/local-node.ts';
+import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import type { OwnershipStatus } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { openObjectStore } from '../../src/archive/process/store-ownership.ts';

@@ -1,7 +1,7 @@
 /** Takes the screenshots for the README and the manual, using the same data as `quorate dev --sample`. */
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
-import { SampleScenario } from '../../cluster/sample/sample-scenario.ts';
+import { SampleScenario } from '../../src/cli/dev/sample/sample-scenario.ts';
 import type { RankedTrace } from '../../src/common/api-types.ts';
 import { TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';

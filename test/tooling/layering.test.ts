@@ -64,3 +64,12 @@ test.each([
 ])('%s importing %s is allowed: %s', (file, target, expected) => {
   expect(isAllowed(file, target)).toBe(expected);
 });
+
+test.each([...modules.map((name) => `${name}/a.ts`), 'cli/dev/a.ts', 'node.ts'])(
+  '%s cannot import from cluster/',
+  (file) => expect(isAllowed(file, '../cluster/b.ts')).toBe(false),
+);
+
+test.each(['cli/command.ts', 'cli/dev/local-cluster.ts'])('cluster/ cannot import %s', (target) => {
+  expect(checkImport('cluster/a.ts', `../src/${target}`)).toContain('must not import');
+});

@@ -175,8 +175,9 @@ const rules: Readonly<Record<string, ImportRule>> = {
   'src/compute-worker.ts': { allow: ['src/worker-tasks.ts', 'src/platform'], packages: [] },
   'src/node.ts': { allow: [...listModulesBefore('gateway'), 'src/worker-tasks.ts'], packages: ['*'] },
   'src/gateway.ts': { allow: listModulesBefore('backup'), packages: ['*'] },
-  // `quorate dev` runs a cluster of local processes.
-  'src/cli': { allow: ['src', 'cluster'], packages: ['*'] },
+  'src/cli': { allow: ['src'], packages: ['*'] },
+  // Holds manifests and a shell script. The code that runs local clusters belongs in src/cli/dev.
+  cluster: { allow: [], packages: [] },
   // The UI runs in browsers, so it shares only code that needs no built-in module.
   ui: {
     allow: [

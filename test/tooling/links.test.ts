@@ -42,9 +42,7 @@ it('docs/README.md lists every page of the manual once', () => {
 });
 
 it('every page that an error message or help text names exists', () => {
-  const sources = ['src', 'cluster'].flatMap((folder) =>
-    globSync('**/*.ts', { cwd: join(root, folder) }).map((path) => join(root, folder, path)),
-  );
+  const sources = globSync('src/**/*.ts', { cwd: root }).map((path) => join(root, path));
   const referenced = sources.flatMap((path) =>
     Array.from(
       readFileSync(path, 'utf8').matchAll(/(?:getManualPagePath|formatDocsCommand)\('([\w-]+)'\)|docs\/([\w-]+)\.md/g),

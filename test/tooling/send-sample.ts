@@ -5,8 +5,8 @@
  *   node test/tooling/send-sample.ts http://127.0.0.1:4318 --rate 20
  */
 import { parseArgs } from 'node:util';
-import { sendLargeTrace, runSteadyLoad } from '../../cluster/sample/sample-load.ts';
-import { createSampleShop } from '../../cluster/sample/sample-traces.ts';
+import { sendLargeTrace, runSteadyLoad } from '../../src/cli/dev/sample/sample-load.ts';
+import { createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 const { values, positionals } = parseArgs({

@@ -6,7 +6,7 @@ import type { AggregateResponse } from '../../../src/common/aggregate-response.t
 import type { AlertTestResponse } from '../../../src/common/alert-types.ts';
 import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { allocatePort } from '../../../cluster/local-ports.ts';
+import { allocatePort } from '../../../src/cli/dev/local-ports.ts';
 import { runCli } from '../../cli/run-quorate.ts';
 import { TestGateway } from '../../gateway/test-gateway.ts';
 import {

@@ -5,7 +5,7 @@ import { networkInterfaces } from 'node:os';
 import { Readable } from 'node:stream';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { describe, expect, test, vi } from 'vitest';
-import { allocatePort } from '../../../cluster/local-ports.ts';
+import { allocatePort } from '../../../src/cli/dev/local-ports.ts';
 import { limitConnections, type ConnectionManager } from '../../../src/api/http/connections.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { readChunks } from '../../../src/api/otlp/request-body.ts';

@@ -9,7 +9,7 @@ import {
   encodeSampleExport,
   type SampleSpans,
   createSampleShop,
-} from '../../../cluster/sample/sample-traces.ts';
+} from '../../../src/cli/dev/sample/sample-traces.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { TestNode } from '../test-node.ts';

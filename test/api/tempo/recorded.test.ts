@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Attributes, decodeTrace } from '../../../src/otlp/read-trace.ts';
 import { makeMessageTag, iterateNestedMessages } from '../../../src/otlp/read-object.ts';
 import { WireReader } from '../../../src/otlp/wire.ts';
-import { allocatePort } from '../../../cluster/local-ports.ts';
+import { allocatePort } from '../../../src/cli/dev/local-ports.ts';
 import { TestNode } from '../test-node.ts';
 
 /** The IDs of the matching spans, by trace ID. */

@@ -16,7 +16,7 @@ import { listOfSpans } from '../../../src/api/zipkin/messages.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
 import type { JsonObject } from '../../../src/otlp/read-object.ts';
 import { fetchMetric } from '../../support/metrics.ts';
-import { allocatePort } from '../../../cluster/local-ports.ts';
+import { allocatePort } from '../../../src/cli/dev/local-ports.ts';
 import { TestGateway } from '../../gateway/test-gateway.ts';
 import { TestNode } from '../test-node.ts';
 

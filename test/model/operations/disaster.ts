@@ -1,7 +1,7 @@
 /** Backup, restore and recovery. Deletions, holds and the archive must survive them. */
 import { cpSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import type { LocalNode } from '../../../cluster/local-node.ts';
+import type { LocalNode } from '../../../src/cli/dev/local-node.ts';
 import { parseTraceKey } from '../../support/trace-keys.ts';
 import { checkDirectory, compareReads, listHolds, waitForGateway, waitForReplication } from '../checks.ts';
 import { check, checkStatus, checkSuccess, type Context, waitUntil } from '../context.ts';

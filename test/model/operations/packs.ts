@@ -1,7 +1,7 @@
 /** Model-based test operations that pack the log and corrupt packs. They do not change the expected data. */
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { LocalNode } from '../../../cluster/local-node.ts';
+import type { LocalNode } from '../../../src/cli/dev/local-node.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
 import type { PackingStatus } from '../../../src/replication/maintenance/packer.ts';
 import { describePack } from '../../../src/store/packs/pack-format.ts';

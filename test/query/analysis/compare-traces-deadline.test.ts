@@ -1,7 +1,7 @@
 /** A comparison that reaches its deadline reads fewer traces than planned. Its result must still be unbiased. */
 import { expect, test } from 'vitest';
-import { bytesField, messageField } from '../../../cluster/sample/protobuf-writer.ts';
-import { encodeAttribute } from '../../../cluster/sample/span-fields.ts';
+import { bytesField, messageField } from '../../../src/cli/dev/sample/protobuf-writer.ts';
+import { encodeAttribute } from '../../../src/cli/dev/sample/span-fields.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { compareTraces } from '../../../src/query/analysis/compare-traces.ts';

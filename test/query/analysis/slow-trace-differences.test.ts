@@ -9,8 +9,8 @@ import {
   fixed64Field,
   messageField,
   varintField,
-} from '../../../cluster/sample/protobuf-writer.ts';
-import { encodeAttribute } from '../../../cluster/sample/span-fields.ts';
+} from '../../../src/cli/dev/sample/protobuf-writer.ts';
+import { encodeAttribute } from '../../../src/cli/dev/sample/span-fields.ts';
 import type { WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import { mergeDurations, toSingleValueHistogram, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import type { GroupsResponse } from '../../../src/common/api-types.ts';

@@ -1,7 +1,7 @@
 /** Trace comparisons in which one side has more spans, and therefore more of every attribute value. */
 import { expect, test } from 'vitest';
-import { bytesField, fixed64Field, messageField, varintField } from '../../../cluster/sample/protobuf-writer.ts';
-import { encodeAttribute } from '../../../cluster/sample/span-fields.ts';
+import { bytesField, fixed64Field, messageField, varintField } from '../../../src/cli/dev/sample/protobuf-writer.ts';
+import { encodeAttribute } from '../../../src/cli/dev/sample/span-fields.ts';
 import { DifferenceAnalyzer } from '../../../src/query/analysis/trace-differences.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import type { SpanSlice } from '../../../src/query/scan/span-slice.ts';

@@ -12,7 +12,7 @@ const exporterInputs = ['src/api/otlp/', 'docs/integrations.md'];
  */
 const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   packages: [...buildInputs, 'test/packages/', 'cluster/systemd/', 'cluster/chart/', 'docs/install.md'],
-  containers: [...buildInputs, 'test/containers/', 'Dockerfile', 'cluster/compose.yaml', 'cluster/containers.ts'],
+  containers: [...buildInputs, 'test/containers/', 'Dockerfile', 'cluster/compose.yaml', 'src/cli/dev/containers.ts'],
   'test/api/jaeger/': ['test/corpus/'],
   'test/api/zipkin/': ['test/corpus/'],
   'test/cli/import/': ['test/corpus/'],

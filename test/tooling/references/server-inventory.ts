@@ -8,7 +8,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { mock } from 'node:test';
 import { Client, StreamableHTTPClientTransport, type Tool } from '@modelcontextprotocol/client';
 import { Registry } from 'prom-client';
-import { allocatePort } from '../../../cluster/local-ports.ts';
+import { allocatePort } from '../../../src/cli/dev/local-ports.ts';
 import type { MetricDescriptor } from '../../../src/api/metrics/histogram.ts';
 import { InProcessCluster } from '../../promises/in-process-cluster.ts';
 import { restoreLimits } from '../../support/time-limits.ts';

@@ -17,7 +17,7 @@ export const devCommand: CommandModule = {
     rejectExtraArguments('dev', argv);
     const config = readDevConfig({ flags: extractFlags(argv), environment: process.env, warn: printWarning });
     // Loaded on demand, so that other commands start faster.
-    const { runDev } = await import('../../../../cluster/dev.ts');
+    const { runDev } = await import('../../dev/dev.ts');
     await runDev(config);
   },
 };

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { allocatePort } from '../../../../cluster/local-ports.ts';
+import { allocatePort } from '../../../../src/cli/dev/local-ports.ts';
 import { silentLogger } from '../../../../src/common/logger.ts';
 import { generateSigningKey, UserAgent } from '../../../support/identity-provider.ts';
 import { writeOidcFiles } from '../../../support/oidc-files.ts';

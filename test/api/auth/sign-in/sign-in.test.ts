@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { importJWK, type JWTPayload, SignJWT, UnsecuredJWT } from 'jose';
 import type { JWK } from 'oidc-provider';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { allocatePort } from '../../../../cluster/local-ports.ts';
+import { allocatePort } from '../../../../src/cli/dev/local-ports.ts';
 import { limits } from '../../../../src/common/limits.ts';
 import { GrpcClient } from '../../../support/grpc-client.ts';
 import { audience, IdentityProvider, generateSigningKey, UserAgent } from '../../../support/identity-provider.ts';

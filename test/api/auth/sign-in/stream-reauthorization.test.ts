@@ -1,8 +1,12 @@
 /** An open event stream is closed when its client loses access. */
 import { readFileSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { allocatePort } from '../../../../cluster/local-ports.ts';
-import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../../../cluster/sample/sample-traces.ts';
+import { allocatePort } from '../../../../src/cli/dev/local-ports.ts';
+import {
+  encodeSampleExport,
+  type SampleSpans,
+  createSampleShop,
+} from '../../../../src/cli/dev/sample/sample-traces.ts';
 import { IdentityProvider, UserAgent } from '../../../support/identity-provider.ts';
 import { eventually } from '../../../support/quorate-client.ts';
 import { deriveTestToken, writeAuthFile } from '../../../support/secrets.ts';

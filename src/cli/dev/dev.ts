@@ -1,10 +1,10 @@
 /** Implements `quorate dev`: runs a cluster of local processes, optionally with sample traces. */
 import { accessSync, constants, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { CommandError } from '../src/cli/command.ts';
-import { toError } from '../src/common/errors.ts';
-import type { DevConfig } from '../src/config/dev-flags.ts';
-import { createPrivateDirectory } from '../src/platform/real/private-files.ts';
+import { CommandError } from '../command.ts';
+import { toError } from '../../common/errors.ts';
+import type { DevConfig } from '../../config/dev-flags.ts';
+import { createPrivateDirectory } from '../../platform/real/private-files.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import { resolveClusterLayout, runNodes, readSharedSettings } from './run-nodes.ts';
 import { sampleAlertRules } from './sample/payment-incident.ts';

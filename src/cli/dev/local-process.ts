@@ -4,12 +4,14 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { launcherUrl } from '../../common/program-files.ts';
 
 /** The `quorate` command of this checkout or package. */
-export const currentProgramPath = join(import.meta.dirname, '../bin/quorate');
+export const currentProgramPath = fileURLToPath(launcherUrl);
 const maxLastLines = 20;
 const readyPollIntervalMs = 50;
 const stopTimeoutMs = 10_000;

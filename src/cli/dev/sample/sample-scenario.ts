@@ -1,6 +1,6 @@
 /** The traffic of `quorate dev --sample`: an hour of history that leads into an incident, followed by live traces. */
-import type { RankedTrace } from '../../src/common/api-types.ts';
-import { hourMs, minuteMs, nsPerMs } from '../../src/common/units.ts';
+import type { RankedTrace } from '../../../common/api-types.ts';
+import { hourMs, minuteMs, nsPerMs } from '../../../common/units.ts';
 import { addCustomer } from './customers.ts';
 import { createScenarioCheckout } from './payment-incident.ts';
 import { createTraceMix, runSteadyLoad, sendSpans } from './sample-load.ts';

@@ -1,6 +1,6 @@
 /** Tests the command line of a local node, without starting it. */
 import { expect, test } from 'vitest';
-import { LocalNode } from '../../cluster/local-node.ts';
+import { LocalNode } from '../../../src/cli/dev/local-node.ts';
 
 class InspectableNode extends LocalNode {
   getFlag(name: string): string | undefined {

@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, test } from 'vitest';
-import { assignPorts } from '../../cluster/local-cluster.ts';
-import { type DataDirectoryInfo, deriveMembers, readDataDirectories } from '../../cluster/local-members.ts';
-import { createVoterConfiguration } from '../../src/raft/configuration.ts';
-import { asIndex, asReplicaId, type Configuration, toNodeId } from '../../src/raft/types.ts';
-import { TestNode } from '../api/test-node.ts';
+import { assignPorts } from '../../../src/cli/dev/local-cluster.ts';
+import { type DataDirectoryInfo, deriveMembers, readDataDirectories } from '../../../src/cli/dev/local-members.ts';
+import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
+import { asIndex, asReplicaId, type Configuration, toNodeId } from '../../../src/raft/types.ts';
+import { TestNode } from '../../api/test-node.ts';
 
 const createConfiguration = (...replicas: string[]): Configuration =>
   createVoterConfiguration(replicas.map(asReplicaId));

@@ -3,12 +3,12 @@
  * data, the cluster resumes with its current members (local-members.ts).
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { createLinePrettifier } from '../src/cli/log.ts';
-import { CommandError } from '../src/cli/command.ts';
-import { shouldUseColor } from '../src/cli/output/terminal-text.ts';
-import { waitForSignal } from '../src/cli/shutdown.ts';
-import { getManualPagePath } from '../src/common/program-files.ts';
-import { DiskError } from '../src/platform/disk-error.ts';
+import { createLinePrettifier } from '../log.ts';
+import { CommandError } from '../command.ts';
+import { shouldUseColor } from '../output/terminal-text.ts';
+import { waitForSignal } from '../shutdown.ts';
+import { getManualPagePath } from '../../common/program-files.ts';
+import { DiskError } from '../../platform/disk-error.ts';
 import { createNodeIds, LocalCluster, type LocalClusterOptions, assignPorts } from './local-cluster.ts';
 import { isPortTaken } from './local-ports.ts';
 import { type LocalMembers, deriveMembers, readDataDirectories } from './local-members.ts';

@@ -5,13 +5,13 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { readStoredHardState } from '../src/recovery/stored-state.ts';
-import { openRealPlatform } from '../src/platform/real/platform.ts';
-import { getVoterSets, listReplicas } from '../src/raft/configuration.ts';
-import { getQuorumSize } from '../src/raft/quorum.ts';
-import { asNodeId, type IndexedConfiguration, toNodeId, type ReplicaId, toReplicaId } from '../src/raft/types.ts';
-import { decodeBaseRecord } from '../src/store/log/base-record.ts';
-import { baseKey } from '../src/store/log/log-keys.ts';
+import { readStoredHardState } from '../../recovery/stored-state.ts';
+import { openRealPlatform } from '../../platform/real/platform.ts';
+import { getVoterSets, listReplicas } from '../../raft/configuration.ts';
+import { getQuorumSize } from '../../raft/quorum.ts';
+import { asNodeId, type IndexedConfiguration, toNodeId, type ReplicaId, toReplicaId } from '../../raft/types.ts';
+import { decodeBaseRecord } from '../../store/log/base-record.ts';
+import { baseKey } from '../../store/log/log-keys.ts';
 
 export interface DataDirectoryInfo {
   readonly id: string;

@@ -2,7 +2,10 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { CommandError } from '../src/cli/command.ts';
+import { CommandError } from '../command.ts';
+
+/** `cluster/bootstrap` runs only from a checkout. */
+const composeFile = join(import.meta.dirname, '../../../cluster/compose.yaml');
 
 const tryCommand = (command: string, ...args: readonly string[]): boolean => spawnSync(command, args).status === 0;
 
@@ -28,7 +31,7 @@ export async function runContainers(): Promise<void> {
   process.stdout.write(
     'The web UI will be at http://127.0.0.1:4318/ and Prometheus at http://127.0.0.1:9090/. Press Ctrl-C to stop the containers. The data is kept.\n',
   );
-  const compose = spawn(command, [...args, '--file', join(import.meta.dirname, 'compose.yaml'), 'up'], {
+  const compose = spawn(command, [...args, '--file', composeFile, 'up'], {
     stdio: 'inherit',
     // Otherwise Compose would receive Ctrl-C twice, and a second signal kills the containers.
     detached: true,

@@ -1,14 +1,14 @@
 /** `quorate dev --sample` starts with generated history: an hour of traces, one incident, and agent conversations. */
 import { expect, test } from 'vitest';
-import { SampleScenario } from '../../cluster/sample/sample-scenario.ts';
-import { encodeSampleExport } from '../../cluster/sample/sample-traces.ts';
-import { minuteMs } from '../../src/common/units.ts';
-import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
-import { StoreCluster } from '../service/store-cluster.ts';
-import { epochMs } from '../sim/platform/clock.ts';
-import { parseMeasure } from '../../src/common/measures.ts';
-import { measureSpans } from '../../src/service/measure-spans.ts';
+import { SampleScenario } from '../../../src/cli/dev/sample/sample-scenario.ts';
+import { encodeSampleExport } from '../../../src/cli/dev/sample/sample-traces.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
+import { StoreCluster } from '../../service/store-cluster.ts';
+import { epochMs } from '../../sim/platform/clock.ts';
+import { parseMeasure } from '../../../src/common/measures.ts';
+import { measureSpans } from '../../../src/service/measure-spans.ts';
 
 test('the history covers an hour, includes agent turns and customers, and contains exactly one detectable change', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });

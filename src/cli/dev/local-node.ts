@@ -1,5 +1,5 @@
 /** Runs one node of a local cluster as a child process. */
-import { formatAddress } from '../src/platform/pipe.ts';
+import { formatAddress } from '../../platform/pipe.ts';
 import { LocalProcess, type LocalProcessOptions } from './local-process.ts';
 
 export interface LocalNodeOptions extends LocalProcessOptions {

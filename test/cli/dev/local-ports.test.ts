@@ -2,9 +2,9 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { allocatePort, allocateNodePorts } from '../../cluster/local-ports.ts';
+import { allocatePort, allocateNodePorts } from '../../../src/cli/dev/local-ports.ts';
 
-const source = join(import.meta.dirname, '../../cluster/local-ports.ts');
+const source = join(import.meta.dirname, '../../../src/cli/dev/local-ports.ts');
 const toRangeIndex = (port: number): number => Math.floor((port - 10_100) / 300);
 
 test('does not reuse a port while its range has unused ones', async () => {

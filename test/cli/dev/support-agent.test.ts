@@ -1,12 +1,12 @@
 /** The traces of the sample shop's agent lead from a customer's question to the failing service. */
 import { expect, test } from 'vitest';
-import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
-import { SeededRandom } from '../../cluster/sample/seeded-random.ts';
-import { SupportAgent } from '../../cluster/sample/support-agent.ts';
-import { ConversationReader } from '../../src/otlp/agents/conversation.ts';
-import { toTurnSteps } from '../../src/otlp/agents/turn.ts';
-import { decodeTrace } from '../../src/otlp/read-trace.ts';
-import { runSync } from '../../src/platform/executor.ts';
+import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../../src/cli/dev/sample/sample-traces.ts';
+import { SeededRandom } from '../../../src/cli/dev/sample/seeded-random.ts';
+import { SupportAgent } from '../../../src/cli/dev/sample/support-agent.ts';
+import { ConversationReader } from '../../../src/otlp/agents/conversation.ts';
+import { toTurnSteps } from '../../../src/otlp/agents/turn.ts';
+import { decodeTrace } from '../../../src/otlp/read-trace.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 
 test('the first conversation contains a question, tool calls, and the failed payment behind one of them', () => {
   const random = new SeededRandom(1);

@@ -5,7 +5,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatTable } from '../src/cli/output/table.ts';
+import { formatTable } from '../output/table.ts';
 import { LocalCluster, type LocalClusterOptions, assignPorts } from './local-cluster.ts';
 import { LocalGateway } from './local-gateway.ts';
 

@@ -3,8 +3,8 @@
  * missing.
  */
 import { join } from 'node:path';
-import { formatTable } from '../src/cli/output/table.ts';
-import { getManualPagePath, programName } from '../src/common/program-files.ts';
+import { formatTable } from '../output/table.ts';
+import { getManualPagePath, programName } from '../../common/program-files.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import type { LocalMembers } from './local-members.ts';
 import type { LocalNode } from './local-node.ts';
