@@ -1,5 +1,5 @@
 /** The commands of `quorate`, in the order in which `--help` and docs/commands.md list them. */
-import type { CommandModule } from 'yargs';
+import type { Command } from './command.ts';
 import { archiveCommand } from './commands/archive/archive.ts';
 import { backupCommand } from './commands/data/backup.ts';
 import { certificatesCreate } from './commands/auth/certificates-create.ts';
@@ -61,18 +61,14 @@ const clusterCommands = [
   clusterRemove,
   clusterSyncCells,
 ];
-const listCommandNames = (commands: readonly CommandModule[]): string[] =>
+const listCommandNames = (commands: readonly Command[]): string[] =>
   commands.map(({ command }) => String(command).replace(/ .*/, ''));
 
 /** Defines a command that only groups subcommands. `hint` is shown if the subcommand is missing. */
-const defineGroup = (
-  command: string,
-  describe: string,
-  subcommands: readonly CommandModule[],
-  hint: string,
-): CommandModule => ({
+const defineGroup = (command: string, describe: string, subcommands: readonly Command[], hint: string): Command => ({
   command,
   describe,
+  settingTables: subcommands.flatMap(({ settingTables }) => settingTables),
   builder: (parser) => {
     for (const subcommand of subcommands) parser.command(subcommand);
     return parser.demandCommand(1, `a subcommand is required: ${hint}`).strictCommands();
@@ -81,7 +77,7 @@ const defineGroup = (
 });
 
 /** The commands, under their headings in `quorate --help`. */
-const commandsByHeading: Readonly<Record<string, readonly CommandModule[]>> = {
+const commandsByHeading: Readonly<Record<string, readonly Command[]>> = {
   Run: [devCommand, initCommand, startCommand, gatewayCommand],
   Query: [
     defineGroup(
@@ -142,7 +138,7 @@ const commandsByHeading: Readonly<Record<string, readonly CommandModule[]>> = {
   Help: [helpCommand, docsCommand],
 };
 
-export const commands: readonly CommandModule[] = Object.values(commandsByHeading).flat();
+export const commands: readonly Command[] = Object.values(commandsByHeading).flat();
 export const commandNames: readonly string[] = listCommandNames(commands);
 
 /** Lists the commands under their headings. yargs lays out the text on either side of a tab as two columns. */

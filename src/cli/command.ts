@@ -1,9 +1,9 @@
 /**
- * The framework shared by all commands: yargs options generated from the tables in src/config/, and one-line errors.
+ * The framework shared by all commands: yargs options generated from their tables of settings, and one-line errors.
  */
 import type { CommandModule, Options } from 'yargs';
 import { BackupError } from '../backup/backup-error.ts';
-import { type ResolvedSettings, isBooleanFlag, readCommandSettings } from '../config/command-flags.ts';
+import { type ResolvedSettings, readCommandSettings } from '../config/command-flags.ts';
 import { ConfigError, type Setting, type Settings } from '../config/settings.ts';
 
 /** An error that the operator can correct. It is printed without a stack trace, and the exit code is 1. */
@@ -17,6 +17,11 @@ export const isOperatorError = (error: unknown): boolean =>
 
 type Argv = Readonly<Record<string, unknown>>;
 
+export interface Command extends CommandModule {
+  /** The settings of the command and of all its subcommands. */
+  readonly settingTables: readonly Settings[];
+}
+
 interface CommandDefinition<Table extends Settings> {
   /** The command's name and positional arguments, for example `remove <id>`. */
   readonly command: string;
@@ -29,16 +34,17 @@ interface CommandDefinition<Table extends Settings> {
   /** Example command lines, each mapped to a remark or ''. */
   readonly examples?: Readonly<Record<string, string>>;
   readonly epilogue?: string;
-  readonly subcommands?: readonly CommandModule[];
+  readonly subcommands?: readonly Command[];
   readonly run: (settings: ResolvedSettings<Table>, argv: Argv) => Promise<void> | void;
 }
 
 /** Creates a yargs command whose `run` receives the resolved values of its `settings`. */
-export function defineCommand<Table extends Settings>(definition: CommandDefinition<Table>): CommandModule {
+export function defineCommand<Table extends Settings>(definition: CommandDefinition<Table>): Command {
   const { args = {}, settings, ignoredFlags = [], examples = {}, epilogue = '', subcommands = [] } = definition;
   return {
     command: definition.command,
     describe: definition.describe,
+    settingTables: [settings, ...subcommands.flatMap(({ settingTables }) => settingTables)],
     builder: (parser) => {
       for (const subcommand of subcommands) parser.command(subcommand);
       for (const [name, describe] of Object.entries(args)) parser.positional(name, { type: 'string', describe });
@@ -100,7 +106,10 @@ const unicodeMinus = '\u2212';
  * yargs would consume the next argument as its value. `--redact="a","b"` is split in two, because yargs would remove the
  * first and last quote.
  */
-export const escapeArguments = (args: readonly string[]): string[] =>
+export const escapeArguments = (
+  args: readonly string[],
+  isBooleanFlag: (argument: string, command: string | undefined) => boolean,
+): string[] =>
   args.flatMap((arg, index) => {
     if (/^-(?!-)/.test(arg)) return unicodeMinus + arg.slice(1);
     if (args.slice(0, index).includes('--')) return arg;

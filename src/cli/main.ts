@@ -3,13 +3,13 @@
  * 1. A node or gateway with an invalid setting exits with 78 instead, so that its supervisor can skip restarting it.
  */
 import yargs from 'yargs';
-import { listVariableWarnings } from '../config/command-flags.ts';
 import { ConfigError } from '../config/settings.ts';
 import { CommandError, escapeArguments, printWarning } from './command.ts';
 import { commandNames, commands, formatCommandList, suggestFullCommand } from './command-tree.ts';
 import { expandHelpArguments } from './commands/help/help.ts';
 import { registerCredentialFlags } from './client/credentials.ts';
 import { version } from '../common/version.ts';
+import { isBooleanFlag, listVariableWarnings } from './known-settings.ts';
 
 /** Methods of yargs that are missing from its type declarations. */
 declare module 'yargs' {
@@ -25,7 +25,7 @@ const toPluralForms = (message: string) => ({ one: message, other: message });
 /** The first word of the command, once the arguments have been parsed. */
 let commandName: unknown;
 
-const parser = yargs(escapeArguments(expandHelpArguments(process.argv.slice(2), commandNames)))
+const parser = yargs(escapeArguments(expandHelpArguments(process.argv.slice(2), commandNames), isBooleanFlag))
   .scriptName('quorate')
   // Otherwise yargs reports the version of the enclosing project.
   .version(version)

@@ -3,8 +3,8 @@ import assert from 'node:assert';
 import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
+import { backupSettings } from '../../src/cli/commands/data/backup.ts';
 import { resolveDestination } from '../../src/cli/destination.ts';
-import { backupSettings } from '../../src/config/data-command-flags.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { runCli } from './run-quorate.ts';
 

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { listVariableWarnings } from '../../src/config/command-flags.ts';
+import { listVariableWarnings } from '../../src/cli/known-settings.ts';
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
 import { readNodeConfig } from '../../src/config/node-config.ts';
 import { limits } from '../../src/common/limits.ts';

@@ -1,16 +1,15 @@
 /** Parsing and validation of the flags of client commands, such as `quorate trace get` and `quorate backup`. */
 import { describe, expect, it } from 'vitest';
+import { backupSettings } from '../../src/cli/commands/data/backup.ts';
+import { importSettings } from '../../src/cli/commands/data/import.ts';
+import { restoreSettings } from '../../src/cli/commands/data/restore.ts';
+import { deleteSettings } from '../../src/cli/commands/trace/trace-delete.ts';
+import { traceGetSettings } from '../../src/cli/commands/trace/trace-get.ts';
+import { holdSettings, releaseSettings } from '../../src/cli/commands/trace/trace-hold.ts';
 import { connectionSettings } from '../../src/config/client-flags.ts';
 import { readCommandSettings } from '../../src/config/command-flags.ts';
 import { parseArchiveLocation } from '../../src/config/archive-flags.ts';
-import { backupSettings, importSettings, restoreSettings } from '../../src/config/data-command-flags.ts';
 import { InvalidValue } from '../../src/config/settings.ts';
-import {
-  deleteSettings,
-  holdSettings,
-  releaseSettings,
-  traceGetSettings,
-} from '../../src/config/trace-command-flags.ts';
 
 describe('client command settings', () => {
   it('prefer flags, then the environment, then defaults', () => {

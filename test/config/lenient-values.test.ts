@@ -1,8 +1,8 @@
 /** Every unambiguous value is accepted in the forms that users, Docker, Kubernetes, Windows and YAML produce. */
 import { describe, expect, test } from 'vitest';
+import { restoreSettings } from '../../src/cli/commands/data/restore.ts';
+import { searchSettings } from '../../src/cli/commands/trace/trace-search.ts';
 import { readCommandSettings } from '../../src/config/command-flags.ts';
-import { restoreSettings } from '../../src/config/data-command-flags.ts';
-import { searchSettings } from '../../src/config/trace-command-flags.ts';
 import { parseTime } from '../../src/config/flag-values.ts';
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
 import { type NodeConfig, readNodeConfig } from '../../src/config/node-config.ts';

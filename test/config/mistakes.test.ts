@@ -1,15 +1,16 @@
 /** Common mistakes in flags, variables and files cause a warning, or an error if they would expose or lose data. */
 import { describe, expect, test } from 'vitest';
 import { FilePriceList } from '../../src/api/prices/prices.ts';
+import { searchSettings } from '../../src/cli/commands/trace/trace-search.ts';
+import { listVariableWarnings } from '../../src/cli/known-settings.ts';
 import { parseAuthFile } from '../../src/config/auth-file.ts';
 import { parseCellsFile } from '../../src/config/cells-file.ts';
-import { listVariableWarnings, readCommandSettings } from '../../src/config/command-flags.ts';
+import { readCommandSettings } from '../../src/config/command-flags.ts';
 import { readDevConfig } from '../../src/config/dev-flags.ts';
 import { diagnoseHeaderLines } from '../../src/config/header-lines.ts';
 import { readNodeConfig } from '../../src/config/node-config.ts';
 import { parseOidcFile } from '../../src/config/oidc-file.ts';
 import type { Warn } from '../../src/config/settings.ts';
-import { searchSettings } from '../../src/config/trace-command-flags.ts';
 
 function collectWarnings(run: (warn: Warn) => unknown): string {
   const warnings: string[] = [];

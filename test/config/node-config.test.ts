@@ -1,7 +1,7 @@
 /** Parsing and validation of the `quorate start` settings, from flags, the environment and the `--config` file. */
 import { expect, it, describe } from 'vitest';
-import { listVariableWarnings } from '../../src/config/command-flags.ts';
-import { traceGetSettings } from '../../src/config/trace-command-flags.ts';
+import { traceGetSettings } from '../../src/cli/commands/trace/trace-get.ts';
+import { listVariableWarnings } from '../../src/cli/known-settings.ts';
 import { formatDurationFlag, formatStorageSize } from '../../src/config/flag-values.ts';
 import { toLimitFlagName } from '../../src/config/limit-flags.ts';
 import { type NodeConfig, readNodeConfig } from '../../src/config/node-config.ts';

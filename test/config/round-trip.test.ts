@@ -1,10 +1,11 @@
 /** For every setting of every command, a value is either read as it was meant or reported with its location. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { listVariableWarnings, settingTables } from '../../src/config/command-flags.ts';
+import { backupSettings } from '../../src/cli/commands/data/backup.ts';
+import { recoverSettings } from '../../src/cli/commands/data/recover.ts';
+import { listVariableWarnings, settingTables } from '../../src/cli/known-settings.ts';
 import { configFileSetting } from '../../src/config/node-flags.ts';
 import { ConfigError, InvalidValue, readSettings, type Setting, toVariableName } from '../../src/config/settings.ts';
-import { backupSettings, recoverSettings } from '../../src/config/data-command-flags.ts';
 
 const sources = ['flag', 'variable', 'file'] as const;
 type Source = (typeof sources)[number];

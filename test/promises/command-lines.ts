@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { listVariableWarnings, settingTables } from '../../src/config/command-flags.ts';
+import { listVariableWarnings, settingTables } from '../../src/cli/known-settings.ts';
 import { configFileSetting, nodeSettings } from '../../src/config/node-flags.ts';
 import { toVariableName } from '../../src/config/settings.ts';
 

@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { dayMs, minuteMs } from '../../common/units.ts';
 import type { ResolvedSettings } from '../../config/command-flags.ts';
 import { formatDurationFlag, parseHost, splitList } from '../../config/flag-values.ts';
-import type { initSettings } from '../../config/init-command-flags.ts';
+import type { initSettings } from '../commands/server/init-settings.ts';
 import { ConfigError, InvalidValue, rejectOrphanFlags, toVariableName } from '../../config/settings.ts';
 import { allInterfaces, hostsOverlap, isLoopback } from '../../platform/hosts.ts';
 import { formatAddress } from '../../platform/pipe.ts';

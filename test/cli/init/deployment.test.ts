@@ -2,12 +2,13 @@
 import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { backupSettings } from '../../../src/cli/commands/data/backup.ts';
+import { initSettings } from '../../../src/cli/commands/server/init-settings.ts';
 import { planDeployment } from '../../../src/cli/init/deployment.ts';
+import { listVariableWarnings } from '../../../src/cli/known-settings.ts';
 import { dayMs } from '../../../src/common/units.ts';
 import { parseAuthFile } from '../../../src/config/auth-file.ts';
-import { listVariableWarnings, readCommandSettings } from '../../../src/config/command-flags.ts';
-import { backupSettings } from '../../../src/config/data-command-flags.ts';
-import { initSettings } from '../../../src/config/init-command-flags.ts';
+import { readCommandSettings } from '../../../src/config/command-flags.ts';
 import { readNodeConfig } from '../../../src/config/node-config.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { runCli } from '../run-quorate.ts';

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import type { CommandModule, Options, PositionalOptions } from 'yargs';
 import { commands } from '../../../src/cli/command-tree.ts';
 import { toYargsOptions } from '../../../src/cli/command.ts';
+import { settingTables } from '../../../src/cli/known-settings.ts';
 import { connectionSettings } from '../../../src/config/client-flags.ts';
-import { settingTables } from '../../../src/config/command-flags.ts';
 import type { Setting, Settings } from '../../../src/config/settings.ts';
 import {
   formatCode,

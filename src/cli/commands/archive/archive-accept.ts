@@ -4,11 +4,14 @@ import { describeFault } from '../../../common/archive-faults.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptor.ts';
 import type { FileInspection } from '../../../archive/archive-integrity.ts';
 import { getContentKind, toFilterKey, toParquetKey } from '../../../archive/file-name.ts';
-import { archiveAcceptSettings } from '../../../config/archive-command-flags.ts';
+import { ticketSetting } from '../../../config/client-flags.ts';
+import { createBooleanSetting } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { fetchClusterResponse, fetchMemberStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, clientTimeoutMs } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
+import { archiveChangeSettings } from './change-settings.ts';
 
 /** Returns the singular noun for a row of the file. */
 const getRowNoun = ({ name }: FileInspection['file']): string =>
@@ -16,6 +19,19 @@ const getRowNoun = ({ name }: FileInspection['file']): string =>
 
 const acceptPath = '/api/v1/cluster/archive/accept';
 const idleTimeoutMs = acceptTimeoutMs + clientTimeoutMs;
+
+const archiveAcceptSettings = defineSettings({
+  ticket: {
+    ...ticketSetting,
+    description: 'Ticket or reason for accepting the file, for example "case 12". Recorded in the audit log.',
+    requiredHint: 'TICKET, the reason for accepting the file',
+  },
+  'accept-loss': createBooleanSetting(
+    'Accepts the file even if traces under a legal hold may have lost spans or been altered. The holds stay in place.',
+  ),
+  lost: createBooleanSetting('Declares the file permanently lost and removes it from the archive.'),
+  ...archiveChangeSettings,
+});
 
 export const archiveAccept = defineCommand({
   command: 'accept <file>',

@@ -1,7 +1,9 @@
 /** `quorate archive files`: lists the live Parquet files, for outside query engines. */
 import type { ArchiveFileList } from '../../../archive/file-list.ts';
 import { pluralize } from '../../../common/format.ts';
-import { archiveFilesSettings } from '../../../config/archive-command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
+import { createBooleanSetting } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
@@ -9,7 +11,19 @@ import { CommandError, defineCommand, printWarning } from '../../command.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatJsonLine } from '../../output/terminal-text.ts';
-import { resolveReportRange, toBoundMs } from '../trace/report-range.ts';
+import { resolveReportRange, toBoundMs, reportRangeSettings } from '../trace/report-range.ts';
+
+const archiveFilesSettings = defineSettings({
+  ...reportRangeSettings,
+  from: { ...reportRangeSettings.from, default: '<the oldest span>' },
+  to: { ...reportRangeSettings.to, default: '<the newest span>' },
+  records: {
+    ...createBooleanSetting('Lists the files of log records instead of those of spans.'),
+    variableStem: 'archive-files-records',
+  },
+  json: createBooleanSetting('Prints one JSON object that describes the files of both kinds.'),
+  ...connectionSettings,
+});
 
 export const archiveFiles = defineCommand({
   command: 'files',

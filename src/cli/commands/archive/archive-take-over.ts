@@ -4,18 +4,30 @@ import { pluralize } from '../../../common/format.ts';
 import type { OwnershipStatus } from '../../../archive/archive.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import type { TakeOverPreview } from '../../../archive/take-over/take-over-plan.ts';
-import { takeOverSettings } from '../../../config/archive-command-flags.ts';
+import { createBooleanSetting } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { fetchArchiveStatus } from './archive-status.ts';
 import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
 import { fetchJson, hasErrorCode } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
+import { archiveChangeSettings } from './change-settings.ts';
 
 const takeOverPath = '/api/v1/cluster/archive/take-over';
 const pollIntervalMs = 250;
 /** The leader retries a failed take-over. The command stops waiting if the failure lasts this long. */
 const failureTimeoutMs = 30_000;
+
+const takeOverSettings = defineSettings({
+  'accept-loss': createBooleanSetting(
+    'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive. This flag also overrides the legal holds of the previous cluster: traces that this cluster has deleted are purged even if they were held, and a corrupt list of holds or a missing file that may contain held traces is ignored.',
+  ),
+  'in-place': createBooleanSetting(
+    "Adopts the previous cluster's files in place instead of copying them under new names. Applies only if that cluster ran Quorate 0.6.0 or older. Use this flag only if that cluster will never run again, because it could still delete the files.",
+  ),
+  ...archiveChangeSettings,
+});
 
 export const archiveTakeOver = defineCommand({
   command: 'take-over',

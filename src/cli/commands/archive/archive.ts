@@ -2,8 +2,9 @@
  * `quorate archive`: shows the progress of the archive. The subcommands `skip` and `stop` abandon data that cannot be
  * archived.
  */
-import { archiveChangeSettings, archiveWriteSettings } from '../../../config/archive-command-flags.ts';
+import { parseDestination } from '../../../config/archive-flags.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { archiveTakeOver } from './archive-take-over.ts';
 import { archiveAccept } from './archive-accept.ts';
 import { archiveFiles } from './archive-files.ts';
@@ -11,6 +12,18 @@ import { formatArchiveStatus, fetchArchiveStatus } from './archive-status.ts';
 import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
+import { archiveChangeSettings } from './change-settings.ts';
+
+const archiveWriteSettings = defineSettings({
+  to: {
+    kind: 'scalar',
+    placeholder: 'DIR|s3://BUCKET/PREFIX',
+    description: 'Archive location. If it already contains archive files, only new spans are added.',
+    parse: parseDestination,
+    requiredHint: 'DIR or s3://BUCKET/PREFIX, the archive location',
+  },
+  ...connectionSettings,
+});
 
 const archiveWrite = defineCommand({
   command: 'write',

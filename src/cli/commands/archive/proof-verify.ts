@@ -7,10 +7,11 @@ import { type NumberedCheckpoint, parseCheckpoints } from '../../../archive/proo
 import { collectIdentities } from '../../../archive/proofs/proof-coverage.ts';
 import { countDistinctSpans, decodeProofs, listProvenance, verifyProofs } from '../../../archive/proofs/proof-set.ts';
 import type { ProvenPart } from '../../../archive/proofs/trace-proof.ts';
-import { proofSettings } from '../../../config/archive-command-flags.ts';
 import { toError } from '../../../common/errors.ts';
 import { defaultTenant } from '../../../common/tenants.ts';
 import { nsPerMs } from '../../../common/units.ts';
+import { parseFile } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { formatAttributeValue } from '../../../otlp/format-value.ts';
 import { decodeTrace } from '../../../otlp/read-trace.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
@@ -30,6 +31,16 @@ const proofCaveats = [
   'It does not prove that the spans were accurate or unchanged before the checkpoint, or that the trace is still stored.',
   'It is evidence only if the author of the proof could not have altered the checkpoints.',
 ];
+
+const proofSettings = defineSettings({
+  checkpoint: {
+    kind: 'scalar',
+    placeholder: 'FILE',
+    description: "File containing the auditor's copy of the `quorate checkpoint` output.",
+    parse: parseFile,
+    requiredHint: 'FILE, the checkpoints kept by the auditor',
+  },
+});
 
 export const proofVerify = defineCommand({
   command: 'verify <proof>',

@@ -6,9 +6,10 @@ import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { dayMs, hourMs } from '../../../common/units.ts';
-import { certificateSettings } from '../../../config/auth-command-flags.ts';
-import { ConfigError } from '../../../config/settings.ts';
+import { parseNodeHosts, parseDirectory } from '../../../config/flag-values.ts';
+import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';
+import { isNodeId } from '../../../raft/types.ts';
 import type { CertificateWithKey, ValidityPeriod } from './certificate-authority.ts';
 import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
@@ -18,6 +19,38 @@ const authorityValidityDays = 3_650;
 const certificateValidityDays = 365;
 /** Added to every node certificate, so that local clients can connect. */
 const loopbackNames = ['localhost', '127.0.0.1', '::1'];
+
+const certificateSettings = defineSettings({
+  ca: {
+    kind: 'scalar',
+    placeholder: 'DIR',
+    description:
+      'Directory for the CA and the certificates that it signs. A new CA is created if the directory does not contain one. Each node and client gets its own subdirectory.',
+    parse: parseDirectory,
+    requiredHint: 'DIR, the CA directory, which is created if it does not exist',
+  },
+  node: {
+    kind: 'list',
+    placeholder: 'ID=HOST,...',
+    description: 'Node IDs and the hosts that clients use to reach them. Also accepts the value of --cluster.',
+    parse: parseNodeHosts,
+    default: '<none>',
+  },
+  client: {
+    kind: 'list',
+    placeholder: 'NAME,...',
+    description: 'Names of clients to issue certificates for, for example collector. Used with --client-certificates.',
+    parse: (text) => {
+      const names = text.split(',').map((name) => name.trim());
+      return names.every(isNodeId)
+        ? names
+        : new InvalidValue(
+            'is not a valid list of names. Separate names with commas. Each must start with a letter or digit, and have at most 63 letters, digits, dots, dashes or underscores',
+          );
+    },
+    default: '<none>',
+  },
+});
 
 export const certificatesCreate = defineCommand({
   command: 'create',

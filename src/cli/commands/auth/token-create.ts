@@ -1,13 +1,55 @@
 /** `quorate token create`: generates a token and its entry for the `--auth` file. The token itself is never stored. */
 import { createHash, randomBytes } from 'node:crypto';
+import { anyTenant, invalidTenantNameMessage, isTenantName } from '../../../common/tenants.ts';
 import { invalidClientNameMessage, isClientName } from '../../../config/auth-file.ts';
-import { tokenSettings } from '../../../config/auth-command-flags.ts';
+import { splitItems } from '../../../config/flag-values.ts';
+import { InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { defineCommand, CommandError, printWarning } from '../../command.ts';
-import { parsePermissions } from '../../../config/client-roles.ts';
+import { parsePermissions, roles as allRoles } from '../../../config/client-roles.ts';
 
 /** Lets secret scanners recognize a leaked token. */
 const tokenPrefix = 'qrt_';
 const tokenSizeBytes = 32;
+
+const tokenSettings = defineSettings({
+  roles: {
+    kind: 'list',
+    placeholder: 'ROLE,...',
+    description: `Comma-separated roles to grant: ${allRoles.join(', ')}.`,
+    parse: (text) => {
+      const roles = text.split(',').map((name) => allRoles.find((role) => role === name.trim()));
+      const validRoles = roles.filter((role) => role !== undefined);
+      return validRoles.length === roles.length
+        ? validRoles
+        : new InvalidValue(`is not a valid list of roles. Use one or more of ${allRoles.join(', ')}`);
+    },
+    requiredHint: `ROLE,... with one or more of ${allRoles.join(', ')}`,
+  },
+  tenants: {
+    kind: 'list',
+    placeholder: 'TENANT,...|*',
+    description: 'Comma-separated tenants in which the roles apply. `*` grants access to all tenants.',
+    parse: (text) => {
+      const names = text.split(',').map((name) => name.trim());
+      return names.every((name) => name === anyTenant || isTenantName(name))
+        ? names
+        : new InvalidValue(`is not a valid list of tenants. Each name ${invalidTenantNameMessage}`);
+    },
+    default: '<the default tenant>',
+  },
+  writes: {
+    kind: 'list',
+    placeholder: 'SERVICE,...',
+    description: 'Comma-separated services whose spans the client may write. Requires the write role.',
+    parse: (text) => {
+      const names = splitItems(text);
+      return names.includes('')
+        ? new InvalidValue('contains an empty service name. Use a list such as cart,pay')
+        : names;
+    },
+    default: '<all services>',
+  },
+});
 
 export const tokenCreate = defineCommand({
   command: 'create <name>',

@@ -1,7 +1,8 @@
 /** `quorate cluster add`, `replace` and `remove`: change the membership of a running cluster. */
 import { pluralize } from '../../../common/format.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
-import { removeMemberSettings } from '../../../config/cluster-command-flags.ts';
+import { createBooleanSetting } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
@@ -11,6 +12,14 @@ import type { ApiResponse } from '../../../api/v1/client-types.ts';
 type MembershipResponse = ApiResponse<'addMember'>;
 
 const membersPath = '/api/v1/cluster/members';
+
+/** Settings of `quorate cluster remove` and `replace`. */
+const removeMemberSettings = defineSettings({
+  ...connectionSettings,
+  force: createBooleanSetting(
+    'Removes the member even if it holds the only copy of some spans (`ap` mode). Those spans are lost.',
+  ),
+});
 
 export const clusterAdd = defineCommand({
   command: 'add <id>',

@@ -3,12 +3,27 @@
  * that the cluster keeps its quorum however many nodes are due for a restart.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { okToStopSettings } from '../../../config/cluster-command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
+import { parseDurationMs, createBooleanSetting } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
 const pollIntervalMs = 500;
+
+const okToStopSettings = defineSettings({
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'URL of the node to be stopped.' },
+  wait: {
+    kind: 'scalar',
+    placeholder: 'AGE',
+    description: 'How long to wait for the node to become safe to stop. The command fails if this timeout expires.',
+    parse: parseDurationMs,
+    default: '5m',
+  },
+  all: createBooleanSetting('Allows all nodes to stop, for a full cluster shutdown.'),
+});
 
 export const clusterOkToStop = defineCommand({
   command: 'ok-to-stop',

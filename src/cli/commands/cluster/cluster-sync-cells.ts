@@ -1,7 +1,8 @@
 /** `quorate cluster sync-cells`: copies deletions and legal holds between the cells of a gateway. */
 import type { ResponseBody } from '../../../api/v1/route.ts';
 import type { routes } from '../../../api/v1/routes.ts';
-import { syncCellsSettings } from '../../../config/cluster-command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { defineCommand } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
@@ -9,6 +10,8 @@ import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
 /** The gateway responds only after the copy, which takes one commit for each hold. */
 const idleTimeoutMs = 600_000;
+
+const syncCellsSettings = defineSettings({ ...connectionSettings });
 
 export const clusterSyncCells = defineCommand({
   command: 'sync-cells',

@@ -1,8 +1,21 @@
 /** `quorate cluster transfer`: transfers leadership to another node, without waiting for an election timeout. */
-import { transferSettings } from '../../../config/cluster-command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
+import { parseNodeId } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import type { ApiResponse } from '../../../api/v1/client-types.ts';
+
+const transferSettings = defineSettings({
+  to: {
+    kind: 'scalar',
+    placeholder: 'ID',
+    description: 'Node to transfer leadership to.',
+    parse: parseNodeId,
+    default: '<the most up-to-date voter>',
+  },
+  ...connectionSettings,
+});
 
 export const clusterTransfer = defineCommand({
   command: 'transfer',

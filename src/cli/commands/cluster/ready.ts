@@ -1,7 +1,13 @@
 /** `quorate ready`: exits with code 0 if a node is ready. The container image uses it as its health check. */
-import { readySettings } from '../../../config/cluster-command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
+
+const readySettings = defineSettings({
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'URL of the node to check.' },
+});
 
 export const readyCommand = defineCommand({
   command: 'ready',

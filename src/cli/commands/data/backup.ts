@@ -4,9 +4,10 @@
  */
 import { formatBytes, formatIsoTime, pluralize } from '../../../common/format.ts';
 import { formatBackupName } from '../../../common/backup-status.ts';
+import { parseDestination } from '../../../config/archive-flags.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
-import { backupSettings } from '../../../config/data-command-flags.ts';
-import { ConfigError, InvalidValue } from '../../../config/settings.ts';
+import { parseAddress, parseDurationMs, createBooleanSetting } from '../../../config/flag-values.ts';
+import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { formatGap, listLossyGaps } from '../../../backup/backup-gaps.ts';
 import { keepOverriddenMessage } from '../../../backup/backup-prune.ts';
 import { BackupRun, type BackupRunOptions } from '../../backup/backup-run.ts';
@@ -21,6 +22,62 @@ import { resolveDestination } from '../../destination.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
 const printLine = (text: string): void => void process.stdout.write(`${text}\n`);
+
+export const backupLocationSetting = {
+  kind: 'scalar',
+  placeholder: 'DIR|s3://BUCKET/PREFIX',
+  parse: (text: string): string | InvalidValue => {
+    const location = parseDestination(text);
+    if (location instanceof InvalidValue) return new InvalidValue(location.reason.replace('archive', 'backup'));
+    // URLs normalize such segments, but listings do not.
+    return /^s3:\/\/.*\/\.{0,2}(?:\/|$)/.test(location)
+      ? new InvalidValue('has an empty, `.` or `..` segment. Use a plain prefix, such as s3://backups/quorate')
+      : location;
+  },
+  requiredHint: 'DIR or s3://BUCKET/PREFIX, the backup location',
+} as const;
+
+export const backupSettings = defineSettings({
+  to: {
+    ...backupLocationSetting,
+    description:
+      'Backup directory or bucket. If it contains an earlier backup, only new data is added. A bucket uses the same AWS_* variables as an archive.',
+  },
+  every: {
+    kind: 'scalar',
+    placeholder: 'AGE',
+    description: 'Keeps running, and repeats the backup at this interval, for example 1m. Failed runs are retried.',
+    parse: parseDurationMs,
+    default: '<run once>',
+  },
+  keep: {
+    kind: 'scalar',
+    placeholder: 'AGE',
+    description:
+      'Removes log files older than this, for example 35d. Spans that the cluster still has are kept longer, with a warning. Deletions, legal holds and spans that await archiving are always kept. Its environment variable is QUORATE_BACKUP_KEEP.',
+    variableStem: 'backup-keep',
+    parse: parseDurationMs,
+    default: '<keep everything>',
+  },
+  'prune-unexpired': {
+    ...createBooleanSetting(
+      'Applies --keep even to spans that the cluster still has. A restore then lacks those spans.',
+    ),
+    requires: 'keep',
+  },
+  'accept-loss': createBooleanSetting(
+    'Checks all files, and continues without the damaged ones that cannot be copied again. Also acknowledges all gaps, so that `quorate backup verify` succeeds.',
+  ),
+  metrics: {
+    kind: 'scalar',
+    placeholder: 'HOST:PORT',
+    description: 'With --every, serves Prometheus metrics at /metrics on this address, without TLS or authentication.',
+    parse: parseAddress,
+    requires: 'every',
+    default: '<none>',
+  },
+  ...connectionSettings,
+});
 
 const backupVerify = defineCommand({
   command: 'verify <dir>',

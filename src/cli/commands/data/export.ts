@@ -8,7 +8,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { pluralize } from '../../../common/format.ts';
 import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../common/tenants.ts';
-import { exportSettings } from '../../../config/data-command-flags.ts';
+import { tenantSettings, connectionSettings } from '../../../config/client-flags.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { exportLocalLog, type LocalExport } from '../../../recovery/export-local-log.ts';
 import type { Signal } from '../../../otlp/constants.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
@@ -17,10 +18,23 @@ import { defineCommand, CommandError } from '../../command.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { itemNames, postExport, readRejection, type Rejection, readStatusMessage } from '../../client/post-export.ts';
+import { reindexSettings } from './reindex.ts';
 
 const maxAttempts = 10;
 const retryDelayMs = 1_000;
 const tenantsUnsupportedMessage = 'the cluster does not support tenants: upgrade it';
+
+const exportSettings = defineSettings({
+  ...reindexSettings,
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
+  tenant: {
+    ...tenantSettings.tenant,
+    description:
+      'Sends only the spans of these tenants, as in "prod|staging". Each span is sent to its original tenant.',
+    default: '<all>',
+  },
+});
 
 export const exportCommand = defineCommand({
   command: 'export',

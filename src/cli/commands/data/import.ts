@@ -4,7 +4,9 @@
  */
 import { readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { importSettings } from '../../../config/data-command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
+import { createChoiceSetting, parseDurationMs, parseUrl, parseFile } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
 import { maxOutageMs, type InputFile, ImportRun } from '../../import/import-run.ts';
@@ -12,6 +14,40 @@ import { SourceReader } from '../../import/source-reader.ts';
 import { readHeadersFile, SourceClient } from '../../import/source-client.ts';
 import { assertServerHonorsTenant, fetchSelectedTenants } from '../../client/tenant-selection.ts';
 import { hasErrorCode } from '../../client/fetch-json.ts';
+
+export const importSettings = defineSettings({
+  from: {
+    kind: 'scalar',
+    placeholder: 'URL',
+    description: 'URL of a running Jaeger, Tempo, Zipkin or Quorate server to import traces from, instead of files.',
+    parse: parseUrl,
+    default: '<none>',
+  },
+  'from-headers': {
+    kind: 'scalar',
+    placeholder: 'FILE',
+    description:
+      'File containing HTTP headers for requests to --from, one per line, for example `X-Scope-OrgID: shop`.',
+    requires: 'from',
+    parse: parseFile,
+    default: '<none>',
+  },
+  last: {
+    kind: 'scalar',
+    placeholder: 'AGE',
+    description: 'How far back to import traces with --from, for example 24h or 7d.',
+    parse: parseDurationMs,
+    default: '30d',
+    requires: 'from',
+  },
+  logs: createChoiceSetting(
+    ['all', 'off'],
+    'all',
+    'Whether to import the log records that have a trace ID. The nodes also apply their own --logs setting.',
+  ),
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
+});
 
 export const importCommand = defineCommand({
   command: 'import [file..]',

@@ -3,9 +3,11 @@
  * `--yes` creates a single-node cluster from the longest log. It reads copies of the directories, and refuses to run
  * while anything accepts connections at a voter's address. docs/recover.md is the runbook.
  */
+import { resolve } from 'node:path';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
-import { recoverSettings } from '../../../config/data-command-flags.ts';
-import { ConfigError } from '../../../config/settings.ts';
+import { parseNodeId, createBooleanSetting } from '../../../config/flag-values.ts';
+import { nodeSettings } from '../../../config/node-flags.ts';
+import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { parseHostPort, formatAddress } from '../../../platform/pipe.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { RealPipeNetwork } from '../../../platform/real/pipe.ts';
@@ -27,6 +29,42 @@ const connectTimeoutMs = 3_000;
 
 type RecoverSettings = ResolvedSettings<typeof recoverSettings>;
 type Source = Awaited<ReturnType<typeof readRecoverySource>>;
+
+export const recoverSettings = defineSettings({
+  data: {
+    kind: 'list',
+    placeholder: 'DIR,...',
+    onRepeat: 'combine',
+    description:
+      'Comma-separated data directories of the stopped nodes. List every surviving directory, or a copy of it.',
+    parse: (text) => {
+      const directories = text.split(',');
+      return directories.includes('')
+        ? new InvalidValue('is not a list of directories. Use DIR or DIR,DIR,...')
+        : directories.map((path) => resolve(path));
+    },
+    requiredHint: 'DIR, the data directory of a stopped node',
+  },
+  keep: {
+    kind: 'scalar',
+    placeholder: 'ID',
+    description: 'Node whose data to keep.',
+    parse: parseNodeId,
+    default: '<the node with the longest log>',
+  },
+  cluster: {
+    ...nodeSettings.cluster,
+    description:
+      'Addresses of all voters, as passed to `quorate start`. Used to check that none of them is still running.',
+    default: '<the addresses in the log>',
+  },
+  'accept-loss': createBooleanSetting(
+    'Recovers from the node specified by --keep even if another node has more data, or the list of legal holds is incomplete. The additional data and the missing holds are lost.',
+  ),
+  yes: createBooleanSetting(
+    'Performs the recovery, which modifies the data directory. Without --yes, the command is a dry run.',
+  ),
+});
 
 export const recoverCommand = defineCommand({
   command: 'recover',

@@ -2,12 +2,17 @@
  * `quorate reindex`: rebuilds the trace index of a stopped node from its Raft log. If the command is interrupted, the
  * node indexes the remaining entries when it starts.
  */
-import { reindexSettings } from '../../../config/data-command-flags.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { reindexDirectory } from '../../../recovery/reindex-directory.ts';
 import { defineCommand } from '../../command.ts';
 import { assertDataDirectory } from '../../../platform/real/directory-copy.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
+import { verifySettings } from './verify.ts';
+
+export const reindexSettings = defineSettings({
+  data: { ...verifySettings.data, requiredHint: 'DIR, the data directory of a stopped node' },
+});
 
 export const reindexCommand = defineCommand({
   command: 'reindex',

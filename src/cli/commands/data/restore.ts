@@ -1,6 +1,8 @@
 /** `quorate restore`: creates the data directory for the first node of a new cluster from a backup. */
 import { readFile } from 'node:fs/promises';
-import { restoreSettings } from '../../../config/data-command-flags.ts';
+import { parseNodeId, parseTime, createBooleanSetting, parseFile } from '../../../config/flag-values.ts';
+import { nodeSettings } from '../../../config/node-flags.ts';
+import { InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { restoreBackup } from '../../../recovery/restore-backup.ts';
 import { withNewDirectory } from '../../../platform/real/new-directory.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
@@ -12,9 +14,60 @@ import { groupCompleteDeletions } from '../../../store/log/tombstone-record.ts';
 import { describeBackup } from '../../../backup/backup-report.ts';
 import { readBackup } from '../../backup/open-backup.ts';
 import { defineCommand, CommandError, printWarning } from '../../command.ts';
+import { backupLocationSetting } from './backup.ts';
 import { describePreservedState, takeOverInstructions } from './inherited-state.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatNextSteps } from './recover.ts';
+
+export const restoreSettings = defineSettings({
+  from: {
+    ...backupLocationSetting,
+    description: 'Backup directory or bucket. A bucket uses the same AWS_* variables as an archive, and is only read.',
+  },
+  data: {
+    ...nodeSettings.data,
+    description: 'Data directory to restore into. It must be empty or not exist yet.',
+    requiredHint: 'DIR, the data directory to create',
+  },
+  id: {
+    kind: 'scalar',
+    placeholder: 'ID',
+    description:
+      'ID of the node that will use the restored data. Start the other nodes with empty data directories, and have them join this node.',
+    parse: parseNodeId,
+    default: 'n1',
+  },
+  until: {
+    kind: 'scalar',
+    placeholder: 'TIME|INDEX',
+    description:
+      'Point in time to restore to: an age such as 2h, a timestamp such as "2026-12-21 13:52", or a log index.',
+    parse: (text): { readonly index: number } | { readonly timeMs: number } | InvalidValue => {
+      if (/^\d{1,15}$/.test(text)) return { index: Number(text) };
+      const time = parseTime(text);
+      const isNs = typeof time === 'string' && /^\d+$/.test(time);
+      const timeMs = isNs ? Number(time) / 1e6 : typeof time === 'string' ? Date.parse(time) : Number.NaN;
+      return Number.isNaN(timeMs)
+        ? new InvalidValue(
+            'is not a valid time or log index. Use an age such as 2h, a timestamp such as "2026-12-21 13:52", or a log index',
+          )
+        : { timeMs };
+    },
+    default: '<the end of the backup>',
+  },
+  deletions: {
+    kind: 'scalar',
+    placeholder: 'FILE',
+    description:
+      'File from `quorate deletions --export FILE`. The traces it lists are not restored, even if they were deleted after the backup was taken.',
+    parse: parseFile,
+    default: '<the deletions recorded in the backup>',
+    onRepeat: 'reject',
+  },
+  'accept-loss': createBooleanSetting(
+    'Restores the spans after a gap or a damaged file, without the earlier ones. Also restores if the list of legal holds is missing, in which case you must place the holds again, and allows --until and --deletions to discard spans of held traces.',
+  ),
+});
 
 export const restoreCommand = defineCommand({
   command: 'restore',

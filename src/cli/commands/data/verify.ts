@@ -2,11 +2,14 @@
  * `quorate verify`: checks that the data of a stopped node is intact, or that the nodes of a running cluster have
  * identical data and an intact archive. It exits with code 1 if there are findings.
  */
+import { tenantSettings, jsonSetting } from '../../../config/client-flags.ts';
+import { parseUrl, createBooleanSetting } from '../../../config/flag-values.ts';
+import { credentialSettings } from '../../../config/node-credentials.ts';
+import { nodeSettings } from '../../../config/node-flags.ts';
 import { packStoreName } from '../../../store/packs/pack-store.ts';
 import { fork } from 'node:child_process';
 import { pluralize } from '../../../common/format.ts';
-import { verifySettings } from '../../../config/data-command-flags.ts';
-import { ConfigError } from '../../../config/settings.ts';
+import { ConfigError, defineSettings } from '../../../config/settings.ts';
 import { verifyWorkerUrl } from '../../../common/program-files.ts';
 import { DiskError } from '../../../platform/disk-error.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
@@ -21,6 +24,27 @@ import { formatTable } from '../../output/table.ts';
 import { renderArchiveVerdict, verifyArchive } from './verify-archive.ts';
 import { compareCluster, renderClusterVerdict } from './verify-cluster.ts';
 import type { WorkerMessage } from './verify-worker.ts';
+
+export const verifySettings = defineSettings({
+  data: {
+    ...nodeSettings.data,
+    description: 'Data directory of a stopped node.',
+    default: '<none>',
+  },
+  url: {
+    kind: 'scalar',
+    placeholder: 'URL',
+    description: 'URL of any node in a running cluster. Compares the data on all of its nodes.',
+    parse: parseUrl,
+    default: '<none>',
+  },
+  ...credentialSettings,
+  ...tenantSettings,
+  json: jsonSetting,
+  'skip-archive': createBooleanSetting(
+    'With --url, skips the archive and only compares the nodes. By default, every archive file is downloaded and verified.',
+  ),
+});
 
 export const verifyCommand = defineCommand({
   command: 'verify',

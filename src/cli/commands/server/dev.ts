@@ -1,11 +1,11 @@
 /** `quorate dev`: runs a local development cluster until Ctrl-C, and prints the address of the web UI. */
-import type { CommandModule } from 'yargs';
 import { devSettings, readDevConfig } from '../../../config/dev-flags.ts';
-import { extractFlags, rejectExtraArguments, toYargsOptions, printWarning } from '../../command.ts';
+import { extractFlags, rejectExtraArguments, toYargsOptions, printWarning, type Command } from '../../command.ts';
 
-export const devCommand: CommandModule = {
+export const devCommand: Command = {
   command: 'dev',
   describe: 'Try out Quorate on a local three-node cluster with the web UI',
+  settingTables: [devSettings],
   builder: (parser) =>
     parser
       .options(toYargsOptions(devSettings))

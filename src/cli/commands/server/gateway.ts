@@ -1,15 +1,15 @@
 /** `quorate gateway`: runs one gateway until SIGTERM. */
-import type { CommandModule } from 'yargs';
 import { gatewaySettings, readGatewayConfig } from '../../../config/gateway-flags.ts';
 import type { RunningGateway } from '../../../gateway.ts';
 import { controlHeapHeadroom } from '../../../platform/real/heap-headroom.ts';
-import { extractFlags, rejectExtraArguments, toYargsOptions, printWarning } from '../../command.ts';
+import { extractFlags, rejectExtraArguments, toYargsOptions, printWarning, type Command } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
 
-export const gatewayCommand: CommandModule = {
+export const gatewayCommand: Command = {
   command: 'gateway',
   describe: 'Run a gateway, which provides a single address for all nodes',
+  settingTables: [gatewaySettings],
   builder: (parser) =>
     parser
       .options(toYargsOptions(gatewaySettings))

@@ -3,12 +3,12 @@ import { join, relative } from 'node:path';
 import { pluralize } from '../../../common/format.ts';
 import { programName } from '../../../common/program-files.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
-import { initSettings } from '../../../config/init-command-flags.ts';
 import { isLoopback } from '../../../platform/hosts.ts';
 import { defineCommand, formatDocsCommand, getArgumentValues } from '../../command.ts';
 import { getBackupKeepMs, type HostPlan, type InitSettings, planDeployment } from '../../init/deployment.ts';
 import { usesBucket, writeDeployment } from '../../init/write-deployment.ts';
 import { quoteForShell } from '../../output/shell-words.ts';
+import { initSettings } from './init-settings.ts';
 
 export const initCommand = defineCommand({
   command: 'init [hosts..]',

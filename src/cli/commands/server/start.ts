@@ -1,12 +1,19 @@
 /** `quorate start`: runs one node until SIGTERM. */
 import { existsSync } from 'node:fs';
-import type { CommandModule, Options } from 'yargs';
+import type { Options } from 'yargs';
 import { readNodeConfig } from '../../../config/node-config.ts';
-import { flagGroups, startSettings } from '../../../config/node-flags.ts';
+import { flagGroups, nodeSettings, startSettings } from '../../../config/node-flags.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
 import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
-import { extractFlags, formatDocsCommand, rejectExtraArguments, toYargsOptions, printWarning } from '../../command.ts';
+import {
+  extractFlags,
+  formatDocsCommand,
+  rejectExtraArguments,
+  toYargsOptions,
+  printWarning,
+  type Command,
+} from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
 
@@ -37,9 +44,10 @@ const listOptions = (): Record<string, Options> =>
     ]),
   );
 
-export const startCommand: CommandModule = {
+export const startCommand: Command = {
   command: 'start',
   describe: 'Run a node',
+  settingTables: [nodeSettings],
   builder: (parser) =>
     Object.entries(flagGroups)
       .reduce((groupedParser, [title, names]) => groupedParser.group(names, `${title}:`), parser.options(listOptions()))

@@ -3,8 +3,9 @@ import { readFile } from 'node:fs/promises';
 import type { AlertsResponse, AlertTestResponse } from '../../../common/alert-types.ts';
 import { pluralize } from '../../../common/format.ts';
 import { limits } from '../../../common/limits.ts';
-import { alertListSettings, alertTestSettings } from '../../../config/alert-command-flags.ts';
-import { describeFileError } from '../../../config/settings.ts';
+import { connectionSettings, jsonSetting } from '../../../config/client-flags.ts';
+import { parseTime } from '../../../config/flag-values.ts';
+import { describeFileError, defineSettings } from '../../../config/settings.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import type { AlertRule } from '../../../service/alerts/alert-rule.ts';
 import { clientTimeoutMs, fetchResponse, parseJsonBody } from '../../client/fetch-json.ts';
@@ -32,6 +33,26 @@ function printResponse<Body>(
     `the result covers only the first cell, not ${sanitizeForTerminal(skippedCells)}: set --url to a node of each cell`,
   );
 }
+
+const alertListSettings = defineSettings({ json: jsonSetting, ...connectionSettings });
+
+const alertTestSettings = defineSettings({
+  from: {
+    kind: 'scalar',
+    placeholder: 'TIME',
+    description: 'Start of the time range: an age such as 24h, or a timestamp such as "2026-12-21 13:52".',
+    parse: parseTime,
+    default: '<one hour before the end>',
+  },
+  to: {
+    kind: 'scalar',
+    placeholder: 'TIME',
+    description: 'End of the time range, in the same format as --from.',
+    parse: parseTime,
+    default: '<now>',
+  },
+  ...alertListSettings,
+});
 
 export const alertList = defineCommand({
   command: 'list',

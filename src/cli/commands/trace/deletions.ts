@@ -1,8 +1,10 @@
 /** `quorate deletions`: shows who deleted what, and which disks still hold the data. */
 import { formatBackupName } from '../../../common/backup-status.ts';
 import { pluralize } from '../../../common/format.ts';
-import { deletionsSettings } from '../../../config/trace-command-flags.ts';
 import type { ArchivePurgeStatus, NodePurgeStatus, Deletion } from '../../../common/api-types.ts';
+import { connectionSettings, jsonSetting } from '../../../config/client-flags.ts';
+import { createFileSetting } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { exportDeletions } from '../../backup/cluster-state.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
@@ -23,6 +25,12 @@ export const formatTraceCount = (traceCount: number, spanCount: number | null = 
 /** Returns a phrase such as ` in tenant staging`, or nothing for the default tenant. */
 export const formatInTenantPhrase = ({ tenant }: Pick<Deletion, 'tenant'>): string =>
   tenant === undefined ? '' : ` in tenant ${sanitizeForTerminal(tenant)}`;
+
+const deletionsSettings = defineSettings({
+  export: createFileSetting('Writes the IDs of all deleted traces to a file, for `quorate restore --deletions`.'),
+  json: jsonSetting,
+  ...connectionSettings,
+});
 
 export const deletionsCommand = defineCommand({
   command: 'deletions [number]',

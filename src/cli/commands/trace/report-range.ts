@@ -1,11 +1,48 @@
-/** Resolves `--from`, `--to` and `--range` in the user's time zone. The node needs no calendar for that. */
-import { resolveNamedRange } from '../../../common/calendar.ts';
+/** Declares and resolves `--from`, `--to` and `--range` in the user's time zone. The node needs no calendar for that. */
+import { resolveNamedRange, rangeNames } from '../../../common/calendar.ts';
 import { formatWallTime, getLocalTimeZone, isTimeZone } from '../../../common/time-zone.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
-import { parseTime } from '../../../config/flag-values.ts';
-import { ConfigError } from '../../../config/settings.ts';
-import type { reportRangeSettings } from '../../../config/trace-command-flags.ts';
+import { parseTime, createChoiceSetting } from '../../../config/flag-values.ts';
+import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
+import { searchRangeSettings } from './query-settings.ts';
+
+/** Keeps the text, because its meaning depends on `--time-zone`. */
+function checkTime(text: string): string | InvalidValue {
+  const time = parseTime(text);
+  return time instanceof InvalidValue ? time : text;
+}
+
+/** The time range of an aggregation or an export. */
+export const reportRangeSettings = defineSettings({
+  from: {
+    ...searchRangeSettings.from,
+    description:
+      'Start of the time range: an age such as 1h, a date, `yesterday`, or a timestamp such as "2026-12-21 13:52".',
+    parse: checkTime,
+  },
+  to: {
+    ...searchRangeSettings.to,
+    description: 'End of the time range, in the same format as --from. A span that starts at this time is excluded.',
+    parse: checkTime,
+  },
+  range: {
+    ...createChoiceSetting(
+      rangeNames,
+      '<none>',
+      `A calendar range, instead of --from and --to: ${rangeNames.join(', ')}. Weeks start on Monday.`,
+    ),
+    placeholder: 'RANGE',
+  },
+  'time-zone': {
+    kind: 'scalar',
+    placeholder: 'ZONE',
+    description: 'Time zone of dates, ranges, steps and the output, such as Europe/Berlin or UTC.',
+    parse: (text) =>
+      isTimeZone(text) ? text : new InvalidValue('is not a known time zone. Use a name such as Europe/Berlin'),
+    default: '<the local zone>',
+  },
+});
 
 export interface ReportRange {
   readonly timeZone: string;

@@ -1,9 +1,10 @@
 /** `quorate services`: shows the rate, errors and duration (RED metrics) of each service or operation. */
-import { servicesSettings } from '../../../config/trace-command-flags.ts';
-import { formatDurationFlag } from '../../../config/flag-values.ts';
+import { connectionSettings, jsonSetting } from '../../../config/client-flags.ts';
+import { formatDurationFlag, parseDurationMs } from '../../../config/flag-values.ts';
 import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
 import { fromPowerOfTwoBuckets, mergeDurations, computeQuantileNs } from '../../../common/duration-histogram.ts';
 import { canBePathParameter } from '../../../common/path-parameters.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchStatistics } from '../../client/fetch-statistics.ts';
 import { formatShortTime } from '../../output/local-time.ts';
@@ -36,6 +37,18 @@ type Series = WithOptional<
 /** The width of a row, excluding the name and the sparkline. */
 const statisticsWidth = 48;
 const minNameWidth = 15;
+
+const servicesSettings = defineSettings({
+  last: {
+    kind: 'scalar',
+    placeholder: 'AGE',
+    description: 'Lookback period for the statistics, for example 15m or 24h.',
+    parse: parseDurationMs,
+    default: '1h',
+  },
+  json: jsonSetting,
+  ...connectionSettings,
+});
 
 export const servicesCommand = defineCommand({
   command: 'services [name]',

@@ -1,7 +1,8 @@
 /** `quorate tenants`: lists the tenants that have data. It exits with code 1 if the list may be incomplete. */
 import type { StoredTenants } from '../../../common/api-types.ts';
 import { limits } from '../../../common/limits.ts';
-import { tenantsSettings } from '../../../config/trace-command-flags.ts';
+import { connectionSettings, jsonSetting } from '../../../config/client-flags.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { clientTimeoutMs, fetchJson } from '../../client/fetch-json.ts';
 import { CommandError, defineCommand } from '../../command.ts';
 import { formatJsonLine, sanitizeForTerminal } from '../../output/terminal-text.ts';
@@ -10,6 +11,8 @@ export const fetchStoredTenants = async (url: string): Promise<StoredTenants> =>
   (await fetchJson(url, '/api/v1/tenants/stored', {
     idleTimeoutMs: clientTimeoutMs + limits.archiveSearchMs,
   })) as StoredTenants;
+
+const tenantsSettings = defineSettings({ json: jsonSetting, ...connectionSettings });
 
 export const tenantsCommand = defineCommand({
   command: 'tenants',

@@ -1,12 +1,20 @@
 /** `quorate trace aggregate`: computes measures of the matching spans, by group and over time. */
 import type { AggregateResponse } from '../../../common/aggregate-response.ts';
-import { formatAggregateCsv, formatAggregateRows, listAggregateNotes } from '../../../common/aggregate-table.ts';
+import {
+  formatAggregateCsv,
+  formatAggregateRows,
+  listAggregateNotes,
+  aggregateFormats,
+} from '../../../common/aggregate-table.ts';
 import { pluralize } from '../../../common/format.ts';
+import { limits } from '../../../common/limits.ts';
+import { measureSyntax } from '../../../common/measures.ts';
 import { formatWallTime, formatZonedIsoTime } from '../../../common/time-zone.ts';
 import { dayMs } from '../../../common/units.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
-import { ConfigError } from '../../../config/settings.ts';
-import { aggregateSettings } from '../../../config/trace-command-flags.ts';
+import { parseCount, createBooleanSetting, createChoiceSetting } from '../../../config/flag-values.ts';
+import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';
 import { fetchLongQuery } from '../../client/long-query.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
@@ -18,7 +26,87 @@ import { formatJsonLine, sanitizeForTerminal } from '../../output/terminal-text.
 import { printArchiveScanEstimate } from './archive-estimate.ts';
 import { saveExport } from './export-file.ts';
 import { reportQueryError } from './query-error.ts';
-import { describeReportRange, type ReportRange, resolveReportRange, toBoundMs } from './report-range.ts';
+import {
+  hasSeparator,
+  consistencySetting,
+  jsonFormatSetting,
+  parseExpressions,
+  diagnoseExpressions,
+  archiveReportSetting,
+  exportFileSettings,
+} from './query-settings.ts';
+import {
+  describeReportRange,
+  type ReportRange,
+  resolveReportRange,
+  toBoundMs,
+  reportRangeSettings,
+} from './report-range.ts';
+
+const parseSingleValue = (text: string): string | InvalidValue =>
+  hasSeparator(text) ? new InvalidValue('must be a single value') : text;
+
+const aggregateSettings = defineSettings({
+  measure: {
+    kind: 'list',
+    placeholder: 'MEASURE,...',
+    onRepeat: 'combine',
+    description: `What to compute: ${measureSyntax}.`,
+    parse: parseExpressions,
+    diagnose: diagnoseExpressions,
+    default: 'count',
+  },
+  by: {
+    kind: 'list',
+    placeholder: 'KEY,...',
+    onRepeat: 'combine',
+    description:
+      'Groups the spans by up to three keys: attributes, or fields such as `service`, `operation`, `status` and `model`. `root.KEY` reads a key from the root span.',
+    parse: parseExpressions,
+    diagnose: diagnoseExpressions,
+    default: '<none>',
+  },
+  sort: {
+    kind: 'scalar',
+    placeholder: 'MEASURE',
+    description: 'Ranks the groups by this one of the measures.',
+    parse: parseSingleValue,
+    default: '<the first measure>',
+  },
+  order: createChoiceSetting(['desc', 'asc'], 'desc', 'Shows the groups with the highest or with the lowest values.'),
+  limit: {
+    kind: 'scalar',
+    placeholder: 'NUMBER',
+    description: 'Maximum number of groups to show. The remaining ones are combined into one row.',
+    parse: (text) => parseCount(text, { min: 1, max: limits.statisticsSeriesMax }),
+    default: '20',
+    disabledBy: 'all',
+  },
+  all: createBooleanSetting('Exports all groups as CSV, however many there are.'),
+  output: { ...exportFileSettings.output, requires: 'all' },
+  bom: { ...exportFileSettings.bom, requires: 'all' },
+  step: {
+    kind: 'scalar',
+    placeholder: 'STEP',
+    description:
+      'Prints a row for each time step of this length, such as 5m or `auto`. Steps such as 1d, 1w and 1mo follow the calendar.',
+    parse: parseSingleValue,
+    default: '<none>',
+  },
+  archive: archiveReportSetting,
+  estimate: createBooleanSetting('Estimates distinct counts, for a query whose exact result needs too much memory.'),
+  ...reportRangeSettings,
+  from: { ...reportRangeSettings.from, default: '<one hour before --to>' },
+  to: { ...reportRangeSettings.to, default: '<now>' },
+  format: createChoiceSetting(
+    aggregateFormats,
+    'table',
+    'Output format. `csv` and `json` have unrounded values, with durations in nanoseconds.',
+  ),
+  json: jsonFormatSetting,
+  ...connectionSettings,
+  consistency: consistencySetting,
+});
 
 export const traceAggregate = defineCommand({
   command: 'aggregate [query..]',

@@ -3,12 +3,13 @@
  * the matches, and deletes exactly those once the user confirms their number. It prints every gap (data that the
  * search or deletion did not cover), and exits with code 1 if a match may remain readable.
  */
+import { connectionSettings } from '../../../config/client-flags.ts';
+import { parseCount, createBooleanSetting, createFileSetting } from '../../../config/flag-values.ts';
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { pluralize } from '../../../common/format.ts';
 import { getReportedGaps, summarizeGaps } from '../../../service/deletion/gaps.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
-import { deleteSettings } from '../../../config/trace-command-flags.ts';
-import { ConfigError } from '../../../config/settings.ts';
+import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionGap, DeletionResult } from '../../../common/api-types.ts';
 import { limits } from '../../../common/limits.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
@@ -17,6 +18,7 @@ import { defineCommand, CommandError } from '../../command.ts';
 import { BackupError } from '../../../backup/backup-error.ts';
 import { fetchBackups } from '../../backup/cluster-state.ts';
 import { formatBackupName } from '../../../common/backup-status.ts';
+import { backupSettings } from '../data/backup.ts';
 import type { TenantMatches } from './backup-matches.ts';
 import { formatInTenantPhrase, formatTraceCount } from './deletions.ts';
 import {
@@ -32,6 +34,7 @@ import { reportQueryError } from './query-error.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { assertServerHonorsTenant } from '../../client/tenant-selection.ts';
+import { searchRangeSettings } from './query-settings.ts';
 import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
 import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../common/tenants.ts';
 import { getSelectedTenants } from '../../client/credentials.ts';
@@ -48,6 +51,66 @@ const examples = `Examples:
   quorate trace delete --where user.id=4711 --ticket DSR-812     preview the matches, then confirm
   quorate trace delete --where user.id=4711 --all-tenants        search every tenant
   quorate trace delete --where user.id=4711 --backup /backup     search a backup too`;
+
+export const deleteSettings = defineSettings({
+  where: {
+    kind: 'text',
+    placeholder: 'CONDITION',
+    isQuery: true,
+    // Dropping a condition would widen the deletion.
+    onRepeat: 'reject',
+    description:
+      'Deletes all traces that match a search query, for example user.id=4711. See search.md for the syntax.',
+    parse: (text) =>
+      text.trim() === ''
+        ? new InvalidValue('is empty and would match every trace. Specify a query, for example user.id=4711')
+        : text,
+    default: '<none>',
+  },
+  ticket: {
+    kind: 'text',
+    placeholder: 'TEXT',
+    description:
+      'Reason for the deletion, for example the ticket DSR-812. It is stored permanently, so do not include personal data.',
+    parse: (text) => text,
+    default: '<none>',
+  },
+  'all-tenants': createBooleanSetting(
+    'Deletes in every tenant that has data. --confirm then takes the total number of traces.',
+  ),
+  backup: {
+    kind: 'list',
+    placeholder: 'DIR|s3://BUCKET/PREFIX,...',
+    onRepeat: 'combine',
+    description:
+      'With --where, also searches these backups, which can hold traces that have expired from the cluster. The next `quorate backup` removes the matches from them.',
+    requires: 'where',
+    parse: (text) => {
+      const locations = text.split(',').map((location) => backupSettings.to.parse(location));
+      return locations.find((location) => location instanceof InvalidValue) ?? (locations as string[]);
+    },
+    default: '<none>',
+  },
+  'redact-key-file': createFileSetting(
+    "With --backup, the file with the nodes' key for --redact-hash, so that hashed values can be found.",
+  ),
+  confirm: {
+    kind: 'scalar',
+    placeholder: 'NUMBER',
+    description: 'Skips the confirmation prompt if exactly this many traces match. Intended for scripts.',
+    parse: (text) => parseCount(text, { min: 1, max: limits.deletionTracesMax }),
+    default: '<none>',
+  },
+  from: {
+    ...searchRangeSettings.from,
+    description: 'With --where, matches only spans that started after this time: an age such as 1h, or a timestamp.',
+  },
+  to: {
+    ...searchRangeSettings.to,
+    description: 'With --where, matches only spans that started before this time: an age such as 1h, or a timestamp.',
+  },
+  ...connectionSettings,
+});
 
 export const traceDelete = defineCommand({
   command: 'delete [trace-id]',

@@ -1,13 +1,45 @@
 /** `quorate trace export`: writes all matching spans as CSV or OTLP JSON lines. */
+import { exportFormats } from '../../../common/export-stream.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
-import { ConfigError } from '../../../config/settings.ts';
-import { traceExportSettings } from '../../../config/trace-command-flags.ts';
+import { createChoiceSetting } from '../../../config/flag-values.ts';
+import { ConfigError, defineSettings } from '../../../config/settings.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { defineCommand, getArgumentValues } from '../../command.ts';
 import { printArchiveScanEstimate } from './archive-estimate.ts';
 import { saveExport } from './export-file.ts';
 import { reportQueryError } from './query-error.ts';
-import { describeReportRange, resolveReportRange } from './report-range.ts';
+import {
+  consistencySetting,
+  parseExpressions,
+  diagnoseExpressions,
+  archiveReportSetting,
+  exportFileSettings,
+} from './query-settings.ts';
+import { describeReportRange, resolveReportRange, reportRangeSettings } from './report-range.ts';
+
+const traceExportSettings = defineSettings({
+  columns: {
+    kind: 'list',
+    placeholder: 'NAME,...',
+    onRepeat: 'combine',
+    description:
+      'The columns of the CSV: attributes, other grouping keys such as `service`, or `start`, `end`, `duration`, `duration_ms`, `failed`, `trace_id`, `span_id` and `parent_span_id`.',
+    parse: parseExpressions,
+    diagnose: diagnoseExpressions,
+    default: '<start,service,operation,duration_ms,failed,span_id,trace_id>',
+  },
+  format: createChoiceSetting(
+    exportFormats,
+    '<otlp if --output ends in .jsonl or .json, and otherwise csv>',
+    'Output format: `csv`, or `otlp` for JSON lines that `quorate import` reads.',
+  ),
+  archive: archiveReportSetting,
+  ...exportFileSettings,
+  ...reportRangeSettings,
+  ...connectionSettings,
+  consistency: consistencySetting,
+});
 
 export const traceExport = defineCommand({
   command: 'export [query..]',

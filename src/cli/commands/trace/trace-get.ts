@@ -3,7 +3,9 @@ import { countShorterThan } from '../../../common/duration-histogram.ts';
 import { formatPercentileRank, minBaselineCalls } from '../../../common/format.ts';
 import type { OperationBaseline } from '../../../common/api-types.ts';
 import { selectGaps } from '../../../common/gaps.ts';
-import { traceGetSettings } from '../../../config/trace-command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
+import { createChoiceSetting } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { streamLogsJson, streamTracesJson } from '../../../otlp/json/json-encode.ts';
 import { isPlaceholder } from '../../../otlp/logs/placeholder.ts';
 import { joinRecords } from '../../../otlp/logs/record-joiner.ts';
@@ -19,10 +21,22 @@ import { fetchTrace } from '../../client/fetch-trace.ts';
 import { formatGapWarning, isFailureGap, omitCellGaps } from '../../output/gap-report.ts';
 import { printAll } from '../../output/print.ts';
 import { sanitizeForTerminal, shouldUseColor } from '../../output/terminal-text.ts';
+import { consistencySetting, jsonFormatSetting } from './query-settings.ts';
 import { renderTrace } from './trace-tree.ts';
 import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
 
 const defaultWidth = 120;
+
+export const traceGetSettings = defineSettings({
+  ...connectionSettings,
+  consistency: consistencySetting,
+  format: createChoiceSetting(
+    ['tree', 'json', 'logs'],
+    'tree',
+    'Output format: `tree` for a readable span tree, `json` for the spans as OTLP JSON, or `logs` for the log records as OTLP JSON.',
+  ),
+  json: jsonFormatSetting,
+});
 
 export const traceGet = defineCommand({
   command: 'get <trace-id>',

@@ -1,6 +1,4 @@
 /** `quorate trace search --by KEY`: groups the matching spans by the value of a field or attribute. */
-import type { ResolvedSettings } from '../../../config/command-flags.ts';
-import type { searchSettings } from '../../../config/trace-command-flags.ts';
 import { formatCountAccuracy, formatDuration, pluralize } from '../../../common/format.ts';
 import { sumCalls, sumErrors, groupOrders } from '../../../common/group-orders.ts';
 import type { GroupStatistics, GroupsResponse } from '../../../common/api-types.ts';
@@ -28,7 +26,12 @@ export function formatErrorRate(errorCount: number, callCount: number): string {
   return errorCount === 0 ? '-' : percent < 0.1 ? '<0.1%' : `${percent.toFixed(1)}%`;
 }
 
-type GroupSettings = Pick<ResolvedSettings<typeof searchSettings>, 'url' | 'sort' | 'json' | 'limit'>;
+interface GroupSettings {
+  readonly url: string;
+  readonly sort: keyof typeof groupOrders;
+  readonly json: boolean;
+  readonly limit: number;
+}
 
 export async function showGroups(
   groupKey: string,

@@ -1,9 +1,11 @@
 /** `quorate trace hold`, `release` and `holds`: manage legal holds, which keep traces from expiring in the archive. */
+import { connectionSettings, ticketSetting } from '../../../config/client-flags.ts';
+import { createBooleanSetting } from '../../../config/flag-values.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import type { Hold } from '../../../store/log/archive-record.ts';
 import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
 import { defaultTenant } from '../../../common/tenants.ts';
-import { holdSettings, holdsSettings, releaseSettings } from '../../../config/trace-command-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fetch-json.ts';
 import { fetchLinearizableOrStale } from '../../client/linearizable-read.ts';
@@ -20,6 +22,29 @@ interface HoldsResponse {
 }
 
 const holdsPath = '/api/v1/cluster/holds';
+
+export const holdSettings = defineSettings({
+  ticket: {
+    ...ticketSetting,
+    description: 'Ticket or reason for the legal hold, for example "case 12".',
+    requiredHint: 'TICKET, the reason for the legal hold',
+  },
+  ...connectionSettings,
+});
+
+export const releaseSettings = defineSettings({
+  ticket: {
+    ...ticketSetting,
+    description: 'Ticket of the legal hold to release. Required if the trace has several holds.',
+    default: '<none>',
+  },
+  ...connectionSettings,
+});
+
+const holdsSettings = defineSettings({
+  json: createBooleanSetting('Prints each legal hold as a JSON object on its own line.'),
+  ...connectionSettings,
+});
 
 export const traceHold = defineCommand({
   command: 'hold <trace-id>',

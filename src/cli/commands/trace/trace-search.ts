@@ -2,9 +2,11 @@
 import { pluralize } from '../../../common/format.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { hasGap, listFaults } from '../../../common/gaps.ts';
+import { groupOrderNames } from '../../../common/group-orders.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
-import { searchSettings } from '../../../config/trace-command-flags.ts';
-import { ConfigError } from '../../../config/settings.ts';
+import { parseCount, createBooleanSetting, createChoiceSetting } from '../../../config/flag-values.ts';
+import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { formatGapWarning, isFailureGap, omitCellGaps } from '../../output/gap-report.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError, getArgumentValues, formatDocsCommand } from '../../command.ts';
@@ -13,6 +15,7 @@ import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { reportQueryError, defaultTableWidth } from './query-error.ts';
+import { consistencySetting, jsonLinesSetting, archiveSearchSetting, searchRangeSettings } from './query-settings.ts';
 import {
   type Histogram,
   renderHistogram,
@@ -41,6 +44,35 @@ To count or measure the matches instead of listing them, use \`quorate trace agg
   quorate trace aggregate root --measure p95 --by tenant.id
 
 See ${formatDocsCommand('search')} for the query language.`;
+
+export const searchSettings = defineSettings({
+  limit: {
+    kind: 'scalar',
+    placeholder: 'NUMBER',
+    description: 'Maximum number of traces (or groups, with --by) to show.',
+    parse: (text) => parseCount(text, { min: 1, max: 1_000_000 }),
+    default: '20',
+    disabledBy: 'all',
+  },
+  by: {
+    kind: 'scalar',
+    placeholder: 'KEY',
+    description:
+      'Counts the matching spans, grouped by an attribute or by `service`, `version`, `operation`, `to` (the destination of a call), `kind` or `status`. Covers the last hour by default.',
+    parse: (text) =>
+      text.trim() === ''
+        ? new InvalidValue('is empty. Use a field such as service, or an attribute such as tenant.id')
+        : text,
+    default: '<none>',
+  },
+  sort: createChoiceSetting(groupOrderNames, 'calls', 'Sorts the --by groups by this measure, highest first.'),
+  all: createBooleanSetting('Shows all matching traces, ignoring --limit.'),
+  archive: archiveSearchSetting,
+  ...searchRangeSettings,
+  json: jsonLinesSetting,
+  ...connectionSettings,
+  consistency: consistencySetting,
+});
 
 export const traceSearch = defineCommand({
   command: 'search [query..]',

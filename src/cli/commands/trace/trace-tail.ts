@@ -1,10 +1,12 @@
 /** `quorate trace tail`: prints the traces that match a query as their spans arrive. */
 import { pluralize } from '../../../common/format.ts';
-import { tailSettings } from '../../../config/trace-command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
+import { defineSettings } from '../../../config/settings.ts';
 import { defineCommand, getArgumentValues } from '../../command.ts';
 import { followStream } from '../../client/follow-stream.ts';
 import { printAll } from '../../output/print.ts';
 import { reportQueryError, defaultTableWidth } from './query-error.ts';
+import { jsonLinesSetting } from './query-settings.ts';
 import { SearchTable } from './search-table.ts';
 import { formatJsonLine, shouldUseColor } from '../../output/terminal-text.ts';
 import type { ApiResponse } from '../../../api/v1/client-types.ts';
@@ -15,6 +17,11 @@ const examples = `Examples:
 
 /** A message of `GET /api/v1/tail`. */
 type TailMessage = ApiResponse<'tailTraces', 'events'>;
+
+const tailSettings = defineSettings({
+  json: jsonLinesSetting,
+  ...connectionSettings,
+});
 
 export const traceTail = defineCommand({
   command: 'tail [query..]',

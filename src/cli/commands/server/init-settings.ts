@@ -1,9 +1,9 @@
-/** The flags of `quorate init`. */
-import { parseRetentionRules } from './archive-flags.ts';
-import { backupSettings } from './data-command-flags.ts';
-import { createBooleanSetting, parseCount, parseDirectory } from './flag-values.ts';
-import { nodeSettings } from './node-flags.ts';
-import { defineSettings, InvalidValue } from './settings.ts';
+/** The flags of `quorate init`, from which src/cli/init plans a deployment. */
+import { parseRetentionRules } from '../../../config/archive-flags.ts';
+import { createBooleanSetting, parseCount, parseDirectory } from '../../../config/flag-values.ts';
+import { nodeSettings } from '../../../config/node-flags.ts';
+import { InvalidValue, defineSettings } from '../../../config/settings.ts';
+import { backupSettings } from '../data/backup.ts';
 
 /** systemd and Docker disagree about quotes and escapes, and Docker splits the path of a volume at a colon. */
 const rejectSpecialCharacters = (text: string, allowed: string): InvalidValue | null =>
