@@ -6,7 +6,7 @@ export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
 wasm := src/store/blocks/wasm/summarise.wasm src/store/packs/wasm/pack.wasm
 manual := ui/manual/dist/index.html
-.PHONY: help dev install build dist image tools check format test test-changed test-all test-deep test-ui test-packages test-containers interop exporter-retries pictures unit sim plant-seeds model soak fuzz bench bench-size bench-scale starts profile tail failover demo docs
+.PHONY: help dev install build dist image tools check format test test-changed test-all test-deep test-ui test-packages test-containers interop exporter-retries pictures unit sim plant-seeds model soak fuzz bench bench-scale starts profile demo docs
 
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -141,15 +141,12 @@ fuzz: install ## fuzz the decoders against each other, by default for a minute; 
 	@node test/fuzz/main.ts $(call flag,TARGET,--target) $(call flag,SEED,--seed) $(call flag,INPUTS,--inputs) \
 	  $(call flag,FOR,--seconds)
 
-bench: install ## run the benchmarks, with a three-node etcd cluster as the baseline; ROUNDS=5, SECONDS=10, SPANS=n stored, PACK_AFTER=5m for default nodes, ONLY=load,steady,storage,matrix,small,modes,lock,events,gateway,cells,failover,latency,search,bad-search,ui,archive,archive-backlog,beside-archive,deletion,alerts,packs,peers,day,tenants; for packs, PARTS=size,ingest; for peers, PARTS=cpu,packed,restart,recent; for day, MESSY=1; for peers and day, VICTORIA_TRACES=binary, QUERIES=text, DIR=directory to keep the stores in; for all three, RECORDING=file; for those and tenants, BASELINE=another checkout
+bench: install ## run the benchmarks, with a three-node etcd cluster as the baseline; ROUNDS=5, SECONDS=10, SPANS=n stored, PACK_AFTER=5m for default nodes, ONLY=load,steady,small,modes,lock,events,gateway,failover,latency,archive,archive-backlog,beside-archive,deletion,alerts,packs,peers,day,tenants; for packs, PARTS=size,ingest; for peers, PARTS=cpu,packed,restart,recent; for day, MESSY=1; for peers and day, VICTORIA_TRACES=binary, QUERIES=text, DIR=directory to keep the stores in; for all three, RECORDING=file; for those and tenants, BASELINE=another checkout
 	@node bench/main.ts $(call flag,ROUNDS,--rounds) $(call flag,SECONDS,--seconds) $(call flag,SPANS,--spans) \
 	  $(call flag,KILLS,--kills) $(call flag,NODES,--nodes) $(call flag,ONLY,--only) $(call flag,DIR,--dir) \
 	  $(call flag,PARTS,--parts) $(call flag,RECORDING,--recording) $(call flag,BASELINE,--baseline) \
 	  $(call flag,PACK_AFTER,--pack-after) $(call flag,VICTORIA_TRACES,--victoria-traces) $(if $(QUERIES),--queries '$(QUERIES)') \
 	  $(if $(MESSY),--messy)
-
-bench-size: install ## run only the storage benchmarks, with 20 million spans; SPANS=n
-	@node bench/main.ts --only storage --spans $(or $(SPANS),20000000) $(call flag,ROUNDS,--rounds) $(call flag,DIR,--dir)
 
 bench-scale: install ## measure how memory, queries and operations grow from 30 to 300 million spans, resuming an interrupted run; SPANS=n,n, DIR=directory to keep the run in, DISK_PERCENT=50
 	@node bench/scale/main.ts $(call flag,SPANS,--spans) $(call flag,DIR,--dir) $(call flag,DISK_PERCENT,--disk-percent)
@@ -159,12 +156,6 @@ starts: build ## measure node startup time and memory, from the sources and from
 
 profile: install ## profile the leader's CPU at peak load, producing an HTML flame graph and a text summary; SECONDS=10, FORMAT=json
 	@node bench/profiling/profile.ts $(call flag,SECONDS,--seconds) $(call flag,FORMAT,--format) $(call flag,OUT,--out)
-
-tail: install ## analyze tail latency by showing what each node was doing during slow acknowledgements; RATE=MB/s, SECONDS=n, LATE_MS=25
-	@node bench/profiling/tail.ts $(call flag,RATE,--rate) $(call flag,SECONDS,--seconds) $(call flag,LATE_MS,--late-ms) $(call flag,DIR,--dir)
-
-failover: install ## kill the leader repeatedly, and measure how soon each remaining node acknowledges again; KILLS=50
-	@node bench/failover.ts $(call flag,KILLS,--kills) $(if $(VERBOSE),--verbose)
 
 demo: install ## kill the leader under load, and verify that no acknowledged span is lost; KEEP=1 keeps the cluster running until Ctrl-C, MODE=ap demonstrates a partition instead
 	@node demo/$(if $(filter ap,$(MODE)),mode-ap,main).ts $(if $(KEEP),--keep)

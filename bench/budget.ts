@@ -16,7 +16,6 @@ import {
 import { formatFigure } from './harness/table.ts';
 import type { BenchResult } from './registry.ts';
 import { ackTargetProbeBytes, phaseNames, peakConcurrencies } from './sections/etcd-comparison.ts';
-import type { StorageResult } from './sections/storage.ts';
 
 interface Measurements {
   readonly quorate?: RoundStats;
@@ -38,14 +37,11 @@ export interface BudgetRow extends Measurements {
 
 const seeModesNote = 'see `make bench ONLY=modes`';
 const notRunNote = 'not measured in this run (excluded by ONLY)';
-/** The lookup and restart targets assume a store with this many spans. */
-const targetStoreSpans = 10_000_000;
 
 export function buildBudgetRows(result: BenchResult): BudgetRow[] {
   return [
     ...buildLoadRows(result),
     { label: 'AP: ack p50', unit: 'ms', target: '<= 0.7 x CP', note: seeModesNote },
-    ...buildStorageRows(result.storage),
     buildFailoverRow(result),
     { label: 'AP: replication lag', unit: 'ms', target: 'p50 < 50, p99 < 1,000', note: seeModesNote },
   ];
@@ -93,48 +89,6 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
     buildUntargetedRow('peak memory per node', 'MB', compareSystems(collectPeakMemory)),
   ];
   return load === undefined ? rows.map(markNotRun) : rows;
-}
-
-function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
-  const { spans, otlpBytes = Number.NaN, storedBytes = [], writtenBytes = [] } = storage ?? {};
-  const { warm = [], cold = [], memoryMiB = [], restartMs = { clean: [], killed: [] } } = storage ?? {};
-  const sizeSuffix = spans === undefined ? '' : `, ${(spans / 1e6).toFixed(1)} M spans`;
-  const buildLatencyRow = (label: string, maxMs: number, rounds: readonly number[]): BudgetRow => ({
-    ...buildRow(label + sizeSuffix, 'ms', maxMs, summarizeQuorate(rounds)),
-    ...(spans !== undefined && spans < targetStoreSpans && { note: 'the target assumes 10 M spans' }),
-  });
-  const [warmP50, warmP99, coldP99] = [
-    warm.map(({ p50 }) => p50),
-    warm.map(({ p99 }) => p99),
-    cold.map(({ p99 }) => p99),
-  ];
-  const storedPercent = storedBytes.map((bytes) => (100 * bytes) / otlpBytes);
-  const writeAmplification = storedBytes.map((bytes, node) => (writtenBytes[node] ?? Number.NaN) / bytes);
-  const rows: BudgetRow[] = [
-    buildLatencyRow('lookup p50, warm', 3, warmP50),
-    buildLatencyRow('lookup p99, warm', 15, warmP99),
-    {
-      ...buildLatencyRow('lookup p99, cold', 50, coldP99),
-      ...(cold.length === 0 && { note: 'requires write access to /proc/sys/vm/drop_caches' }),
-    },
-    buildRow('stored bytes relative to OTLP bytes, per node', '%', 25.5, summarizeQuorate(storedPercent)),
-    buildRow('bytes written per stored byte, per node', 'x', 2.2, summarizeQuorate(writeAmplification)),
-    buildRow(`idle memory per node${sizeSuffix}`, 'MB', 200, summarizeQuorate(memoryMiB.map(toMegabytes))),
-    buildLatencyRow('restart to ready, after a clean shutdown', 1_000, restartMs.clean),
-    buildLatencyRow('restart to ready, after SIGKILL', 1_000, restartMs.killed),
-  ];
-  return storage === undefined ? rows.map(markNotRun) : rows;
-}
-
-/** Returns the rows that compare space and write amplification. They have no targets. */
-export function buildAmplificationRows({ load, storage }: BenchResult): BudgetRow[] {
-  return (['stored', 'written'] as const).map((kind) => ({
-    label: `bytes ${kind} per OTLP byte, per node`,
-    unit: 'x',
-    target: '',
-    ours: summarizeRounds(storage?.[`${kind}Bytes`].map((bytes) => bytes / storage.otlpBytes) ?? []),
-    theirs: summarizeRounds(load?.etcdDisk.map((amplification) => amplification[`${kind}Share`]) ?? []),
-  }));
 }
 
 function buildFailoverRow({ failover }: BenchResult): BudgetRow {

@@ -22,16 +22,15 @@ import {
   standaloneSections,
 } from './registry.ts';
 import { renderReport } from './report.ts';
-import { isBrowserMissing } from './sections/ui.ts';
 
 const sectionNames = sections.map(([, { name }]) => name);
 
-const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/main.ts with:
+const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,failover, or node bench/main.ts with:
   --rounds 5        the number of rounds per measurement; Quorate and etcd alternate in each round
-  --seconds 10      the duration of each phase; phases of the load matrix last half as long
+  --seconds 10      the duration of each phase
   --only SECTIONS   the sections to run, from ${sectionNames.join(',')}; the default is all
-  --spans 2000000   the minimum number of spans to store before measuring lookups and restarts; the deletion section deletes half.
-                    Other defaults: 24000000 for day, 10000000 for search and archive, 1000000 for packs, peers and for the backlog in latency, 200000 for tenants
+  --spans 2000000   the number of spans to store; the deletion section deletes half.
+                    Other defaults: 24000000 for day, 10000000 for archive, 1000000 for packs, peers and for the backlog in latency, 200000 for tenants
   --parts PARTS     the parts to run: ${packsParts.join(',')} for packs, and ${peersParts.join(',')} for peers; the default is all
   --recording FILE  a recording for the packs, peers and day sections to store instead of generated spans (see bench/README.md)
   --baseline DIR    another checkout for the packs, peers, day and tenants sections to compare with; for packs and tenants, the default is this one with packing off
@@ -43,7 +42,7 @@ const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/ma
   --kills 10        the number of leaders to kill
   --nodes 3         the number of nodes in the cluster
   --dir DIR         the directory for the data (default: the temp directory); must be on the disk to be measured.
-                    If set, the search, peers and day sections keep their stores there for reuse by the next run
+                    If set, the peers and day sections keep their stores there for reuse by the next run
   --json FILE       the file for the JSON result (default: in bench/results/local/); the text report is written next to it`;
 
 const { values } = parseArgs({
@@ -99,10 +98,6 @@ if (day.isMessy && day.programs.VictoriaTraces !== undefined)
   );
 const startedAt = new Date().toISOString();
 const etcd = selectedNames.has('load') ? getEtcdVersion() : undefined;
-if (selectedNames.has('ui') && isBrowserMissing())
-  exitWithUsageError(
-    "Chromium was not found: install Debian's chromium package, or exclude the ui section with --only.",
-  );
 
 await Testbed.run({ parentDirectory: values.dir ?? tmpdir(), nodeCount, packAfter }, async (testbed) => {
   const result = await measure(testbed);

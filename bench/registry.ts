@@ -2,39 +2,30 @@
  * The sections of `make bench`, in the order in which they run. A section's key is the key of its result in the JSON
  * file, and its `name` is the value of `--only`.
  */
-import { join } from 'node:path';
 import { type DaySettings, listDayFailures, measureDay, renderDay } from './day/day.ts';
 import type { MachineInfo } from './harness/measure.ts';
 import type { RunOptions } from './harness/phases.ts';
 import type { SectionContext, SharedClusterContext } from './harness/section-context.ts';
 import { measurePacks, type PacksSettings, renderPacks } from './packs/packs.ts';
 import { measurePeers, type PeersSettings, renderPeers } from './peers/peers.ts';
-import { spansPerBlock } from './search/search-store.ts';
-import { measureSearches, renderSearches } from './search/searches.ts';
 import { measureAlerts, renderAlerts } from './sections/alerts.ts';
-import { measureArchive, renderArchive } from './sections/archive.ts';
-import { measureAuthorization, renderAuthorization } from './sections/authorization.ts';
-import { measureBadSearch, renderBadSearch } from './sections/bad-search.ts';
+import { measureArchive, renderArchive, spansPerBlock } from './sections/archive.ts';
 import { measureArchiveBacklog, renderArchiveBacklog } from './sections/archive-backlog.ts';
 import { measureBesideArchive, renderBesideArchive } from './sections/beside-archive.ts';
-import { measureCells, renderCells } from './sections/cells.ts';
 import { measureDeletion, renderDeletion } from './sections/deletion.ts';
 import { compareWithEtcd } from './sections/etcd-comparison.ts';
 import { measureEvents, renderEvents } from './sections/events.ts';
 import { measureGateway, renderGateway } from './sections/gateway.ts';
 import { measureFailover } from './sections/kill-leaders.ts';
 import { measureLatency, renderLatency } from './sections/latency.ts';
-import { measureMatrix, renderMatrix } from './sections/matrix.ts';
 import { measureModes, renderModes } from './sections/modes.ts';
 import { measureSecurity, renderSecurity } from './sections/security.ts';
 import { measureSmallExports, renderSmallExports } from './sections/small-exports.ts';
 import { measureSteadyLoad, renderSteadyLoad } from './sections/steady-load.ts';
-import { measureStorage } from './sections/storage.ts';
 import { measureTenants, renderTenants } from './sections/tenants.ts';
-import { measureUi, renderUi } from './sections/ui.ts';
 
 export interface StandaloneContext extends SectionContext {
-  /** The value of `--dir`, in which the search, peers and day sections keep their stores for the next run. */
+  /** The value of `--dir`, in which the peers and day sections keep their stores for the next run. */
   readonly persistentDirectory: string | undefined;
   readonly packs: PacksSettings;
   readonly peers: PeersSettings;
@@ -63,29 +54,11 @@ const defineShared = <Result>(section: Section<Result, SharedClusterContext>) =>
 
 /** These sections start their own nodes, and run before the shared cluster starts. */
 export const standaloneSections = {
-  // Runs first, because no other node may be running at the same time.
-  searches: defineStandalone({
-    name: 'search',
-    measure: ({ testbed, persistentDirectory, spans = 10_000_000 }) =>
-      measureSearches(join(persistentDirectory ?? testbed.directory, `quorate-searches-${spans}`), spans),
-    render: renderSearches,
-    getWorkload: ({ otlpBytes, spans }) => ({
-      nodes: 1,
-      bytesPerSpan: otlpBytes / spans,
-      spansPerBatch: spansPerBlock,
-    }),
-  }),
   steady: defineStandalone({
     name: 'steady',
     measure: measureSteadyLoad,
     render: renderSteadyLoad,
     getWorkload: ({ bytesPerSpan, spansPerBatch }) => ({ bytesPerSpan, spansPerBatch }),
-  }),
-  cells: defineStandalone({
-    name: 'cells',
-    measure: measureCells,
-    render: renderCells,
-    getWorkload: ({ bytesPerSpan }) => ({ nodes: 3, bytesPerSpan }),
   }),
   archive: defineStandalone({
     name: 'archive',
@@ -144,17 +117,12 @@ export const standaloneSections = {
 /** These sections share one cluster. */
 export const sharedSections = {
   load: defineShared({ name: 'load', measure: compareWithEtcd }),
-  storage: defineShared({ name: 'storage', measure: measureStorage }),
-  matrix: defineShared({ name: 'matrix', measure: measureMatrix, render: renderMatrix }),
   small: defineShared({ name: 'small', measure: measureSmallExports, render: renderSmallExports }),
   modes: defineShared({ name: 'modes', measure: measureModes, render: renderModes }),
-  badSearch: defineShared({ name: 'bad-search', measure: measureBadSearch, render: renderBadSearch }),
   lock: defineShared({ name: 'lock', measure: measureSecurity, render: renderSecurity }),
-  authorizer: defineShared({ name: 'door', measure: measureAuthorization, render: renderAuthorization }),
   events: defineShared({ name: 'events', measure: measureEvents, render: renderEvents }),
   gateway: defineShared({ name: 'gateway', measure: measureGateway, render: renderGateway }),
   failover: defineShared({ name: 'failover', measure: measureFailover }),
-  ui: defineShared({ name: 'ui', measure: measureUi, render: renderUi }),
 };
 
 type Sections = typeof standaloneSections & typeof sharedSections;

@@ -1,6 +1,6 @@
 /** Renders a benchmark result as text: the conditions, the budget table, each section, and any anomalies. */
 import { formatCount, pluralize } from '../src/common/format.ts';
-import { buildBudgetRows, buildAmplificationRows } from './budget.ts';
+import { buildBudgetRows } from './budget.ts';
 import { summarizeLatency, type RoundStats, sumBy } from './harness/statistics.ts';
 import { formatFigure, formatVerdict, formatTable, formatMedian, formatRange } from './harness/table.ts';
 import { type BenchResult, sections } from './registry.ts';
@@ -55,7 +55,7 @@ function renderBudget(result: BenchResult): string[] {
     stats === undefined || stats.rounds === 0
       ? ['', '']
       : [formatFigure(stats.median), stats.rounds === 1 ? '' : formatRange(stats)];
-  const rows = [...buildBudgetRows(result), ...buildAmplificationRows(result)].map((row) => [
+  const rows = buildBudgetRows(result).map((row) => [
     row.label,
     row.unit,
     row.target,
@@ -71,12 +71,10 @@ function renderBudget(result: BenchResult): string[] {
 }
 
 /** Lists elections, retries, errors and similar events that would invalidate the results. */
-function renderAnomalies({ load, matrix, storage, badSearch, latency, steady }: BenchResult): string[] {
+function renderAnomalies({ load, latency, steady }: BenchResult): string[] {
   const latencyPhases = latency?.trials.flatMap(listLatencyPhases);
   const steadyPhases = steady?.trials.flatMap((trial) => trial.phases);
-  const phases = [load?.phases, matrix, badSearch?.without, badSearch?.beside, latencyPhases, steadyPhases].flatMap(
-    (list) => list ?? [],
-  );
+  const phases = [load?.phases, latencyPhases, steadyPhases].flatMap((list) => list ?? []);
   const countElections = (system: string): number =>
     sumBy(phases, ({ of, elections }) => (of === system ? elections : 0));
   const formatTotals = (field: 'retries' | 'refused' | 'errors'): string => {
@@ -89,10 +87,10 @@ function renderAnomalies({ load, matrix, storage, badSearch, latency, steady }: 
     return Array.from(totals, ([key, count]) => `${count} x ${key}`).join(', ') || 'none';
   };
   const loads = phases.map((phase) => phase.load);
-  const lookupCount = sumBy([...loads.map(({ lookup }) => lookup), ...(storage?.warm ?? [])], ({ count }) => count);
-  const wrongLookupCount = sumBy(loads, ({ lookupsWrong }) => lookupsWrong) + (storage?.lookupsWrong ?? 0);
+  const lookupCount = sumBy(loads, ({ lookup }) => lookup.count);
+  const wrongLookupCount = sumBy(loads, ({ lookupsWrong }) => lookupsWrong);
   const lines = [
-    `elections under load        Quorate ${countElections('Quorate') + (storage?.elections ?? 0)}, etcd ${countElections('etcd')}`,
+    `elections under load        Quorate ${countElections('Quorate')}, etcd ${countElections('etcd')}`,
     `retries by status           ${formatTotals('retries')}`,
     `rejected without retry      ${formatTotals('refused')}`,
     `errors                      ${formatTotals('errors')}`,

@@ -15,9 +15,7 @@ import { allocateNodePorts } from '../../src/cli/dev/local-ports.ts';
 import { LoadGenerator } from '../load/generator.ts';
 import { type LoadSpec, type LoadResult, spansPerBatch } from '../load/load-messages.ts';
 import { exitWithUsageError } from './command-line.ts';
-import { sumBy } from './statistics.ts';
 import type { SystemUnderTest } from './system-under-test.ts';
-import { measureStoredBytes, readWrittenBytes } from './measure.ts';
 
 const quotaBytes = 8 * 1024 ** 3;
 const startTimeoutMs = 30_000;
@@ -38,21 +36,14 @@ export function getEtcdVersion(): string {
     return execFileSync('etcd', ['--version'], { encoding: 'utf8' }).split('\n')[0] ?? '';
   } catch {
     return exitWithUsageError(
-      'etcd was not found: install it (apt-get install etcd-server), or select sections that do not need it (ONLY=storage,matrix,failover).',
+      'etcd was not found: install it (apt-get install etcd-server), or select sections that do not need it (ONLY=small,failover).',
     );
   }
-}
-
-/** Space and write amplification: bytes stored and written per OTLP byte, averaged over the members. */
-export interface EtcdAmplification {
-  readonly storedShare: number;
-  readonly writtenShare: number;
 }
 
 export class EtcdCluster implements SystemUnderTest {
   readonly name = 'etcd';
   #generator: LoadGenerator | undefined;
-  #ackedBytes = 0;
   readonly directory: string;
   readonly #members: readonly Member[];
   readonly #processes = new Map<string, ChildProcess>();
@@ -95,21 +86,11 @@ export class EtcdCluster implements SystemUnderTest {
 
   async runLoad(spec: LoadSpec): Promise<LoadResult> {
     if (this.#generator === undefined) throw new Error('etcd has not started');
-    const result = await this.#generator.run(spec);
-    this.#ackedBytes += result.bytesAcked;
-    return result;
+    return this.#generator.run(spec);
   }
 
   async takeLoopDelayP99Ms(): Promise<number> {
     return Number.NaN;
-  }
-
-  measureDisk(): EtcdAmplification {
-    const copiedBytes = this.#members.length * this.#ackedBytes;
-    return {
-      storedShare: sumBy(this.#members, ({ dataDir }) => measureStoredBytes(dataDir).total) / copiedBytes,
-      writtenShare: sumBy(this.servers, ({ pid }) => readWrittenBytes(pid)) / copiedBytes,
-    };
   }
 
   async getLeader(): Promise<{ term: number; leader: string }> {

@@ -1,6 +1,6 @@
 /** Reads resource usage from the kernel: CPU time, memory, and bytes stored and written. Linux only. */
 import { execFile, execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs';
 import { cpus, loadavg, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -88,17 +88,6 @@ export function readWrittenBytes(pid: number): number {
 /** Flushes all dirty pages, so that one system's writes do not slow down the next system's syncs. */
 export async function syncDisk(): Promise<void> {
   await execFileAsync('sync');
-}
-
-/** Drops the page cache. Returns false if this user lacks permission, in which case cold lookups cannot be measured. */
-export async function dropPageCache(): Promise<boolean> {
-  await syncDisk();
-  try {
-    writeFileSync('/proc/sys/vm/drop_caches', '3');
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 export interface MachineInfo {

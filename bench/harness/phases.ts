@@ -2,8 +2,8 @@
 import type { LoadSpec, LoadResult } from '../load/load-messages.ts';
 import { logProgress } from './command-line.ts';
 import type { SystemUnderTest, SystemName } from './system-under-test.ts';
-import { readMemoryMiB, syncDisk, readWrittenBytes, startCpuMeter } from './measure.ts';
-import { summarizeRatios, sum, sumBy, type RoundStats } from './statistics.ts';
+import { readMemoryMiB, syncDisk, startCpuMeter } from './measure.ts';
+import { summarizeRatios, type RoundStats } from './statistics.ts';
 import { formatRoundStats, formatRounds } from './table.ts';
 
 const memorySampleIntervalMs = 250;
@@ -25,14 +25,10 @@ export interface Phase {
   readonly cpuUsPerSpan: number;
   /** Average number of cores used by all servers together. */
   readonly cpuCores: number;
-  /** Each server's fraction of the total CPU time, by server ID. */
-  readonly cpuSharePerServer: Readonly<Record<string, number>>;
   /** NaN if the leader has no event loop. */
   readonly leaderLoopDelayP99Ms: number;
   /** Peak anonymous and shared memory of each server. */
   readonly memoryMiB: Readonly<Record<string, number>>;
-  /** Bytes written by all servers. */
-  readonly writtenBytes: number;
   /** Cores used by the other system, which was idle during this phase. NaN if there was no other system. */
   readonly idleOtherCores: number;
   /** Number of terms that elapsed during the phase. Must be 0. */
@@ -72,7 +68,6 @@ export async function runPhase(
   const sampleMemory = (): void => {
     for (const { id, pid } of servers) peakMemory[id] = Math.max(peakMemory[id] ?? 0, readMemoryMiB(pid));
   };
-  const sumWrittenBytes = (): number => sumBy(servers, ({ pid }) => readWrittenBytes(pid));
   const sampleTimer = setInterval(() => {
     try {
       sampleMemory();
@@ -80,18 +75,16 @@ export async function runPhase(
       // A server has exited. Either it was stopped deliberately, or the code that awaits it reports the reason.
     }
   }, memorySampleIntervalMs);
-  const startWrittenBytes = sumWrittenBytes();
-  const cpuMeters = servers.map(({ pid }) => startCpuMeter([pid]));
+  const readUsedUs = startCpuMeter(servers.map(({ pid }) => pid));
   const readIdleUsedUs = startCpuMeter(idleSystem?.servers.map(({ pid }) => pid) ?? []);
   const startedMs = performance.now();
   const load = await system.runLoad(spec).finally(() => clearInterval(sampleTimer));
   const elapsedMs = performance.now() - startedMs;
-  const usedUs = cpuMeters.map((readUsedUs) => readUsedUs());
+  const totalUs = readUsedUs();
   const idleUsedUs = readIdleUsedUs();
   sampleMemory();
   const leaderLoopDelayP99Ms = await system.takeLoopDelayP99Ms(initialLeader.leader);
   const finalLeader = await system.getLeader();
-  const totalUs = sum(usedUs);
   return {
     name,
     of: system.name,
@@ -99,10 +92,8 @@ export async function runPhase(
     load,
     cpuUsPerSpan: load.spansAcked === 0 ? Number.NaN : totalUs / load.spansAcked,
     cpuCores: totalUs / 1_000 / elapsedMs,
-    cpuSharePerServer: Object.fromEntries(servers.map(({ id }, n) => [id, (usedUs[n] ?? 0) / totalUs])),
     leaderLoopDelayP99Ms,
     memoryMiB: peakMemory,
-    writtenBytes: sumWrittenBytes() - startWrittenBytes,
     idleOtherCores: idleSystem === undefined ? Number.NaN : idleUsedUs / 1_000 / elapsedMs,
     elections: finalLeader.term - initialLeader.term,
   };

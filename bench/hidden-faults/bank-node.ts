@@ -18,7 +18,7 @@ export interface BankNode {
 }
 
 /** Starts a node process with its data in `directory`. */
-export async function startRealNode(directory: string): Promise<BankNode & { readonly url: string }> {
+export async function startRealNode(directory: string): Promise<BankNode> {
   const cluster = await LocalCluster.start({ data: directory, nodes: 1 });
   const url = cluster.nodes[0]?.http ?? '';
   const request = async (path: string, init?: RequestInit): Promise<string> => {
@@ -28,7 +28,6 @@ export async function startRealNode(directory: string): Promise<BankNode & { rea
     return text;
   };
   return {
-    url,
     nowMs: () => Date.now(),
     sleep: (ms) => delay(ms),
     async write(body) {

@@ -49,14 +49,6 @@ export class Bank {
 
   readonly toScenarioMinute = (ms: number): number => (ms - this.#clockOffsetMs - roundStartMs) / minuteMs;
 
-  /** Exports traces as they occur, until `isDone` returns true. */
-  async run(isDone: () => boolean): Promise<void> {
-    while (!isDone()) {
-      await this.sendUntil(this.minute);
-      await this.#node.sleep(exportIntervalMs);
-    }
-  }
-
   /** Exports the traces that have ended by this minute of the scenario. */
   async sendUntil(minute: number): Promise<void> {
     const cutoffMs = roundStartMs + minute * minuteMs - exportDelayMs;

@@ -6,7 +6,7 @@ import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promi
 import { toError } from '../../src/common/errors.ts';
 import { OtlpWorkload } from '../../test/support/otlp-workload.ts';
 import { summarizeLatency } from '../harness/statistics.ts';
-import type { Ack, GeneratorResponse, LoadSpec, LoadResult, LoadSetup, GeneratorRequest } from './load-messages.ts';
+import type { GeneratorResponse, LoadSpec, LoadResult, LoadSetup, GeneratorRequest } from './load-messages.ts';
 import { EtcdSender, QuorateSender, type Sender } from './sender.ts';
 
 const maxOpenLoopInFlight = 2_000;
@@ -18,7 +18,6 @@ class RunStats {
   wrongLookupCount = 0;
   skippedCount = 0;
   readonly #ackLatenciesMs: number[] = [];
-  readonly #recordedAcks: Ack[] | null;
   readonly #rejected: Record<string, number> = {};
   readonly #retries: Record<string, number> = {};
   readonly #errors: Record<string, number> = {};
@@ -28,15 +27,10 @@ class RunStats {
   #spansBeforeDeadline = 0;
   #bytesBeforeDeadline = 0;
 
-  constructor({ recordAcks = false }: LoadSpec) {
-    this.#recordedAcks = recordAcks ? [] : null;
-  }
-
   /** Records an ack for a request scheduled at `startMs`. Acks after `endMs` do not count toward throughput. */
   recordAck(startMs: number, endMs: number, spans: number, bytes: number): void {
     const nowMs = performance.now();
     this.#ackLatenciesMs.push(nowMs - startMs);
-    this.#recordedAcks?.push({ dueMs: performance.timeOrigin + startMs, atMs: performance.timeOrigin + nowMs });
     this.#ackedSpans += spans;
     this.#ackedBytes += bytes;
     if (nowMs > endMs) return;
@@ -64,7 +58,6 @@ class RunStats {
       spansAcked: this.#ackedSpans,
       bytesAcked: this.#ackedBytes,
       ack: summarizeLatency(this.#ackLatenciesMs),
-      acks: this.#recordedAcks ?? [],
       lookup: summarizeLatency(this.lookupLatenciesMs),
       lookupsWrong: this.wrongLookupCount,
       refused: this.#rejected,
@@ -98,7 +91,7 @@ class LoadRunner {
   async run(spec: LoadSpec): Promise<LoadResult> {
     // Encode the fixed bodies before timing starts.
     if (spec.format !== undefined) this.sender.buildMessage(0, spec.format);
-    const stats = new RunStats(spec);
+    const stats = new RunStats();
     const startedMs = performance.now();
     const endMs = startedMs + spec.seconds * 1_000;
     const tasks: Promise<void>[] = [];

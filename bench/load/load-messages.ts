@@ -66,8 +66,6 @@ export interface LoadSpec {
    * Counts an export that gets a 429 or 503 as rejected instead of retrying it, so that the offered load stays fixed.
    */
   readonly noRetry?: boolean;
-  /** Includes every individual ack in the result. */
-  readonly recordAcks?: boolean;
   /** Number of concurrent lookups, 0 by default. Each lookup is followed by a pause of `lookupPauseMs`. */
   readonly lookupsInFlight?: number;
   readonly lookupPauseMs?: number;
@@ -84,12 +82,6 @@ export const openLoop = (bytesPerSecond: number): LoadShape => ({ ingest: { kind
 /** The closed-loop load that saturates a cluster. */
 export const peakLoad = closedLoop(16);
 
-/** When a request was scheduled and when it was acknowledged, in milliseconds since the epoch. */
-export interface Ack {
-  readonly dueMs: number;
-  readonly atMs: number;
-}
-
 export interface LoadResult {
   /** Throughput, counting only requests that were acknowledged before the end of the run. */
   readonly spansPerSecond: number;
@@ -99,8 +91,6 @@ export interface LoadResult {
   readonly bytesAcked: number;
   /** Milliseconds from the first attempt to the ack. An open loop measures from the scheduled start. */
   readonly ack: LatencyStats;
-  /** Empty unless `recordAcks` was set. */
-  readonly acks: readonly Ack[];
   /** Lookup latency in milliseconds. */
   readonly lookup: LatencyStats;
   /** Lookups of an acknowledged span that returned 404, or 200 without the span. Must be 0. */

@@ -1,7 +1,6 @@
 /** The three nodes of a scale run, whose data outlives the process. */
 import { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
 import type { LocalNode } from '../../src/cli/dev/local-node.ts';
-import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { HttpClient } from '../../test/support/http.ts';
@@ -31,7 +30,7 @@ export class ScaleCluster {
    * Starts the nodes and waits until they are ready, which includes finishing any reindex or node replacement from an
    * interrupted benchmark run.
    */
-  static async start(directory: string, program = currentProgramPath): Promise<ScaleCluster> {
+  static async start(directory: string): Promise<ScaleCluster> {
     const local = await LocalCluster.prepare({
       data: directory,
       environment: { QUORATE_PACK_AFTER: `${packAfterMs}ms` },
@@ -41,7 +40,6 @@ export class ScaleCluster {
         process.exit(1);
       },
     });
-    for (const node of local.nodes) node.program = program;
     await local.startAll();
     return new ScaleCluster(local);
   }

@@ -22,7 +22,9 @@ import { logProgress } from '../harness/command-line.ts';
 import { readCpuUs, readMemoryMiB } from '../harness/measure.ts';
 import { summarizeLatency, type LatencyStats, sumBy } from '../harness/statistics.ts';
 import { formatFigure, formatTable } from '../harness/table.ts';
-import { spansPerBlock } from '../search/search-store.ts';
+
+/** Three exports of 512 spans, as a node batches them at peak load. */
+export const spansPerBlock = 1_536;
 
 export interface ArchiveResult {
   readonly spans: number;

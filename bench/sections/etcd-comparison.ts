@@ -15,7 +15,6 @@ import { withClient, sendChecked, postExport, runWorkers, withBackground } from 
 import { logProgress } from '../harness/command-line.ts';
 import type { SharedClusterContext } from '../harness/section-context.ts';
 import type { SystemUnderTest } from '../harness/system-under-test.ts';
-import type { EtcdAmplification, EtcdCluster } from '../harness/etcd-cluster.ts';
 import { type Phase, runPhase } from '../harness/phases.ts';
 import { summarizeLatency, sum, median } from '../harness/statistics.ts';
 import { closedLoop, type LoadResult, type LoadShape, openLoop, spansPerBatch } from '../load/load-messages.ts';
@@ -40,8 +39,6 @@ export interface EtcdComparisonResult {
   /** Raw disk performance, measured once per round. */
   readonly disk: readonly (readonly DiskProbeResult[])[];
   readonly halfOfEtcdBytesPerSecond: number;
-  /** etcd's amplification after each peak round. */
-  readonly etcdDisk: readonly EtcdAmplification[];
   /** Milliseconds taken by each read of the 100,000-span trace (all pages, as JSON). */
   readonly largeTraceReads: readonly number[];
 }
@@ -60,16 +57,12 @@ export async function compareWithEtcd({
 }: SharedClusterContext): Promise<EtcdComparisonResult> {
   const phases: Phase[] = [];
   const disk: DiskProbeResult[][] = [];
-  const etcdDisk: EtcdAmplification[] = [];
   const largeTraceReads: number[] = [];
   /**
    * Runs `body` with a new etcd cluster that is warmed up. Quorate is paused while etcd is measured, because it defers
    * background work until its load ends, and that work would compete with etcd for the CPUs.
    */
-  const runRound = (
-    round: number,
-    body: (measureQuorate: Measure, measureEtcd: Measure, etcd: EtcdCluster) => Promise<void>,
-  ) =>
+  const runRound = (round: number, body: (measureQuorate: Measure, measureEtcd: Measure) => Promise<void>) =>
     testbed.withEtcd(async (etcd) => {
       const createMeasure =
         (system: SystemUnderTest, idleSystem: SystemUnderTest): Measure =>
@@ -80,7 +73,7 @@ export async function compareWithEtcd({
         };
       await etcd.runLoad({ seconds: etcdWarmUpSeconds, ...toEtcdLoad(peakConcurrencies[0]) });
       const measureEtcd: Measure = (name, shape) => quorate.withPaused(() => createMeasure(etcd, quorate)(name, shape));
-      await body(createMeasure(quorate, etcd), measureEtcd, etcd);
+      await body(createMeasure(quorate, etcd), measureEtcd);
     });
   const toEtcdLoad = (inFlight: number): LoadShape =>
     closedLoop(toEquivalentPuts(inFlight, quorate.generator.bytesPerRequest));
@@ -94,7 +87,7 @@ export async function compareWithEtcd({
 
   for (let round = 1; round <= rounds; round += 1) {
     disk.push(probeDisk(testbed.directory, probeAppends));
-    await runRound(round, async (measureQuorate, measureEtcd, etcd) => {
+    await runRound(round, async (measureQuorate, measureEtcd) => {
       let peakBytesPerSecond = 0;
       for (const inFlight of peakConcurrencies) {
         const { bytesPerSecond } = await measureQuorate(phaseNames.peak(inFlight), closedLoop(inFlight));
@@ -103,7 +96,6 @@ export async function compareWithEtcd({
       }
       await measureQuorate(phaseNames.serial, closedLoop(1));
       await measureEtcd(phaseNames.serial, closedLoop(1));
-      etcdDisk.push(etcd.measureDisk());
       const halfLoad = openLoop(peakBytesPerSecond / 2);
       await measureQuorate(phaseNames.half, halfLoad);
       const [durationsMs] = await withLeader((client) =>
@@ -126,7 +118,7 @@ export async function compareWithEtcd({
       await measureQuorate(phaseNames.halfEtcd, openLoop(halfOfEtcdBytesPerSecond));
       await measureEtcd(phaseNames.halfEtcd, openLoop(halfOfEtcdBytesPerSecond));
     });
-  return { phases, disk, halfOfEtcdBytesPerSecond, etcdDisk, largeTraceReads };
+  return { phases, disk, halfOfEtcdBytesPerSecond, largeTraceReads };
 }
 
 // One trace of 100,000 realistic spans is stored, and then read repeatedly under load (rule D4 in docs/protocol.md).

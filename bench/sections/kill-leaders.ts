@@ -21,7 +21,7 @@ export interface LeaderKillResult {
 }
 
 export interface FailoverResult {
-  readonly rounds: readonly Omit<Failover, 'firstAckMs' | 'firstExportMs'>[];
+  readonly rounds: readonly Omit<Failover, 'firstAckMs'>[];
   /** Time until each survivor's first ack. */
   readonly firstAckMs: readonly number[];
   /** Number of acknowledged spans that some node did not return. */
@@ -41,11 +41,7 @@ export async function measureFailover({ quorate, kills }: SharedClusterContext):
   };
 }
 
-export async function killLeaders(
-  cluster: LocalCluster,
-  killCount: number,
-  onRound: (killedId: string, round: Failover) => void = (id) => logProgress(`killed the leader ${id}`),
-): Promise<LeaderKillResult> {
+export async function killLeaders(cluster: LocalCluster, killCount: number): Promise<LeaderKillResult> {
   const random = new SeededRandom(Date.now() % 2 ** 31);
   const ledger = new AckLedger();
   const clients = cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
@@ -69,7 +65,7 @@ export async function killLeaders(
       const survivors = clients.filter((client) => client.id !== id);
       const round = await measureOneFailover(node, term, survivors, { random, ledger });
       rounds.push(round);
-      onRound(id, round);
+      logProgress(`killed the leader ${id}`);
       await node.start();
     }
     isDone = true;
@@ -93,11 +89,6 @@ const timeoutMs = 30_000;
 export interface Failover {
   /** Time to the first ack of any export started after the kill, by survivor. */
   readonly firstAckMs: ReadonlyMap<string, number>;
-  /**
-   * Time to the ack of the first export after the kill, by survivor: the delay seen by a client exporting at that
-   * moment.
-   */
-  readonly firstExportMs: ReadonlyMap<string, number>;
   /** When a survivor first detected the failure, by reporting no leader or a newer term. */
   readonly noticedMs: number;
   /** When a survivor first reported itself as the leader. */
@@ -117,7 +108,6 @@ async function measureOneFailover(
   const getElapsedMs = (): number => performance.now() - startedMs;
   const killed = leader.kill('SIGKILL');
   const firstAckMs = new Map<string, number>();
-  const firstExportMs = new Map<string, number>();
 
   const exportUntilAcked = async (client: QuorateClient): Promise<void> => {
     const sent = createSmallExport(random, { spans: random.between(1, 3) });
@@ -134,11 +124,9 @@ async function measureOneFailover(
   const probe = async (client: QuorateClient): Promise<void> => {
     const pending: Promise<void>[] = [];
     while (!firstAckMs.has(client.id) && getElapsedMs() < timeoutMs) {
-      const isFirst = pending.length === 0;
       pending.push(
         exportUntilAcked(client).then(() => {
           if (!firstAckMs.has(client.id)) firstAckMs.set(client.id, getElapsedMs());
-          if (isFirst) firstExportMs.set(client.id, getElapsedMs());
         }),
       );
       await Promise.race([delay(probeIntervalMs), pending.at(-1)]);
@@ -163,7 +151,7 @@ async function measureOneFailover(
   };
 
   await Promise.all([killed, ...survivors.flatMap((client) => [probe(client), watchElection(client)])]);
-  return { firstAckMs, firstExportMs, noticedMs, electedMs, terms: electedTerm - term };
+  return { firstAckMs, noticedMs, electedMs, terms: electedTerm - term };
 }
 
 /** Concurrent lookups per node. */

@@ -21,7 +21,6 @@ function createPhase(name: string, system: SystemName, round: number, overrides:
     spansAcked: 1_000,
     bytesAcked: 283_000,
     ack: { count: 10, p50: 2, p99: 4, max: 5 },
-    acks: [],
     lookup: noLatency,
     lookupsWrong: 0,
     refused: {},
@@ -37,10 +36,8 @@ function createPhase(name: string, system: SystemName, round: number, overrides:
     round,
     cpuUsPerSpan: 5,
     cpuCores: 1,
-    cpuSharePerServer: {},
     leaderLoopDelayP99Ms: 3,
     memoryMiB: { n1: 100 },
-    writtenBytes: 0,
     idleOtherCores: 0.01,
     elections: 0,
     ...overrides,
@@ -85,7 +82,6 @@ function createResult(
       ]),
       disk: [[{ bytes: 24 * 1024, p50Ms: 1, p99Ms: 2, bytesPerSecond: 20 * MB }]],
       halfOfEtcdBytesPerSecond: 5 * MB,
-      etcdDisk: [{ storedShare: 2, writtenShare: 3 }],
       largeTraceReads: [],
     },
   };
@@ -133,31 +129,6 @@ describe('budget targets', () => {
       expect(row).not.toHaveProperty('meetsTarget');
       expect(row.note, row.label).toBeTruthy();
     }
-  });
-
-  test('evaluates storage targets, and notes when the store is too small for them', () => {
-    const storage = {
-      spans: 2_000_000,
-      otlpBytes: 1_000,
-      storedBytes: [250, 250, 240],
-      writtenBytes: [500, 500, 500],
-      memoryMiB: [1],
-      warm: [{ count: 1, p50: 1, p99: 2, max: 2 }],
-      cold: [],
-      lookupsWrong: 0,
-      elections: 0,
-      restartMs: { clean: [400], killed: [1_400] },
-    };
-    const result = { ...createResult(), storage };
-    expect(findRow(result, 'lookup p50, warm, 2.0 M')).toMatchObject({
-      meetsTarget: true,
-      note: 'the target assumes 10 M spans',
-    });
-    expect(findRow(result, 'lookup p99, cold')).not.toHaveProperty('meetsTarget');
-    expect(findRow(result, 'restart to ready, after SIGKILL')).toMatchObject({ meetsTarget: false });
-    const [stored, written] = [findRow(result, 'stored bytes'), findRow(result, 'bytes written')];
-    expect([stored.quorate?.median, stored.meetsTarget]).toEqual([25, true]);
-    expect([written.quorate?.median, written.meetsTarget]).toEqual([2, true]);
   });
 
   test('fails the failover target if an acknowledged span is missing, regardless of speed', () => {

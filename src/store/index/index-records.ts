@@ -330,7 +330,7 @@ export function verifyRecord(key: Uint8Array, record: Uint8Array | undefined, lo
 export const encodeTimes = ({ near, far, records = emptyTimeRange }: SpanTimes): Uint8Array =>
   encodeTimeRanges(isEmptyRange(records) ? [near, far] : [near, far, records]);
 
-export function decodeTimes(bytes: Uint8Array): SpanTimes {
+function decodeTimes(bytes: Uint8Array): SpanTimes {
   const reader = new VarintReader(bytes);
   const [near, far] = [readTimeRange(reader), readTimeRange(reader)];
   const records = reader.isAtEnd ? null : readTimeRange(reader);
